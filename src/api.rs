@@ -26,6 +26,7 @@ mod docs;
 mod doors;
 mod erasure;
 mod error;
+mod evaluations;
 mod events;
 mod fallback;
 mod files;
@@ -91,6 +92,7 @@ pub fn router(api: Api) -> Router {
         .merge(identity::routes())
         .merge(runs::routes())
         .merge(erasure::routes())
+        .merge(evaluations::routes())
         .merge(events::routes())
         .merge(waits::routes())
         .merge(files::routes())

@@ -23,6 +23,7 @@ mod completions;
 mod config;
 mod endpoint;
 mod erase;
+mod eval;
 mod failure;
 mod files;
 mod folder;
@@ -101,6 +102,9 @@ enum Command {
     /// List, show and change runs
     #[command(subcommand)]
     Runs(runs::Command),
+    /// Replay recorded runs with a new plan, model or code, and see what gets better
+    #[command(subcommand)]
+    Eval(eval::Command),
     /// Watch runs, nodes and breakers on one screen
     Top(top::Arguments),
     /// List the steps that wait for an approval, an answer or a signal
@@ -214,6 +218,7 @@ fn carry_out(cli: Cli) -> Result<u8, Failure> {
         Command::Serve(arguments) => block_on(serve::run(arguments, cli.log)),
         Command::Run(arguments) => block_on(run::run(arguments)),
         Command::Runs(command) => block_on(runs::run(command)),
+        Command::Eval(command) => block_on(eval::run(command)),
         Command::Top(arguments) => block_on(top::run(arguments)),
         Command::Waits(arguments) => block_on(waits::run(arguments)),
         Command::Models(arguments) => block_on(models::run(arguments)),

@@ -96,9 +96,11 @@ pub(crate) fn submission(
     }
 }
 
-/// Whether this is the submission of a bulk action, or of the job that erases runs.
-pub(crate) fn is_bulk(submission: &Submission) -> bool {
-    submission.accepted.plan.as_ref() == Some(&*PLAN) || crate::erasure::is_job(submission)
+/// Whether a run with this beginning works on other runs: a bulk action, an erasure or an evaluation.
+pub(crate) fn is_job(accepted: &Accepted) -> bool {
+    accepted.plan.as_ref() == Some(&*PLAN)
+        || crate::erasure::is_job(accepted)
+        || crate::evaluation::is_evaluation(accepted)
 }
 
 /// Carries out an attempt of one of its steps.

@@ -96,9 +96,9 @@ pub(crate) fn submission(subject: &Subject) -> Submission {
     }
 }
 
-/// Whether this is the submission of such a job.
-pub(crate) fn is_job(submission: &Submission) -> bool {
-    submission.accepted.plan.as_ref() == Some(&*PLAN)
+/// Whether a run with this beginning is such a job.
+pub(crate) fn is_job(accepted: &Accepted) -> bool {
+    accepted.plan.as_ref() == Some(&*PLAN)
 }
 
 /// Carries out an attempt of a turn.

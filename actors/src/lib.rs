@@ -59,6 +59,7 @@ mod bulk;
 mod concurrency;
 pub mod conversations;
 mod error;
+mod evaluation;
 mod hub;
 mod journal;
 mod large_input;

@@ -37,6 +37,17 @@ pub enum Hint {
     Line(RunId),
 }
 
+/// How a run stands that somebody waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Standing {
+    /// It has ended.
+    Ended,
+    /// It waits for a worker, and none that could serve it is connected.
+    WithoutWorker,
+    /// It is unfinished for another reason.
+    Unfinished,
+}
+
 /// Runs of all shards and nodes. All requests are durable when they return, and harmless to repeat.
 pub trait Runs: fmt::Debug + Send + Sync + 'static {
     /// Makes sure that the run `id` exists: creates it from `request` unless an earlier attempt did.
@@ -69,6 +80,9 @@ pub trait Runs: fmt::Debug + Send + Sync + 'static {
 
     /// Gives a run the hint that the child of one of its steps has ended.
     fn notify_parent(&self, parent: RunId, step: Address) -> BoxFuture<'_, Result<(), Unreached>>;
+
+    /// Waits some seconds for the end of a run, and tells how it stands then.
+    fn standing(&self, id: RunId) -> BoxFuture<'_, Result<Standing, Unreached>>;
 
     /// Ends a run without undos; succeeds as well when the run has ended already, or is gone.
     fn abort(&self, id: RunId) -> BoxFuture<'_, Result<(), Unreached>>;

@@ -65,6 +65,9 @@ const TABLE: &[(&str, &str, Need)] = &[
     ("POST", "/runs/{id}/steps/{address}/approve", Need::Approver),
     ("POST", "/runs/{id}/steps/{address}/reject", Need::Approver),
     ("POST", "/runs/bulk", OPERATE),
+    ("POST", "/evals", OPERATE),
+    // It has the values of the run with nothing hidden.
+    ("GET", "/runs/{id}/case", OPERATE),
     ("POST", "/plans/{name}/pause", OPERATE),
     ("POST", "/plans/{name}/resume", OPERATE),
     // A sample can take the key of a webhook that is still to come.

@@ -1,6 +1,6 @@
 //! Runs: submitting, reading, changing, and sending them what they wait for.
 
-mod bulk;
+pub(super) mod bulk;
 mod check;
 pub(super) mod commands;
 mod document;

@@ -13,6 +13,7 @@ use super::folder::Folder;
 use super::interrupt::Interrupt;
 use super::place::{Data, quoted, quoted_word};
 use super::request::errors;
+use crate::config::Hidden;
 use crate::output;
 
 /// Names the server when no option does.
@@ -41,6 +42,8 @@ pub(super) struct ServerOptions {
 #[derive(Debug)]
 pub(super) struct Remote {
     pub(super) client: Client,
+    /// The token of the client, for workers that a command starts.
+    pub(super) token: Option<Hidden>,
     /// The options that another command needs to use the same server.
     pub(super) option: String,
 }
@@ -57,12 +60,17 @@ impl Remote {
         // A node that scripts have started stays until this process has ended, too.
         std::mem::forget(hold);
         let client = Client::new(Options {
-            token: Some(contact.token),
+            token: Some(contact.token.clone()),
             notify: output::note,
             ..Options::new(contact.address)
         })?;
         let option = data.option();
-        Ok(Some(Self { client, option }))
+        let token = Some(Hidden::new(contact.token));
+        Ok(Some(Self {
+            client,
+            token,
+            option,
+        }))
     }
 }
 
@@ -113,7 +121,7 @@ impl ServerOptions {
             }
         }
         let client = Client::new(Options {
-            token,
+            token: token.clone(),
             ca_cert: self.ca_cert,
             notify: output::note,
             ..Options::new(server)
@@ -122,7 +130,12 @@ impl ServerOptions {
             true => format!(" --server {}{options}", quoted_word(client.servers())),
             false => options,
         };
-        Ok(Remote { client, option })
+        let token = token.map(Hidden::new);
+        Ok(Remote {
+            client,
+            token,
+            option,
+        })
     }
 }
 

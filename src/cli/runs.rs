@@ -25,6 +25,7 @@ use reference::One;
 use retry::Retry;
 use send::{Answer, Approve, Decide, SendSignal};
 
+pub(super) use bulk::Conditions;
 pub(super) use reference::Reference;
 
 /// List, show and change runs

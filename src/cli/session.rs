@@ -26,7 +26,7 @@ use super::interrupt::Interrupt;
 use super::place::{Data, NO_NODE};
 use super::supervised::{SupervisedWorkers, WorkOptions};
 use crate::api::InProcess;
-use crate::config::{Config, DEFAULT_DATA};
+use crate::config::{Config, DEFAULT_DATA, WorkerConfig};
 use crate::life::Life;
 use crate::node::Node;
 use crate::output;
@@ -56,6 +56,8 @@ pub(super) enum Access {
     Memory,
     /// The same with workers in place of MCP servers, to learn their tools.
     Declare,
+    /// As [`Access::Memory`] without MCP servers, for runs that are imported.
+    Isolated,
 }
 
 /// The node of this process, for what only the command that has opened it can do.
@@ -73,17 +75,17 @@ impl LocalNode {
         access: Access,
         options: &WorkOptions,
     ) -> Result<(Self, Interrupt), Failure> {
-        use Access::{Declare, Execute, Inspect, Memory, Read, ResumeAll, Save, Start};
+        use Access::{Declare, Execute, Inspect, Isolated, Memory, Read, ResumeAll, Save, Start};
         let mut config = data.find()?;
-        if matches!(access, Read | Save | Declare) {
+        if matches!(access, Read | Save | Declare | Isolated) {
             config.mcp.clear();
         }
         if access == Save {
             // A run needs one of these slots for its steps, and none to save something.
             config.limits.active_runs = 0;
         }
-        let is_in_memory =
-            matches!(access, Memory | Declare) || (access == Inspect && !has_state(&config));
+        let is_in_memory = matches!(access, Memory | Declare | Isolated)
+            || (access == Inspect && !has_state(&config));
         match access {
             _ if is_in_memory || config.store.postgres.is_some() => {}
             Read | Save | Execute => require(&config.node.data)?,
@@ -144,6 +146,14 @@ impl LocalNode {
     /// Whether it has started any workers.
     pub(super) fn has_workers(&self) -> bool {
         !self.workers.is_empty()
+    }
+
+    /// As [`SupervisedWorkers::command_for`].
+    pub(super) fn command_for(
+        &self,
+        worker: &WorkerConfig,
+    ) -> std::io::Result<(std::process::Command, SupervisedWorkers)> {
+        SupervisedWorkers::command_for(&self.node, &self.config, worker)
     }
 
     /// The number of runs that were unfinished when it was opened.

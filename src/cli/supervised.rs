@@ -117,6 +117,25 @@ impl SupervisedWorkers {
         Ok(workers)
     }
 
+    /// The command of a worker that the caller starts and watches. Its port is open until the second value is dropped.
+    pub(super) fn command_for(
+        node: &Node,
+        config: &Config,
+        worker: &WorkerConfig,
+    ) -> io::Result<(std::process::Command, Self)> {
+        let worker = Arc::new(WorkerCommand {
+            config: worker.clone(),
+            token: endpoint::new_token()?,
+            startup: watch::Sender::new(Startup::Pending),
+        });
+        let mut port = Self {
+            commands: [worker.clone()].into(),
+            ..Self::default()
+        };
+        let url = port.listen(node, config)?;
+        Ok((worker.command(&url, config), port))
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.commands.is_empty()
     }

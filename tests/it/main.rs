@@ -10,6 +10,7 @@ mod cluster;
 mod console;
 mod crash;
 mod documents;
+mod evals;
 mod examples;
 mod http;
 mod mcp;

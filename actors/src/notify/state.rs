@@ -87,7 +87,7 @@ impl Notifier {
 
     /// What must be known of a run before a turn to report that turn; `None` if nobody can be told of it.
     pub(crate) fn watch(&self, run: &Run) -> Option<OpenQuestions> {
-        (!self.subscriptions.is_empty() && !run.id.is_delivery() && !run.is_replay())
+        (!self.subscriptions.is_empty() && !run.id.is_delivery() && !run.is_trial())
             .then(|| OpenQuestions::of(run))
     }
 

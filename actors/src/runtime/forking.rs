@@ -32,6 +32,11 @@ impl Runtime {
                 *first,
                 hash,
             )),
+            Some(Derived::Evaluation(order)) => Ok(crate::evaluation::submission(
+                order,
+                request.input.as_ref(),
+                hash,
+            )),
             Some(Derived::Erase(subject)) => Ok(crate::erasure::submission(subject)),
             Some(Derived::Child { sources }) => {
                 let mut submission = submit::check(&self.services, request, hash)?;

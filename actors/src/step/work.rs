@@ -203,6 +203,10 @@ impl Work {
                 return report;
             }
             crate::erasure::TOOL => Box::pin(crate::erasure::call(services, &self.start)).await,
+            crane_core::evaluation::TOOL => {
+                let run = (self.run, self.accepted.as_deref());
+                Box::pin(crate::evaluation::call(services, run, &self.start)).await
+            }
             crate::bulk::TOOL => Box::pin(crate::bulk::call(services.runs(), &self.start)).await,
             _ => {
                 let (tools, now) = (services.tools.current(), services.clock.now());

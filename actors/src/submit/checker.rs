@@ -25,6 +25,10 @@ pub(crate) fn check(
         Some(Derived::Replay { .. } | Derived::ReplayedChild { .. })
     );
     checker.labels(&request.labels);
+    if request.id.is_some_and(crane_core::RunId::is_scorer) {
+        // It spends the budget of its evaluation, so it needs no label for a daily one.
+        checker.findings.clear();
+    }
     let given = checker.members(request.input.as_ref());
     checker.group(request.worker_group.as_deref());
     let (prompt, plan) = match &request.workflow {

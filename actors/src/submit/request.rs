@@ -80,6 +80,9 @@ pub enum Derived {
         #[serde(default)]
         first: usize,
     },
+    /// An evaluation; the input of the request is what was asked for. A repeated request is the same also when the order
+    /// differs.
+    Evaluation(Box<crane_core::evaluation::Order>),
     /// The job that erases a run or a tenant.
     Erase(crate::erasure::subject::Subject),
     /// The child run of a fork; the request is complete.

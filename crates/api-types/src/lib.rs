@@ -23,6 +23,7 @@ mod cluster;
 mod declaration;
 mod entry;
 mod error;
+mod evaluation;
 mod event;
 mod files;
 mod follow_link;
@@ -68,6 +69,10 @@ pub use entry::{
     WorkflowEntry,
 };
 pub use error::{ApiError, ErrorType};
+pub use evaluation::{
+    ComparedCall, ComparedRun, Comparison, Evaluation, EvaluationPreview, EvaluationRequest,
+    ExportedCase, MissCall, ReplayMiss,
+};
 pub use event::{Event, EventMessage};
 pub use files::{FileInfo, FileValue};
 pub use follow_link::{FollowLink, FollowMessage, FollowedQuestion, NewFollowLink};

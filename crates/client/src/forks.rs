@@ -56,7 +56,7 @@ impl Client {
         self.preview(&["runs", "bulk"], request).await
     }
 
-    async fn preview<T: DeserializeOwned>(
+    pub(crate) async fn preview<T: DeserializeOwned>(
         &self,
         route: &[&str],
         body: &impl Serialize,

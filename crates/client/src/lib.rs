@@ -38,6 +38,7 @@ mod caps;
 mod commands;
 mod erasure;
 mod error;
+mod evaluations;
 mod events;
 mod files;
 mod follow;

@@ -1,6 +1,6 @@
 //! Tools of a server.
 
-use crane_api_types::{Breaker, BreakerOrder, OrderedState, Tool, ToolTrial};
+use crane_api_types::{Breaker, BreakerOrder, OrderedState, Tool, ToolDeclaration, ToolTrial};
 use serde_json::Value;
 
 use super::{Client, Error};
@@ -20,6 +20,15 @@ impl Client {
     /// As [`Client::run`]; `tool_not_found` for an unknown tool.
     pub async fn tool(&self, name: &str) -> Result<Tool, Error> {
         self.get(self.route(&["tools", name])).await
+    }
+
+    /// Declares a tool, as its worker would.
+    ///
+    /// # Errors
+    /// As [`Client::run`]; the declaration is invalid, or the name is that of a built-in tool.
+    pub async fn declare_tool(&self, name: &str, tool: &ToolDeclaration) -> Result<Tool, Error> {
+        let request = self.0.http.put(self.route(&["tools", name])).json(tool);
+        self.read(&self.repeat(request).await?.body)
     }
 
     /// Calls a tool once, outside any run. The call is not repeated when its response was lost.

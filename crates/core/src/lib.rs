@@ -22,6 +22,7 @@ pub mod cause;
 mod command;
 pub mod concurrency;
 pub mod delta;
+pub mod evaluation;
 pub mod event;
 pub mod expr;
 pub mod fair;

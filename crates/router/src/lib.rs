@@ -51,5 +51,5 @@ pub use frontend::{ProxyReader, Worked, WorkerFrontend, WorkerFrontend as Door};
 pub use inspection::Inspection;
 pub use protocol::{ListedRun, Outline, RunPage, RunValue, StepQuery, Stop, Wait};
 pub use reports::{ChangeCursor, Gathered, Reports};
-pub use router::{Accepted, BulkOrder, Router, WaitPage, WaitPosition, WaitQuery};
+pub use router::{Accepted, BulkOrder, CaseSelection, Router, WaitPage, WaitPosition, WaitQuery};
 pub use tail::{StreamItem, Tail};

@@ -4,6 +4,7 @@ mod bulk;
 mod commands;
 mod download;
 mod erasure;
+mod evaluation;
 mod held_up;
 mod links;
 mod observe;
@@ -33,6 +34,8 @@ use crate::routing::Routing;
 use crate::tail::Tail;
 
 pub use bulk::BulkOrder;
+pub use evaluation::CaseSelection;
+pub(crate) use observe::wait_kind;
 pub use waits::{WaitPage, WaitPosition, WaitQuery};
 
 /// How long the node that accepts a run waits for its end before the first response; shorter than a

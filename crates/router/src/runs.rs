@@ -1,16 +1,18 @@
 //! The port of the actors: runs of all shards and nodes, for programs and not for readers.
 
-use crane_actors::runs::{Hint, Runs, Unreached};
+use crane_actors::runs::{Hint, Runs, Standing, Unreached};
 use crane_actors::submit;
 use crane_core::bulk::BulkAction;
+use crane_core::event::WaitKind;
 use crane_core::model::{Conversation, EarlierStep};
 use crane_core::run::{ChildOrder, ChildReport, Signal};
-use crane_core::{Address, RunCommand, RunId, Seq, ShardId};
+use crane_core::{Address, RunCommand, RunId, Seq, ShardId, limits};
 use futures_util::future::BoxFuture;
 use serde::de::DeserializeOwned;
 
 use crate::error::{ErrorKind, RouteError};
 use crate::protocol::{FamilyMessage, PayloadQuery, Request, Response, RunValue};
+use crate::router::{ended, wait_kind};
 use crate::routing::Routing;
 
 impl Runs for Routing {
@@ -63,6 +65,21 @@ impl Runs for Routing {
     fn notify_parent(&self, parent: RunId, step: Address) -> BoxFuture<'_, Result<(), Unreached>> {
         let request = Request::Family(FamilyMessage::ToParent(step));
         Box::pin(async move { Ok(done(parent, self.send(parent, &request).await?)?) })
+    }
+
+    fn standing(&self, id: RunId) -> BoxFuture<'_, Result<Standing, Unreached>> {
+        Box::pin(async move {
+            let until = tokio::time::Instant::now() + limits::POLL_WAIT;
+            if ended(self, id, until).await.is_some() {
+                return Ok(Standing::Ended);
+            }
+            match self.send(id, &Request::Summarize).await? {
+                Response::Run(run) if wait_kind(&run.text) == Some(WaitKind::NoWorker) => {
+                    Ok(Standing::WithoutWorker)
+                }
+                other => Ok(done(id, other).map(|()| Standing::Unfinished)?),
+            }
+        })
     }
 
     fn abort(&self, id: RunId) -> BoxFuture<'_, Result<(), Unreached>> {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crane_core::event::Labels;
 use crane_core::run::view::Lineage;
 use crane_core::tenant::Priority;
-use crane_core::{Run, RunId, notify, replay};
+use crane_core::{Run, RunId, evaluation, notify, replay};
 
 use crate::{Filter, Unfinished};
 
@@ -13,7 +13,7 @@ use crate::{Filter, Unfinished};
 pub(crate) const CHILD: &str = "=child";
 pub(crate) const PARENT: &str = "=parent";
 const SOURCE: &str = "=source";
-/// A delivery has the run that it reports under this label.
+/// A delivery has the run that it reports under this label, and the run of a scorer the one that it scores.
 pub(crate) const REPORTED: &str = "=reported";
 /// Only of runs whose priority is not the normal one.
 const PRIORITY: &str = "=priority";
@@ -49,8 +49,12 @@ pub(crate) fn labels_of(run: &Run) -> Option<Arc<Labels>> {
         // Lists leave it out as they do a child.
         labels.extend([CHILD, notify::STORED_LABEL].map(|key| (key.to_owned(), String::new())));
     }
-    if run.is_replay() {
-        let listed = run.parent().is_none().then_some(replay::LISTED_LABEL);
+    if run.id.is_scorer() {
+        let scored = labels.get(evaluation::SCORED_LABEL).cloned();
+        labels.extend(scored.map(|id| (REPORTED.to_owned(), id)));
+    }
+    if run.is_trial() {
+        let listed = (run.is_replay() && run.parent().is_none()).then_some(replay::LISTED_LABEL);
         let keys = [CHILD, replay::STORED_LABEL].into_iter().chain(listed);
         labels.extend(keys.map(|key| (key.to_owned(), String::new())));
     }

@@ -6,8 +6,10 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use crane_api_types::{BulkPreview, BulkRequest, Run};
 use crane_core::plan::Finding;
+use crane_core::run::view::Search;
 use crane_core::{RunId, Seq, limits};
 use crane_router::{BulkOrder, Router};
+use crane_store::Filter;
 use serde_json::Value;
 use utoipa::ToSchema;
 
@@ -124,9 +126,21 @@ async fn bulk_preview(router: &Router, order: &BulkOrder, runs: &[(RunId, Seq)])
     }
 }
 
-/// Reads the filter as `GET /runs` reads its query, so that both select the same runs.
 fn bulk_order(asked: &BulkRequest) -> Result<BulkOrder, ApiError> {
-    let pairs = match &asked.filter {
+    let (filter, search) = read_filter(&asked.filter)?;
+    Ok(BulkOrder {
+        action: asked.action,
+        filter,
+        search,
+        written: asked.filter.clone(),
+        key: None,
+        by: None,
+    })
+}
+
+/// Reads a filter as `GET /runs` reads its query, so that both select the same runs.
+pub(in crate::api) fn read_filter(filter: &Value) -> Result<(Filter, Search), ApiError> {
+    let pairs = match filter {
         Value::String(text) => query::pairs(text)?
             .into_iter()
             .map(|(name, value)| (name, value.into()))
@@ -174,16 +188,7 @@ fn bulk_order(asked: &BulkRequest) -> Result<BulkOrder, ApiError> {
                 .map(|value| format!("{name}={}", escape(value))),
         );
     }
-    let (filter, search) =
-        filters_of(&query.join("&")).map_err(|error| invalid("filter", error.detail.clone()))?;
-    Ok(BulkOrder {
-        action: asked.action,
-        filter,
-        search,
-        written: asked.filter.clone(),
-        key: None,
-        by: None,
-    })
+    filters_of(&query.join("&")).map_err(|error| invalid("filter", error.detail.clone()))
 }
 
 /// The values of one filter, as a query has them.
@@ -203,7 +208,7 @@ fn strings_of(value: &Value) -> Vec<String> {
     }
 }
 
-fn invalid(path: &str, message: impl Into<String>) -> ApiError {
+pub(in crate::api) fn invalid(path: &str, message: impl Into<String>) -> ApiError {
     ApiError::invalid(&[Finding {
         path: path.to_owned(),
         message: message.into(),

@@ -12,6 +12,8 @@ const CHANGES: &[(&str, &str, Role)] = &[
     ("post", "/runs/{id}/follow", Role::Submit),
     ("post", "/files", Role::Submit),
     ("post", "/runs/bulk", Role::Operate),
+    ("post", "/evals", Role::Operate),
+    ("get", "/runs/{id}/case", Role::Operate),
     ("delete", "/runs/{id}", Role::Operate),
     ("post", "/runs/{id}/pause", Role::Operate),
     ("post", "/runs/{id}/resume", Role::Operate),

@@ -49,7 +49,7 @@ pub(crate) struct Arguments {
 
 #[derive(Debug, Args, serde::Serialize)]
 #[group(required = true, multiple = true)]
-struct Conditions {
+pub(in crate::cli) struct Conditions {
     /// Only runs with this status; may be repeated, or separated by commas
     #[arg(long, value_name = "STATUS", value_delimiter = ',', value_parser = request::status)]
     #[serde(skip_serializing_if = "Vec::is_empty")]

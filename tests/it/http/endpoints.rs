@@ -49,6 +49,16 @@ const ALL: &[(&str, &str, &str, &str, u16)] = &[
         r#"{"action":"cancel","filter":{"label":"a=b"},"expect":0}"#,
         202,
     ),
+    ("POST", "/evals", "/evals?preview", r#"{"last":1}"#, 200),
+    ("GET", "/evals/{id}", "/evals/ID", "", 404),
+    (
+        "GET",
+        "/runs/{id}/comparison",
+        "/runs/ID/comparison",
+        "",
+        409,
+    ),
+    ("GET", "/runs/{id}/case", "/runs/ID/case", "", 200),
     ("GET", "/waits", "/waits", "", 200),
     ("POST", "/runs/{id}/undo", "/runs/ID/undo", "", 409),
     (

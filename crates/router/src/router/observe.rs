@@ -235,7 +235,7 @@ fn summary_matches(summary: &[u8], search: &Search) -> bool {
 }
 
 /// What a run waits for, according to the JSON of its summary.
-pub(super) fn wait_kind(summary: &[u8]) -> Option<WaitKind> {
+pub(crate) fn wait_kind(summary: &[u8]) -> Option<WaitKind> {
     let mut summary: Value = serde_json::from_slice(summary).ok()?;
     serde_json::from_value(summary.pointer_mut("/waiting_for/kind")?.take()).ok()
 }

@@ -74,6 +74,7 @@ impl Run {
         let id = RunId::from_key(&self.id.to_string(), &key);
         match self.id.is_delivery() {
             true => id.as_delivery(),
+            false if self.id.is_scorer() => id.as_scorer(),
             false => id,
         }
     }

@@ -77,7 +77,7 @@ impl Search {
         self.admits(run.status())
             && self.lineage.admits(run.parent().map(|order| order.parent))
             && !(run.id.is_delivery() && self.hides(crate::notify::finds_deliveries))
-            && !(run.is_replay() && self.hides(crate::replay::finds_replays))
+            && !(run.is_trial() && self.hides(crate::replay::finds_replays))
             && self
                 .labels
                 .iter()

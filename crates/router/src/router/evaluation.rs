@@ -1,0 +1,146 @@
+//! Evaluations: selects the cases once, and submits the run that replays them.
+
+use std::collections::BTreeSet;
+
+use crane_actors::submit::{self, Derived};
+use crane_core::evaluation::Order;
+use crane_core::plan::Finding;
+use crane_core::run::view::Search;
+use crane_core::{RunId, RunStatus, limits};
+use crane_store::{Filter, Page};
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+
+use super::observe::narrowed;
+use super::{Accepted, Router};
+use crate::error::RouteError;
+use crate::protocol::Wait;
+
+/// Which runs become cases.
+#[derive(Clone, Debug)]
+pub enum CaseSelection {
+    /// These.
+    Runs(Vec<RunId>),
+    /// Those that match; only completed ones unless the filter has a status.
+    Matching {
+        /// The conditions that stores know.
+        filter: Box<Filter>,
+        /// The others.
+        search: Box<Search>,
+        /// Only so many of the newest.
+        last: Option<usize>,
+    },
+}
+
+impl Router {
+    /// The sources of the cases of an evaluation.
+    ///
+    /// # Errors
+    /// There are too many, or a run that is named cannot be replayed; the store is unavailable.
+    pub async fn select_cases(&self, selection: &CaseSelection) -> Result<Vec<RunId>, RouteError> {
+        match selection {
+            CaseSelection::Runs(runs) => self.named_cases(runs).await,
+            CaseSelection::Matching {
+                filter,
+                search,
+                last,
+            } => Box::pin(self.matching_cases(filter, search, *last)).await,
+        }
+    }
+
+    async fn named_cases(&self, runs: &[RunId]) -> Result<Vec<RunId>, RouteError> {
+        if runs.len() > limits::EVALUATION_CASES {
+            return Err(too_many("runs"));
+        }
+        let mut seen = BTreeSet::new();
+        let first = runs.iter().copied().enumerate();
+        let first = Vec::from_iter(first.filter(|(_, id)| seen.insert(*id)));
+        let checked = stream::iter(first).map(|(place, id)| async move {
+            let status = self.runtime.summary(id).await?.map(|run| run.status);
+            let problem = match (status, self.runtime.is_case(id).await?) {
+                (None, _) | (_, None) => "does not exist",
+                (_, Some(false)) => "is a replay, or a run that Crane has started for its own work",
+                (Some(status), _) if !status.is_ended() => "has not ended",
+                (Some(_), Some(true)) => return Ok(id),
+            };
+            Err(invalid(
+                &format!("runs[{place}]"),
+                format!("run {id} {problem}"),
+            ))
+        });
+        checked.buffered(limits::PARALLEL_READS).try_collect().await
+    }
+
+    async fn matching_cases(
+        &self,
+        filter: &Filter,
+        search: &Search,
+        last: Option<usize>,
+    ) -> Result<Vec<RunId>, RouteError> {
+        let mut filter = filter.clone();
+        if !filter.statuses.iter().all(|status| status.is_ended()) {
+            let message =
+                "only runs that have ended can be replayed; use completed, failed or cancelled";
+            return Err(invalid("filter.status", message.to_owned()));
+        }
+        if filter.statuses.is_empty() {
+            filter.statuses.push(RunStatus::Completed);
+        }
+        let most = limits::EVALUATION_CASES;
+        if last.is_some_and(|last| !(1..=most).contains(&last)) {
+            return Err(invalid("last", format!("must be from 1 to {most}")));
+        }
+        let (wanted, filter) = (last.unwrap_or(most + 1), narrowed(filter, search));
+        let (mut page, mut cases) = (Page::new(0, 0), Vec::new());
+        while cases.len() < wanted {
+            page.limit = (wanted - cases.len()).clamp(limits::PAGE_RUNS, limits::BULK_PAGE);
+            let listed = self.list(filter.clone(), page).await?.runs;
+            let Some(oldest) = listed.last() else { break };
+            page.before = Some((oldest.outline.created_at, oldest.id));
+            let runs = self.candidates(&filter, listed).await?;
+            let found = stream::iter(runs).map(|run| async move {
+                let matches =
+                    *search == Search::default() || self.surely_matches(run.id, search).await?;
+                let is_case = matches && self.runtime.is_case(run.id).await? == Some(true);
+                Ok::<_, RouteError>(is_case.then_some(run.id))
+            });
+            let found: Vec<_> = found.buffered(limits::PARALLEL_READS).try_collect().await?;
+            cases.extend(found.into_iter().flatten());
+        }
+        cases.truncate(wanted);
+        match cases.len() > most {
+            true => Err(too_many("filter")),
+            false => Ok(cases),
+        }
+    }
+
+    /// Selects the cases of a checked order, and submits the run that evaluates them. `request` has the key, the
+    /// caller, and as its input what was asked for. `wait` as in [`Router::route_submit`].
+    ///
+    /// # Errors
+    /// Those of [`Router::select_cases`] and [`Router::route_submit`]; no run is selected.
+    pub async fn evaluate(
+        &self,
+        (mut order, selection): (Order, &CaseSelection),
+        mut request: submit::Request,
+        wait: Option<Wait>,
+    ) -> Result<Accepted, RouteError> {
+        order.cases = self.select_cases(selection).await?;
+        if order.cases.is_empty() {
+            let message = "no run matches, so there is nothing to evaluate; without a status, only completed runs do";
+            return Err(invalid("filter", message.to_owned()));
+        }
+        request.derived = Some(Box::new(Derived::Evaluation(Box::new(order))));
+        Box::pin(self.route_submit(request, wait)).await
+    }
+}
+
+fn too_many(path: &str) -> RouteError {
+    let most = limits::EVALUATION_CASES;
+    let message = format!("selects more than {most} runs; select fewer, for example with last");
+    invalid(path, message)
+}
+
+fn invalid(path: &str, message: String) -> RouteError {
+    let path = path.to_owned();
+    RouteError::invalid(&[Finding { path, message }])
+}

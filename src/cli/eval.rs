@@ -1,0 +1,33 @@
+//! `crane eval`: replays recorded runs with a change, and exports them as cases.
+
+mod cases;
+mod progress;
+mod run;
+mod selection;
+mod show;
+mod worker;
+
+use clap::Subcommand;
+
+use super::failure::Failure;
+
+/// Replay recorded runs with a new plan, model or code, and see what gets better
+#[derive(Debug, Subcommand)]
+pub(super) enum Command {
+    /// Replay runs with a change, and compare results, scores and cost; only models are called
+    Run(Box<run::Arguments>),
+    /// Print runs as cases for `crane eval run --cases`, one JSON line each
+    Export(Box<cases::Export>),
+}
+
+/// Executes one of the commands.
+pub(super) async fn run(command: Command) -> Result<u8, Failure> {
+    match command {
+        // The exit code 1 means that a threshold was missed, and nothing else.
+        Command::Run(arguments) => match Box::pin(arguments.run()).await {
+            Err(Failure::Failed(message)) => Err(Failure::Usage(message)),
+            outcome => outcome,
+        },
+        Command::Export(arguments) => Box::pin(arguments.run()).await,
+    }
+}

@@ -1,0 +1,45 @@
+//! The progress bar of an evaluation.
+
+use std::convert::Infallible;
+
+use crane_client::Client;
+use crane_core::{RunId, limits};
+use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
+use tokio::time::{Instant, sleep};
+
+use crate::output;
+
+/// Asking takes at most one part in so many of the time, since the node reads the whole evaluation for it.
+const IDLE_PARTS: u32 = 10;
+
+/// Takes the bar off the terminal when it is dropped.
+struct Bar(ProgressBar);
+
+impl Drop for Bar {
+    fn drop(&mut self) {
+        self.0.finish_and_clear();
+        output::set_bars(None);
+    }
+}
+
+/// Shows on a terminal how many cases are judged, until it is dropped.
+pub(super) async fn show(client: &Client, id: RunId) -> Infallible {
+    if !output::is_interactive() {
+        return std::future::pending().await;
+    }
+    let all = MultiProgress::new();
+    let bar = Bar(all.add(ProgressBar::new(0)));
+    if let Ok(style) = ProgressStyle::with_template("[{bar:30}] {pos}/{len} cases, {elapsed}") {
+        bar.0.set_style(style.progress_chars("=> "));
+    }
+    output::set_bars(Some(all));
+    loop {
+        let asked = Instant::now();
+        // Those who follow the run report an outage.
+        if let Ok(evaluation) = client.evaluation(id).await {
+            bar.0.set_length(evaluation.total as u64);
+            bar.0.set_position(evaluation.done as u64);
+        }
+        sleep(limits::EVALUATION_POLL.max(asked.elapsed() * IDLE_PARTS)).await;
+    }
+}
