@@ -151,7 +151,7 @@ kubernetes() {
 
 case $1 in
     docs/first-agent.md | docs/planner.md) outside ;;
-    docs/models.md | docs/budgets.md) with_model ;;
+    docs/models.md | docs/budgets.md | docs/evaluations.md) with_model ;;
     docs/postgresql.md) postgres ;;
     examples/support/README.md)
         postgres

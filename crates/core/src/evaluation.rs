@@ -56,6 +56,13 @@ impl RunId {
 }
 
 impl Run {
+    /// Whether it is the run of an evaluation.
+    pub fn is_evaluation(&self) -> bool {
+        let plan = self.plan.as_deref();
+        let first = plan.and_then(|plan| plan.tool(plan.steps().next()?));
+        first.is_some_and(|tool| tool.as_str() == TOOL)
+    }
+
     /// Whether it does no real work: it is a replay, or the run of a scorer.
     pub fn is_trial(&self) -> bool {
         self.is_replay() || self.id.is_scorer()

@@ -49,8 +49,7 @@ fn a_case_has_its_children_its_large_values_and_the_tools_of_workers() {
     let run = json!({"plan": {"steps": [step]}, "input": {"text": "x".repeat(40_000)}});
     let node = Serving::start(&home);
     let server = node.url();
-    let mut worker = home.start(&format!("work shout --server {server} -- cat"));
-    worker.wait_for("shout");
+    let worker = home.start(&format!("work --tool shout --server {server} -- cat"));
     eventually("the tool is declared", || {
         node.get("/tools/shout").status == 200
     });

@@ -4,7 +4,8 @@ use super::*;
 
 #[test]
 fn unchanged_runs_are_the_same_without_a_call() {
-    let desk = Desk::new();
+    // The evaluation has more steps than that.
+    let desk = Desk::with("[limits]\nsteps = 6\n");
     let (node, runs) = desk.serve(3);
     let report = desk.report(&node, "--last 9 --usd 0 --max-cost-ratio 1", 0);
     assert_eq!(desk.requests(), (6, 3));

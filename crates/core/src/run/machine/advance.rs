@@ -198,7 +198,8 @@ impl Run {
         let total = more
             .saturating_add(others)
             .saturating_sub(workflows + workflows.min(1));
-        if total <= limits.steps {
+        // An evaluation has a step for each case, and a limit of its own on those.
+        if total <= limits.steps || self.is_evaluation() {
             return Ok(());
         }
         let most = limits.steps;
