@@ -80,7 +80,7 @@ impl Outcome {
 
 fn outside_calls(record: &Record) -> impl Iterator<Item = &Call> {
     let calls = record.calls.iter();
-    calls.filter(|call| call.kind != CallKind::Model)
+    calls.filter(|call| call.kind != CallKind::Model && !call.is_abandoned)
 }
 
 /// The place of the first call in which a replay differs from its source, or at which it has diverged.

@@ -23,6 +23,7 @@ fn call(kind: CallKind, input: &Value) -> Call {
         error: None,
         kept: false,
         approximate: false,
+        is_abandoned: false,
     }
 }
 
