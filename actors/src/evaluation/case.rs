@@ -198,7 +198,7 @@ impl CaseWork<'_> {
         // The first task of the case has paid for it.
         if self.task.is_repeat && self.exists(first).await? {
             let record = self.record(first, &name).await?;
-            if !self.is_starved(&record, Usd(0)).await? {
+            if !self.is_starved(part, &record, Usd(0)).await? {
                 return Ok(record);
             }
         }
@@ -220,7 +220,7 @@ impl CaseWork<'_> {
             return Err(ToolError::permanent(message).into());
         }
         match usd {
-            Some(usd) if self.is_starved(&record, usd).await? => Err(Stop::Starved),
+            Some(usd) if self.is_starved(part, &record, usd).await? => Err(Stop::Starved),
             _ if record.status == RunStatus::Cancelled => {
                 Err(Stop::Problem(format!("{name} was cancelled")))
             }
@@ -274,7 +274,7 @@ impl CaseWork<'_> {
 
     /// Whether a run that was given `usd` has run out of that, rather than of a budget of its own. It need not have
     /// failed then: an agent may have finished early.
-    async fn is_starved(&self, record: &Record, usd: Usd) -> Result<bool, ToolError> {
+    async fn is_starved(&self, part: Part, record: &Record, usd: Usd) -> Result<bool, ToolError> {
         let image = self.services.store.load(record.run_id).await;
         let Some(image) = image.map_err(again)? else {
             return Ok(false);
@@ -291,10 +291,14 @@ impl CaseWork<'_> {
         if !has_run_out.unwrap_or(record.reason == Some(FailureReason::Budget)) {
             return Ok(false);
         }
-        let run = self.services.fold_records(record.run_id, &events);
-        let plan = run.map_err(again)?.plan;
-        // The plan of a scorer has what it was given as its budget.
-        let usd = Usd(usd.0.saturating_sub(u64::from(record.run_id.is_scorer())));
+        let plan = match part {
+            // The plan of its run has `usd` in place of its own budget.
+            Part::Scorer(number, _) => self.services.check_plan(&self.order.scorers[number]).ok(),
+            Part::Replay(_) | Part::Baseline(_) => {
+                let run = self.services.fold_records(record.run_id, &events);
+                run.map_err(again)?.plan
+            }
+        };
         Ok(plan.is_some_and(|plan| scorer::is_tighter(self.services, &plan, usd)))
     }
 }
