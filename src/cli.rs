@@ -45,6 +45,7 @@ mod schedules;
 mod screen;
 mod serve;
 mod session;
+mod stats;
 mod store;
 mod subscriptions;
 mod supervised;
@@ -107,6 +108,8 @@ enum Command {
     Eval(eval::Command),
     /// Watch runs, nodes and breakers on one screen
     Top(top::Arguments),
+    /// Count runs, with their durations, tokens, costs and scores
+    Stats(stats::Arguments),
     /// List the steps that wait for an approval, an answer or a signal
     Waits(waits::Arguments),
     /// List and try language models
@@ -220,6 +223,7 @@ fn carry_out(cli: Cli) -> Result<u8, Failure> {
         Command::Runs(command) => block_on(runs::run(command)),
         Command::Eval(command) => block_on(eval::run(command)),
         Command::Top(arguments) => block_on(top::run(arguments)),
+        Command::Stats(arguments) => block_on(stats::run(arguments)),
         Command::Waits(arguments) => block_on(waits::run(arguments)),
         Command::Models(arguments) => block_on(models::run(arguments)),
         Command::Tools(command) => block_on(tools::run(command)),

@@ -20,6 +20,7 @@ mod plans;
 mod replaying;
 mod resetting;
 mod schedules;
+mod scoring;
 mod signal;
 mod submitting;
 mod subscriptions;

@@ -52,6 +52,7 @@ fn summary(number: u32, status: RunStatus) -> Summary {
         wake_at: None,
         waits: Box::default(),
         is_certain: true,
+        usage: Default::default(),
     }
 }
 

@@ -126,6 +126,7 @@ fn append(fence: Fence, run: RunId, seq: u64, input: &Json) -> Append {
             wake_at: None,
             waits: Box::default(),
             is_certain: true,
+            usage: Default::default(),
         },
         labels: None,
         payloads: Vec::new(),

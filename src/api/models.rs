@@ -76,3 +76,8 @@ pub(super) struct StepStatusFilter(String);
 #[derive(ToSchema)]
 #[schema(pattern = "^[^=]+=")]
 pub(super) struct LabelFilter(String);
+
+/// A condition on a score.
+#[derive(ToSchema)]
+#[schema(pattern = r"^[A-Za-z0-9][A-Za-z0-9_.-]{0,63}(<|<=|>|>=|=).+$")]
+pub(super) struct ScoreFilter(String);

@@ -62,6 +62,7 @@ pub(super) fn under_base<S>(
         crane_api_types::RunSummary,
         models::RunView,
         models::LabelFilter,
+        models::ScoreFilter,
         models::StatusFilter,
         models::StepStatusFilter,
         models::WaitingForFilter,

@@ -54,6 +54,7 @@ const TABLE: &[(&str, &str, Need)] = &[
     ("POST", "/runs", SUBMIT),
     ("POST", "/runs/{id}/fork", SUBMIT),
     ("POST", "/runs/{id}/follow", SUBMIT),
+    ("PUT", "/runs/{id}/scores/{name}", SUBMIT),
     // One that approves needs more: its handler checks that.
     ("POST", "/runs/{id}/signals/{name}", SUBMIT),
     ("POST", "/runs/{id}/steps/{address}/answer", SUBMIT),

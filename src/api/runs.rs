@@ -6,9 +6,10 @@ pub(super) mod commands;
 mod document;
 mod feed;
 mod fork;
-mod list;
+pub(super) mod list;
 mod message;
 mod read;
+mod scores;
 mod signals;
 mod steps;
 pub(super) mod submit;
@@ -28,6 +29,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         .routes(under_base(routes!(fork::post_fork)))
         .routes(under_base(routes!(bulk::post_bulk)))
         .routes(under_base(routes!(check::post_mark_checked)))
+        .routes(under_base(routes!(scores::put_score)))
         .routes(under_base(routes!(feed::get_feed)))
         .routes(under_base(routes!(read::get_graph)))
         .routes(under_base(routes!(read::get_step)))

@@ -1,4 +1,6 @@
-//! `GET /stats`: figures over time, added up over all nodes.
+//! `GET /stats`: figures over time, added up over all nodes, and those of a selection of stored runs.
+
+mod selection;
 
 use axum::extract::{RawQuery, State};
 use axum::http::StatusCode;
@@ -13,7 +15,7 @@ use utoipa_axum::routes;
 use super::error::ApiError;
 use super::openapi::under_base;
 use super::state::Api;
-use super::{answer, nodes, query};
+use super::{answer, models, nodes, query};
 
 const MICROS: i64 = 1_000_000;
 
@@ -24,13 +26,35 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 /// Shows runs, failures and costs over time, and how long tools take.
 ///
 /// Each node keeps its figures in memory, from its start and for 24 hours at most.
+///
+/// With `by` or any filter, even an empty `status`, the response also has `selection`: the figures of all stored runs that
+/// match. The points then count these runs by the time of their acceptance, and only calls of tools are still those of
+/// all runs. Replays and deliveries are not counted.
 #[utoipa::path(
     get, path = "/stats", tag = "operating", operation_id = "stats",
     params(
-        ("window" = Option<String>, Query, example = "1h", description = "How far back, from 1s to 24h; 1h by default"),
+        ("window" = Option<String>, Query, example = "1h", description = "How far back, from 1s to 24h, or to 365d with a selection; 1h by default"),
         ("step" = Option<String>, Query, example = "1m",
             description = "The length of a point in whole seconds, for at most 3600 points; 1m by default"),
-        ("node" = Option<String>, Query, description = "Only the figures of this node"),
+        ("node" = Option<String>, Query, description = "Only the figures of this node; not with a selection"),
+        ("by" = Option<String>, Query, example = "label:customer", pattern = "^(label:[^=]+|plan|model|status)$",
+            description = "Group the runs by the value of a label, or by their plan, model or status"),
+        ("status" = Option<Vec<models::StatusFilter>>, Query, description = "As for the list of runs"),
+        ("label" = Option<Vec<models::LabelFilter>>, Query, description = "As for the list of runs"),
+        ("since" = Option<String>, Query, format = DateTime, description = "As for the list of runs"),
+        ("until" = Option<String>, Query, format = DateTime, description = "As for the list of runs"),
+        ("parent" = Option<String>, Query, format = "uuid", description = "As for the list of runs"),
+        ("forked_from" = Option<String>, Query, format = "uuid", description = "As for the list of runs"),
+        ("id_prefix" = Option<String>, Query, pattern = "^[0-9a-fA-F-]+$", description = "As for the list of runs"),
+        ("text" = Option<String>, Query, description = "As for the list of runs"),
+        ("content" = Option<String>, Query, description = "As for the list of runs"),
+        ("plan" = Option<String>, Query, description = "As for the list of runs"),
+        ("score" = Option<Vec<models::ScoreFilter>>, Query, description = "As for the list of runs"),
+        ("tool" = Option<String>, Query, description = "As for the list of runs"),
+        ("retrying" = Option<bool>, Query, description = "As for the list of runs"),
+        ("paused" = Option<bool>, Query, description = "As for the list of runs"),
+        ("unknown_outcomes" = Option<bool>, Query, description = "As for the list of runs"),
+        ("waiting_for" = Option<Vec<models::WaitingForFilter>>, Query, description = "As for the list of runs"),
     ),
     responses(
         (status = OK, description = "The figures", body = Stats, headers(
@@ -45,7 +69,13 @@ async fn get_stats(
     RawQuery(query): RawQuery,
 ) -> Result<Response, ApiError> {
     let [window, step, node] = query::values(query.as_deref(), ["window", "step", "node"])?;
-    let range = range(window.as_deref(), step.as_deref(), api.node.runtime().now())?;
+    let selected = selection::read(query.as_deref().unwrap_or_default())?;
+    let longest = match selected {
+        Some(_) => limits::FIGURE_SECONDS,
+        None => limits::STATS_SECONDS,
+    };
+    let now = api.node.runtime().now();
+    let range = range(window.as_deref(), step.as_deref(), longest, now)?;
     let reports = api.node.router().reports();
     let asked = match node {
         Some(name) => [nodes::find(&api, &name)?].into(),
@@ -65,15 +95,26 @@ async fn get_stats(
         .values()
         .for_each(|report| sum.merge(report));
     let nodes = gathered.reports.keys().map(ToString::to_string).collect();
-    let mut response = answer::json(StatusCode::OK, &view(range, &sum, nodes))?;
+    let mut stats = view(range, &sum, nodes);
+    if let Some(selected) = selected {
+        Box::pin(selected.add_to(&mut stats, &api)).await?;
+    }
+    let mut response = answer::json(StatusCode::OK, &stats)?;
     answer::name_missing(&mut response, &gathered.missing);
     Ok(response)
 }
 
 /// Points begin at multiples of their length, so that they are the same in each response.
-fn range(window: Option<&str>, step: Option<&str>, now: Timestamp) -> Result<StatsRange, ApiError> {
-    let window = seconds("window", window.unwrap_or("1h"))?;
-    let step = step.map_or(Ok(window.min(60)), |step| seconds("step", step))?;
+fn range(
+    window: Option<&str>,
+    step: Option<&str>,
+    longest: i64,
+    now: Timestamp,
+) -> Result<StatsRange, ApiError> {
+    let window = seconds("window", window.unwrap_or("1h"), longest)?;
+    // Each day of a long window makes a point a minute longer.
+    let usual = window.min(60) * ((window - 1) / limits::STATS_SECONDS + 1);
+    let step = step.map_or(Ok(usual), |step| seconds("step", step, longest))?;
     let points = (window + step - 1) / step;
     if step > window || points > limits::STATS_POINTS {
         let detail = format!(
@@ -90,18 +131,20 @@ fn range(window: Option<&str>, step: Option<&str>, now: Timestamp) -> Result<Sta
     })
 }
 
-fn seconds(name: &str, text: &str) -> Result<i64, ApiError> {
+fn seconds(name: &str, text: &str, longest: i64) -> Result<i64, ApiError> {
     let whole = plan::parse_duration(text)
         .ok()
         .filter(|time| time.subsec_nanos() == 0);
     whole
         .and_then(|time| i64::try_from(time.as_secs()).ok())
-        .filter(|seconds| (1..=limits::STATS_SECONDS).contains(seconds))
+        .filter(|seconds| (1..=longest).contains(seconds))
         .ok_or_else(|| {
-            ApiError::parameter(
-                name,
-                "must be a duration from 1s to 24h, such as 30s, 5m or 1h",
-            )
+            let longest = match longest / limits::STATS_SECONDS {
+                1 => "24h".to_owned(),
+                days => format!("{days}d"),
+            };
+            let rule = format!("must be a duration from 1s to {longest}, such as 30s, 5m or 1h");
+            ApiError::parameter(name, rule)
         })
 }
 
@@ -134,5 +177,6 @@ fn view(range: StatsRange, report: &StatsReport, nodes: Vec<String>) -> Stats {
         since: (report.since > range.start).then_some(Timestamp(report.since * MICROS)),
         points: points.collect(),
         tools: tools.collect(),
+        selection: None,
     }
 }

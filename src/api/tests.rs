@@ -8,6 +8,7 @@ mod changing;
 mod cluster;
 mod documents;
 mod downloads;
+mod figures;
 mod following;
 mod forks;
 mod life;

@@ -2,6 +2,7 @@
 
 mod bulk;
 mod control;
+mod filters;
 mod follow_link;
 mod fork;
 mod fork_key;
@@ -11,6 +12,7 @@ mod messages;
 mod read;
 mod reference;
 mod retry;
+mod score;
 mod send;
 mod show;
 mod waiting;
@@ -26,6 +28,7 @@ use retry::Retry;
 use send::{Answer, Approve, Decide, SendSignal};
 
 pub(super) use bulk::Conditions;
+pub(super) use filters::Filters;
 pub(super) use reference::Reference;
 
 /// List, show and change runs
@@ -38,6 +41,7 @@ pub(super) use reference::Reference;
     crane runs events ID --follow --server http://127.0.0.1:8080\n  \
     crane runs fork last --input price=4 --preview\n  \
     crane runs bulk retry --status failed --expect 41\n  \
+    crane runs score last helpful 1\n  \
     crane runs approve last --comment 'checked the invoice'\n  \
     crane runs signal ID paid --data '{\"cents\": 4200}'\n  \
     CRANE_SERVER=http://127.0.0.1:8080 crane runs list -o ids\n\n\
@@ -86,6 +90,8 @@ pub(super) enum Command {
     /// The run leaves the list of `--unknown-outcomes`. Its status and result stay the same.
     /// To correct a mark, repeat the command with another comment. `crane runs show` prints all marks.
     MarkChecked(control::MarkChecked),
+    /// Keep a number with a run, such as a user's rating
+    Score(score::Arguments),
     /// Start a new run that takes over what this one has done, with another input or plan
     ///
     /// A step that gets the same input as in the source takes its output without a call.
@@ -121,6 +127,7 @@ pub(super) async fn run(command: Command) -> Result<u8, Failure> {
         Command::FollowLink(arguments) => follow_link::print(arguments).await,
         Command::Result(arguments) => read::result(arguments).await,
         Command::Messages(arguments) => messages::print(arguments).await,
+        Command::Score(arguments) => score::run(arguments).await,
         Command::Fork(arguments) => fork::run(arguments).await,
         Command::Bulk(arguments) => bulk::run(arguments).await,
         Command::Erase(arguments) => arguments.run().await,

@@ -21,6 +21,9 @@ pub struct Stats {
     pub points: Vec<StatsPoint>,
     /// The tools that were called in the window, by name.
     pub tools: Vec<ToolStats>,
+    /// With a filter or `by`: the figures of the stored runs that match, whatever the window is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub selection: Option<crate::Selection>,
 }
 
 /// What has happened in one period.

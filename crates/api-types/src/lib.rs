@@ -25,6 +25,7 @@ mod entry;
 mod error;
 mod evaluation;
 mod event;
+mod figures;
 mod files;
 mod follow_link;
 mod fork;
@@ -40,6 +41,7 @@ mod proxy;
 mod replication;
 mod run;
 mod schedule;
+mod score;
 mod steps;
 mod subscription;
 mod supervision;
@@ -74,6 +76,7 @@ pub use evaluation::{
     ExportedCase, MissCall, ReplayMiss,
 };
 pub use event::{Event, EventMessage};
+pub use figures::{Figures, GroupFigures, MeanScore, Selection};
 pub use files::{FileInfo, FileValue};
 pub use follow_link::{FollowLink, FollowMessage, FollowedQuestion, NewFollowLink};
 pub use fork::{ForkPreview, ForkRequest, OneOrMany, RunReplay};
@@ -87,9 +90,10 @@ pub use plan::{StoredPlan, StoredPlanSummary};
 pub use proxy::{ProxyOpening, ProxyProvider, ProxyProviders};
 pub use replication::{ChangedMember, NewMember, Replica, Replication};
 pub use run::{
-    ExecutedStep, NewRun, PartCounts, PlannedStep, Run, RunPlan, RunSummary, StepCounts,
+    ExecutedStep, NewRun, PartCounts, PlannedStep, Run, RunPlan, RunPreview, RunSummary, StepCounts,
 };
 pub use schedule::{PlanRun, Schedule, SkippedTick};
+pub use score::{NewScore, Score};
 pub use steps::{
     PlanOutline, PlannedStepOutline, RunSteps, StepAttempt, StepDetail, StepHistory, StepOutline,
 };

@@ -174,6 +174,9 @@ pub struct Run {
     /// When it ended.
     #[schema(value_type = Option<String>, format = DateTime)]
     pub completed_at: Option<Timestamp>,
+    /// Its scores by name, if it has any. Responses to requests that change a run leave them out.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub scores: BTreeMap<String, crate::Score>,
 }
 
 /// A run without plans, inputs and outputs.
@@ -188,6 +191,12 @@ pub struct RunSummary {
     pub forked_from: Option<RunId>,
     /// Its prompt, else the goal or the name of its plan, else the plan's first steps.
     pub goal: String,
+    /// The name of its plan or workflow, if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub plan_name: Option<String>,
+    /// The beginning of its input and result, if it has either.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub preview: Option<RunPreview>,
     /// Its status.
     #[schema(value_type = RunStatusName)]
     pub status: RunStatus,
@@ -241,6 +250,20 @@ pub struct RunSummary {
     /// When it ended.
     #[schema(value_type = Option<String>, format = DateTime)]
     pub completed_at: Option<Timestamp>,
+    /// Its scores by name, if it has any. Responses to requests that change a run leave them out.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub scores: BTreeMap<String, crate::Score>,
+}
+
+/// The beginning of a run's input and result, each as one line for people. Members that are named like credentials are hidden.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct RunPreview {
+    /// At most 200 characters of its input, unless that is empty or very large.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub input: Option<String>,
+    /// The same of its result.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub result: Option<String>,
 }
 
 /// Steps by status.

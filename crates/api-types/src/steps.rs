@@ -76,6 +76,9 @@ pub struct RunSteps {
     /// When it ended.
     #[schema(value_type = Option<String>, format = DateTime)]
     pub completed_at: Option<Timestamp>,
+    /// Its scores by name, if it has any.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub scores: BTreeMap<String, crate::Score>,
 }
 
 /// A plan without inputs and rules.

@@ -40,6 +40,7 @@ mod erasure;
 mod error;
 mod evaluations;
 mod events;
+mod figures;
 mod files;
 mod follow;
 mod follow_links;
@@ -81,6 +82,7 @@ pub use crane_api_types::{
     StoredPlanSummary, Task, TaskError, TaskErrorKind, ToolDeclaration, WorkerSession,
     WorkflowSettings,
 };
+pub use crane_api_types::{Figures, NewScore, Score, Selection};
 pub use crane_core::Json;
 pub use crane_core::delta::StepDelta;
 pub use error::{Error, Refusal};

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use crane_api_types::NewOutcomeCheck;
 use crane_core::event::WaitKind;
+use crane_core::score::Condition;
 use crane_core::{Json, RunId, RunStatus, Timestamp};
 use reqwest::{StatusCode, Url};
 use serde::de::DeserializeOwned;
@@ -31,6 +32,12 @@ pub struct RunQuery {
     /// Only runs with this string in their prompt, goal, plan name, error or labels, or in the origin of an
     /// unfinished `http` call.
     pub text: Option<String>,
+    /// Only runs with this string in the preview of their input or result.
+    pub content: Option<String>,
+    /// Only runs of the plan or workflow with this name.
+    pub plan: Option<String>,
+    /// Only runs whose scores meet all of these.
+    pub scores: Vec<Condition>,
     /// Only runs that are paused.
     pub paused: bool,
     /// Only runs with a call whose outcome is unknown.
@@ -47,6 +54,54 @@ pub struct RunQuery {
     pub since: Option<Timestamp>,
     /// Only runs that were accepted before.
     pub until: Option<Timestamp>,
+}
+
+impl RunQuery {
+    /// Adds all parameters but those of the page.
+    pub(crate) fn add_filters(&self, url: &mut Url) {
+        let mut pairs = url.query_pairs_mut();
+        if !self.statuses.is_empty() {
+            let names = self.statuses.iter().map(|status| status.as_str());
+            pairs.append_pair("status", &names.collect::<Vec<_>>().join(","));
+        }
+        for (name, value) in &self.labels {
+            pairs.append_pair("label", &format!("{name}={value}"));
+        }
+        for (name, value) in [
+            ("tool", &self.tool),
+            ("text", &self.text),
+            ("id_prefix", &self.id_prefix),
+            ("content", &self.content),
+            ("plan", &self.plan),
+        ] {
+            if let Some(value) = value {
+                pairs.append_pair(name, value);
+            }
+        }
+        for condition in &self.scores {
+            pairs.append_pair("score", &condition.to_string());
+        }
+        if self.paused {
+            pairs.append_pair("paused", "true");
+        }
+        if self.unknown_outcomes {
+            pairs.append_pair("unknown_outcomes", "true");
+        }
+        for kind in &self.waiting_for {
+            pairs.append_pair("waiting_for", kind.as_str());
+        }
+        if let Some(run) = self.parent {
+            pairs.append_pair("parent", &run.to_string());
+        }
+        if let Some(run) = self.forked_from {
+            pairs.append_pair("forked_from", &run.to_string());
+        }
+        for (name, time) in [("since", self.since), ("until", self.until)] {
+            if let Some(time) = time {
+                pairs.append_pair(name, &time.to_string());
+            }
+        }
+    }
 }
 
 /// A page of runs, whole or as summaries.
@@ -161,46 +216,11 @@ impl Client {
             let mut pairs = url.query_pairs_mut();
             pairs.append_pair("limit", &query.limit.to_string());
             pairs.append_pair("offset", &query.offset.to_string());
-            if !query.statuses.is_empty() {
-                let names = query.statuses.iter().map(|status| status.as_str());
-                pairs.append_pair("status", &names.collect::<Vec<_>>().join(","));
-            }
-            for (name, value) in &query.labels {
-                pairs.append_pair("label", &format!("{name}={value}"));
-            }
-            for (name, value) in [
-                ("tool", &query.tool),
-                ("text", &query.text),
-                ("id_prefix", &query.id_prefix),
-            ] {
-                if let Some(value) = value {
-                    pairs.append_pair(name, value);
-                }
-            }
-            if query.paused {
-                pairs.append_pair("paused", "true");
-            }
-            if query.unknown_outcomes {
-                pairs.append_pair("unknown_outcomes", "true");
-            }
-            for kind in &query.waiting_for {
-                pairs.append_pair("waiting_for", kind.as_str());
-            }
-            if let Some(run) = query.parent {
-                pairs.append_pair("parent", &run.to_string());
-            }
-            if let Some(run) = query.forked_from {
-                pairs.append_pair("forked_from", &run.to_string());
-            }
             if let Some(run) = query.before {
                 pairs.append_pair("before", &run.to_string());
             }
-            for (name, time) in [("since", query.since), ("until", query.until)] {
-                if let Some(time) = time {
-                    pairs.append_pair(name, &time.to_string());
-                }
-            }
         }
+        query.add_filters(&mut url);
         let answer = self.repeat(self.0.http.get(url)).await?;
         let header = |name: &str| answer.headers.get(name)?.to_str().ok();
         let total = header("x-total-count").and_then(|total| total.parse().ok());

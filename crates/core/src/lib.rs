@@ -47,6 +47,7 @@ pub mod restart;
 pub mod retry;
 pub mod run;
 pub mod schedule;
+pub mod score;
 #[cfg(test)]
 mod stopwatch;
 pub mod tenant;
@@ -55,6 +56,7 @@ pub mod time;
 pub mod tool;
 pub mod trace;
 mod url;
+pub mod usage;
 pub mod workflow;
 
 pub use cause::Cause;

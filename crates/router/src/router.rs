@@ -5,6 +5,7 @@ mod commands;
 mod download;
 mod erasure;
 mod evaluation;
+mod figures;
 mod held_up;
 mod links;
 mod observe;

@@ -8,21 +8,24 @@
 //!   labels: the same kind of chunks, per label     (key, value) -> runs that carry it
 //!   waits:  the same for runs that ask somebody    kinds of open waits -> runs
 //!   doubts: the same for runs that may have a call with an unknown outcome
+//!   usages: a list beside the slots                plan, tokens and cost
 //!   sorted: a tree of ids, made by the first list by an id prefix
 //! ```
 //!
 //! A list skips whole chunks by their counts, so that totals are exact and a page deep inside a
 //! million runs costs a few thousand additions. A change of status changes two counters and moves
-//! nothing. Only a filter with several labels, or with labels and waits, looks at single runs: at those
-//! of its rarest criterion. One with an id prefix looks at the runs that have the prefix.
+//! nothing. Only a filter with a plan, several labels, or labels and waits looks at single runs: at those
+//! of its rarest criterion. One with an id prefix or with scores looks at the runs that have these.
 //!
 //! What never lives here: locks (the store has one around it), files, events.
 
+mod counted;
 mod labeled;
 mod labels;
 mod list;
 mod order;
 mod slots;
+mod usages;
 mod waits;
 
 use std::collections::BTreeMap;
@@ -31,14 +34,17 @@ use std::sync::OnceLock;
 
 use crane_core::event::Labels;
 use crane_core::run::OpenWaits;
+use crane_core::usage::RunUsage;
 use crane_core::{RunId, RunStatus, Seq};
 use hashbrown::HashTable;
 
 use crate::history::Place;
 use crate::{Summary, Unfinished};
+pub(crate) use counted::Counted;
 use labels::LabelIndex;
 use order::{Mask, Order, Selection};
 use slots::{Row, SlotId, Slots};
+use usages::Usages;
 use waits::WaitIndex;
 
 /// The hash table is divided, so that growing one part never holds up a writer for long.
@@ -62,6 +68,7 @@ pub struct Catalog {
     labels: LabelIndex,
     waits: WaitIndex,
     in_doubt: Order,
+    usages: Usages,
     /// Most nodes are never asked for an id prefix, and their runs do not pay for this index.
     sorted_ids: OnceLock<BTreeMap<RunId, SlotId>>,
 }
@@ -76,6 +83,7 @@ impl Default for Catalog {
             labels: LabelIndex::default(),
             waits: WaitIndex::default(),
             in_doubt: Order::default(),
+            usages: Usages::default(),
             sorted_ids: OnceLock::new(),
         }
     }
@@ -181,6 +189,7 @@ impl Catalog {
         self.unlink(slot);
         self.unindex(slot);
         self.labels.drop_set(self.slots.row(slot).labels);
+        self.usages.set(slot, &RunUsage::default());
         self.slots.free(slot);
         true
     }
@@ -225,7 +234,7 @@ impl Catalog {
         let ids: usize = self.ids.iter().map(HashTable::allocation_size).sum();
         let orders = self.all.memory() + self.labels.memory() + self.waits.memory();
         let sorted = self.sorted_ids.get().map_or(0, BTreeMap::len) * size_of::<(RunId, SlotId)>();
-        ids + sorted + self.slots.memory() + orders + self.in_doubt.memory()
+        ids + sorted + self.slots.memory() + orders + self.in_doubt.memory() + self.usages.memory()
     }
 
     fn find(&self, run: RunId) -> Option<SlotId> {
@@ -241,7 +250,7 @@ impl Catalog {
             true => Box::default(),
             false => self.waits.of(slot),
         };
-        row.summary(waits)
+        row.summary(waits, self.usages.of(slot).clone())
     }
 
     fn put(
@@ -305,6 +314,7 @@ impl Catalog {
     /// Adds a slot, whose row is up to date, to the indexes that depend on its summary.
     fn index(&mut self, slot: SlotId, summary: &Summary) {
         self.waits.insert(&self.slots, slot, &summary.waits);
+        self.usages.set(slot, &summary.usage);
         if !summary.is_certain {
             self.in_doubt.insert(&self.slots, slot);
         }

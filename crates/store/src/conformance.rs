@@ -10,12 +10,14 @@
 mod appends;
 mod clock;
 mod erasure;
+mod figures;
 mod files;
 mod lists;
 mod payloads;
 mod restarts;
 mod rows;
 mod sample;
+mod scores;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,11 +29,13 @@ use futures_core::future::BoxFuture;
 pub use appends::*;
 pub use clock::TestClock;
 pub use erasure::*;
+pub use figures::*;
 pub use files::*;
 pub use lists::*;
 pub use payloads::*;
 pub use restarts::*;
 pub use rows::*;
+pub use scores::*;
 
 use crate::{Append, Error, Fence, RunImage, RunStore, Write, commit};
 use sample::SampleRun;
@@ -61,6 +65,7 @@ macro_rules! conformance_suite {
             a_reopened_run_outlives_its_record_in_history,
             a_file_goes_a_day_after_its_last_run,
             the_mark_of_an_erased_run_is_retired,
+            scores_and_figures_go_with_retention,
         );
     };
     ($open:expr) => {
@@ -109,6 +114,12 @@ macro_rules! conformance_suite {
             a_run_is_either_reopened_or_erased,
             runs_are_found_by_any_of_their_labels,
             a_file_is_erased_with_its_last_run,
+            figures_agree_with_a_plain_count,
+            figures_list_the_most_expensive_groups,
+            scores_are_kept_and_replaced,
+            concurrent_scores_are_all_kept,
+            scores_have_limits,
+            scores_are_erased_with_their_run,
         );
     };
     (@retire $pair:expr; $($name:ident),+ $(,)?) => {

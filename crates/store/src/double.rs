@@ -8,11 +8,14 @@ use std::time::Duration;
 
 use crane_core::payload::PayloadHash;
 use crane_core::run::OpenWaits;
+use crane_core::score::Score;
 use crane_core::{Json, RunId, RunStatus, Seq, ShardId};
 use futures_core::future::BoxFuture;
 use futures_core::stream::BoxStream;
 
+use crate::figures::{Figures, Query};
 use crate::files::FileStore;
+use crate::scores::ByRun;
 use crate::{
     Ack, Error, Fence, Filter, LabelQuery, LabeledRun, Listing, Page, Row, RowQuery, RunImage,
     RunStore, Summary, Table, Unfinished, Write,
@@ -92,6 +95,24 @@ impl<D: Double> RunStore for D {
 
     fn list(&self, filter: Filter, page: Page) -> BoxFuture<'_, Result<Listing, Error>> {
         Double::list(self, filter, page)
+    }
+
+    fn figures(&self, query: Query) -> BoxFuture<'_, Result<Figures, Error>> {
+        self.inner().figures(query)
+    }
+
+    fn scores(&self, runs: Vec<RunId>) -> BoxFuture<'_, Result<ByRun, Error>> {
+        self.inner().scores(runs)
+    }
+
+    fn put_score<'a>(
+        &'a self,
+        run: RunId,
+        changes: u32,
+        name: &'a str,
+        score: &'a Score,
+    ) -> BoxFuture<'a, Result<bool, Error>> {
+        self.inner().put_score(run, changes, name, score)
     }
 
     fn mark_certain(&self, runs: Vec<(RunId, Seq)>) -> BoxFuture<'_, Result<(), Error>> {

@@ -20,7 +20,7 @@ use crate::rows::RowData;
 use crate::{Error, RowQuery, RowWrite, Table};
 
 /// The table of the marks. No tool has such a name.
-static MARKS: LazyLock<Table> = LazyLock::new(|| Table::shared("crane:erased"));
+pub(crate) static MARKS: LazyLock<Table> = LazyLock::new(|| Table::shared("crane:erased"));
 
 /// Which runs to find by their stored labels, in no order. Unlike a list, it hides no kind of run.
 #[derive(Clone, Debug, PartialEq, Eq)]

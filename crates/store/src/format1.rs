@@ -110,6 +110,7 @@ impl From<StoredSummary> for Summary {
             wake_at: stored.wake_at.map(Timestamp),
             waits: Box::default(),
             is_certain: false,
+            usage: Default::default(),
         }
     }
 }

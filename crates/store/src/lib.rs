@@ -32,6 +32,7 @@ pub mod faults;
 #[cfg(not(any(test, feature = "testing")))]
 #[path = "faults/none.rs"]
 mod faults;
+pub mod figures;
 pub mod files;
 mod format1;
 pub mod history;
@@ -45,6 +46,7 @@ mod named;
 pub mod postgres;
 pub mod replicated;
 pub mod rows;
+pub mod scores;
 mod waiter;
 mod waits;
 
@@ -59,6 +61,8 @@ use crane_core::event::{Labels, WaitKind};
 use crane_core::payload::{Payload, PayloadHash};
 use crane_core::run::view::Lineage;
 use crane_core::run::{OpenWaits, Rest};
+use crane_core::score::{Condition, Score};
+use crane_core::usage::RunUsage;
 use crane_core::{Epoch, Json, Record, Round, Run, RunId, RunStatus, Seq, ShardId, Timestamp};
 use futures_core::future::BoxFuture;
 use futures_core::stream::BoxStream;
@@ -105,13 +109,20 @@ pub struct Summary {
     /// all that an older version has written last.
     #[serde(default)]
     pub is_certain: bool,
+    /// What [figures](RunStore::figures) count, as [`Run::usage`] gives it. It is empty if an older version has written
+    /// the run last, and a store need not return it.
+    #[serde(default)]
+    pub usage: RunUsage,
 }
 
 impl Serialize for Summary {
     /// Leaves out the fields at the end that have their default values.
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let has_waits = self.is_certain || !self.waits.is_empty();
-        let count = 6 + usize::from(has_waits) + usize::from(self.is_certain);
+        let has_usage = !self.usage.is_empty();
+        let has_certainty = has_usage || self.is_certain;
+        let has_waits = has_certainty || !self.waits.is_empty();
+        let count =
+            6 + usize::from(has_waits) + usize::from(has_certainty) + usize::from(has_usage);
         let mut fields = serializer.serialize_struct("Summary", count)?;
         fields.serialize_field("seq", &self.seq)?;
         fields.serialize_field("status", &self.status)?;
@@ -122,8 +133,11 @@ impl Serialize for Summary {
         if has_waits {
             fields.serialize_field("waits", &self.waits)?;
         }
-        if self.is_certain {
+        if has_certainty {
             fields.serialize_field("is_certain", &self.is_certain)?;
+        }
+        if has_usage {
+            fields.serialize_field("usage", &self.usage)?;
         }
         fields.end()
     }
@@ -203,6 +217,7 @@ impl Append {
                 wake_at: run.restore_at(),
                 waits: run.count_waits(),
                 is_certain: !run.may_have_unknown_calls(),
+                usage: run.usage(),
             },
             labels,
             events: codec::encode(records),
@@ -274,6 +289,10 @@ pub struct Filter {
     pub forked_from: Option<RunId>,
     /// Only runs whose id, written with hyphens, begins with this text, in any case.
     pub id_prefix: Option<String>,
+    /// Only runs of the plan or workflow with this name. It misses runs that a version without this filter has written.
+    pub plan: Option<String>,
+    /// Only runs whose scores meet all of these.
+    pub scores: Vec<Condition>,
     /// Nobody needs the total, so a store need not count: [`Listing::total`] may be a lower bound. It is above
     /// offset plus limit if the page is not the last.
     pub skips_total: bool,
@@ -351,6 +370,31 @@ pub trait RunStore: fmt::Debug + Send + Sync + 'static {
 
     /// Runs by filter and page, without reading any run's events.
     fn list(&self, filter: Filter, page: Page) -> BoxFuture<'_, Result<Listing, Error>>;
+
+    /// The sums over a selection of runs, without reading any run's events. Runs that change meanwhile count as they
+    /// are before or after.
+    fn figures(&self, _query: figures::Query) -> BoxFuture<'_, Result<figures::Figures, Error>> {
+        let problem = "this store has no figures; implement RunStore::figures";
+        Box::pin(std::future::ready(Err(Error::Unsuitable(problem.into()))))
+    }
+
+    /// The scores of those of the runs that have any.
+    fn scores(&self, _runs: Vec<RunId>) -> BoxFuture<'_, Result<scores::ByRun, Error>> {
+        Box::pin(std::future::ready(Ok(scores::ByRun::new())))
+    }
+
+    /// Sets a score of a run whose scores were changed `changes` times so far; that is durable when this returns.
+    /// `false` if another change was first, or the run is gone. [`scores::set`] is the way to call it.
+    fn put_score<'a>(
+        &'a self,
+        _run: RunId,
+        _changes: u32,
+        _name: &'a str,
+        _score: &'a Score,
+    ) -> BoxFuture<'a, Result<bool, Error>> {
+        let problem = "this store keeps no scores; implement RunStore::put_score";
+        Box::pin(std::future::ready(Err(Error::Unsuitable(problem.into()))))
+    }
 
     /// A hint: each of these runs had no call with an unknown outcome at this event. Unless it has changed since, it is
     /// no longer [in doubt](Summary::is_certain). A store may forget that when it is closed.

@@ -22,6 +22,7 @@ use std::thread;
 use crane_core::ids::SHARD_COUNT;
 use crane_core::payload::PayloadHash;
 use crane_core::run::OpenWaits;
+use crane_core::score::Score;
 use crane_core::{Epoch, Json, RunId, RunStatus, Seq, ShardId};
 use futures_core::future::BoxFuture;
 use futures_core::stream::BoxStream;
@@ -32,8 +33,11 @@ use data::{Data, lock};
 use worker::{Job, Worker};
 
 use crate::catalog::Catalog;
+use crate::figures::scan::{self, InMemory};
+use crate::figures::{Figures, Query};
 use crate::files::FileStore;
 use crate::rows::RowData;
+use crate::scores::{ByRun, receipts};
 use crate::{
     Ack, Error, Fence, Filter, LabelQuery, LabeledRun, Listing, Page, Row, RowQuery, RunImage,
     RunStore, Summary, Table, Unfinished, Write, blocks,
@@ -136,6 +140,13 @@ impl MemoryStore {
     }
 }
 
+impl InMemory for MemoryStore {
+    fn look<T>(&self, look: impl FnOnce(&Catalog, &RowData) -> T) -> T {
+        let data = self.lock();
+        look(&data.catalog, &data.rows)
+    }
+}
+
 impl RunStore for MemoryStore {
     fn submit(&self, write: Write, ack: Ack) {
         self.send(Job::Write(write, ack));
@@ -176,7 +187,27 @@ impl RunStore for MemoryStore {
     }
 
     fn list(&self, filter: Filter, page: Page) -> BoxFuture<'_, Result<Listing, Error>> {
-        future::ready(Ok(self.lock().catalog.list(&filter, page))).boxed()
+        let data = self.lock();
+        let scored = data.rows.scores().select(&filter.scores);
+        future::ready(Ok(data.catalog.list_scored(&filter, &scored, page))).boxed()
+    }
+
+    fn figures(&self, query: Query) -> BoxFuture<'_, Result<Figures, Error>> {
+        Box::pin(async move { Ok(scan::figures(self, &query).await) })
+    }
+
+    fn scores(&self, runs: Vec<RunId>) -> BoxFuture<'_, Result<ByRun, Error>> {
+        future::ready(Ok(receipts::read(&self.lock().rows, &runs))).boxed()
+    }
+
+    fn put_score<'a>(
+        &'a self,
+        run: RunId,
+        changes: u32,
+        name: &'a str,
+        score: &'a Score,
+    ) -> BoxFuture<'a, Result<bool, Error>> {
+        Box::pin(receipts::put(self, run, changes, name, score))
     }
 
     fn mark_certain(&self, runs: Vec<(RunId, Seq)>) -> BoxFuture<'_, Result<(), Error>> {

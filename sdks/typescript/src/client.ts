@@ -13,7 +13,7 @@ import { isYaml, readYaml, type YamlPlan } from './plans.js'
 import { type Call, Transport } from './transport.js'
 import type { Delta, Duration, Event, Message, OpenWait, Plan, Progress, Run, RunSummary, Step } from './values.js'
 import { type BulkPreview, type ForkPreview, type Schedule, type TextEvent, duration, isPayload } from './values.js'
-import type { FollowLink, Priority } from './values.js'
+import type { FollowLink, Priority, Score } from './values.js'
 import { declarationsFor } from './workers.js'
 
 const ENDED = ['completed', 'failed', 'cancelled']
@@ -108,6 +108,12 @@ export interface BulkFilter {
   since?: Date | string
   until?: Date | string
   text?: string
+  /** A part of the preview of the input or result. */
+  content?: string
+  /** The name of the plan or workflow. */
+  plan?: string
+  /** A condition such as `helpful<0.5`. */
+  score?: string | string[]
   tool?: string
   retrying?: boolean
   paused?: boolean
@@ -131,6 +137,12 @@ export interface RunFilter {
   idPrefix?: string
   /** Only the forks of this run. */
   forkedFrom?: RunRef
+  /** A part of the preview of the input or result. */
+  content?: string
+  /** The name of the plan or workflow. */
+  plan?: string
+  /** A condition such as `helpful<0.5`. */
+  score?: string
 }
 
 /** Which question of a step is approved, rejected or answered. */
@@ -228,11 +240,13 @@ export class Client extends Administration {
   }
 
   /** Returns runs, newest first. */
-  async list({ status, labels, limit = 10, before, parent, paused, idPrefix, forkedFrom }: RunFilter = {}): Promise<
-    Run[]
-  > {
+  async list(options: RunFilter = {}): Promise<Run[]> {
+    const { status, labels, limit = 10, before, parent, paused, idPrefix, forkedFrom, content, plan, score } = options
     const filter = {
       status,
+      content,
+      plan,
+      score,
       parent: parent && runId(parent),
       paused: paused?.toString(),
       id_prefix: idPrefix,
@@ -357,6 +371,12 @@ export class Client extends Administration {
   /** Returns a link by which a browser follows the run without a token: its status, text, questions and result. */
   followLink(run: RunRef, { ttl, ...rest }: FollowOptions = {}): Promise<FollowLink> {
     return this.#json('POST', runPath(run, 'follow'), { data: { ...rest, ttl: duration(ttl) }, repeat: true })
+  }
+
+  /** Keeps a number with a run, in place of an earlier one with this name. `true` is 1, and `false` is 0. */
+  score(run: RunRef, name: string, value: number | boolean, { comment }: { comment?: string } = {}): Promise<Score> {
+    const data = { value: typeof value === 'boolean' ? Number(value) : value, comment }
+    return this.#json('PUT', runPath(run, 'scores', name), { data, repeat: true })
   }
 
   /** Returns the conversation of an `agent` or `llm` step so far. */

@@ -23,7 +23,7 @@ export type {
   WorkerTool,
 } from './tool.js'
 export type { Delta, Duration, Event, Message, OpenWait, Plan, Progress, Run, RunSummary, Step } from './values.js'
-export type { Approvers, FollowLink, Priority, Schedule, TextEvent } from './values.js'
+export type { Approvers, FollowLink, Priority, Schedule, Score, TextEvent } from './values.js'
 export { type Running, Worker, type WorkerOptions } from './worker.js'
 export type { BulkPreview, Cap, ForkPreview, HookResponse, RefusedHook, Subscription, Tenant } from './values.js'
 export type { RunOptions, Workflow, WorkflowHook, WorkflowOptions, WorkflowSchedule } from './workflow.js'

@@ -99,6 +99,8 @@ export type ForkPreview = Schemas['ForkPreview']
 export type BulkPreview = Schemas['BulkPreview']
 /** A link by which a browser follows a run. */
 export type FollowLink = Schemas['FollowLink']
+/** A number that is kept with a run. */
+export type Score = Schemas['Score']
 /** A tenant with its load, its oldest wait and today's cost. */
 export type Tenant = Schemas['Tenant']
 /** A limit over all nodes. */

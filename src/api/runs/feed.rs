@@ -14,13 +14,16 @@ use axum::body::Body;
 use axum::extract::{RawQuery, State};
 use axum::http::HeaderMap;
 use axum::response::Response;
+use bytes::Bytes;
 use crane_core::run::view::Search;
-use crane_core::{NodeName, limits};
-use crane_router::ChangeCursor;
+use crane_core::score::Condition;
+use crane_core::{NodeName, RunId, limits};
+use crane_router::{ChangeCursor, RouteError};
 use futures_util::{StreamExt as _, stream};
 use tokio::time::Instant;
 
 use super::list;
+use super::scores::ScoresOfRuns;
 use crate::api::error::ApiError;
 use crate::api::events::{self, LAST_EVENT_ID, Subscriber};
 use crate::api::models;
@@ -44,6 +47,9 @@ const REST: u32 = 4;
         ("parent" = Option<String>, Query, format = "uuid", description = "As for the list of runs"),
         ("label" = Option<Vec<models::LabelFilter>>, Query, description = "As for the list of runs"),
         ("text" = Option<String>, Query, description = "As for the list of runs"),
+        ("content" = Option<String>, Query, description = "As for the list of runs"),
+        ("plan" = Option<String>, Query, description = "As for the list of runs"),
+        ("score" = Option<Vec<models::ScoreFilter>>, Query, description = "As for the list of runs"),
         ("tool" = Option<String>, Query, description = "As for the list of runs"),
         ("retrying" = Option<bool>, Query, description = "As for the list of runs"),
         ("paused" = Option<bool>, Query, description = "As for the list of runs"),
@@ -58,7 +64,7 @@ pub(super) async fn get_feed(
     RawQuery(query): RawQuery,
     headers: HeaderMap,
 ) -> Result<Response, ApiError> {
-    let search = list::search_of(query.as_deref().unwrap_or_default())?;
+    let (search, scores) = list::search_of(query.as_deref().unwrap_or_default())?;
     let cursor = match headers.get(LAST_EVENT_ID) {
         Some(id) => read_cursor(id.as_bytes()).ok_or_else(|| {
             ApiError::header(LAST_EVENT_ID, "must be the id of an event of this stream")
@@ -72,6 +78,7 @@ pub(super) async fn get_feed(
     let feed = Feed {
         api,
         search,
+        scores,
         cursor,
         pause: Duration::ZERO,
         _subscriber: Subscriber::new(),
@@ -102,6 +109,7 @@ fn read_cursor(id: &[u8]) -> Option<ChangeCursor> {
 struct Feed {
     api: Api,
     search: Search,
+    scores: Vec<Condition>,
     cursor: ChangeCursor,
     pause: Duration,
     _subscriber: Subscriber,
@@ -123,19 +131,14 @@ impl Feed {
 
     async fn batch(&mut self) -> String {
         let before = self.id();
-        let (router, search) = (self.api.node.router(), &self.search);
-        let (runs, mut has_gap) = router.reports().changes(&mut self.cursor).await;
-        let begun = Instant::now();
-        let reads = stream::iter(runs).map(|run| router.matching(run, search));
-        let mut reads = reads.buffered(limits::PARALLEL_READS);
-        let mut events = Vec::new();
-        while let Some(read) = reads.next().await {
-            let Ok(summary) = read else {
-                has_gap = true;
-                break;
-            };
-            events.extend(summary.map(|summary| ("run", summary)));
-        }
+        let reports = self.api.node.router().reports();
+        let (runs, mut has_gap) = reports.changes(&mut self.cursor).await;
+        let (begun, mut summaries) = (Instant::now(), Vec::new());
+        has_gap |= self
+            .read(Vec::from_iter(runs), &mut summaries)
+            .await
+            .is_err();
+        let mut events = Vec::from_iter(summaries.into_iter().map(|summary| ("run", summary)));
         events.extend(has_gap.then(|| ("lagged", LAGGED.into())));
         self.pause = (begun.elapsed() * REST).clamp(limits::CHANGE_PAUSE, limits::STREAM_HEARTBEAT);
         let (after, mut frames) = (self.id(), String::new());
@@ -153,6 +156,29 @@ impl Feed {
             );
         }
         frames
+    }
+
+    /// Adds the summaries of those of the runs that match, up to the first that cannot be read.
+    async fn read(
+        &self,
+        mut runs: Vec<RunId>,
+        summaries: &mut Vec<Bytes>,
+    ) -> Result<(), RouteError> {
+        let scores = ScoresOfRuns::read(&self.api, runs.clone()).await?;
+        runs.retain(|run| {
+            self.scores.iter().all(|condition| {
+                let score = scores.of(*run).and_then(|all| all.get(condition.name()));
+                score.is_some_and(|score| condition.admits(score.value))
+            })
+        });
+        let (router, search) = (self.api.node.router(), &self.search);
+        let reads =
+            stream::iter(runs).map(|run| async move { (run, router.matching(run, search).await) });
+        let mut reads = reads.buffered(limits::PARALLEL_READS);
+        while let Some((run, summary)) = reads.next().await {
+            summaries.extend(summary?.map(|summary| scores.add_to(run, summary)));
+        }
+        Ok(())
     }
 
     fn id(&self) -> String {

@@ -9,6 +9,7 @@ use axum::response::Response;
 use bytes::Bytes;
 use crane_core::event::WaitKind;
 use crane_core::run::view::{Lineage, Search, ValueBudget};
+use crane_core::score::Condition;
 use crane_core::{RunId, RunStatus, Timestamp, limits};
 use crane_router::render;
 use crane_router::{ErrorKind, ListedRun};
@@ -16,13 +17,14 @@ use crane_store::{Filter, Page};
 use futures_util::future::try_join_all;
 use tokio::time::Instant;
 
+use super::scores::ScoresOfRuns;
 use crate::api::error::ApiError;
 use crate::api::state::Api;
 use crate::api::{answer, models, query};
 
 /// Lists runs, newest first.
 ///
-/// With `text`, `tool`, `retrying`, `paused`, `unknown_outcomes` or `waiting_for` a request reads a bounded number of runs.
+/// With `text`, `content`, `tool`, `retrying`, `paused`, `unknown_outcomes` or `waiting_for` a request reads a bounded number of runs.
 /// If it has not read all, the response has `x-next`, the page may be short or empty, and the total is a lower bound.
 #[utoipa::path(
     get, path = "/runs", tag = "runs", operation_id = "list_runs",
@@ -33,7 +35,7 @@ use crate::api::{answer, models, query};
         ("before" = Option<String>, Query, format = "uuid",
             description = "Only runs that follow this one in the list; for the next page, name the last run of this one. Unlike with `offset`, no run is missed when new ones are added meanwhile"),
         ("view" = Option<models::View>, Query,
-            description = "`summary` leaves out plans, inputs and outputs"),
+            description = "`summary` leaves out plans, inputs and outputs, but for a preview"),
         ("total" = Option<bool>, Query,
             description = "With `false` the matching runs need not be counted, which is much cheaper on PostgreSQL. `x-total-count` is then a lower bound"),
         ("since" = Option<String>, Query, format = DateTime,
@@ -52,6 +54,12 @@ use crate::api::{answer, models, query};
             description = "Only the forks of this run, child runs included. Forks that a version without this filter has created are not found"),
         ("text" = Option<String>, Query,
             description = "Only runs with this string in their prompt, goal, plan name, error, labels or the origin of an unfinished `http` call, in any case; or whose id begins with these 6 or more characters"),
+        ("content" = Option<String>, Query,
+            description = "Only runs with this string in the preview of their input or result, in any case"),
+        ("plan" = Option<String>, Query,
+            description = "Only runs of the plan or workflow with this name. Runs that a version without this filter has written are not found"),
+        ("score" = Option<Vec<models::ScoreFilter>>, Query,
+            description = "Only runs with a score that meets this condition, such as `helpful<0.5`, with <, <=, >, >= or =; if repeated, all of them"),
         ("tool" = Option<String>, Query,
             description = "Only runs whose plan names this tool, or whose agent has called it"),
         ("retrying" = Option<bool>, Query,
@@ -85,7 +93,9 @@ pub(super) async fn get_runs(
     let (listing, next) = router
         .search(asked.filter, &asked.search, asked.page)
         .await?;
+    let ids = listing.runs.iter().map(|run| run.id).collect();
     let page = Shown {
+        scores: ScoresOfRuns::read_or_none(&api, ids).await,
         api,
         summary: asked.summary,
         budget: ValueBudget::default(),
@@ -113,6 +123,7 @@ pub(super) async fn get_runs(
 /// A page on its way out.
 struct Shown {
     api: Api,
+    scores: ScoresOfRuns,
     /// Whether payloads are left out.
     summary: bool,
     /// What the response still has room for.
@@ -160,7 +171,7 @@ impl Shown {
             false => router.load_stored(run.id, self.budget).await,
         };
         match loaded {
-            Ok(loaded) => Ok(loaded),
+            Ok(loaded) => Ok(loaded.map(|text| self.scores.add_to(run.id, text))),
             Err(error) if matches!(error.kind, ErrorKind::Damaged | ErrorKind::Internal) => {
                 tracing::error!(run_id = %run.id, cause = error.cause, "a listed run cannot be read");
                 let text = render::outline(run.id, &run.outline, &self.api.name, self.summary);
@@ -206,6 +217,7 @@ fn read(query: &str) -> Result<Asked, ApiError> {
                 }
             }
             "label" => query::label(&mut filter.labels, &value)?,
+            "score" => score(&mut filter.scores, &value)?,
             _ => {}
         }
     }
@@ -226,23 +238,51 @@ fn read(query: &str) -> Result<Asked, ApiError> {
         Some("summary") => true,
         Some(_) => return Err(ApiError::parameter("view", "must be summary")),
     };
-    let names = ["text", "tool", "retrying", "paused", "unknown_outcomes"];
-    let [text, tool, retrying, paused, unknown] = query::values(Some(query), names)?;
+    let [plan] = query::values(Some(query), ["plan"])?;
+    filter.plan = plan.filter(|plan| !plan.is_empty());
     Ok(Asked {
-        search: Search {
-            text: text.filter(|text| !text.is_empty()),
-            tool: tool.filter(|tool| !tool.is_empty()),
-            retrying: query::flag("retrying", retrying)?,
-            paused: query::flag("paused", paused)?,
-            unknown_outcomes: query::flag("unknown_outcomes", unknown)?,
-            waiting_for,
-            ..Search::default()
-        },
+        search: read_search(query, waiting_for)?,
         filter,
         page,
         before: run_id("before", before)?,
         summary,
     })
+}
+
+/// The filters for which runs have to be read.
+fn read_search(query: &str, waiting_for: Vec<WaitKind>) -> Result<Search, ApiError> {
+    let texts = query::values(Some(query), ["text", "content", "tool"])?;
+    let [text, content, tool] = texts.map(|text| text.filter(|text| !text.is_empty()));
+    let flags = ["retrying", "paused", "unknown_outcomes"];
+    let [retrying, paused, unknown] = query::values(Some(query), flags)?;
+    Ok(Search {
+        text,
+        content,
+        tool,
+        retrying: query::flag("retrying", retrying)?,
+        paused: query::flag("paused", paused)?,
+        unknown_outcomes: query::flag("unknown_outcomes", unknown)?,
+        waiting_for,
+        ..Search::default()
+    })
+}
+
+/// Adds a condition on a score.
+fn score(conditions: &mut Vec<Condition>, text: &str) -> Result<(), ApiError> {
+    if conditions.len() == limits::RUN_SCORES {
+        let detail = format!("is given more than {} times", limits::RUN_SCORES);
+        return Err(ApiError::parameter("score", detail));
+    }
+    let invalid = |problem: String| ApiError::parameter("score", format!("has an {problem}"));
+    conditions.push(text.parse().map_err(invalid)?);
+    Ok(())
+}
+
+/// All filters of a query.
+pub(in crate::api) fn selection_of(query: &str) -> Result<(Filter, Search), ApiError> {
+    let (mut filter, search) = filters_of(query)?;
+    read_lookups(Some(query), &mut filter)?;
+    Ok((filter, search))
 }
 
 /// Adds the filters that look particular runs up. Only a list has them, and they find child runs too.
@@ -266,20 +306,22 @@ pub(super) fn filters_of(query: &str) -> Result<(Filter, Search), ApiError> {
     read(query).map(|asked| (asked.filter, asked.search))
 }
 
-/// The filters of a query, for runs that no store has selected.
-pub(super) fn search_of(query: &str) -> Result<Search, ApiError> {
+/// The filters of a query, for runs that no store has selected. The caller checks the conditions on scores.
+pub(super) fn search_of(query: &str) -> Result<(Search, Vec<Condition>), ApiError> {
     let Asked { filter, search, .. } = read(query)?;
     let statuses = filter
         .statuses
         .iter()
         .map(|status| status.as_str().to_owned())
         .collect();
-    Ok(Search {
+    let search = Search {
         labels: filter.labels,
         lineage: filter.lineage,
+        plan: filter.plan,
         statuses,
         ..search
-    })
+    };
+    Ok((search, filter.scores))
 }
 
 fn run_id(name: &str, given: Option<String>) -> Result<Option<RunId>, ApiError> {
@@ -347,6 +389,8 @@ mod tests {
             ("label=team", "label"),
             ("label==red", "label"),
             ("label=", "label"),
+            ("score=helpful", "score"),
+            ("score=a<b", "score"),
             ("before=abc", "before"),
             ("since=yesterday", "since"),
             ("until=", "until"),

@@ -7,6 +7,7 @@ use crane_api_types::{RunGraph, StepDetail};
 use crane_core::run::view::{DrawingOptions, ValueBudget};
 use crane_router::Inspection;
 
+use super::scores::ScoresOfRuns;
 use crate::api::answer::{self, Named, NamedInRun};
 use crate::api::error::ApiError;
 use crate::api::state::Api;
@@ -38,10 +39,9 @@ pub(super) async fn get_run(
         Some("steps") => Some(router.inspect(id, Inspection::Outline).await?),
         Some(_) => return Err(ApiError::parameter("view", "must be steps or summary")),
     };
-    Ok(answer::respond(
-        StatusCode::OK,
-        run.ok_or_else(|| ApiError::run_not_found(id))?,
-    ))
+    let run = run.ok_or_else(|| ApiError::run_not_found(id))?;
+    let scores = ScoresOfRuns::read_or_none(&api, vec![id]).await;
+    Ok(answer::respond(StatusCode::OK, scores.add_to(id, run)))
 }
 
 /// Shows a step with its input, output, rules and attempts.

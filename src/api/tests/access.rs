@@ -10,6 +10,7 @@ const CHANGES: &[(&str, &str, Role)] = &[
     ("post", "/runs", Role::Submit),
     ("post", "/runs/{id}/fork", Role::Submit),
     ("post", "/runs/{id}/follow", Role::Submit),
+    ("put", "/runs/{id}/scores/{name}", Role::Submit),
     ("post", "/files", Role::Submit),
     ("post", "/runs/bulk", Role::Operate),
     ("post", "/evals", Role::Operate),

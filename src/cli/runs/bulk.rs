@@ -6,6 +6,7 @@ use clap::Args;
 use crane_api_types::{BulkPreview, BulkRequest};
 use crane_core::bulk::BulkAction;
 use crane_core::event::WaitKind;
+use crane_core::score::Condition;
 use crane_core::{Json, Run, RunId, RunStatus, Timestamp};
 use serde_json::{Value, json};
 
@@ -80,6 +81,21 @@ pub(in crate::cli) struct Conditions {
     /// Only runs that use this tool
     #[arg(long, value_name = "NAME")]
     tool: Option<String>,
+
+    /// Only runs with this string in the preview of their input or result
+    #[arg(long, value_name = "STRING")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    content: Option<String>,
+
+    /// Only runs of the plan or workflow with this name
+    #[arg(long, value_name = "NAME")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    plan: Option<String>,
+
+    /// Only runs with a score that meets this, such as 'helpful<0.5', with <, <=, >, >= or =; may be repeated
+    #[arg(long, value_name = "CONDITION")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    score: Vec<Condition>,
 
     /// Only runs that are paused
     #[arg(long)]

@@ -3,52 +3,20 @@
 use clap::Args;
 use crane_api_types::RunSummary;
 use crane_client::{Page, RunQuery};
-use crane_core::event::WaitKind;
-use crane_core::{RunId, RunStatus, Timestamp};
+use crane_core::RunId;
 
-use super::reference::Reference;
+use super::filters::Filters;
 use super::show;
 use crate::cli::failure::Failure;
 use crate::cli::format::{Format, print_lines};
-use crate::cli::request::{self, status, time};
 use crate::cli::session::{Access, LocalNode};
 use crate::cli::target::Place;
 use crate::output;
 
 #[derive(Debug, Args)]
 pub(crate) struct List {
-    /// Only runs with this status; may be repeated, or separated by commas
-    #[arg(long, value_name = "STATUS", value_delimiter = ',', value_parser = status)]
-    status: Vec<RunStatus>,
-
-    /// Only runs with this label; if repeated, runs that have all of them
-    #[arg(long = "label", value_name = "NAME=VALUE", value_parser = request::label)]
-    labels: Vec<(String, String)>,
-
-    /// Only runs that use this tool
-    #[arg(long, value_name = "NAME")]
-    tool: Option<String>,
-
-    /// Only runs with this string in their prompt, goal, plan name, error or labels, or in the origin of an
-    /// unfinished http call; //HOST:PORT/ selects exactly one host
-    #[arg(long, value_name = "STRING")]
-    text: Option<String>,
-
-    /// Only runs that are paused
-    #[arg(long)]
-    paused: bool,
-
-    /// Only runs with a call whose outcome is unknown
-    #[arg(long)]
-    unknown_outcomes: bool,
-
-    /// Only runs that wait for this, such as breaker, no_worker or approval; may be repeated, or separated by commas
-    #[arg(long, value_name = "KIND", value_delimiter = ',')]
-    waiting_for: Vec<WaitKind>,
-
-    /// Only the child runs of this run, which are left out otherwise
-    #[arg(long, value_name = "ID")]
-    parent: Option<Reference>,
+    #[command(flatten)]
+    filters: Filters,
 
     /// Show at most this many runs, up to 100
     #[arg(long, value_name = "N", default_value_t = 20,
@@ -63,14 +31,6 @@ pub(crate) struct List {
     #[arg(long, value_name = "ID")]
     before: Option<RunId>,
 
-    /// Only runs accepted at this time or later, such as 2026-01-31T08:00:00Z
-    #[arg(long, value_name = "TIME", value_parser = time)]
-    since: Option<Timestamp>,
-
-    /// Only runs accepted before this time
-    #[arg(long, value_name = "TIME", value_parser = time)]
-    until: Option<Timestamp>,
-
     /// How to print it
     #[arg(short, long, value_enum, value_name = "FORMAT", default_value_t)]
     output: Format,
@@ -81,29 +41,18 @@ pub(crate) struct List {
 
 pub(super) async fn run(arguments: List) -> Result<u8, Failure> {
     let target = arguments.place.find()?;
-    let mut query = RunQuery {
-        statuses: arguments.status,
-        labels: arguments.labels,
-        tool: arguments.tool,
-        text: arguments.text,
-        paused: arguments.paused,
-        unknown_outcomes: arguments.unknown_outcomes,
-        waiting_for: arguments.waiting_for,
-        limit: usize::from(arguments.limit),
-        offset: arguments.offset,
-        before: arguments.before,
-        since: arguments.since,
-        until: arguments.until,
-        ..RunQuery::default()
-    };
+    let (limit, offset) = (usize::from(arguments.limit), arguments.offset);
     let read = target.open(Access::Read, async |connection| {
         let (client, unfinished) = (
             &connection.client,
             connection.local.map(LocalNode::unfinished),
         );
-        if let Some(parent) = &arguments.parent {
-            query.parent = Some(parent.find(client).await?);
-        }
+        let query = RunQuery {
+            limit,
+            offset,
+            before: arguments.before,
+            ..arguments.filters.query(client).await?
+        };
         if arguments.output != Format::Json {
             return Ok((client.summaries(&query).await?, Vec::new(), unfinished));
         }
@@ -130,7 +79,7 @@ pub(super) async fn run(arguments: List) -> Result<u8, Failure> {
         Format::Table if page.runs.is_empty() => output::note(why_empty(page.total, page.next)),
         Format::Table => {
             output::print(&show::list(&page.runs))?;
-            note_next_page(&page, &query);
+            note_next_page(&page, limit, offset);
             if let Some(count) = unfinished
                 && page.runs.iter().any(|run| !run.status.is_ended())
             {
@@ -157,11 +106,11 @@ fn why_empty(total: usize, next: Option<RunId>) -> &'static str {
     }
 }
 
-fn note_next_page(page: &Page<RunSummary>, query: &RunQuery) {
+fn note_next_page(page: &Page<RunSummary>, limit: usize, offset: usize) {
     let (total, shown) = (page.total, page.runs.len());
-    if shown == query.limit
+    if shown == limit
         && page.next.is_none()
-        && query.offset + shown < total
+        && offset + shown < total
         && let Some(last) = page.runs.last().map(|run| run.run_id)
     {
         output::note(&format!(

@@ -94,10 +94,10 @@ pub(super) async fn show(Show { one, step, all }: Show) -> Result<u8, Failure> {
                 let option = target.option();
                 let mut hints = Box::pin(waiting::hints(&run, client, &option)).await;
                 hints.extend(Box::pin(show::traces::hint(&run, client, &option)).await);
-                Ok((run, fork, hints))
+                Ok((run, client.summary(id).await?.scores, fork, hints))
             });
-            let (run, fork, hints) = read.await?;
-            output::print(&show::run(&run, all))?;
+            let (run, scores, fork, hints) = read.await?;
+            output::print(&show::run(&run, &scores, all))?;
             watch::advise(&run, &target, fork);
             hints.iter().for_each(|hint| output::note(hint));
         }

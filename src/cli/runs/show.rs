@@ -6,6 +6,8 @@ mod models;
 mod step;
 pub(super) mod traces;
 
+use std::collections::BTreeMap;
+
 use crane_actors::clock::Clock;
 use crane_api_types as api;
 use crane_core::plan::Step;
@@ -41,10 +43,19 @@ pub(super) fn list(runs: &[api::RunSummary]) -> String {
         "CREATED",
         "TOOK",
         "WAITS FOR",
+        "SCORES",
         "GOAL",
+        "PREVIEW",
     ];
     let mut table = Table::new(columns).optional(&["TOOK", "CREATED"]);
+    let goal_chars = match runs.iter().any(|run| run.preview.is_some()) {
+        true => CELL_CHARS / 2,
+        false => CELL_CHARS,
+    };
     for run in runs {
+        let scores = run.scores.iter();
+        let scores = Vec::from_iter(scores.map(|(name, score)| format!("{name}={}", score.value)));
+        let goal = one_line(&run.goal, goal_chars);
         let steps = run.steps;
         let done = steps.completed + steps.skipped;
         let all =
@@ -57,11 +68,33 @@ pub(super) fn list(runs: &[api::RunSummary]) -> String {
             seconds(run.created_at),
             took(run.created_at, run.completed_at),
             one_line(&wait.unwrap_or_default(), waits::REASON_CHARS),
-            one_line(&goal_or_error(&run.goal, run.error.as_deref()), CELL_CHARS),
+            one_line(&scores.join(" "), CELL_CHARS / 2),
+            one_line(&goal_or_error(&goal, run.error.as_deref()), CELL_CHARS),
+            run.preview.as_ref().map(preview).unwrap_or_default(),
         ]);
     }
-    table.remove_if_empty("WAITS FOR");
+    for column in ["WAITS FOR", "SCORES", "PREVIEW"] {
+        table.remove_if_empty(column);
+    }
     table.render()
+}
+
+/// The beginning of an input, and behind an arrow that of the result.
+fn preview(preview: &api::RunPreview) -> String {
+    let cut = |text: &String| one_line(text, CELL_CHARS / 2);
+    let result = preview
+        .result
+        .iter()
+        .map(|text| format!("-> {}", cut(text)));
+    Vec::from_iter(preview.input.iter().map(cut).chain(result)).join(" ")
+}
+
+/// A score with who has given it, and why.
+fn score(name: &str, score: &api::Score) -> String {
+    let mut text = format!("{name}={}", score.value);
+    text.extend(score.by.iter().flat_map(|by| [" by ", by]));
+    text.extend(score.comment.iter().flat_map(|comment| [": ", comment]));
+    one_line(&text, usize::MAX)
 }
 
 /// What a list adds to the status of a run with so many calls whose outcome is unknown.
@@ -98,14 +131,14 @@ fn goal(run: &Run) -> String {
 }
 
 /// One run and its steps, or some of them unless `all` are asked for.
-pub(super) fn run(run: &Run, all: bool) -> String {
+pub(super) fn run(run: &Run, scores: &BTreeMap<String, api::Score>, all: bool) -> String {
     let mut lines = Vec::new();
     let mut line = |name: &str, value: String| {
         let text = format!("{name:<10} {value}");
         match name {
             _ if value.is_empty() => {}
             // Its end often has the cause, and what to do.
-            "error" | "checked" | "withdrawn" => lines.push(text),
+            "error" | "checked" | "withdrawn" | "score" => lines.push(text),
             _ => lines.push(fitted(&text)),
         }
     };
@@ -135,16 +168,9 @@ pub(super) fn run(run: &Run, all: bool) -> String {
         line("input", one_line(accepted.input.as_str(), CELL_CHARS));
     }
     line("created", run.created_at.to_string());
-    line(
-        "started",
-        run.started_at.map(|at| at.to_string()).unwrap_or_default(),
-    );
-    line(
-        "completed",
-        run.completed_at
-            .map(|at| at.to_string())
-            .unwrap_or_default(),
-    );
+    let time = |at: Option<Timestamp>| at.map(|at| at.to_string()).unwrap_or_default();
+    line("started", time(run.started_at));
+    line("completed", time(run.completed_at));
     line("took", took(run.created_at, run.completed_at));
     if run.round.0 > 1 {
         line("round", run.round.to_string());
@@ -165,6 +191,9 @@ pub(super) fn run(run: &Run, all: bool) -> String {
     }
     if let Some(result) = &run.result {
         line("result", payload(result));
+    }
+    for (name, given) in scores {
+        line("score", score(name, given));
     }
     if !run.steps.is_empty() {
         lines.extend(steps(run, all));

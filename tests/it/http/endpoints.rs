@@ -37,6 +37,13 @@ const ALL: &[(&str, &str, &str, &str, u16)] = &[
     ),
     // The stream itself never ends.
     ("GET", "/runs/events", "/runs/events?status=none", "", 400),
+    (
+        "PUT",
+        "/runs/{id}/scores/{name}",
+        "/runs/ID/scores/helpful",
+        r#"{"value":1}"#,
+        200,
+    ),
     ("GET", "/stats", "/stats", "", 200),
     ("GET", "/audit", "/audit", "", 200),
     ("GET", "/refused-hooks", "/refused-hooks", "", 200),

@@ -9,6 +9,7 @@ mod link;
 mod notices;
 mod origin;
 mod outline;
+mod preview;
 pub mod read;
 mod replay;
 mod search;

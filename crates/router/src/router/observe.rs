@@ -232,6 +232,17 @@ fn summary_matches(summary: &[u8], search: &Search) -> bool {
     !summary.is_empty()
         && (search.waiting_for.is_empty() || wait_kind(summary).is_some_and(is_wanted))
         && search.unknown_outcomes.is_none_or(is_as_asked)
+        && has_plan_and_content(summary, search)
+}
+
+fn has_plan_and_content(summary: &[u8], search: &Search) -> bool {
+    if search.plan.is_none() && search.content.is_none() {
+        return true;
+    }
+    let summary: Value = serde_json::from_slice(summary).unwrap_or_default();
+    let previews = ["input", "result"].map(|value| summary["preview"][value].as_str());
+    (search.plan.as_deref()).is_none_or(|plan| summary["plan_name"] == plan)
+        && search.admits_previews(previews.into_iter().flatten())
 }
 
 /// What a run waits for, according to the JSON of its summary.

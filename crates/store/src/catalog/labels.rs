@@ -87,6 +87,12 @@ impl LabelIndex {
             .collect()
     }
 
+    /// The value that a set has for a key.
+    pub(super) fn value(&self, set: Option<SetId>, key: &str) -> Option<&str> {
+        let mut labels = self.set(set).iter().map(|id| &self.labels[*id as usize]);
+        Some(&labels.find(|label| *label.key == *key)?.value)
+    }
+
     /// The numbers of these labels, each once; `None` when no run carries one of them.
     pub(super) fn ids(&self, labels: &[(String, String)]) -> Option<Vec<LabelId>> {
         let mut ids = labels
@@ -139,7 +145,8 @@ impl LabelIndex {
         set.map_or(&[], |set| &self.sets[index(set)])
     }
 
-    fn find(&self, key: &str, value: &str) -> Option<LabelId> {
+    /// The number of a label, if any run carries it.
+    pub(super) fn find(&self, key: &str, value: &str) -> Option<LabelId> {
         let hash = self.hasher.hash_one((key, value));
         let same = |id: &LabelId| {
             let label = &self.labels[*id as usize];

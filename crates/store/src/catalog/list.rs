@@ -6,25 +6,33 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
+use crane_core::RunId;
+
 use super::Catalog;
 use super::labels::LabelId;
 use super::order::{Mask, Order, Selection};
-use super::slots::{Row, SlotId};
+use super::slots::SlotId;
 use crate::waits::WaitKinds;
 use crate::{Filter, Listing, Page, id_prefix};
 
 /// What is compared run by run.
-#[derive(Clone, Copy, Default)]
-struct Rest<'a> {
-    labels: &'a [LabelId],
+#[derive(Clone, Copy)]
+pub(super) struct Rest<'a> {
+    pub(super) labels: &'a [LabelId],
     /// A wait of one of these kinds; without any the run need not wait.
-    waits: WaitKinds,
+    pub(super) waits: WaitKinds,
+    pub(super) plan: Option<&'a str>,
 }
 
 impl Catalog {
     /// A page of the runs that match `filter`, ordered by (created_at, run_id) descending, and how
-    /// many match in all.
+    /// many match in all. The catalog knows no scores, so no run meets a condition on them.
     pub fn list(&self, filter: &Filter, page: Page) -> Listing {
+        self.list_scored(filter, &[], page)
+    }
+
+    /// The same, where `scored` are the runs that meet the filter's conditions on scores, if it has any.
+    pub(crate) fn list_scored(&self, filter: &Filter, scored: &[RunId], page: Page) -> Listing {
         let (mask, selection) = (Mask::of(&filter.statuses), Selection::of(filter));
         let Some(mut labels) = self.labels.ids(&filter.stored_labels()) else {
             return Listing::default();
@@ -35,23 +43,38 @@ impl Catalog {
         let waiting = self.waits.orders(waits);
         let counts = waiting.iter().map(|order| order.count(mask));
         let all_waiting: usize = counts.sum();
-        let (total, slots) = match rarest {
-            _ if filter.id_prefix.is_some() => {
-                let labels = &labels[..];
-                self.select_by_id(filter, Rest { labels, waits }, page)
+        let (labels, plan) = (&labels[..], filter.plan.as_deref());
+        let rest = Rest {
+            labels,
+            waits,
+            plan,
+        };
+        let ids = filter.id_prefix.as_deref().map(id_prefix::range);
+        let (total, slots) = match (rarest, ids) {
+            (_, Some(None)) => (0, Vec::new()),
+            (_, ids) if !filter.scores.is_empty() => {
+                let ids = ids.flatten();
+                let has_prefix = |run: &&RunId| ids.as_ref().is_none_or(|ids| ids.contains(*run));
+                let slots = scored
+                    .iter()
+                    .filter(has_prefix)
+                    .filter_map(|run| self.find(*run));
+                self.select_among(slots, filter, rest, page)
             }
-            _ if filter.in_doubt => {
-                let labels = &labels[..];
-                self.select(&self.in_doubt, selection, Rest { labels, waits }, page)
+            (_, Some(Some(ids))) => {
+                // Ids that sort by time come newest first, so that few of them change the heap.
+                let slots = self.sorted_ids().range(ids).rev().map(|(_, slot)| *slot);
+                self.select_among(slots, filter, rest, page)
             }
-            Some(order) if filter.waits.is_empty() || order.count(mask) < all_waiting => {
+            _ if filter.in_doubt => self.select(&self.in_doubt, selection, rest, page),
+            (Some(order), None) if filter.waits.is_empty() || order.count(mask) < all_waiting => {
                 let labels = &labels[1..];
-                self.select(order, selection, Rest { labels, waits }, page)
+                self.select(order, selection, Rest { labels, ..rest }, page)
             }
-            None if filter.waits.is_empty() => {
-                self.select(&self.all, selection, Rest::default(), page)
+            (None, None) if filter.waits.is_empty() => {
+                self.select(&self.all, selection, rest, page)
             }
-            _ => self.select_each(&waiting, selection, &labels, page),
+            _ => self.select_each(&waiting, selection, rest, page),
         };
         let run = |slot: SlotId| (self.slots.row(slot).run, self.summary(slot));
         Listing {
@@ -68,7 +91,7 @@ impl Catalog {
         rest: Rest<'_>,
         page: Page,
     ) -> (usize, Vec<SlotId>) {
-        if rest.labels.is_empty() && rest.waits.is_empty() {
+        if rest.labels.is_empty() && rest.waits.is_empty() && rest.plan.is_none() {
             let total = order.count_within(&self.slots, selection);
             return (total, order.page(&self.slots, selection, page));
         }
@@ -76,7 +99,7 @@ impl Catalog {
         let mut hits = Vec::new();
         for slot in order.descending(&self.slots, selection) {
             let row = self.slots.row(slot);
-            if !self.meets(row, rest) {
+            if !self.meets(slot, rest) {
                 continue;
             }
             total += 1;
@@ -92,24 +115,28 @@ impl Catalog {
         (total, hits)
     }
 
-    fn meets(&self, row: &Row, rest: Rest<'_>) -> bool {
+    pub(super) fn meets(&self, slot: SlotId, rest: Rest<'_>) -> bool {
+        let row = self.slots.row(slot);
         let has_waits = rest.waits.is_empty() || rest.waits.meets(row.waits);
-        has_waits && self.labels.has_all(row.labels, rest.labels)
+        let has_plan = rest.plan.is_none() || rest.plan == self.usages.of(slot).plan.as_deref();
+        has_waits && has_plan && self.labels.has_all(row.labels, rest.labels)
     }
 
-    /// How many of the runs with the filter's id prefix match, and a page of them.
-    fn select_by_id(&self, filter: &Filter, rest: Rest<'_>, page: Page) -> (usize, Vec<SlotId>) {
-        let Some(ids) = filter.id_prefix.as_deref().and_then(id_prefix::range) else {
-            return (0, Vec::new());
-        };
+    /// How many of these runs match, and a page of them.
+    fn select_among(
+        &self,
+        slots: impl Iterator<Item = SlotId>,
+        filter: &Filter,
+        rest: Rest<'_>,
+        page: Page,
+    ) -> (usize, Vec<SlotId>) {
         let selection = Selection::of(filter);
         let wanted = page.offset.saturating_add(page.limit);
         let (mut total, mut newest) = (0, BinaryHeap::new());
-        // Ids that sort by time come newest first, so that few of them change the heap.
-        for (_, &slot) in self.sorted_ids().range(ids).rev() {
+        for slot in slots {
             let row = self.slots.row(slot);
             let is_excluded = filter.in_doubt && row.is_certain;
-            if is_excluded || !selection.has(&self.slots, slot) || !self.meets(row, rest) {
+            if is_excluded || !selection.has(&self.slots, slot) || !self.meets(slot, rest) {
                 continue;
             }
             total += 1;
@@ -132,12 +159,12 @@ impl Catalog {
         &self,
         orders: &[&Order],
         selection: Selection,
-        labels: &[LabelId],
+        rest: Rest<'_>,
         page: Page,
     ) -> (usize, Vec<SlotId>) {
         let rest = Rest {
-            labels,
-            ..Rest::default()
+            waits: WaitKinds::default(),
+            ..rest
         };
         let top = Page {
             offset: 0,

@@ -95,7 +95,7 @@ impl Selection {
         }
     }
 
-    fn before(mut self, place: Option<Position>) -> Self {
+    pub(super) fn before(mut self, place: Option<Position>) -> Self {
         self.to = match (self.to, place) {
             (Some(to), Some(place)) => Some(to.min(place)),
             (to, place) => to.or(place),

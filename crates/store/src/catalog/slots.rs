@@ -2,6 +2,7 @@
 //! line.
 
 use crane_core::run::OpenWaits;
+use crane_core::usage::RunUsage;
 use crane_core::{Round, RunId, RunStatus, Seq, Timestamp};
 
 use super::labels::SetId;
@@ -74,17 +75,22 @@ impl Row {
         self.is_certain = summary.is_certain;
     }
 
-    /// The summary of the run; its open waits are not in the row.
-    pub(super) fn summary(&self, waits: Box<[OpenWaits]>) -> Summary {
+    pub(super) fn completed_at(&self) -> Option<Timestamp> {
+        Some(self.completed_at).filter(|at| *at != NEVER)
+    }
+
+    /// The summary of the run; its open waits and its usage are not in the row.
+    pub(super) fn summary(&self, waits: Box<[OpenWaits]>, usage: RunUsage) -> Summary {
         Summary {
             seq: Seq(u64::from(self.seq)),
             status: self.status,
             round: Round(self.round),
             created_at: self.created_at,
-            completed_at: Some(self.completed_at).filter(|at| *at != NEVER),
+            completed_at: self.completed_at(),
             wake_at: Some(self.wake_at).filter(|at| *at != NEVER),
             waits,
             is_certain: self.is_certain,
+            usage,
         }
     }
 

@@ -35,6 +35,7 @@ fn summary(created_at: i64, status: RunStatus) -> Summary {
         wake_at: (status == RunStatus::Waiting).then_some(Timestamp(created_at + 9)),
         waits: Box::default(),
         is_certain: true,
+        usage: Default::default(),
     }
 }
 

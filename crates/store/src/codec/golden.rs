@@ -309,6 +309,7 @@ fn summary(status: RunStatus) -> Summary {
         wake_at: (status == RunStatus::Waiting).then_some(Timestamp(-1)),
         waits: Box::default(),
         is_certain: false,
+        usage: Default::default(),
     }
 }
 
@@ -376,10 +377,20 @@ fn summaries_labels_and_writes_have_the_bytes_they_always_had() {
     let mut certain = summary(RunStatus::Running);
     certain.is_certain = true;
     let certain = ("summary_certain".to_owned(), certain);
+    let mut spending = summary(RunStatus::Completed);
+    let spent = crane_core::usage::Consumption {
+        tokens: 300,
+        input_tokens: 200,
+        output_tokens: 100,
+        cost: 5_000_000,
+    };
+    spending.usage.plan = Some("support".into());
+    spending.usage.models = Box::new([(Some("smart".into()), spent), (None, spent)]);
+    let spending = ("summary_usage".to_owned(), spending);
     for (name, summary) in RunStatus::ALL
         .map(named)
         .into_iter()
-        .chain([asking, certain])
+        .chain([asking, certain, spending])
     {
         check(
             missing,

@@ -245,6 +245,7 @@ impl SampleRun {
             wake_at: self.wake_at,
             waits: self.waits.clone(),
             is_certain: self.is_certain,
+            usage: Default::default(),
         }
     }
 

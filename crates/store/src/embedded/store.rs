@@ -9,6 +9,7 @@ use std::thread::{self, JoinHandle};
 use crane_core::ids::SHARD_COUNT;
 use crane_core::payload::PayloadHash;
 use crane_core::run::OpenWaits;
+use crane_core::score::Score;
 use crane_core::{Json, RunId, RunStatus, Seq, ShardId};
 use futures_core::future::BoxFuture;
 use futures_core::stream::BoxStream;
@@ -19,7 +20,12 @@ use super::queue::{Job, Task, Waiter};
 use super::readers::{self, Request};
 use super::shared::Shared;
 use super::{backup, lock, read, write};
+use crate::catalog::Catalog;
+use crate::figures::scan::{self, InMemory};
+use crate::figures::{Figures, Query};
 use crate::files::FileStore;
+use crate::rows::RowData;
+use crate::scores::{ByRun, receipts};
 use crate::{
     Ack, Backup, Error, Fence, Filter, LabelQuery, LabeledRun, Listing, Page, Row, RowQuery,
     RunImage, RunStore, Summary, Table, Unfinished, Write,
@@ -50,6 +56,13 @@ impl Drop for EmbeddedStore {
             // As in the checkpointer: sled flushes when it is dropped, and dead processes do not.
             std::mem::forget(lock(&self.shared.snapshots).take());
         }
+    }
+}
+
+impl InMemory for EmbeddedStore {
+    fn look<T>(&self, look: impl FnOnce(&Catalog, &RowData) -> T) -> T {
+        let catalog = read(&self.shared.catalog);
+        look(&catalog, &lock(&self.shared.rows).data)
     }
 }
 
@@ -101,8 +114,31 @@ impl RunStore for EmbeddedStore {
     }
 
     fn list(&self, filter: Filter, page: Page) -> BoxFuture<'_, Result<Listing, Error>> {
-        let listing = read(&self.shared.catalog).list(&filter, page);
+        let scored = match filter.scores.is_empty() {
+            true => Vec::new(),
+            false => lock(&self.shared.rows).data.scores().select(&filter.scores),
+        };
+        let listing = read(&self.shared.catalog).list_scored(&filter, &scored, page);
         Box::pin(std::future::ready(Ok(listing)))
+    }
+
+    fn figures(&self, query: Query) -> BoxFuture<'_, Result<Figures, Error>> {
+        Box::pin(async move { Ok(scan::figures(self, &query).await) })
+    }
+
+    fn scores(&self, runs: Vec<RunId>) -> BoxFuture<'_, Result<ByRun, Error>> {
+        let scores = receipts::read(&lock(&self.shared.rows).data, &runs);
+        Box::pin(std::future::ready(Ok(scores)))
+    }
+
+    fn put_score<'a>(
+        &'a self,
+        run: RunId,
+        changes: u32,
+        name: &'a str,
+        score: &'a Score,
+    ) -> BoxFuture<'a, Result<bool, Error>> {
+        Box::pin(receipts::put(self, run, changes, name, score))
     }
 
     fn mark_certain(&self, runs: Vec<(RunId, Seq)>) -> BoxFuture<'_, Result<(), Error>> {

@@ -30,6 +30,7 @@ fn finished(number: u8, round: u32, payload: usize) -> FinishedRun {
             wake_at: None,
             waits: Box::default(),
             is_certain: true,
+            usage: Default::default(),
         },
         labels: if number.is_multiple_of(2) {
             labels

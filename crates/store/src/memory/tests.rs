@@ -51,6 +51,7 @@ fn first(run: RunId, epoch: Epoch) -> Write {
             wake_at: None,
             waits: Box::default(),
             is_certain: true,
+            usage: Default::default(),
         },
         labels: None,
         payloads: Vec::new(),

@@ -10,6 +10,7 @@ use super::data::{Data, lock};
 use crate::{Ack, Error, Write};
 
 /// What the store's thread is asked for.
+#[expect(clippy::large_enum_variant, reason = "nearly all jobs are writes")]
 pub(super) enum Job {
     Write(Write, Ack),
     Probe(Ack),

@@ -11,6 +11,7 @@ use crane_core::run::OpenWaits;
 use crane_core::{Epoch, RunId, Seq, limits};
 use serde_json::Value;
 
+use super::figures::UsageColumns;
 use super::payloads::PayloadColumns;
 use super::queue::{Job, Task, Waiter};
 use super::types::{Time, Uuid, big, status_number, to_text};
@@ -244,6 +245,7 @@ pub(crate) struct Columns<'a> {
     pub(crate) wait_kinds: Vec<Option<i16>>,
     pub(crate) waits: Vec<Option<String>>,
     pub(crate) certain: Vec<bool>,
+    pub(crate) usages: UsageColumns<'a>,
     pub(crate) payloads: PayloadColumns<'a>,
 }
 
@@ -271,6 +273,7 @@ impl<'a> Columns<'a> {
             columns.wait_kinds.push(kinds);
             columns.waits.push(waits);
             columns.certain.push(summary.is_certain);
+            columns.usages.push(&summary.usage);
             for append in &row.with_payloads {
                 columns.payloads.add_append(append);
             }

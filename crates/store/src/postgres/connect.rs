@@ -174,6 +174,10 @@ impl Connector {
                  SET enable_hashjoin = off; SET enable_mergejoin = off;",
             );
         }
+        if matches!(purpose, Purpose::Read) {
+            // Figures of some hundred groups stay in memory.
+            settings.push_str("SET work_mem = '32MB';");
+        }
         settings
     }
 }

@@ -15,7 +15,7 @@ use crate::waits::WaitKinds;
 use crate::{Error, Filter, Listing, Page, id_prefix};
 
 const IS_CHILD: &str = r#"labels @> '{"=child": ""}'"#;
-const COLUMNS: &str = "run_id, status, round, created_at, completed_at, wake_at, waits, wait_kinds, labels, seq, certain_seq";
+const COLUMNS: &str = "run_id, status, round, created_at, completed_at, wake_at, waits, wait_kinds, labels, seq, certain_seq, plan";
 
 /// A page of the runs that match.
 pub(crate) async fn list(shared: &Shared, filter: &Filter, page: Page) -> Result<Listing, Error> {
@@ -23,7 +23,7 @@ pub(crate) async fn list(shared: &Shared, filter: &Filter, page: Page) -> Result
     let Some(text) = statement(filter, page, shared.tenant_index.as_ref(), &mut values) else {
         return Ok(Listing::default());
     };
-    let params: Vec<&(dyn ToSql + Sync)> = values.0.iter().map(|value| &**value as _).collect();
+    let params = values.params();
     let mut listing = Listing::default();
     for row in &query(shared, "list", &text, &params).await? {
         let read = || {
@@ -53,8 +53,12 @@ pub(crate) async fn list(shared: &Shared, filter: &Filter, page: Page) -> Result
 pub(super) struct Values(pub(super) Vec<Box<dyn ToSql + Send + Sync>>);
 
 impl Values {
+    pub(super) fn params(&self) -> Vec<&(dyn ToSql + Sync)> {
+        self.0.iter().map(|value| &**value as _).collect()
+    }
+
     /// Returns the value's name in the statement.
-    fn add(&mut self, value: impl ToSql + Send + Sync + 'static) -> String {
+    pub(super) fn add(&mut self, value: impl ToSql + Send + Sync + 'static) -> String {
         self.0.push(Box::new(value));
         format!("${}", self.0.len())
     }
@@ -112,8 +116,8 @@ pub(super) fn statement(
     ))
 }
 
-/// What a row of `runs` must meet; `None` if the filter has two values for one label.
-fn conditions(
+/// What a row of `runs` must meet, but for its id and for being no child; `None` if the filter has two values for one label.
+pub(super) fn conditions(
     filter: &Filter,
     tenants: Option<&TenantIndex>,
     values: &mut Values,
@@ -155,6 +159,19 @@ fn conditions(
     }
     if filter.in_doubt {
         all.push("certain_seq IS DISTINCT FROM seq".to_owned());
+    }
+    if let Some(plan) = &filter.plan {
+        all.push(format!("plan = {}", values.add(to_text(plan).into_owned())));
+    }
+    for score in &filter.scores {
+        let (name, number) = (
+            values.add(score.name().to_owned()),
+            values.add(score.number()),
+        );
+        all.push(format!(
+            "run_id IN (SELECT run_id FROM run_scores WHERE name = {name} AND value {} {number})",
+            score.operator().as_str()
+        ));
     }
     Some(all)
 }

@@ -41,6 +41,7 @@ const ADDITIONS: &[(&str, &str)] = &[
     ("runs_in_doubt", include_str!("migrations/doubts.sql")),
     ("file_chunks", include_str!("migrations/files.sql")),
     ("erased_runs", include_str!("migrations/erasure.sql")),
+    ("run_scores", include_str!("migrations/figures.sql")),
 ];
 
 /// Key of the advisory lock: `crane` as a number.

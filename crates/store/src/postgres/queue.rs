@@ -13,6 +13,7 @@ use crate::Write;
 pub(crate) use crate::waiter::Waiter;
 
 /// What is asked of a writer.
+#[expect(clippy::large_enum_variant, reason = "nearly all tasks are writes")]
 pub(crate) enum Task {
     /// What a caller submitted.
     Write(Write),

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use crane_core::event::{Labels, WaitKind};
 use crane_core::run::OpenWaits;
+use crane_core::usage::RunUsage;
 use crane_core::{Json, Round, RunId, Seq, ShardId, Timestamp, limits};
 
 use super::connect::{Params, Purpose, within};
@@ -137,6 +138,7 @@ fn summary_of(row: &tokio_postgres::Row, first: usize, seq: Seq) -> Result<Summa
         wake_at: time(4)?,
         waits: waits.unwrap_or_default(),
         is_certain: row.try_get("is_certain")?,
+        usage: RunUsage::default(),
     })
 }
 

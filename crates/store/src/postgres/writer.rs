@@ -247,6 +247,7 @@ impl Writer {
                 None if !self.shared.fenced => 0,
                 None => return Err(Stop::LeaseOver),
             };
+            let usages = &columns.usages;
             let params: Params<'_> = &[
                 &columns.shards,
                 &columns.epochs,
@@ -264,6 +265,13 @@ impl Writer {
                 &columns.wait_kinds,
                 &columns.waits,
                 &columns.certain,
+                &usages.tokens,
+                &usages.input_tokens,
+                &usages.output_tokens,
+                &usages.cost,
+                &usages.plan,
+                &usages.model,
+                &usages.models,
             ];
             let answer = if columns.payloads.is_empty() {
                 self.query(statement.plain, params).await

@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Receipt, Row, RowQuery, RowWrite, Table};
 use crate::Error;
+use crate::scores::receipts::ScoreIndex;
 
 /// The rows and receipts of all tables.
 #[derive(Debug, Default)]
@@ -28,6 +29,8 @@ pub struct RowData {
     pub(super) tables: BTreeMap<Table, TableData>,
     /// The receipts each run has left behind.
     by_run: HashMap<RunId, HashSet<ReceiptId>>,
+    /// Those of them that are scores.
+    scores: ScoreIndex,
     /// Number of the next receipt.
     pub(super) order: u64,
     /// What has changed since the last [`RowData::take_dirty`].
@@ -179,6 +182,11 @@ impl RowData {
         })
     }
 
+    /// The values of the scores of all runs.
+    pub(crate) fn scores(&self) -> &ScoreIndex {
+        &self.scores
+    }
+
     /// Whether no table has a row.
     pub fn is_empty(&self) -> bool {
         self.tables.values().all(|table| table.rows.is_empty())
@@ -231,6 +239,7 @@ impl RowData {
 
     /// Forgets the receipts of writes that `run` made; it exists no more.
     pub fn forget_run(&mut self, run: RunId) {
+        self.scores.forget(run);
         for (table, key) in self.by_run.remove(&run).unwrap_or_default() {
             if let Some(data) = self.tables.get_mut(&table) {
                 data.receipts.remove(&key);
@@ -243,6 +252,7 @@ impl RowData {
         let table = self.tables.entry(name.clone()).or_default();
         match remembered.run {
             Some(run) => {
+                self.scores.note(name, run, &remembered.value);
                 let receipts = self.by_run.entry(run).or_default();
                 receipts.insert((name.clone(), Arc::clone(&key)));
             }

@@ -17,7 +17,7 @@ from ._workflows.handles import RunHandle
 from ._workflows.steps import StepFunction, step
 from ._workflows.waits import Approval
 from ._workflows.workflow import Hook, Workflow
-from .models import Cap, Event, FollowLink, OpenWait, Run, RunSummary, Schedule, Subscription, Tenant
+from .models import Cap, Event, FollowLink, OpenWait, Run, RunSummary, Schedule, Score, Subscription, Tenant
 
 __all__ = [
     "ApiError",
@@ -45,6 +45,7 @@ __all__ = [
     "RunHandle",
     "RunSummary",
     "Schedule",
+    "Score",
     "Step",
     "StepFunction",
     "Subscription",

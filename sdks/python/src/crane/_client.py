@@ -28,7 +28,7 @@ from ._text import Delta, Message
 from ._transport import Transport
 from ._values import Duration, Priority, duration, encode, present
 from ._workers import declarations_for
-from .models import BulkPreview, Event, FollowLink, ForkPreview, OpenWait, Run, RunSummary, Schedule
+from .models import BulkPreview, Event, FollowLink, ForkPreview, OpenWait, Run, RunSummary, Schedule, Score
 
 
 @runtime_checkable
@@ -188,10 +188,14 @@ class Client(Administration):
         paused: bool | None = None,
         id_prefix: str | None = None,
         forked_from: RunRef | None = None,
+        content: str | None = None,
+        plan: str | None = None,
+        score: str | None = None,
     ) -> builtins.list[Run]:
         """Returns up to `limit` (at most 100) runs, newest first. Pass the last one as `before` to get more.
 
         Child runs are listed only with their `parent`, by `id_prefix`, or by `forked_from`, the source of forks.
+        `content` searches the previews of input and result, and `score` is a condition such as "helpful<0.5".
         """
         filter = present(
             status=status,
@@ -199,13 +203,16 @@ class Client(Administration):
             paused=None if paused is None else json.dumps(paused),
             id_prefix=id_prefix,
             forked_from=forked_from and _id(forked_from),
+            content=content,
+            plan=plan,
+            score=score,
         )
         runs: builtins.list[Run] = []
         cursor = _id(before) if before else None
         while True:
             body, headers = await self._search(_query(labels, limit=limit - len(runs), before=cursor, **filter))
             runs += map(Run.model_validate, json.loads(body))
-            # With `paused`, a request reads a bounded number of runs, so a short page may not be the last.
+            # With `paused` or `content`, a request reads a bounded number of runs, so a short page may not be the last.
             if len(runs) >= limit or not (cursor := headers.get("x-next")):
                 return runs
 
@@ -367,6 +374,12 @@ class Client(Administration):
         step, or all text of a workflow. With `answer`, the browser can also answer questions, but no approvals.
         """
         return await follow_link(self._transport, _id(run), ttl, answer, steps)
+
+    async def score(self, run: RunRef, name: str, value: float, *, comment: str | None = None) -> Score:
+        """Keeps a number with a run, in place of an earlier one with this name. `True` is 1, and `False` is 0."""
+        body = encode(present(value=float(value), comment=comment))
+        data, _ = await self._transport.request("PUT", _path(run, "scores", name), body, repeat="always")
+        return Score.model_validate_json(data)
 
     async def messages(self, run: RunRef, step: str) -> builtins.list[Message]:
         """Returns the conversation of an `agent` or `llm` step so far."""

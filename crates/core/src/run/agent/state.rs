@@ -5,16 +5,18 @@ use std::sync::Arc;
 
 use serde::Serialize;
 
-use crate::budget::Amounts;
+use crate::budget::{Amounts, BudgetKind};
 use crate::event::{Purpose, Reservation, Settlement};
 use crate::ids::StepIndex;
 use crate::json::Json;
+use crate::limits;
 use crate::model::{StopReason, TokenUsage};
 use crate::money::Usd;
 use crate::run::Run;
 use crate::run::state::storage::Unused;
 use crate::time::Timestamp;
 use crate::tool::ErrorKind;
+use crate::usage::{Consumption, RunUsage};
 
 /// What a run knows of its calls of models beside their steps.
 #[derive(Clone, Debug, PartialEq)]
@@ -22,6 +24,8 @@ pub(in crate::run) struct ModelCalls {
     pub(super) calls: BTreeMap<StepIndex, ModelState>,
     /// The agents whose model has got only a part of the conversation that they continue.
     pub(super) without_history: BTreeSet<StepIndex>,
+    /// What the calls of all steps have cost, by model.
+    by_model: Vec<(Arc<str>, Consumption)>,
 }
 
 /// A step that has called a model.
@@ -68,6 +72,7 @@ impl Unused for ModelCalls {
         static UNUSED: ModelCalls = ModelCalls {
             calls: BTreeMap::new(),
             without_history: BTreeSet::new(),
+            by_model: Vec::new(),
         };
         &UNUSED
     }
@@ -86,6 +91,23 @@ impl ModelCalls {
         self.calls.get(&step).map(|state| &state.request)
     }
 
+    /// Adds a call that was billed with `cost`.
+    fn count(&mut self, model: Arc<str>, cost: Amounts, usage: TokenUsage) {
+        let more = Consumption {
+            tokens: cost[BudgetKind::Tokens],
+            input_tokens: usage.input,
+            output_tokens: usage.output,
+            cost: cost[BudgetKind::Usd],
+        };
+        if let Some((_, sum)) = self.by_model.iter_mut().find(|(name, _)| *name == model) {
+            *sum = sum.plus(more);
+        } else if self.by_model.len() < limits::COUNTED_MODELS
+            && model.len() <= limits::COUNTED_NAME_BYTES
+        {
+            self.by_model.push((model, more));
+        }
+    }
+
     /// The step asks anew, in another round or as the next call of a poll.
     pub(in crate::run) fn start_over(&mut self, step: StepIndex) {
         if let Some(state) = self.calls.get_mut(&step) {
@@ -99,6 +121,32 @@ impl Run {
     /// The model, tokens and cost of a step, if it has called a model.
     pub fn model_use(&self, step: StepIndex) -> Option<&ModelUse> {
         self.facts.models.calls.get(&step).map(|state| &state.used)
+    }
+
+    /// The name of its plan or workflow, by which lists and figures select it.
+    pub fn plan_name(&self) -> Option<&Arc<str>> {
+        let name = self.plan.as_ref()?.name.as_ref();
+        name.filter(|name| name.len() <= limits::COUNTED_NAME_BYTES)
+    }
+
+    /// Its plan and its use of models. The tokens and the cost add up to what it has [spent](Run::spent).
+    pub fn usage(&self) -> RunUsage {
+        let (own, spent) = (
+            &self.facts.models.by_model,
+            self.facts.ledger.account(None).spent,
+        );
+        let named = (own.iter()).fold(Consumption::default(), |sum, (_, part)| sum.plus(*part));
+        let rest = Consumption {
+            tokens: spent[BudgetKind::Tokens].saturating_sub(named.tokens),
+            cost: spent[BudgetKind::Usd].saturating_sub(named.cost),
+            ..Consumption::default()
+        };
+        let own = own.iter().map(|(name, part)| (Some(name.clone()), *part));
+        let rest = (rest != Consumption::default()).then_some((None, rest));
+        RunUsage {
+            plan: self.plan_name().cloned(),
+            models: own.chain(rest).collect(),
+        }
     }
 
     /// The fold of a request.
@@ -163,6 +211,10 @@ impl Run {
         let reserved = request.amounts();
         let cost = end.cost(reserved);
         let is_unpriced = end.is_billed && request.reserved_usd.is_none();
+        if end.is_billed {
+            let (model, usage) = (request.model.clone(), end.usage.unwrap_or_default());
+            self.facts.models.count(model, cost, usage);
+        }
         self.charge(step, at, |account| {
             account.reserved = account.reserved.minus(reserved);
             account.spent = account.spent.plus(cost);

@@ -153,5 +153,9 @@ fn the_members_of_views_and_their_order() {
         assert!(lines[2].contains(&member), "{member}");
         lines[2] = lines[2].replace(&member, "");
     }
+    // Nor the preview in a summary.
+    let preview = r#""preview":{"result":"text: done"},"#;
+    assert!(lines[1].contains(preview), "{}", lines[1]);
+    lines[1] = lines[1].replace(preview, "");
     assert_lines(&lines, include_str!("pinned/views.txt"));
 }

@@ -11,7 +11,7 @@ use crate::event::{Accepted, Event, RecordedCall, RememberedCall};
 use crate::json::Json;
 
 /// What stands in place of a credential.
-const MASK: &str = "***";
+pub(in crate::run) const MASK: &str = "***";
 
 /// Headers whose values are credentials, in lower case.
 const HEADERS: &[&str] = &[
@@ -25,6 +25,31 @@ const HEADERS: &[&str] = &[
     "x-auth-token",
     "x-goog-api-key",
 ];
+
+/// How the names of other members with credentials end, in lower case and without punctuation.
+const NAME_ENDINGS: &[&str] = &[
+    "accesskey",
+    "apikey",
+    "authorization",
+    "cookie",
+    "credential",
+    "credentials",
+    "passphrase",
+    "passwd",
+    "password",
+    "privatekey",
+    "secret",
+    "secretkey",
+    "token",
+];
+
+/// Whether a member with this name probably is a credential, as all of [`HEADERS`] are. A preview is seen in passing,
+/// so it hides more than the run itself does.
+pub(in crate::run) fn names_credential(name: &str) -> bool {
+    let letters = name.chars().filter(char::is_ascii_alphabetic);
+    let name: String = letters.map(|letter| letter.to_ascii_lowercase()).collect();
+    NAME_ENDINGS.iter().any(|ending| name.ends_with(ending))
+}
 
 /// The input of a step without credentials.
 pub(in crate::run) fn input(input: &Value) -> Cow<'_, Value> {
@@ -219,6 +244,11 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn previews_hide_all_headers_that_runs_hide() {
+        assert!(HEADERS.iter().all(|name| names_credential(name)));
+    }
 
     #[test]
     fn hides_credentials_and_nothing_else() {

@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use super::Names;
 use super::step::{Situation, duration_ms, shown_status};
-use super::summary::{SummaryView, summary_view};
+use super::summary::{SummaryView, bare_summary};
 use crate::event::CallKind;
 use crate::ids::{Address, Attempt, StepId, StepIndex, ToolName};
 use crate::limits::OUTLINE_ERROR_CHARS;
@@ -77,8 +77,7 @@ struct StepLine<'a> {
 
 /// The run with all its steps, also those that were added or have not started, without payloads.
 pub fn outline_view<'a>(run: &'a Run, node: &'a str) -> impl Serialize + 'a {
-    let mut summary = summary_view(run, run.status(), node);
-    summary.steps = None;
+    let summary = bare_summary(run, run.status(), node);
     let steps = (0..run.steps.len()).map(StepIndex::from_position);
     OutlineView {
         summary,

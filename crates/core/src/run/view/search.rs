@@ -1,5 +1,5 @@
-//! Whether a run matches a search. Inputs and outputs are not searched, except for the origin that an unfinished
-//! `http` call goes to.
+//! Whether a run matches a search. Inputs and outputs are not searched, except for their previews and the origin that
+//! an unfinished `http` call goes to.
 
 use serde::{Deserialize, Serialize};
 
@@ -41,6 +41,12 @@ pub struct Search {
     /// checks the summary.
     #[serde(skip)]
     pub unknown_outcomes: Option<bool>,
+    /// A part of the preview of its input or result, in any case. The router checks the summary for it, too.
+    #[serde(skip)]
+    pub content: Option<String>,
+    /// The name of its plan, which the router checks in the same way.
+    #[serde(skip)]
+    pub plan: Option<String>,
 }
 
 /// Which runs are meant, by their parent.
@@ -91,6 +97,12 @@ impl Search {
                 .text
                 .as_ref()
                 .is_none_or(|text| has_text(run, &fold_case(text)))
+    }
+
+    /// Whether a run with these previews has the [content](Self::content).
+    pub fn admits_previews<'a>(&self, mut previews: impl Iterator<Item = &'a str>) -> bool {
+        let content = self.content.as_deref().map(fold_case);
+        content.is_none_or(|content| previews.any(|text| fold_case(text).contains(&content)))
     }
 
     /// Whether it leaves out the runs that only certain labels find.

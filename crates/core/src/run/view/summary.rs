@@ -1,10 +1,11 @@
-//! A run in a list: what it is for and how far it is, without a payload.
+//! A run in a list: what it is for and how far it is, with only the beginning of its values.
 
 use std::borrow::Cow;
 
 use serde::Serialize;
 
 use super::NO_LABELS;
+use super::preview::Preview;
 use super::step::{Waiting, run_waits_for};
 use crate::budget::Budget;
 use crate::event::{FailureReason, Labels};
@@ -23,6 +24,10 @@ pub struct SummaryView<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     forked_from: Option<RunId>,
     goal: Cow<'a, str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    plan_name: Option<&'a str>,
+    #[serde(skip_serializing_if = "Preview::is_empty")]
+    preview: Preview,
     status: &'static str,
     labels: &'a Labels,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -30,7 +35,7 @@ pub struct SummaryView<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     undo: Option<UndoCounts>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) steps: Option<StepCounts>,
+    steps: Option<StepCounts>,
     retrying: usize,
     #[serde(skip_serializing_if = "Option::is_none")]
     unknown_outcome_count: Option<usize>,
@@ -128,12 +133,24 @@ impl StepCounts {
 /// The run without its payloads; `status` and `node` as in [`run_view_as`](super::run_view_as).
 pub fn summary_view<'a>(run: &'a Run, status: RunStatus, node: &'a str) -> SummaryView<'a> {
     SummaryView {
+        plan_name: run.plan_name().map(|name| &**name),
+        preview: Preview::of(run),
+        steps: Some(StepCounts::of_run(run)),
+        ..bare_summary(run, status, node)
+    }
+}
+
+/// The members that the summary has in common with the view of all steps.
+pub(super) fn bare_summary<'a>(run: &'a Run, status: RunStatus, node: &'a str) -> SummaryView<'a> {
+    SummaryView {
         run_id: run.id,
         forked_from: run.forked_from(),
         goal: goal(run),
+        plan_name: None,
+        preview: Preview::default(),
         status: status.as_str(),
         labels: (run.accepted.as_deref()).map_or(&NO_LABELS, |accepted| &accepted.labels),
-        steps: Some(StepCounts::of_run(run)),
+        steps: None,
         retrying: retrying(run),
         unknown_outcome_count: Some(run.unchecked_calls().count()).filter(|count| *count > 0),
         waiting_for: run_waits_for(run, status).map(Waiting::brief),

@@ -74,6 +74,7 @@ impl ModelRun {
                 wake_at: None,
                 waits: Box::default(),
                 is_certain: false,
+                usage: Default::default(),
             },
             labels,
             events: Encoded::default(),

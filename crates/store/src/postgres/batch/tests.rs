@@ -25,6 +25,7 @@ fn append(run: u8, after: u64, count: u32, bytes: usize) -> Job {
             wake_at: None,
             waits: Box::default(),
             is_certain: true,
+            usage: Default::default(),
         },
         labels: None,
         payloads: Vec::new(),

@@ -25,17 +25,21 @@ ended AS MATERIALIZED (
     RETURNING run_id
 ), created AS (
     INSERT INTO runs (run_id, shard, status, round, seq, created_at, completed_at, wake_at, labels,
-                      wait_kinds, waits, certain_seq)
+                      wait_kinds, waits, certain_seq, tokens, input_tokens, output_tokens, cost, plan,
+                      model, models)
     SELECT l.run_id, l.shard, l.status, l.round, l.seq, l.created_at, l.completed_at, l.wake_at,
            coalesce(l.labels, '{}')::jsonb, l.wait_kinds, l.waits::jsonb,
-           CASE WHEN l.is_certain THEN l.seq END
+           CASE WHEN l.is_certain THEN l.seq END, l.tokens, l.input_tokens, l.output_tokens, l.cost,
+           l.plan, l.model, l.models::jsonb
     FROM looked l
     WHERE l.after = 0 AND (l.run_id IN (SELECT a.run_id FROM added a)) IS TRUE
 ), changed AS (
     UPDATE runs r
     SET status = l.status, round = l.round, seq = l.seq, completed_at = l.completed_at,
         wake_at = l.wake_at, wait_kinds = l.wait_kinds, waits = l.waits::jsonb, history = NULL,
-        certain_seq = CASE WHEN l.is_certain THEN l.seq END
+        certain_seq = CASE WHEN l.is_certain THEN l.seq END, tokens = l.tokens,
+        input_tokens = l.input_tokens, output_tokens = l.output_tokens, cost = l.cost, plan = l.plan,
+        model = l.model, models = l.models::jsonb
     FROM looked l
     WHERE l.differs AND (l.run_id IN (SELECT a.run_id FROM added a)) IS TRUE
       AND r.run_id = l.run_id

@@ -8,6 +8,7 @@ use std::time::Duration;
 use crane_core::file::FileId;
 use crane_core::payload::PayloadHash;
 use crane_core::run::OpenWaits;
+use crane_core::score::Score;
 use crane_core::{Generation, Json, RunId, RunStatus, Seq, ShardId};
 use futures_core::future::BoxFuture;
 use futures_core::stream::BoxStream;
@@ -19,8 +20,10 @@ use crate::leases::{Death, Leases, Owner, ShardTable};
 use crate::postgres::queue::Task;
 use crate::postgres::reads::{self, Restore};
 
+use crate::figures::{Figures, Query};
 use crate::files::{Chunk, FileStore};
-use crate::postgres::{counts, erasure, files, list, payloads, renewal, shards};
+use crate::postgres::{counts, erasure, figures, files, list, payloads, renewal, scores, shards};
+use crate::scores::ByRun;
 use crate::{
     Ack, Error, Fence, Filter, LabelQuery, LabeledRun, Listing, Page, Row, RowQuery, RunImage,
     RunStore, Summary, Table, Unfinished, Write,
@@ -57,6 +60,28 @@ impl RunStore for PostgresStore {
     fn list(&self, filter: Filter, page: Page) -> BoxFuture<'_, Result<Listing, Error>> {
         let shared = Arc::clone(&self.shared);
         self.on_engine(async move { list::list(&shared, &filter, page).await })
+    }
+
+    fn figures(&self, query: Query) -> BoxFuture<'_, Result<Figures, Error>> {
+        let shared = Arc::clone(&self.shared);
+        self.on_engine(async move { figures::figures(&shared, &query).await })
+    }
+
+    fn scores(&self, runs: Vec<RunId>) -> BoxFuture<'_, Result<ByRun, Error>> {
+        let shared = Arc::clone(&self.shared);
+        self.on_engine(async move { scores::read(&shared, &runs).await })
+    }
+
+    fn put_score<'a>(
+        &'a self,
+        run: RunId,
+        changes: u32,
+        name: &'a str,
+        score: &'a Score,
+    ) -> BoxFuture<'a, Result<bool, Error>> {
+        let shared = Arc::clone(&self.shared);
+        let (name, score) = (name.to_owned(), score.clone());
+        self.on_engine(async move { scores::put(&shared, run, changes, &name, &score).await })
     }
 
     fn mark_certain(&self, runs: Vec<(RunId, Seq)>) -> BoxFuture<'_, Result<(), Error>> {

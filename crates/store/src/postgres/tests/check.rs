@@ -133,7 +133,7 @@ async fn what_is_there_twice_is_found_although_an_index_denies_it() {
     let Some(database) = Database::shared() else {
         return;
     };
-    let damage = "ALTER TABLE runs DROP CONSTRAINT runs_pkey; \
+    let damage = "ALTER TABLE runs DROP CONSTRAINT runs_pkey CASCADE; \
          ALTER TABLE receipts DROP CONSTRAINT receipts_pkey; \
          INSERT INTO runs SELECT * FROM runs; \
          INSERT INTO receipts (name, shard, key, value) SELECT 't', -1, 'k', '1' FROM generate_series(1, 2); \

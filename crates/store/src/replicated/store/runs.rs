@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use crane_core::payload::PayloadHash;
 use crane_core::run::OpenWaits;
+use crane_core::score::Score;
 use crane_core::{Json, RunId, RunStatus, Seq, ShardId};
 use futures_core::future::BoxFuture;
 use futures_core::stream::BoxStream;
@@ -17,9 +18,11 @@ use futures_util::{FutureExt as _, StreamExt as _, TryFutureExt as _, stream};
 use super::ReplicatedStore;
 
 use crate::embedded::{EmbeddedStore, horizon};
+use crate::figures::{Figures, Query};
 use crate::files::FileStore;
 use crate::replicated::inbox::Input;
 use crate::replicated::session::Job;
+use crate::scores::{ByRun, receipts};
 use crate::waiter::Waiter;
 use crate::{
     Ack, Backup, Error, Fence, Filter, LabelQuery, LabeledRun, Listing, Page, Row, RowQuery,
@@ -114,6 +117,24 @@ impl RunStore for ReplicatedStore {
 
     fn list(&self, filter: Filter, page: Page) -> BoxFuture<'_, Result<Listing, Error>> {
         Box::pin(async move { self.recent().await?.list(filter, page).await })
+    }
+
+    fn figures(&self, query: Query) -> BoxFuture<'_, Result<Figures, Error>> {
+        Box::pin(async move { self.recent().await?.figures(query).await })
+    }
+
+    fn scores(&self, runs: Vec<RunId>) -> BoxFuture<'_, Result<ByRun, Error>> {
+        Box::pin(async move { self.recent().await?.scores(runs).await })
+    }
+
+    fn put_score<'a>(
+        &'a self,
+        run: RunId,
+        changes: u32,
+        name: &'a str,
+        score: &'a Score,
+    ) -> BoxFuture<'a, Result<bool, Error>> {
+        Box::pin(receipts::put(self, run, changes, name, score))
     }
 
     fn mark_certain(&self, runs: Vec<(RunId, Seq)>) -> BoxFuture<'_, Result<(), Error>> {

@@ -1,0 +1,30 @@
+//! The bounds of scores, previews, and the figures of a selection of runs.
+
+/// Longest name of a score.
+pub const SCORE_NAME_CHARS: usize = 64;
+/// Longest comment of a score.
+pub const SCORE_COMMENT_CHARS: usize = 1_000;
+/// Largest absolute value of a score, so that every sum of scores is finite.
+pub const SCORE_VALUE: f64 = 1e15;
+/// Most scores of one run, and most conditions on scores in one filter.
+pub const RUN_SCORES: usize = 32;
+/// How often the scores of one run can be set or changed. Some stores keep each change until the run is removed.
+pub const SCORE_CHANGES: u32 = 500;
+
+/// Characters of the preview of an input or a result.
+pub const PREVIEW_CHARS: usize = 200;
+/// Tokens of JSON text that are read for it.
+pub const PREVIEW_TOKENS: usize = 2_000;
+
+/// Models of one run whose usage is counted apart.
+pub const COUNTED_MODELS: usize = 16;
+/// Longest name of a plan or a model by which runs are counted, in bytes.
+pub const COUNTED_NAME_BYTES: usize = 256;
+/// Most groups that figures list.
+pub const FIGURE_GROUPS: usize = 1_000;
+/// Most names of scores that figures list.
+pub const FIGURE_SCORES: usize = 100;
+/// Longest window of the time series of a selection, in seconds.
+pub const FIGURE_SECONDS: i64 = 365 * 24 * 3_600;
+/// Runs that a store counts before it lets writers have its catalog again.
+pub const FIGURE_SLICE: usize = 2_048;

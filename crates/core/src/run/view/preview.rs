@@ -1,0 +1,128 @@
+//! The beginning of a run's input and result, as one short line for people.
+
+use serde::Serialize;
+
+use crate::json::{Json, content, tokens};
+use crate::limits;
+use crate::run::Run;
+use crate::run::values::hide::{MASK, names_credential};
+
+/// What a summary shows of a run's values.
+#[derive(Debug, Default, Serialize)]
+pub(super) struct Preview {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    input: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    result: Option<String>,
+}
+
+impl Preview {
+    pub(super) fn of(run: &Run) -> Self {
+        Self {
+            input: (run.accepted.as_ref()).and_then(|accepted| preview(&accepted.input)),
+            result: run.result.as_ref().and_then(preview),
+        }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.input.is_none() && self.result.is_none()
+    }
+}
+
+/// A value without its quotes and outermost brackets, and without the members that are named like credentials. `None`
+/// if it is empty, or stored apart.
+fn preview(value: &Json) -> Option<String> {
+    if value.reference().is_some() || value.as_str() == "null" {
+        return None;
+    }
+    let mut tokens = tokens(value.as_str()).map(|(_, token)| token);
+    let (mut line, mut depth, mut last) = (Line::default(), 0_usize, "");
+    // The depth of the member whose value is being left out.
+    let mut hidden = None;
+    for token in tokens.by_ref().take(limits::PREVIEW_TOKENS) {
+        let outer = depth;
+        match token {
+            "{" | "[" => depth += 1,
+            "}" | "]" => depth = depth.saturating_sub(1),
+            _ => {}
+        }
+        match token {
+            _ if hidden.is_some() => hidden = hidden.filter(|member| depth > *member),
+            "{" | "[" | "}" | "]" if outer.min(depth) == 0 => {}
+            ":" if content(last).is_none_or(|name| names_credential(&name)) => {
+                line.push(": ");
+                line.push(MASK);
+                hidden = Some(depth);
+            }
+            ":" => line.push(": "),
+            "," => line.push(", "),
+            _ => line.push(content(token).as_deref().unwrap_or(token)),
+        }
+        last = token;
+        if line.is_cut {
+            break;
+        }
+    }
+    let is_cut = line.is_cut || tokens.next().is_some();
+    let mut text = line.text.trim_end().to_owned();
+    text.extend(is_cut.then_some('…'));
+    Some(text).filter(|text| !text.is_empty())
+}
+
+/// Text in which one space stands for any white space and control characters.
+#[derive(Default)]
+struct Line {
+    text: String,
+    chars: usize,
+    is_cut: bool,
+}
+
+impl Line {
+    fn push(&mut self, text: &str) {
+        for char in text.chars() {
+            let is_space = char.is_whitespace() || char.is_control();
+            if is_space && (self.text.is_empty() || self.text.ends_with(' ')) {
+                continue;
+            }
+            if self.chars == limits::PREVIEW_CHARS {
+                self.is_cut = true;
+                return;
+            }
+            self.text.push(if is_space { ' ' } else { char });
+            self.chars += 1;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn of(text: &str) -> Option<String> {
+        preview(&Json::from_trusted(text))
+    }
+
+    #[test]
+    fn reads_like_a_line_of_text() {
+        let order = r#"{"ticket":"T-1","text":"Where\n\tis \"it\"?\u001b","items":[1,{"a":null}]}"#;
+        let line = r#"ticket: T-1, text: Where is "it"? , items: [1, {a: null}]"#;
+        assert_eq!(of(order).unwrap(), line);
+        assert_eq!(of("2.50").unwrap(), "2.50");
+        assert_eq!(["{}", "[]", "null", r#"" ""#].map(of), [const { None }; 4]);
+    }
+
+    #[test]
+    fn is_cut_between_characters() {
+        let whole = "é".repeat(limits::PREVIEW_CHARS);
+        assert_eq!(of(&format!("{whole:?}")).unwrap(), whole);
+        assert_eq!(of(&format!(r#""{whole}x""#)).unwrap(), whole + "…");
+    }
+
+    #[test]
+    fn hides_members_that_are_named_like_credentials() {
+        let input = r#"{"headers":{"Authorization":"Bearer abc"},"apiKey":"abc","pass\u0077ord":7,
+            "client_secret":{"a":["abc"]},"max_tokens":5,"token":"abc"}"#;
+        let line = "headers: {Authorization: ***}, apiKey: ***, password: ***, client_secret: ***, max_tokens: 5, token: ***";
+        assert_eq!(of(input).unwrap(), line);
+    }
+}

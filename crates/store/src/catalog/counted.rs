@@ -1,0 +1,73 @@
+//! The runs of a filter as figures see them, a slice at a time.
+
+use crane_core::usage::RunUsage;
+use crane_core::{RunId, RunStatus, Timestamp, limits};
+
+use super::Catalog;
+use super::list::Rest;
+use super::order::{Mask, Selection};
+use crate::figures::UNCOUNTED;
+use crate::waits::WaitKinds;
+use crate::{Filter, Position, id_prefix};
+
+/// A run that counts.
+#[derive(Debug)]
+pub(crate) struct Counted<'a> {
+    pub(crate) id: RunId,
+    pub(crate) status: RunStatus,
+    pub(crate) created_at: Timestamp,
+    pub(crate) completed_at: Option<Timestamp>,
+    pub(crate) usage: &'a RunUsage,
+    /// The value of the label that was asked for.
+    pub(crate) label: Option<&'a str>,
+}
+
+impl Catalog {
+    /// Looks at the next runs behind `before`, and calls `count` with those that match the filter, but for its scores.
+    /// Returns where to continue, unless these were the last.
+    pub(crate) fn count_slice(
+        &self,
+        filter: &Filter,
+        label: Option<&str>,
+        before: Option<Position>,
+        mut count: impl FnMut(&Counted<'_>),
+    ) -> Option<Position> {
+        let labels = self.labels.ids(&filter.stored_labels())?;
+        let ids = match &filter.id_prefix {
+            Some(prefix) => Some(id_prefix::range(prefix)?),
+            None => None,
+        };
+        let orders = labels.iter().map(|label| self.labels.order(*label));
+        let order = orders.min_by_key(|order| order.count(Mask::ANY));
+        let rest = Rest {
+            labels: &labels,
+            waits: WaitKinds::of(filter.waits.iter().copied()),
+            plan: filter.plan.as_deref(),
+        };
+        let uncounted = UNCOUNTED.map(|key| self.labels.find(key, ""));
+        let selection = Selection::of(filter).before(before);
+        let mut slots = order
+            .unwrap_or(&self.all)
+            .descending(&self.slots, selection);
+        let mut last = None;
+        for _ in 0..limits::FIGURE_SLICE {
+            let slot = slots.next()?;
+            let row = self.slots.row(slot);
+            last = Some(row.key());
+            let is_excluded = filter.in_doubt && row.is_certain
+                || ids.as_ref().is_some_and(|ids| !ids.contains(&row.run))
+                || (uncounted.iter().flatten()).any(|id| self.labels.has_all(row.labels, &[*id]));
+            if !is_excluded && self.meets(slot, rest) {
+                count(&Counted {
+                    id: row.run,
+                    status: row.status,
+                    created_at: row.created_at,
+                    completed_at: row.completed_at(),
+                    usage: self.usages.of(slot),
+                    label: label.and_then(|key| self.labels.value(row.labels, key)),
+                });
+            }
+        }
+        last
+    }
+}

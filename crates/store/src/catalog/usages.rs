@@ -1,0 +1,59 @@
+//! The usage of each run, beside its row. Equal names of plans and models share their text.
+
+use std::collections::HashSet;
+use std::sync::{Arc, LazyLock};
+
+use crane_core::usage::{Consumption, RunUsage};
+
+use super::slots::SlotId;
+
+static EMPTY: LazyLock<RunUsage> = LazyLock::new(RunUsage::default);
+
+/// By slot.
+#[derive(Debug, Default)]
+pub(super) struct Usages {
+    /// It ends at the last slot that has ever had one.
+    all: Vec<RunUsage>,
+    names: HashSet<Arc<str>>,
+}
+
+impl Usages {
+    pub(super) fn of(&self, slot: SlotId) -> &RunUsage {
+        self.all.get(slot as usize).unwrap_or(&EMPTY)
+    }
+
+    pub(super) fn set(&mut self, slot: SlotId, usage: &RunUsage) {
+        if self.of(slot) == usage {
+            return;
+        }
+        let plan = usage.plan.as_ref().map(|name| self.shared(name));
+        let models = usage.models.iter();
+        let models = models.map(|(name, spent)| (name.as_ref().map(|n| self.shared(n)), *spent));
+        let models = models.collect();
+        if self.all.len() <= slot as usize {
+            self.all.resize_with(slot as usize + 1, RunUsage::default);
+        }
+        self.all[slot as usize] = RunUsage { plan, models };
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        let models: usize = self.all.iter().map(|usage| usage.models.len()).sum();
+        self.all.capacity() * size_of::<RunUsage>()
+            + models * size_of::<(Option<Arc<str>>, Consumption)>()
+            + self.names.iter().map(|name| name.len()).sum::<usize>()
+    }
+
+    fn shared(&mut self, name: &str) -> Arc<str> {
+        if let Some(known) = self.names.get(name) {
+            return Arc::clone(known);
+        }
+        // Names that no run has any more go before the set grows.
+        if self.names.len() == self.names.capacity() {
+            self.names.retain(|name| Arc::strong_count(name) > 1);
+            self.names.reserve(self.names.len());
+        }
+        let name: Arc<str> = name.into();
+        self.names.insert(Arc::clone(&name));
+        name
+    }
+}

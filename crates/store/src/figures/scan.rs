@@ -1,0 +1,162 @@
+//! The figures of a store that has its catalog in memory.
+//!
+//! A scan holds the store's locks for a slice of runs at a time. With groups there are two: the first ranks the groups,
+//! so that only those that are listed get a histogram.
+
+use std::cmp::Reverse;
+use std::collections::{HashMap, HashSet};
+
+use crane_core::usage::Consumption;
+use crane_core::{RunId, limits};
+
+use super::{Figures, Grouping, Query, Series, Tally, durations};
+use crate::catalog::{Catalog, Counted};
+use crate::rows::RowData;
+use crate::scores::receipts::{Latest, meets};
+
+/// A store with its catalog and rows in memory.
+pub(crate) trait InMemory: Sync {
+    /// Calls `look` with both, while nothing changes them.
+    fn look<T>(&self, look: impl FnOnce(&Catalog, &RowData) -> T) -> T;
+}
+
+/// As [`RunStore::figures`](crate::RunStore::figures).
+pub(crate) async fn figures(store: &impl InMemory, query: &Query) -> Figures {
+    let mut figures = Figures::empty(query.series);
+    if let Some(by) = &query.by {
+        let keys = ranked_keys(store, query, by).await;
+        figures.more_groups = keys.len().saturating_sub(limits::FIGURE_GROUPS) as u64;
+        let listed = keys.into_iter().take(limits::FIGURE_GROUPS);
+        figures.groups = listed.map(|key| (key, Tally::default())).collect();
+    }
+    let mut places = ByKey::default();
+    for (place, (key, _)) in figures.groups.iter().enumerate() {
+        places.change(key.as_deref(), |known| *known = place);
+    }
+    scan(store, query, |run, scores| {
+        let ended = run.completed_at.filter(|_| run.status.is_ended());
+        let cell = ended.map(|at| durations::cell(at.0.saturating_sub(run.created_at.0)));
+        let add = |tally: &mut Tally, spent| {
+            tally.count(run.status, cell, 1);
+            tally.spent = tally.spent.plus(spent);
+            for score in scores {
+                tally.add_score(&score.name, score.value);
+            }
+        };
+        let spent = run.usage.total();
+        add(&mut figures.total, spent);
+        if let Some(point) = period(query.series, run).and_then(|at| figures.points.get_mut(at)) {
+            point.add(run.status, 1, spent.tokens, spent.cost);
+        }
+        if let Some(by) = &query.by {
+            each_group(run, by, |key, spent| {
+                if let Some(place) = places.get(key) {
+                    add(&mut figures.groups[*place].1, spent);
+                }
+            });
+        }
+    })
+    .await;
+    for (_, group) in &mut figures.groups {
+        (group.scores).retain(|name, _| figures.total.scores.contains_key(name));
+    }
+    figures
+}
+
+/// The keys of all groups, in the order of [`Figures::groups`] as far as these are listed.
+async fn ranked_keys(store: &impl InMemory, query: &Query, by: &Grouping) -> Vec<Option<String>> {
+    let mut sizes = ByKey::<(u64, u64)>::default();
+    scan(store, query, |run, _| {
+        each_group(run, by, |key, spent| {
+            sizes.change(key, |(cost, runs)| {
+                *cost = cost.saturating_add(spent.cost);
+                *runs += 1;
+            });
+        });
+    })
+    .await;
+    let named = sizes.named.into_iter().map(|(key, size)| (Some(key), size));
+    let all = named.chain(sizes.unnamed.map(|size| (None, size)));
+    let mut all = Vec::from_iter(all.map(|(key, size)| (Reverse(size), key.is_none(), key)));
+    let listed = all.len().min(limits::FIGURE_GROUPS);
+    if listed < all.len() {
+        all.select_nth_unstable(listed);
+    }
+    all[..listed].sort_unstable();
+    all.into_iter().map(|(_, _, key)| key).collect()
+}
+
+/// Calls `count` with each run of the selection and its scores.
+async fn scan(
+    store: &impl InMemory,
+    query: &Query,
+    mut count: impl FnMut(&Counted<'_>, &[Latest]),
+) {
+    let among: Option<HashSet<&RunId>> = query.among.as_ref().map(|runs| runs.iter().collect());
+    let label = match &query.by {
+        Some(Grouping::Label(name)) => Some(name.as_str()),
+        Some(Grouping::Plan | Grouping::Model | Grouping::Status) | None => None,
+    };
+    let mut before = None;
+    loop {
+        before = store.look(|catalog, rows| {
+            catalog.count_slice(&query.filter, label, before, |run| {
+                let scores = rows.scores().of(run.id);
+                let is_among = among.as_ref().is_none_or(|runs| runs.contains(&run.id));
+                if is_among && meets(scores, &query.filter.scores) {
+                    count(run, scores);
+                }
+            })
+        });
+        if before.is_none() {
+            return;
+        }
+        tokio::task::yield_now().await;
+    }
+}
+
+/// Calls `add` with each group of a run, and what the run has spent in it.
+fn each_group(run: &Counted<'_>, by: &Grouping, mut add: impl FnMut(Option<&str>, Consumption)) {
+    let usage = run.usage;
+    match by {
+        Grouping::Label(_) => add(run.label, usage.total()),
+        Grouping::Plan => add(usage.plan.as_deref(), usage.total()),
+        Grouping::Status => add(Some(run.status.as_str()), usage.total()),
+        Grouping::Model if usage.models.is_empty() => add(None, Consumption::default()),
+        Grouping::Model => {
+            for (model, spent) in &usage.models {
+                add(model.as_deref(), *spent);
+            }
+        }
+    }
+}
+
+/// The number of the period in which a run was accepted, if the series went on forever.
+fn period(series: Series, run: &Counted<'_>) -> Option<usize> {
+    let since = u64::try_from(run.created_at.0.checked_sub(series.start.0)?).ok()?;
+    let step = u64::try_from(series.step.as_micros()).ok()?;
+    usize::try_from(since.checked_div(step)?).ok()
+}
+
+/// A map whose optional keys are looked up without a copy.
+#[derive(Default)]
+struct ByKey<T> {
+    named: HashMap<String, T>,
+    unnamed: Option<T>,
+}
+
+impl<T: Default> ByKey<T> {
+    fn get(&self, key: Option<&str>) -> Option<&T> {
+        key.map_or(self.unnamed.as_ref(), |key| self.named.get(key))
+    }
+
+    fn change(&mut self, key: Option<&str>, change: impl FnOnce(&mut T)) {
+        let Some(key) = key else {
+            return change(self.unnamed.get_or_insert_default());
+        };
+        match self.named.get_mut(key) {
+            Some(known) => change(known),
+            None => change(self.named.entry(key.to_owned()).or_default()),
+        }
+    }
+}

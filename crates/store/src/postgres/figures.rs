@@ -1,0 +1,328 @@
+//! Figures in SQL, and the columns that they are made of.
+//!
+//! There is a statement each for the groups, the time series and the scores, and each can use parallel workers. A run's
+//! duration or period is reduced to an integer, its *code*, which a hash table counts far faster than a sort finds
+//! percentiles.
+
+use std::borrow::Cow;
+
+use crane_core::usage::{Consumption, RunUsage};
+use crane_core::{RunStatus, limits};
+use serde_json::{Value, json};
+use tokio_postgres::Row;
+
+use super::list::{Values, conditions};
+use super::problem::Problem;
+use super::reads::query;
+use super::shared::Shared;
+use super::types::{Interval, Time, Uuid, from_text, status_number, status_of, to_text, unsigned};
+use crate::figures::durations::BOUNDS;
+use crate::figures::{Figures, Grouping, Query, ScoreSum, Series, Tally, UNCOUNTED};
+use crate::{Error, id_prefix, lineage};
+
+/// The usage of the runs of an append.
+#[derive(Default)]
+pub(crate) struct UsageColumns<'a> {
+    pub(super) tokens: Vec<Option<f64>>,
+    pub(super) input_tokens: Vec<Option<f64>>,
+    pub(super) output_tokens: Vec<Option<f64>>,
+    pub(super) cost: Vec<Option<f64>>,
+    pub(super) plan: Vec<Option<Cow<'a, str>>>,
+    pub(super) model: Vec<Option<Cow<'a, str>>>,
+    pub(super) models: Vec<Option<String>>,
+}
+
+impl<'a> UsageColumns<'a> {
+    pub(super) fn push(&mut self, usage: &'a RunUsage) {
+        let total = (!usage.models.is_empty()).then(|| usage.total());
+        self.tokens.push(total.map(|sum| sum.tokens as f64));
+        (self.input_tokens).push(total.map(|sum| sum.input_tokens as f64));
+        (self.output_tokens).push(total.map(|sum| sum.output_tokens as f64));
+        self.cost.push(total.map(|sum| sum.cost as f64));
+        self.plan.push(usage.plan.as_deref().map(to_text));
+        let (model, models) = match &*usage.models {
+            [] => (None, None),
+            [(name, _)] => (name.as_deref().map(to_text), None),
+            several => {
+                let models = several.iter().map(|(name, spent)| {
+                    let mut object = json!(spent);
+                    object["model"] = json!(name.as_deref().map(to_text));
+                    object
+                });
+                (None, Some(Value::from_iter(models).to_string()))
+            }
+        };
+        self.model.push(model);
+        self.models.push(models);
+    }
+}
+
+/// The parts of runs that count: a part is a whole run, or with [`Grouping::Model`] its use of one model.
+struct Parts {
+    values: Values,
+    /// The tables and conditions.
+    source: String,
+    /// The key of a part's group.
+    key: String,
+    /// 1 for all parts of a run but the first, else 0.
+    is_further: &'static str,
+    /// The columns of what a part has spent.
+    spent: String,
+}
+
+impl Parts {
+    /// `None` if no run can match. `tables` has `runs`.
+    fn of(shared: &Shared, query: &Query, tables: &str) -> Option<Self> {
+        let (filter, mut values) = (&query.filter, Values::default());
+        let mut all = conditions(filter, shared.tenant_index.as_ref(), &mut values)?;
+        if let Some(prefix) = &filter.id_prefix {
+            let ids = id_prefix::range(prefix)?;
+            let (first, last) = (values.add(Uuid(*ids.start())), values.add(Uuid(*ids.end())));
+            all.push(format!("run_id BETWEEN {first} AND {last}"));
+        }
+        if let Some(runs) = &query.among {
+            let runs = values.add(Vec::from_iter(runs.iter().copied().map(Uuid)));
+            all.push(format!("run_id IN (SELECT unnest({runs}::uuid[]))"));
+        }
+        // Replays and deliveries are stored as children.
+        let hidden = match filter.hides_children() {
+            true => &[lineage::CHILD][..],
+            false => &UNCOUNTED,
+        };
+        all.extend(hidden.iter().map(|label| format!("NOT labels ? '{label}'")));
+        let key = match &query.by {
+            None => "NULL::text".to_owned(),
+            Some(Grouping::Plan) => "plan".to_owned(),
+            Some(Grouping::Model) => "coalesce(m.model, runs.model)".to_owned(),
+            Some(Grouping::Label(name)) => {
+                format!(
+                    "labels ->> {}::text",
+                    values.add(to_text(name).into_owned())
+                )
+            }
+            Some(Grouping::Status) => {
+                let case = |one: RunStatus| {
+                    format!("WHEN {} THEN '{}' ", status_number(one), one.as_str())
+                };
+                format!("CASE status {}END", RunStatus::ALL.map(case).concat())
+            }
+        };
+        let by_model = query.by == Some(Grouping::Model);
+        let (models, is_further) = match by_model {
+            true => (MODELS, "(coalesce(m.place, 1) > 1)::int"),
+            false => ("", "0"),
+        };
+        let amount = |name: &str| match by_model {
+            true => format!("coalesce(m.{name}, runs.{name}) AS {name}"),
+            false => name.to_owned(),
+        };
+        Some(Self {
+            values,
+            source: format!("FROM {tables} {models} WHERE {}", all.join(" AND ")),
+            key: format!(r#"({key}) COLLATE "C""#),
+            is_further,
+            spent: AMOUNTS.map(amount).join(", "),
+        })
+    }
+
+    /// A subquery with these columns of each part.
+    ///
+    /// The planner has no statistics for a union. It would otherwise expect a group for each run, and sort them all;
+    /// `OFFSET 0` would prevent that too, but also parallel workers.
+    fn select(&self, columns: &str) -> String {
+        let all = format!("SELECT {columns} {}", self.source);
+        format!("({all} AND status >= 10 UNION ALL {all} AND status < 10) parts")
+    }
+
+    /// The [`Code`] of a part for the place of `value` among the ascending `bounds`.
+    fn code(&self, value: &str, bounds: &str) -> String {
+        let is_further = self.is_further;
+        format!("coalesce(width_bucket({value}, {bounds}), 0) * 32 + status * 2 + {is_further}")
+    }
+}
+
+const AMOUNTS: [&str; 4] = ["tokens", "input_tokens", "output_tokens", "cost"];
+
+const MODELS: &str = "LEFT JOIN LATERAL ROWS FROM (jsonb_to_recordset(runs.models) AS \
+     (model text, tokens float8, input_tokens float8, output_tokens float8, cost float8)) \
+     WITH ORDINALITY AS m (model, tokens, input_tokens, output_tokens, cost, place) ON true";
+
+/// What a code stands for: `number * 32 + status * 2 + is_further`.
+struct Code {
+    /// A cell of durations, or a period counted from 1.
+    number: usize,
+    status: RunStatus,
+    is_further: bool,
+}
+
+impl Code {
+    /// `None` for a status that only a newer version knows.
+    fn read(code: i32) -> Option<Self> {
+        Some(Self {
+            number: usize::try_from(code / 32).ok()?,
+            status: status_of(i16::try_from(code % 32 / 2).ok()?)?,
+            is_further: code % 2 == 1,
+        })
+    }
+}
+
+/// As [`RunStore::figures`](crate::RunStore::figures).
+pub(super) async fn figures(shared: &Shared, asked: &Query) -> Result<Figures, Error> {
+    let unreadable = |problem: Problem| problem.into_error("figures cannot be read");
+    let mut figures = Figures::empty(asked.series);
+    let ungrouped = Query {
+        by: None,
+        ..asked.clone()
+    };
+    let (Some(mut grouped), Some(mut timed), Some(mut scored)) = (
+        Parts::of(shared, asked, "runs"),
+        Parts::of(shared, &ungrouped, "runs"),
+        Parts::of(shared, asked, "runs JOIN run_scores USING (run_id)"),
+    ) else {
+        return Ok(figures);
+    };
+    let text = groups_statement(&mut grouped, asked.by.is_some());
+    for row in query(shared, "list", &text, &grouped.values.params()).await? {
+        add_group(&mut figures, &row).map_err(unreadable)?;
+    }
+    let text = series_statement(&mut timed, asked.series);
+    for row in query(shared, "list", &text, &timed.values.params()).await? {
+        add_point(&mut figures, &row).map_err(unreadable)?;
+    }
+    let text = scores_statement(&mut scored, &figures);
+    for row in query(shared, "list", &text, &scored.values.params()).await? {
+        add_scores(&mut figures, &row).map_err(unreadable)?;
+    }
+    Ok(figures)
+}
+
+/// The columns that [`spent`] reads.
+fn sums() -> String {
+    let sum = |name| format!("coalesce(sum({name}), 0) AS {name}");
+    AMOUNTS.map(sum).join(", ")
+}
+
+fn spent(row: &Row) -> Result<Consumption, Problem> {
+    let amount = |name: &str| row.try_get::<_, f64>(name).map(|sum| sum as u64);
+    Ok(Consumption {
+        tokens: amount("tokens")?,
+        input_tokens: amount("input_tokens")?,
+        output_tokens: amount("output_tokens")?,
+        cost: amount("cost")?,
+    })
+}
+
+/// Returns the groups in their order, and the total in rows without a place. Each has codes of durations with their counts.
+fn groups_statement(parts: &mut Parts, has_groups: bool) -> String {
+    let bounds = Vec::from_iter(BOUNDS.iter().copied().map(Interval));
+    let bounds = format!("{}::interval[]", parts.values.add(bounds));
+    let code = parts.code("completed_at - created_at", &bounds);
+    let parts = parts.select(&format!(
+        "{} AS key, {code} AS code, {}",
+        parts.key, parts.spent
+    ));
+    let (listed, sums) = (limits::FIGURE_GROUPS * usize::from(has_groups), sums());
+    format!(
+        "WITH cells AS MATERIALIZED (SELECT key, code, count(*) AS runs, {sums} FROM {parts} GROUP BY key, code)
+        (SELECT row_number() OVER (ORDER BY coalesce(sum(cost), 0) DESC, sum(runs) DESC, key) AS place,
+                count(*) OVER () AS groups, key, array_agg(code) AS codes, array_agg(runs) AS counts, {sums}
+         FROM cells GROUP BY key ORDER BY place LIMIT {listed})
+        UNION ALL
+        SELECT NULL, 0, NULL, ARRAY[code], ARRAY[sum(runs)::bigint], {sums} FROM cells GROUP BY code
+        ORDER BY place"
+    )
+}
+
+fn add_group(figures: &mut Figures, row: &Row) -> Result<(), Problem> {
+    let is_total = row.try_get::<_, Option<i64>>("place")?.is_none();
+    if !is_total {
+        let key: Option<&str> = row.try_get("key")?;
+        figures.groups.push((key.map(from_text), Tally::default()));
+        let all = unsigned(row.try_get("groups")?);
+        figures.more_groups = all.saturating_sub(figures.groups.len() as u64);
+    }
+    let tally = match figures.groups.last_mut() {
+        Some((_, group)) if !is_total => group,
+        _ => &mut figures.total,
+    };
+    tally.spent = tally.spent.plus(spent(row)?);
+    let (codes, counts): (Vec<i32>, Vec<i64>) = (row.try_get("codes")?, row.try_get("counts")?);
+    for (code, runs) in codes.into_iter().zip(counts) {
+        if let Some(code) = Code::read(code).filter(|code| !(is_total && code.is_further)) {
+            let cell = code.status.is_ended().then_some(code.number);
+            tally.count(code.status, cell, unsigned(runs));
+        }
+    }
+    Ok(())
+}
+
+/// Returns a row for each code of a period. It reads only the runs of these periods.
+fn series_statement(parts: &mut Parts, series: Series) -> String {
+    let start = |point: u32| Time(series.start.after(series.step * point));
+    let starts = Vec::from_iter((0..series.points).map(start));
+    let starts = format!("{}::timestamptz[]", parts.values.add(starts));
+    let (first, end) = (
+        parts.values.add(start(0)),
+        parts.values.add(start(series.points)),
+    );
+    parts.source += &format!(" AND created_at >= {first} AND created_at < {end}");
+    let code = parts.code("created_at", &starts);
+    let parts = parts.select(&format!("{code} AS code, tokens, cost"));
+    format!(
+        "SELECT code, count(*), coalesce(sum(tokens), 0), coalesce(sum(cost), 0) FROM {parts} GROUP BY code"
+    )
+}
+
+fn add_point(figures: &mut Figures, row: &Row) -> Result<(), Problem> {
+    let (runs, tokens, cost): (i64, f64, f64) = (row.try_get(1)?, row.try_get(2)?, row.try_get(3)?);
+    if let Some(code) = Code::read(row.try_get(0)?)
+        && let Some(point) = figures.points.get_mut(code.number.wrapping_sub(1))
+    {
+        point.add(code.status, unsigned(runs), tokens as u64, cost as u64);
+    }
+    Ok(())
+}
+
+/// Returns the sums of each name: for the total without a place, and for each listed group with its place from 1.
+fn scores_statement(parts: &mut Parts, figures: &Figures) -> String {
+    let keys = figures.groups.iter();
+    let keys = keys.map(|(key, _)| key.as_deref().map(|key| to_text(key).into_owned()));
+    let (keys, most) = (
+        parts.values.add(Vec::from_iter(keys)),
+        limits::FIGURE_SCORES,
+    );
+    let (key, is_further) = (&parts.key, parts.is_further);
+    let parts = parts.select(&format!(
+        "{key} AS key, name, value, {is_further} AS is_further"
+    ));
+    format!(
+        "WITH sums AS MATERIALIZED (
+            SELECT key, name, is_further, sum(value), count(*) FROM {parts} GROUP BY key, name, is_further
+        ), totals AS MATERIALIZED (
+            SELECT name, sum(sum), sum(count)::bigint AS count FROM sums WHERE is_further = 0
+            GROUP BY name ORDER BY name LIMIT {most}
+        )
+        SELECT NULL::int AS place, name, sum, count FROM totals
+        UNION ALL
+        SELECT place, name, sum, count FROM sums, array_position({keys}::text[], key) place
+        WHERE place IS NOT NULL AND name <= (SELECT max(name) FROM totals)"
+    )
+}
+
+fn add_scores(figures: &mut Figures, row: &Row) -> Result<(), Problem> {
+    let tally = match row.try_get::<_, Option<i32>>("place")? {
+        None => Some(&mut figures.total),
+        Some(place) => {
+            let group = figures
+                .groups
+                .get_mut((place.unsigned_abs() as usize).wrapping_sub(1));
+            group.map(|(_, tally)| tally)
+        }
+    };
+    if let Some(tally) = tally {
+        let known: &mut ScoreSum = tally.scores.entry(row.try_get("name")?).or_default();
+        known.sum += row.try_get::<_, f64>("sum")?;
+        known.count += unsigned(row.try_get("count")?);
+    }
+    Ok(())
+}

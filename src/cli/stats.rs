@@ -1,0 +1,103 @@
+//! `crane stats`: the figures of the stored runs that match a filter.
+
+use std::time::Duration;
+
+use clap::Args;
+use crane_api_types::{Figures, Selection};
+
+use super::failure::Failure;
+use super::format::Shape;
+use super::runs::Filters;
+use super::session::Access;
+use super::target::Place;
+use crate::output::{self, Table, counted, duration, one_line};
+
+/// Longest key of a group in the table, in characters.
+const KEY_CHARS: usize = 40;
+
+/// Count runs, with their durations, tokens, costs and scores
+#[derive(Debug, Args)]
+#[command(
+    after_help = "All stored runs that match are counted, except replays and deliveries.\n\nExamples:\n  \
+    crane stats --by label:customer --since 2026-01-01T00:00:00Z\n  crane stats --by model --plan support\n  \
+    crane stats --by plan --score 'helpful<0.5' --json"
+)]
+pub(super) struct Arguments {
+    /// A row for each value of label:NAME, or for each plan, model or status
+    #[arg(long, value_name = "GROUP")]
+    by: Option<String>,
+
+    #[command(flatten)]
+    filters: Filters,
+
+    /// How to print it
+    #[arg(short, long, value_enum, value_name = "FORMAT", default_value_t)]
+    output: Shape,
+
+    /// The same as --output json
+    #[arg(long, conflicts_with = "output")]
+    json: bool,
+
+    #[command(flatten)]
+    place: Place,
+}
+
+pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
+    let target = arguments.place.find()?;
+    let read = target.open(Access::Read, async |connection| {
+        let (client, by) = (&connection.client, arguments.by.as_deref());
+        let query = arguments.filters.query(client).await?;
+        Ok(client.figures(&query, by).await?)
+    });
+    let selection = read.await?;
+    if selection.total.runs == 0 && !selection.partial {
+        target.note_no_node();
+    }
+    match arguments.json || arguments.output == Shape::Json {
+        true => output::print_json(&selection)?,
+        false => output::print(&table(&selection))?,
+    }
+    if selection.more_groups > 0 {
+        let more = counted(selection.more_groups, "cheaper group");
+        output::note(&format!("not listed, but in the total: {more}"));
+    }
+    if selection.partial {
+        output::note(
+            "these figures are partial: the search has read only the newest runs; narrow it with --since, --label or --plan",
+        );
+    }
+    Ok(0)
+}
+
+fn table(selection: &Selection) -> String {
+    let columns = [
+        "GROUP", "RUNS", "FAILED", "P50", "P95", "TOKENS", "COST", "SCORES",
+    ];
+    let mut table = Table::new(columns);
+    for group in &selection.groups {
+        let key = one_line(group.key.as_deref().unwrap_or("(none)"), KEY_CHARS);
+        table.row(row(key, &group.figures));
+    }
+    table.row(row("(total)".to_owned(), &selection.total));
+    table.remove_if_empty("SCORES");
+    table.render()
+}
+
+fn row(key: String, figures: &Figures) -> [String; 8] {
+    let time = |ms: Option<f64>| {
+        let time = ms.and_then(|ms| Duration::try_from_secs_f64(ms / 1e3).ok());
+        time.map(duration).unwrap_or_default()
+    };
+    let scores = figures.scores.iter();
+    let scores = scores.map(|(name, score)| format!("{name}={:.2} ({})", score.mean, score.count));
+    [
+        key,
+        figures.runs.to_string(),
+        figures.failed.to_string(),
+        time(figures.p50_ms),
+        time(figures.p95_ms),
+        figures.tokens.to_string(),
+        format!("${:.4}", figures.cost_usd),
+        Vec::from_iter(scores).join(", "),
+    ]
+}
