@@ -9,6 +9,7 @@ mod advice;
 mod agents;
 mod broken;
 mod doors;
+mod figures;
 mod files;
 mod foreign;
 mod hints;
