@@ -9,6 +9,7 @@ mod agents;
 mod connections;
 mod console;
 mod damaged;
+mod evaluations;
 mod format1;
 mod label_budgets;
 mod names;

@@ -1,6 +1,7 @@
 //! What an evaluation calls, and what it leaves behind.
 
 use super::*;
+use crate::program::terminal::Terminal;
 
 #[test]
 fn unchanged_runs_are_the_same_without_a_call() {
@@ -115,6 +116,30 @@ fn replays_and_scorers_are_in_no_list_and_are_erased_with_their_source() {
         events.contains(&runs[0]) && !events.contains("shipped"),
         "{events}"
     );
+}
+
+#[test]
+fn selects_runs_by_their_scores_and_their_plan() {
+    let desk = Desk::new();
+    let (node, runs) = desk.serve(2);
+    let score = format!("runs score {} helpful 0.2 --server {}", runs[0], node.url());
+    assert_says(&desk.home.crane(&score), 0, &[]);
+    let report = desk.report(&node, "--scored helpful<0.5 --of-plan desk", 0);
+    assert_eq!(report["counts"]["cases"], 1);
+    assert_eq!(report["cases"][0]["source"], runs[0]);
+}
+
+#[test]
+fn a_terminal_shows_each_case_that_is_done() {
+    let desk = Desk::new();
+    let (node, _) = desk.serve(3);
+    let line = format!("eval run --last 3 --plan slow.json --server {}", node.url());
+    let mut command = desk.home.command(line.split(' '));
+    command.env("TERM", "xterm");
+    let (terminal, mut child) = Terminal::start(command);
+    terminal.wait_for("1/3 cases");
+    desk.hold.release();
+    assert!(child.wait().unwrap().success());
 }
 
 #[test]
