@@ -4,7 +4,9 @@ import json
 import subprocess
 import tempfile
 import time
+from collections.abc import Callable
 from pathlib import Path
+from typing import Any
 
 import crane
 from fakes import model, web
@@ -15,11 +17,11 @@ TICKETS = 5
 requests: list[str] = []
 
 
-def serve(port: int, name: str, respond) -> None:
+def serve(port: int, name: str, respond: Callable[..., object]) -> None:
     web.serve(port, lambda *request: requests.append(name) or respond(*request))
 
 
-def evaluate(node: Node, plan: Path) -> tuple[int, dict]:
+def evaluate(node: Node, plan: Path) -> tuple[int, dict[str, Any]]:
     """Returns the exit code and the result."""
     options = ["--of-plan", "ticket", "--last", "20", "--plan", plan]
     options += ["--score", HERE / "helpful.yaml", "--min", "helpful=0.9", "--output", "json", "--server", node.url]
