@@ -20,8 +20,8 @@ use tower::ServiceExt;
 use super::error::{ApiError, Failure};
 use super::state::{Api, Parts};
 use super::{
-    caps, cluster, erasure, events, fallback, files, identity, language_models, plans, runs,
-    schedules, subscriptions, tenants, tools, waits, work,
+    caps, cluster, erasure, evaluations, events, fallback, files, identity, language_models, plans,
+    runs, schedules, subscriptions, tenants, tools, waits, work,
 };
 use crate::config::Config;
 use crate::life::Life;
@@ -59,6 +59,7 @@ impl InProcess {
             subscriptions::routes(),
             tenants::routes(),
             erasure::routes(),
+            evaluations::routes(),
             language_models::routes(),
             caps::routes(),
             tools::routes(),
