@@ -7,6 +7,7 @@
 
 mod applications;
 mod customers;
+mod evaluations;
 pub(crate) mod format1;
 mod workflows;
 
