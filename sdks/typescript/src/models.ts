@@ -740,12 +740,17 @@ export interface components {
             prompt?: string | null;
             /** @description The kind of its failure, such as `step_failed` or `budget_exhausted`. */
             reason?: string | null;
+            replay?: components["schemas"]["RunReplay"] | null;
             /** @description Any JSON, once the run has completed. */
             result: unknown;
             /** @description UUIDv7, or UUIDv5 where an Idempotency-Key was given. */
             run_id: string;
             /** @description Its tick in the zone of the schedule, or its start if it was started by hand; only if its plan has a schedule. */
             scheduled_at?: string | null;
+            /** @description Its scores by name, if it has any. Responses to requests that change a run leave them out. */
+            scores?: {
+                [key: string]: components["schemas"]["Score"];
+            };
             /**
              * Format: int64
              * @description The number of its last event.
@@ -811,6 +816,26 @@ export interface components {
             /** @description Its steps. */
             steps: components["schemas"]["PlannedStep"][];
         };
+        /** @description The beginning of a run's input and result, each as one line for people. Members that are named like credentials are hidden. */
+        RunPreview: {
+            /** @description At most 200 characters of its input, unless that is empty or very large. */
+            input?: string | null;
+            /** @description The same of its result. */
+            result?: string | null;
+        };
+        /** @description What a replay shows in addition. */
+        RunReplay: {
+            /** @description Whether one of its own steps has taken the result of a call with another input. */
+            approximate: boolean;
+            /** @description The evaluation that it belongs to. */
+            evaluation?: string | null;
+            /** @description Where it has diverged: `step`, `text`, the `call`, and the `nearest` call of the source. */
+            miss?: {
+                [key: string]: unknown;
+            } | null;
+            /** @description The run that it replays. */
+            source: string;
+        };
         /**
          * @description Status of a run.
          * @enum {string}
@@ -843,6 +868,9 @@ export interface components {
             node: string;
             /** @description The run that has started it, if it is a child run. */
             parent?: string | null;
+            /** @description The name of its plan or workflow, if it has one. */
+            plan_name?: string | null;
+            preview?: components["schemas"]["RunPreview"] | null;
             priority?: components["schemas"]["Priority"] | null;
             /** @description The kind of its failure, such as `step_failed` or `budget_exhausted`. */
             reason?: string | null;
@@ -852,6 +880,10 @@ export interface components {
             run_id: string;
             /** @description Its tick in the zone of the schedule, or its start if it was started by hand; only if its plan has a schedule. */
             scheduled_at?: string | null;
+            /** @description Its scores by name, if it has any. Responses to requests that change a run leave them out. */
+            scores?: {
+                [key: string]: components["schemas"]["Score"];
+            };
             /**
              * Format: int64
              * @description The number of its last event.
@@ -909,6 +941,23 @@ export interface components {
             started_total: number;
             /** @description Its time zone. */
             timezone: string;
+        };
+        /** @description A number that is kept with a run. */
+        Score: {
+            /**
+             * Format: date-time
+             * @description When it was given.
+             */
+            at: string;
+            /** @description The name of the person or token that has given it, if there is one. */
+            by?: string | null;
+            /** @description Why it was given. */
+            comment?: string | null;
+            /**
+             * Format: double
+             * @description The number.
+             */
+            value: number;
         };
         /** @description A tick that got no run. */
         SkippedTick: {

@@ -237,6 +237,58 @@ class RefusedHook(BaseModel):
 UnusedSignalsAdditionalProperty = TypeAliasType("UnusedSignalsAdditionalProperty", Annotated[int, Field(ge=0)])
 
 
+class RunPreview(BaseModel):
+    """
+    The beginning of a run's input and result, each as one line for people. Members that are named like credentials are hidden.
+    """
+
+    model_config = ConfigDict(
+        extra="allow",
+        protected_namespaces=(),
+    )
+    input: Annotated[
+        str | None, Field(description="At most 200 characters of its input, unless that is empty or very large.")
+    ] = None
+    result: Annotated[str | None, Field(description="The same of its result.")] = None
+
+
+class RunReplay(BaseModel):
+    """
+    What a replay shows in addition.
+    """
+
+    model_config = ConfigDict(
+        extra="allow",
+        protected_namespaces=(),
+    )
+    approximate: Annotated[
+        bool, Field(description="Whether one of its own steps has taken the result of a call with another input.")
+    ]
+    evaluation: Annotated[str | None, Field(description="The evaluation that it belongs to.")] = None
+    miss: Annotated[
+        dict[str, Any] | None,
+        Field(description="Where it has diverged: `step`, `text`, the `call`, and the `nearest` call of the source."),
+    ] = None
+    source: Annotated[str, Field(description="The run that it replays.")]
+
+
+class Score(BaseModel):
+    """
+    A number that is kept with a run.
+    """
+
+    model_config = ConfigDict(
+        extra="allow",
+        protected_namespaces=(),
+    )
+    at: Annotated[AwareDatetime, Field(description="When it was given.")]
+    by: Annotated[
+        str | None, Field(description="The name of the person or token that has given it, if there is one.")
+    ] = None
+    comment: Annotated[str | None, Field(description="Why it was given.")] = None
+    value: Annotated[float, Field(description="The number.")]
+
+
 class SkippedTick(BaseModel):
     """
     A tick that got no run.
@@ -625,6 +677,8 @@ class RunSummary(BaseModel):
     labels: Annotated[dict[str, str], Field(description="Its labels.")]
     node: Annotated[str, Field(description="The node that owns it.")]
     parent: Annotated[str | None, Field(description="The run that has started it, if it is a child run.")] = None
+    plan_name: Annotated[str | None, Field(description="The name of its plan or workflow, if it has one.")] = None
+    preview: RunPreview | None = None
     priority: Literal["high", "normal", "low"] | None = None
     reason: Annotated[
         str | None, Field(description="The kind of its failure, such as `step_failed` or `budget_exhausted`.")
@@ -638,6 +692,10 @@ class RunSummary(BaseModel):
         Field(
             description="Its tick in the zone of the schedule, or its start if it was started by hand; only if its plan has a schedule."
         ),
+    ] = None
+    scores: Annotated[
+        dict[str, Score] | None,
+        Field(description="Its scores by name, if it has any. Responses to requests that change a run leave them out."),
     ] = None
     seq: Annotated[int, Field(description="The number of its last event.", ge=1)]
     spent: Annotated[Spent | None, Field(description="What it has used.")] = None
@@ -714,6 +772,7 @@ class Run(BaseModel):
     reason: Annotated[
         str | None, Field(description="The kind of its failure, such as `step_failed` or `budget_exhausted`.")
     ] = None
+    replay: RunReplay | None = None
     result: Annotated[Any, Field(description="Any JSON, once the run has completed.")]
     run_id: Annotated[str, Field(description="UUIDv7, or UUIDv5 where an Idempotency-Key was given.")]
     scheduled_at: Annotated[
@@ -721,6 +780,10 @@ class Run(BaseModel):
         Field(
             description="Its tick in the zone of the schedule, or its start if it was started by hand; only if its plan has a schedule."
         ),
+    ] = None
+    scores: Annotated[
+        dict[str, Score] | None,
+        Field(description="Its scores by name, if it has any. Responses to requests that change a run leave them out."),
     ] = None
     seq: Annotated[int, Field(description="The number of its last event.", ge=1)]
     spent: Annotated[Spent, Field(description="What it has used.")]
