@@ -21,7 +21,7 @@ use super::error::{ApiError, Failure};
 use super::state::{Api, Parts};
 use super::{
     caps, cluster, erasure, evaluations, events, fallback, files, identity, language_models, plans,
-    runs, schedules, subscriptions, tenants, tools, waits, work,
+    runs, schedules, stats, subscriptions, tenants, tools, waits, work,
 };
 use crate::config::Config;
 use crate::life::Life;
@@ -53,6 +53,7 @@ impl InProcess {
             runs::routes(),
             events::routes(),
             waits::routes(),
+            stats::routes(),
             files::routes(),
             plans::routes(),
             schedules::routes(),

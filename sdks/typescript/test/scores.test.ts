@@ -26,5 +26,6 @@ it('scores a run and finds it', async () => {
 it('refuses what is no score', async () => {
   const run = await ask('delays')
   await assert.rejects(client.score(run, 'a/b', 1), /invalid name/)
-  await assert.rejects(client.score(run, 'a', NaN), /must be a number/)
+  await assert.rejects(client.score(run, 'a', NaN), /is NaN/)
+  await assert.rejects(client.score(run, 'a', 1e300), /must be a number/)
 })

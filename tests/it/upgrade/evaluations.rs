@@ -19,7 +19,11 @@ fn scores_and_evaluations_of_earlier_versions_can_be_read() {
         let figures = node.get("/stats?label=kind=kept&by=plan").json()["selection"].take();
         let group = &figures["groups"][0];
         assert_eq!(
-            json!([group["key"], group["runs"], group["scores"]["helpful"]["mean"]]),
+            json!([
+                group["key"],
+                group["runs"],
+                group["scores"]["helpful"]["mean"]
+            ]),
             json!(["note", 1, 0.25])
         );
 
