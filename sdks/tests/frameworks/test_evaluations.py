@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 import crane
-from frameworks.lab import Lab
+from frameworks.lab import TRIES_ALL_POINTS, Lab
 from frameworks.workers import Launcher, command
 
 PYTHON = ["openai_agents", "pydantic_agent", "langgraph_agent"]
@@ -56,7 +56,10 @@ def test_replays_agents_without_their_tools(lab: Lab, launcher: Launcher, mcp: s
     # The model gives its calls new ids. It also words the note of each refund anew, which no record has.
     edited = dict.fromkeys(simple, ("changed", True)) | {direct: ("same", False)}
     assert cases.evaluate(edit=EDIT) == edited | dict.fromkeys(desks, ("diverged", True))
-    assert cases.evaluate("--on-miss", "next", edit=EDIT) == edited | dict.fromkeys(desks, ("approximate", True))
+    # Each evaluation imports the frameworks again, which is slow in Python.
+    if language == "javascript" or TRIES_ALL_POINTS:
+        approximate = dict.fromkeys(desks, ("approximate", True))
+        assert cases.evaluate("--on-miss", "next", edit=EDIT) == edited | approximate
 
 
 def test_does_not_replay_tools_that_no_step_records(lab: Lab, launcher: Launcher):
