@@ -98,7 +98,7 @@ impl Run {
         if self.is_workflow(step) {
             self.begin_workflow(step, at);
         }
-        self.facts.promised += self.promised_by(step);
+        self.facts.agenda.promised += self.promised_by(step);
         self.limit_group(step);
     }
 
@@ -141,9 +141,9 @@ impl Run {
         let Some(plan) = self.plan.clone() else {
             return;
         };
-        self.facts.promised -= self.promised_by(step);
+        self.facts.agenda.promised -= self.promised_by(step);
         let parts = self.facts.graph.add(&plan, step, numbers, calls);
-        self.facts.promised += self.promised_by(step);
+        self.facts.agenda.promised += self.promised_by(step);
         self.limit_group(step);
         self.change(step, |state| state.status = StepStatus::Running);
         if let Some(group) = self.facts.groups.get_mut(&step) {

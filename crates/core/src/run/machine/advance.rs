@@ -194,7 +194,7 @@ impl Run {
     ) -> Result<(), ToolError> {
         // The limit is for calls: functions do not count, and neither does the outermost workflow.
         let workflows = self.facts.workflows.all.len();
-        let others = self.steps.len().saturating_add(self.facts.promised);
+        let others = self.steps.len().saturating_add(self.facts.agenda.promised);
         let total = more
             .saturating_add(others)
             .saturating_sub(workflows + workflows.min(1));

@@ -9,7 +9,7 @@ use crate::ids::StepIndex;
 use crate::json::Json;
 use crate::limits::Limits;
 use crate::replay::{Miss, is_replay_group};
-use crate::run::{Phase, Run};
+use crate::run::{ModelUse, Phase, Run};
 use crate::time::Timestamp;
 use crate::workflow::Call;
 
@@ -31,6 +31,16 @@ impl Run {
             let names = names.join(", ");
             format!("the function uses {names:.500} without a step, so no record can answer for that; make it a step")
         })
+    }
+
+    /// The model and the cost of a step that has called one.
+    pub(in crate::run) fn answer_of_model(&self, step: StepIndex) -> Option<&ModelUse> {
+        self.model_use(step)
+    }
+
+    /// The value of `run.scheduled_at` in a replay of this run.
+    pub(in crate::run) fn time_to_replay(&self) -> Arc<str> {
+        self.tick_or_start().into()
     }
 
     /// Ends a replay that has diverged. Returns whether it did.

@@ -117,7 +117,7 @@ impl Run {
                 ..Group::default()
             };
         }
-        self.facts.promised += self.promised_by(step);
+        self.facts.agenda.promised += self.promised_by(step);
     }
 
     /// What can begin in a part that was opened again does so.

@@ -29,9 +29,6 @@ pub(in crate::run) struct RunFacts {
     pub(in crate::run) parts: Vec<Progress>,
     /// The steps that have steps of their own and have begun.
     pub(in crate::run) groups: BTreeMap<StepIndex, Group>,
-    /// Steps that loops will add for items that have not begun, at least. They were counted when the loops began, and
-    /// nobody else may take their place.
-    pub(in crate::run) promised: usize,
     pub(in crate::run) agenda: Agenda,
     pub(in crate::run) calls: Calls,
     /// Bytes of all events so far, as the run's limit counts them.
@@ -75,6 +72,9 @@ pub(in crate::run) struct Agenda {
     pub(in crate::run) asking: BTreeMap<StepIndex, WaitKind>,
     /// Steps that wait for a person or a budget before they start.
     pub(in crate::run) held: BTreeSet<StepIndex>,
+    /// Steps that loops will add for items that have not begun, at least. They were counted when the loops began, and
+    /// nobody else may take their place.
+    pub(in crate::run) promised: usize,
 }
 
 /// How the calls of a run stand.

@@ -28,7 +28,7 @@ impl Bench {
         if run.status().is_ended() {
             let active = run.steps.iter().filter(|state| state.is_active());
             assert_eq!(active.count(), 0, "a run has ended, and its steps have not");
-            assert_eq!(run.facts.promised, 0, "no loop will go on");
+            assert_eq!(run.facts.agenda.promised, 0, "no loop will go on");
         }
     }
 

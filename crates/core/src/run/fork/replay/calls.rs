@@ -217,7 +217,11 @@ impl Run {
 
     /// The answers of models that a call stands for, and their price. A kept one has those of its source.
     pub(super) fn answers_in(&self, call: StepIndex) -> (u32, Option<Usd>) {
-        let own = |step| match (self.kept(step), self.model_use(step), self.child_end(step)) {
+        let own = |step| match (
+            self.kept(step),
+            self.answer_of_model(step),
+            self.child_end(step),
+        ) {
             (Some(done), ..) => done.call.as_ref().map(|call| (call.turns, call.cost)),
             (_, Some(used), _) if self.status_of(step) == Some(StepStatus::Completed) => {
                 Some((1, used.cost_usd))

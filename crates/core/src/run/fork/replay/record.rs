@@ -141,7 +141,7 @@ impl Run {
         let failed = self
             .step(step)
             .filter(|state| state.status == StepStatus::Failed);
-        let used = self.model_use(step).map(|used| used.model.clone());
+        let used = self.answer_of_model(step).map(|used| used.model.clone());
         let mut replay = self.facts.replay.iter();
         Call {
             step: self.name_of(step),

@@ -72,7 +72,7 @@ impl Run {
         let terms = ReplayTerms {
             options: options.clone(),
             run_id: self.id,
-            scheduled_at: Some(self.tick_or_start().into()),
+            scheduled_at: Some(self.time_to_replay()),
             cut_short: Vec::from_iter(steps.iter().filter_map(|step| self.cut_short(*step))),
             end_orders: Vec::from_iter(
                 steps
@@ -98,7 +98,7 @@ impl Run {
         models: &BTreeSet<StepIndex>,
         options: &Options,
     ) -> Selection {
-        let is_swapped = |step| match self.model_use(step) {
+        let is_swapped = |step| match self.answer_of_model(step) {
             Some(used) => options.models.contains_key(&*used.model),
             // A fork does not know which model has given a kept answer.
             None => !options.models.is_empty(),
@@ -150,7 +150,7 @@ impl Run {
                 .output(step)
                 .is_some_and(|output| !self.is_last_output(step, output)),
             detail: self.error_detail(step).cloned(),
-            model: self.model_use(step).map(|used| used.model.clone()),
+            model: self.answer_of_model(step).map(|used| used.model.clone()),
             turns,
             cost,
             tool: asked.tool,

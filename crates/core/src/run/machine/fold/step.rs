@@ -292,7 +292,7 @@ impl Run {
         change: impl FnOnce(&mut StepState),
     ) {
         self.change(step, change);
-        self.facts.promised -= self.promised_by(step);
+        self.facts.agenda.promised -= self.promised_by(step);
         let status = self.step(step).map(|state| state.status);
         // What was sent to a fork is not for the waits that it takes over with a record.
         if matches!(status, Some(StepStatus::Completed | StepStatus::Failed))
