@@ -16,13 +16,25 @@ import { questionsPanel } from "./run/questions.js";
 import { sidePanel } from "./run/side.js";
 import { timelinePanel } from "./run/timeline.js";
 
+/** Reads snapshots. Only the whole run has the member `replay`, so that is read if the first events show a replay. */
+function snapshots(url, signal) {
+  let isReplay;
+  return async () => {
+    const view = await get(`${url}?view=steps`, signal);
+    if (!view.forked_from) return view;
+    isReplay ??= (await get(`${url}/events?limit=10`, signal)).some(({ type }) => type === "run_replayed");
+    return isReplay ? { ...view, replay: (await get(url, signal)).replay } : view;
+  };
+}
+
 export async function runPage(root, signal, id) {
   const url = path`/runs/${id}`;
-  const run = new Run(await get(`${url}?view=steps`, signal));
+  const snapshot = snapshots(url, signal);
+  const run = new Run(await snapshot());
   document.title = `${undisguised(cut(run.view.goal || id, 60))} · Crane`;
 
   const reload = async () => {
-    run.reset(await get(`${url}?view=steps`, signal));
+    run.reset(await snapshot());
     for (const panel of panels) panel.refresh?.();
     draw();
   };

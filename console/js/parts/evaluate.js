@@ -1,7 +1,7 @@
 // The dialog that starts an evaluation of the runs that match a filter.
 
 import { evaluationLink } from "../address.js";
-import { get, listRuns, may, path, post } from "../api.js";
+import { get, may, path, post } from "../api.js";
 import { h, patch } from "../dom.js";
 import { count, json } from "../format.js";
 import { dialog, field, jsonField, problems } from "./forms.js";
@@ -132,8 +132,8 @@ function changes(filter, stored, models) {
 
 /** @param {Filter} filter */
 async function newestPlan(filter) {
-  const [newest] = (await listRuns({ ...filter, limit: 1 })).items;
-  const plan = newest && (await get(path`/runs/${newest.run_id}/events?limit=1`))[0].data.plan;
+  const [newest] = (await post("/evals?preview", { filter, last: 1 })).runs;
+  const plan = newest && (await get(path`/runs/${newest}/events?limit=1`))[0].data.plan;
   return plan ? json(plan) : "";
 }
 

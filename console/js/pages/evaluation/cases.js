@@ -137,7 +137,7 @@ export function casesPanel(cases, signal) {
       : h(
           "p.callout",
           { "data-status": "waiting" },
-          one.reason ?? "This run was not replayed.",
+          one.reason,
           " ",
           h("a", { href: runLink(one.source) }, "Show the source"),
         );
@@ -149,7 +149,7 @@ export function casesPanel(cases, signal) {
         ".row",
         {},
         outcomeBadge(one.outcome),
-        note(OUTCOMES[one.outcome]?.meaning),
+        note(one.replay ? OUTCOMES[one.outcome]?.meaning : "This run was not replayed."),
         h(".row.end", {}, scoreChanges(one)),
       ),
       ...(isExplained ? [] : [h("p.error", {}, one.reason)]),
@@ -164,6 +164,9 @@ export function casesPanel(cases, signal) {
   return h(".stack", {}, chips, h(".chooser", {}, list, detail));
 }
 
+/** @param {number | undefined} value */
+const orNone = (value) => (value === undefined ? "none" : score(value));
+
 /**
  * The scores that have changed, the greatest loss first.
  * @param {Case} one
@@ -172,7 +175,7 @@ const scoreChanges = (one) =>
   scoresOf(one)
     .filter(({ gain }) => gain !== 0)
     .sort((a, b) => a.gain - b.gain)
-    .map(({ name, was, is, gain }) => h("span.note", {}, `${name} `, change(score(was), score(is), gain)));
+    .map(({ name, was, is, gain }) => h("span.note", {}, `${name} `, change(orNone(was), orNone(is), gain)));
 
 /** @type {(one: Case, title: string, isChosen: boolean) => Element} */
 const row = (one, title, isChosen) =>

@@ -10,7 +10,7 @@ import { button } from "../../parts/widgets.js";
 export function relatives({ id, view, steps }) {
   const children = steps.filter((step) => step.child_run).length;
   return [
-    view.forked_from && h("a", { href: runLink(view.forked_from) }, "Source of this fork"),
+    view.forked_from && !view.replay && h("a", { href: runLink(view.forked_from) }, "Source of this fork"),
     view.parent && h("a", { href: runLink(view.parent) }, "Parent run"),
     children > 0 && h("a", { href: runsLink({ parent: id }) }, count(children, "child run")),
   ];
