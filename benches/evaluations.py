@@ -78,7 +78,9 @@ def evaluate(program: Path, folder: Path, address: str, options: str) -> dict[st
 
 
 def measure(program: Path, folder: Path, port: int) -> None:
-    model = f'wire = "openai"\nurl = "http://127.0.0.1:{port}/v1"\nmodel = "fake"\nprice = {{ input = 1, output = 1 }}\n'
+    model = (
+        f'wire = "openai"\nurl = "http://127.0.0.1:{port}/v1"\nmodel = "fake"\nprice = {{ input = 1, output = 1 }}\n'
+    )
     (folder / "crane.toml").write_text(f"[models.fake]\n{model}")
     (folder / "new.json").write_text(json.dumps(plan("Help, briefly.")))
     (folder / "scorer.json").write_text(json.dumps(SCORER))
