@@ -2,6 +2,7 @@
 
 import json
 import os
+import shlex
 import subprocess
 import uuid
 from collections.abc import Iterator
@@ -217,6 +218,24 @@ def test_script_only_serves(alone: Replays, item: str):
     assert alone.of(Case(site, run, "order")).result() == f"packed {item}"
     assert script.poll() is None and "pack" not in site.log()
     assert (real_runs(site), (site.folder / "charges").read_text()) == (1, f"{item}\n")
+
+
+def test_evaluates_script_without_server(language: str, tmp_path: Path):
+    """The node of `--cases` knows neither the workflow nor its tool."""
+    script = [*command(language, "script"), "lamp"]
+    variables = {name: value for name, value in os.environ.items() if name != "CRANE_SERVER"}
+
+    def run(*words: str) -> bytes:
+        return subprocess.check_output(words, cwd=tmp_path, env=variables)
+
+    run(*script)
+    (tmp_path / "cases.jsonl").write_bytes(run(crane.testing.binary(), "eval", "export", "--last", "1"))
+    for selection in (["--last", "1"], ["--cases", "cases.jsonl"]):
+        report = json.loads(
+            run(crane.testing.binary(), "eval", "run", *selection, "--work", shlex.join(script), "--json")
+        )
+        assert [case["outcome"] for case in report["cases"]] == ["same"], report
+    assert (tmp_path / "charges").read_text() == "lamp\n"
 
 
 @pytest.mark.parametrize(
