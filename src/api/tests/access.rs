@@ -14,7 +14,6 @@ const CHANGES: &[(&str, &str, Role)] = &[
     ("post", "/files", Role::Submit),
     ("post", "/runs/bulk", Role::Operate),
     ("post", "/evals", Role::Operate),
-    ("get", "/runs/{id}/case", Role::Operate),
     ("delete", "/runs/{id}", Role::Operate),
     ("post", "/runs/{id}/pause", Role::Operate),
     ("post", "/runs/{id}/resume", Role::Operate),
@@ -82,6 +81,9 @@ fn needed(method: &str, path: &str) -> Option<Role> {
     }
     if path == "/work/{task}/input" {
         return Some(Role::Work);
+    }
+    if path == "/runs/{id}/case" {
+        return Some(Role::Operate);
     }
     if method == "get" {
         return Some(Role::Read);
