@@ -6,7 +6,7 @@
 use std::sync::{Arc, LazyLock};
 
 use crane_core::bulk::BulkAction;
-use crane_core::event::{Accepted, Labels};
+use crane_core::event::Accepted;
 use crane_core::run::{StartStep, Submission};
 use crane_core::tool::ToolError;
 use crane_core::{Json, RunId, Seq, limits};
@@ -72,28 +72,8 @@ pub(crate) fn submission(
     let (first, others) = runs.split_at(first.min(runs.len()));
     input["first_batches"] = json!(Vec::from_iter(first.chunks(size)));
     input["batches"] = json!(Vec::from_iter(others.chunks(size)));
-    let accepted = Accepted {
-        prompt: None,
-        plan: Some(PLAN.clone()),
-        labels: Labels::from([(
-            "bulk".to_owned(),
-            input["action"].as_str().unwrap_or_default().to_owned(),
-        )]),
-        input: Json::from_value(&input),
-        request_hash,
-        trace_id: None,
-        parent_span: None,
-        scheduled_at: None,
-        claims: Vec::new(),
-        worker_group: None,
-        tenant: None,
-        priority: crane_core::tenant::Priority::Normal,
-    };
-    Submission {
-        accepted,
-        plan: None,
-        inheritance: None,
-    }
+    let action = input["action"].as_str().unwrap_or_default();
+    crate::job::submission(&PLAN, ("bulk", action), &input, request_hash)
 }
 
 /// Whether a run with this beginning works on other runs: a bulk action, an erasure or an evaluation.

@@ -16,9 +16,8 @@ mod turn;
 
 use std::sync::LazyLock;
 
-use crane_core::event::{Accepted, Labels};
+use crane_core::event::Accepted;
 use crane_core::run::{StartStep, Submission};
-use crane_core::tenant::Priority;
 use crane_core::tool::ToolError;
 use crane_core::{Json, RunId, limits};
 use serde::{Deserialize, Serialize};
@@ -75,25 +74,8 @@ struct Input {
 
 /// The job that erases `subject`.
 pub(crate) fn submission(subject: &Subject) -> Submission {
-    let accepted = Accepted {
-        prompt: None,
-        plan: Some(PLAN.clone()),
-        labels: Labels::from([("bulk".to_owned(), "erase".to_owned())]),
-        input: Json::from_value(&json!({ "erase": subject })),
-        request_hash: None,
-        trace_id: None,
-        parent_span: None,
-        scheduled_at: None,
-        claims: Vec::new(),
-        worker_group: None,
-        tenant: None,
-        priority: Priority::Normal,
-    };
-    Submission {
-        accepted,
-        plan: None,
-        inheritance: None,
-    }
+    let input = json!({ "erase": subject });
+    crate::job::submission(&PLAN, ("bulk", "erase"), &input, None)
 }
 
 /// Whether a run with this beginning is such a job.

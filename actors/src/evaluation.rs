@@ -17,11 +17,10 @@ mod scorer;
 use std::sync::LazyLock;
 
 use crane_core::evaluation::{Finished, LABEL, Order, Report, TOOL, Task, Waves};
-use crane_core::event::{Accepted, Labels};
+use crane_core::event::Accepted;
 use crane_core::replay::EVALUATION_LABEL;
 use crane_core::run::view::Lineage;
 use crane_core::run::{StartStep, Submission};
-use crane_core::tenant::Priority;
 use crane_core::tool::ToolError;
 use crane_core::{Event, Json, RunId, RunStatus, limits};
 use crane_store::{Filter, Page, codec};
@@ -92,25 +91,8 @@ pub(crate) fn submission(
     request.get_mut("plan").into_iter().for_each(shorten);
     let scorers = request.get_mut("scorers").and_then(Value::as_array_mut);
     scorers.into_iter().flatten().for_each(shorten);
-    let accepted = Accepted {
-        prompt: None,
-        plan: Some(PLAN.clone()),
-        labels: Labels::from([(LABEL.0.to_owned(), LABEL.1.to_owned())]),
-        input: Json::from_value(&json!({ "request": request, "order": order })),
-        request_hash,
-        trace_id: None,
-        parent_span: None,
-        scheduled_at: None,
-        claims: Vec::new(),
-        worker_group: None,
-        tenant: None,
-        priority: Priority::Normal,
-    };
-    Submission {
-        accepted,
-        plan: None,
-        inheritance: None,
-    }
+    let input = json!({ "request": request, "order": order });
+    crate::job::submission(&PLAN, LABEL, &input, request_hash)
 }
 
 /// Whether a run with this beginning is an evaluation.

@@ -61,6 +61,7 @@ pub mod conversations;
 mod error;
 mod evaluation;
 mod hub;
+mod job;
 mod journal;
 mod large_input;
 mod lease;

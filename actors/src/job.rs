@@ -1,0 +1,35 @@
+//! What the runs that work on other runs have in common: bulk actions, erasures and evaluations.
+
+use crane_core::Json;
+use crane_core::event::{Accepted, Labels};
+use crane_core::run::Submission;
+use crane_core::tenant::Priority;
+use serde_json::Value;
+
+/// A job belongs to no tenant, and has one label by which lists find it.
+pub(crate) fn submission(
+    plan: &Json,
+    (name, value): (&str, &str),
+    input: &Value,
+    request_hash: Option<u128>,
+) -> Submission {
+    let accepted = Accepted {
+        prompt: None,
+        plan: Some(plan.clone()),
+        labels: Labels::from([(name.to_owned(), value.to_owned())]),
+        input: Json::from_value(input),
+        request_hash,
+        trace_id: None,
+        parent_span: None,
+        scheduled_at: None,
+        claims: Vec::new(),
+        worker_group: None,
+        tenant: None,
+        priority: Priority::Normal,
+    };
+    Submission {
+        accepted,
+        plan: None,
+        inheritance: None,
+    }
+}
