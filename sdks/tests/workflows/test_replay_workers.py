@@ -154,6 +154,20 @@ def test_runs_body_with_model_call_only_if_declared(site: Site, replays: Replays
     assert (provider.prompts[asked:], effects(site)) == (["new"], before)
 
 
+def test_replays_workflow_in_child_run(site: Site, replays: Replays, provider: Provider):
+    source = site.start(workflow(model("llm", "old"), paid("charge"), child=True))
+    result, before, asked = source.result(), effects(site), len(provider.prompts)
+    replays.hire()
+    unchanged = replays.of(source)
+    assert unchanged.result() == result
+    assert site.api("GET", f"/runs/{unchanged.id}/comparison")["outcome"] == "same"
+    edited = replays.of(source, workflow(model("llm", "new"), paid("charge"), child=True))
+    assert edited.result() == [["said new", result[0][1]]]
+    other = replays.of(source, workflow(model("llm", "old"), paid("charge", "other"), child=True))
+    assert other.end("failed")["reason"] == "diverged"
+    assert (provider.prompts[asked:], effects(site)) == (["new"], before)
+
+
 def test_replays_random_programs_without_effect(site: Site, replays: Replays):
     first = SEED * 1_000_000 + (site.language == "python") * 500_000 + 400_000
     generators = [Generator(first + number) for number in range(PROGRAMS)]

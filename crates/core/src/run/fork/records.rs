@@ -121,10 +121,7 @@ impl Run {
         else {
             return Vec::new();
         };
-        let calls = record
-            .calls
-            .iter()
-            .filter(|(step, _)| kept.contains(step) && self.is_inherited(**step));
+        let calls = record.calls.iter().filter(|(step, _)| kept.contains(step));
         let calls =
             calls.filter_map(|(step, call)| Some((call.ended, self.inherited_call(*step, kept)?)));
         let values = record

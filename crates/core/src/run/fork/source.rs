@@ -83,7 +83,8 @@ impl Run {
             cuts,
         } = selection;
         let (mut steps, mut missing, mut whole) = (Vec::new(), Vec::new(), BTreeSet::new());
-        let mut workflows = Vec::new();
+        // A call of which only the child run is remembered is made again, so it stays out of its record.
+        let (mut workflows, mut recorded) = (Vec::new(), BTreeSet::new());
         for step in (0..self.steps.len()).map(StepIndex::from_position) {
             let is_covered = self
                 .outward_steps(step)
@@ -95,6 +96,7 @@ impl Run {
             let is_decided = repeated.contains(&step);
             if self.is_inherited(step) && !changed.contains(&step) && !is_decided {
                 whole.insert(step);
+                recorded.insert(step);
             } else if self.is_workflow(step) {
                 workflows.push(step);
             } else if self.is_keepable(step) && !(changed.contains(&step) && inside.is_empty()) {
@@ -105,7 +107,11 @@ impl Run {
         }
         let mut records = Vec::new();
         for workflow in workflows {
-            records.extend(self.inherited_record(workflow, &whole, cuts.get(&workflow).copied()));
+            records.extend(self.inherited_record(
+                workflow,
+                &recorded,
+                cuts.get(&workflow).copied(),
+            ));
             missing.extend(self.take_missing());
         }
         let hash = |value: &Json| value.reference().map(|payload| payload.hash);

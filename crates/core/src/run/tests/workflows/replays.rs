@@ -189,3 +189,29 @@ fn follows_the_agent_that_its_function_calls() {
     assert_eq!(replay.status("order.agent.1"), StepStatus::Completed);
     assert_eq!(replay.bench.outcomes(), source.bench.outcomes());
 }
+
+#[test]
+fn replays_a_workflow_in_a_child_run_that_a_fork_keeps() {
+    let call = json!({"id": "a", "workflow": "child", "options": {"child_runs": true}});
+    let entry = json!({ "calls": [call] });
+    let mut source = Flow::new();
+    source.say(entry.clone());
+    let Some(Effect::OrderChild(step, ordered)) = source.last.effects.first().cloned() else {
+        panic!("{:?}", source.last);
+    };
+    let mut child = Flow::on(Bench::empty());
+    child.is_checked = false;
+    let plan = load(&ordered.new.as_ref().unwrap().plan);
+    child.turn([submit_plan(&plan), ordered.to_input(), Input::Start]);
+    child.say_as("child", json!({"end": {"output": 1}}));
+    let report = child.bench.run.report(&ordered.order);
+    source.turn([Input::ChildReported(step, ordered.order.seq, report)]);
+    source.say(json!({"end": {"output": 1}}));
+    let orders_child = |mut flow: Flow| {
+        flow.say(entry.clone());
+        let mut effects = flow.last.effects.iter();
+        effects.any(|effect| matches!(effect, Effect::OrderChild(..)))
+    };
+    assert!(orders_child(source.replay(&Options::default())));
+    assert!(!orders_child(source.fork(&order(json!({})), &[])));
+}
