@@ -51,6 +51,8 @@ const TABLE: &[(&str, &str, Need)] = &[
     ("POST", "/files", Need::RoleOrWork(Role::Submit)),
     // Its handler limits the role `work` to the files of its tasks.
     ("GET", "/files/{id}", Need::RoleOrWork(Role::Read)),
+    // A replay worker declares only what is missing. The handler limits the role `work` to what it may declare.
+    ("GET", "/tools/{name}", Need::RoleOrWork(Role::Read)),
     ("POST", "/runs", SUBMIT),
     ("POST", "/runs/{id}/fork", SUBMIT),
     ("POST", "/runs/{id}/follow", SUBMIT),

@@ -1,11 +1,12 @@
 //! Tools: what steps can call, a try outside any run, and the breakers.
 
+use axum::Extension;
 use axum::extract::{FromRequestParts, Path, RawQuery, Request, State};
 use axum::http::StatusCode;
 use axum::http::request::Parts;
 use axum::response::Response;
 use crane_actors::runtime::ToolView;
-use crane_api_types::{Breaker, BreakerOrder, Tool, ToolTrial};
+use crane_api_types::{Breaker, BreakerOrder, Role, Tool, ToolTrial};
 use crane_core::breaker::Mode;
 use crane_core::plan::Finding;
 use serde_json::Value;
@@ -16,9 +17,10 @@ use super::audit::Auditor;
 use super::error::ApiError;
 use super::openapi::under_base;
 use super::state::Api;
-use super::{answer, body, query};
+use super::{answer, body, query, roles};
 use crate::life::Phase;
 use crate::plan_file::Grammar;
+use crate::token::Caller;
 use crate::tool_view;
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
@@ -65,8 +67,15 @@ async fn get_tools(State(api): State<Api>) -> Result<Response, ApiError> {
     params(("name" = String, Path, description = "The tool")),
     responses((status = OK, body = Tool, description = "The tool")),
 )]
-async fn get_tool(State(api): State<Api>, Named(name): Named) -> Result<Response, ApiError> {
+async fn get_tool(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    Named(name): Named,
+) -> Result<Response, ApiError> {
     let tool = find(&api, &name)?;
+    if tool.declared.is_none() || !caller.may_serve(&tool.spec.name) {
+        roles::permit(&caller, Role::Read)?;
+    }
     answer::json(StatusCode::OK, &tool_view::tool(&tool))
 }
 

@@ -129,6 +129,18 @@ async fn ask(bench: &Bench, role: Role, method: &str, path: &str) -> Answer {
 }
 
 #[tokio::test]
+async fn a_worker_reads_only_the_tools_of_workers() {
+    let bench = secured().await;
+    let path = format!("{BASE}/tools/charge");
+    let status = async |method| ask(&bench, Role::Work, method, &path).await.status;
+    assert_eq!(status("get").await.as_u16(), 404);
+    assert!(status("put").await.is_success());
+    assert_eq!(status("get").await.as_u16(), 200);
+    let built_in = ask(&bench, Role::Work, "get", &format!("{BASE}/tools/http")).await;
+    built_in.refused(403, "forbidden");
+}
+
+#[tokio::test]
 async fn each_operation_needs_its_role() {
     let bench = secured().await;
     let path = format!("{BASE}/openapi.json");
@@ -153,8 +165,9 @@ async fn each_operation_needs_its_role() {
             let needed = needed(method, route);
             for role in Role::ALL {
                 let answer = ask(&bench, role, method, &path).await;
-                let uploads = role == Role::Work && route.ends_with("/files");
-                let Some(needed) = needed.filter(|needed| !allows(role, *needed) && !uploads)
+                let is_tool = method == "get" && route.ends_with("/tools/{name}");
+                let is_shared = role == Role::Work && (route.ends_with("/files") || is_tool);
+                let Some(needed) = needed.filter(|needed| !allows(role, *needed) && !is_shared)
                 else {
                     let status = answer.status.as_u16();
                     assert!(![401, 403].contains(&status), "{role:?} {method} {path}");
