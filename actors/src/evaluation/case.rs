@@ -1,6 +1,6 @@
 //! The step of one case: it starts the replay and the scorers one after the other, each with the money that is left.
 
-use crane_core::budget::BudgetKind;
+use crane_core::budget::{BudgetKind, NO_PRICE};
 use crane_core::evaluation::{Case, Finished, Order, Scores, Side, Task, add_scores};
 use crane_core::event::FailureReason;
 use crane_core::money::Usd;
@@ -109,6 +109,13 @@ impl Part {
     }
 }
 
+/// Whether the run has asked a model without a price, or was not allowed to.
+fn lacks_price(record: &Record) -> bool {
+    let of_calls = record.calls.iter().map(|call| &call.error);
+    let mut errors = of_calls.chain([&record.error]).flatten();
+    (record.spent_usd.is_none() && record.turns > 0) || errors.any(|error| error.contains(NO_PRICE))
+}
+
 impl CaseWork<'_> {
     async fn judge(&mut self, id: RunId) -> Result<(), Stop> {
         let source = self.record(id, "the source").await?;
@@ -213,7 +220,7 @@ impl CaseWork<'_> {
         self.until_ended(id, part).await?;
         let record = self.record(id, &name).await?;
         self.finished.spent.0 = spent.saturating_add(record.spent_usd.unwrap_or_default().0);
-        if usd.is_some() && record.spent_usd.is_none() && record.turns > 0 {
+        if usd.is_some() && lacks_price(&record) {
             let message = format!(
                 "usd: {name} of a case, run {id}, uses a model without a price; set its price, or leave usd out"
             );
@@ -257,7 +264,7 @@ impl CaseWork<'_> {
             if served_at.elapsed() >= limits::EVALUATION_WORKER_WAIT {
                 let worker = match part {
                     Part::Replay(_) | Part::Baseline(_) => {
-                        "a replay worker of the evaluation's group"
+                        "a replay worker of the evaluation's group that serves the workflows of this run"
                     }
                     Part::Scorer(..) => {
                         "an ordinary worker for it; a replay worker runs no scorers"

@@ -14,6 +14,8 @@ use crate::plan::{Finding, nearest, parse_duration};
 pub const EXHAUSTED: &str = "budget exhausted";
 /// The beginning of the error of a call that the daily budget of a label has no room for.
 pub const DAILY_BUDGET: &str = "the daily budget of";
+/// A part of the error of a call that is refused because a budget limits money, and its model has no price.
+pub const NO_PRICE: &str = "has no price, so the usd budget";
 
 /// What a budget limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crane_api_types::{MissCall, ReplayMiss};
+use crane_api_types::{Comparison, MissCall, ReplayMiss};
 use crane_client::{Client, Error};
 use crane_core::evaluation::{Case, Outcome, Report, Threshold};
 use crane_core::money::Usd;
+use crane_core::replay::CallKind;
 use crane_core::{Json, RunId, limits};
 use futures_util::{StreamExt as _, stream};
 use serde_json::{Value, json};
@@ -27,6 +28,7 @@ pub(super) struct Findings {
 struct Detail {
     input: String,
     results: [String; 2],
+    other_call: Option<[String; 2]>,
     error: Option<String>,
     miss: Option<ReplayMiss>,
 }
@@ -104,6 +106,20 @@ fn score_changes(case: &Case) -> impl Iterator<Item = (&str, f64, f64)> {
     .filter(|(_, before, after)| before != after)
 }
 
+/// The first call outside of models that differs, as the source and as the replay have made it.
+fn other_call(both: &Comparison) -> Option<[String; 2]> {
+    let [before, after] = [&both.source, &both.replay].map(|run| {
+        let calls = run.calls.iter().filter(|call| call.kind != CallKind::Model);
+        Vec::from_iter(calls.map(|call| (&call.tool, call.input.to_value())))
+    });
+    let mut places = 0..before.len().max(after.len());
+    let place = places.find(|place| before.get(*place) != after.get(*place))?;
+    Some([before, after].map(|calls| match calls.get(place) {
+        Some((tool, input)) => format!("{tool} {input}"),
+        None => "nothing".to_owned(),
+    }))
+}
+
 impl Findings {
     /// Reads the report of an evaluation that has completed, and the comparisons that are needed to print it.
     pub(super) async fn read(client: &Client, id: RunId, is_json: bool) -> Result<Self, Error> {
@@ -122,6 +138,7 @@ impl Findings {
             let detail = Detail {
                 input: short(&both.source.input),
                 results: results.map(|result| result.as_ref().map_or("none".to_owned(), short)),
+                other_call: other_call(&both),
                 error: both.replay.error,
                 miss: both.miss,
             };
@@ -210,18 +227,20 @@ impl Findings {
         let call = |call: &MissCall| format!("{} {}", call.tool, call.input.as_str());
         match (&detail.miss, &detail.error) {
             (Some(miss), _) => {
-                match &miss.call {
-                    Some(missed) => add("called", &call(missed)),
-                    None => add("because", &miss.text),
+                if let Some(missed) = &miss.call {
+                    add("called", &call(missed));
                 }
-                match &miss.nearest {
-                    Some(nearest) => add("recorded", &call(nearest)),
-                    None if miss.call.is_some() => add("because", &miss.text),
-                    None => {}
+                if let Some(nearest) = &miss.nearest {
+                    add("recorded", &call(nearest));
                 }
+                add("because", &miss.text);
             }
             (None, Some(error)) => add("error", error),
             (None, None) if section == Section::Changed => {
+                if let Some([recorded, called]) = &detail.other_call {
+                    add("called", called);
+                    add("recorded", recorded);
+                }
                 add("before", &detail.results[0]);
                 add("after", &detail.results[1]);
             }

@@ -67,3 +67,26 @@ fn the_daily_budget_of_a_customer_pays_for_nothing() {
         assert_eq!(node.post("/runs?wait=60s", &run).json()["status"], status);
     }
 }
+
+#[test]
+fn a_model_without_a_price_cannot_have_a_budget() {
+    let free =
+        "[models.free]\nwire = \"openai\"\nmodel = \"free\"\nurl = \"http://127.0.0.1:1/v1\"\n";
+    let desk = Desk::with(free);
+    let (node, _) = desk.serve(1);
+    let ended = desk.eval(&node, "--last 1 --model smart=free --usd 1");
+    assert_says(&ended, 2, &["uses a model without a price"]);
+}
+
+#[test]
+fn replays_are_not_among_the_costs_of_a_tenant() {
+    let desk = Desk::with("[tenants]\nlabel = \"customer\"\n");
+    let (node, _) = desk.serve(1);
+    let report = desk.report(&node, "--last 1 --plan rude.json", 0);
+    assert_eq!(report["cost"]["spent_usd"], 2.0 * PRICE);
+    let run = json!({"plan": plan("kind"), "labels": {"customer": "last"}});
+    node.post("/runs?wait=60s", &run);
+    let cost = |tenant| node.get(&format!("/tenants/{tenant}")).json()["cost_today_usd"].take();
+    eventually("the costs are written", || cost("last") == 2.0 * PRICE);
+    assert_eq!(cost("acme"), 2.0 * PRICE);
+}

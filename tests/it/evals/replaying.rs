@@ -41,6 +41,7 @@ fn no_request_reaches_a_tool_though_a_fork_makes_one() {
         "called    http",
         "/1001",
         "recorded  http",
+        "because   the source has not called http with this input",
         "0.5: missed with 1",
     ];
     assert_says(&ended, 1, &texts);
@@ -49,6 +50,8 @@ fn no_request_reaches_a_tool_though_a_fork_makes_one() {
     assert!(nearest.as_str().unwrap().ends_with("/1"), "{report}");
     let next = desk.report(&node, "--last 2 --plan other.json --on-miss next", 0);
     assert_eq!(next["counts"]["approximate"], 2);
+    let shown = desk.eval(&node, "--last 2 --plan other.json --on-miss next");
+    assert_says(&shown, 0, &texts[1..4]);
     assert_eq!(desk.requests().1, 2);
 
     let fork = json!({"plan": plan("other")});

@@ -133,6 +133,12 @@ pub fn add_scores(scores: &mut Scores, result: &Value) -> Result<(), String> {
         let Some(number) = value.as_f64() else {
             return Err(format!("returned {} for {name:?}; {ADVICE}", kind(value)));
         };
+        if !(0.0..=limits::SCORE_VALUE).contains(&number) {
+            return Err(format!(
+                "returned a number for {name:?} that is not from 0 to {:e}; a case without a score counts as 0, so 0 must be the worst",
+                limits::SCORE_VALUE
+            ));
+        }
         if scores.contains_key(name) {
             return Err(format!(
                 "returned {name:?}, as another scorer did; rename one of them"

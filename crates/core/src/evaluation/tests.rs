@@ -86,6 +86,8 @@ fn a_scorer_must_return_numbers_under_names_of_its_own() {
         (json!(0.5), "returned a number;"),
         (json!({"c": "0.5"}), "returned a string for \"c\""),
         (json!({"c": null}), "for \"c\""),
+        (json!({"c": -1}), "0 must be the worst"),
+        (json!({"c": 1e308}), "not from 0 to 1e15"),
         (json!({"a": 1}), "as another scorer did"),
         (json!({"": 1}), "1 to 64 bytes"),
         (many, "more than 16 scores"),

@@ -252,7 +252,7 @@ impl Models {
                 .is_some_and(|spec| spec.price.is_none())
         };
         names.iter().find(is_unpriced).map_or(Ok(()), |name| {
-            Err(format!("model \"{name}\" has no price, so the usd budget of the plan or of [budgets] cannot hold; set models.{name}.price"))
+            Err(format!("model \"{name}\" {} of the plan or of [budgets] cannot hold; set models.{name}.price", crate::budget::NO_PRICE))
         })
     }
 }

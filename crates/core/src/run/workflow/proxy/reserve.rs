@@ -152,7 +152,8 @@ impl Serving<'_> {
             Some(Lack::Price(owner)) => {
                 let model = &request.model;
                 let error = ToolError::invalid_input(format!(
-                    "model \"{model}\" has no price, so the usd budget cannot hold; set models.{model}.price in an entry of crane.toml that also has wire, url, model and key, or limit tokens instead"
+                    "model \"{model}\" {} cannot hold; set models.{model}.price in an entry of crane.toml that also has wire, url, model and key, or limit tokens instead",
+                    crate::budget::NO_PRICE
                 ));
                 let met = self
                     .run
