@@ -144,7 +144,9 @@ fn lists_a_run_with_the_name_of_its_stored_plan() {
             home.json(&format!("plans put nightly {plan} -o json"));
             home.json("plans run nightly -o json");
             let list = home.crane("runs list --limit 1");
-            assert!(list.stdout.trim_end().ends_with(goal), "{list:?}");
+            let (head, row) = list.stdout.split_once('\n').unwrap();
+            let mut words = row[head.find("GOAL").unwrap()..].split_whitespace();
+            assert_eq!(words.next(), Some(goal), "{list:?}");
         }
     });
 }
