@@ -62,7 +62,7 @@ fn the_checker_goes_red_without_a_journal() {
 #[test]
 fn the_checker_goes_red_without_the_barrier() {
     // A kill must fall between an effect and the next sync, and on a busy machine most kills do not.
-    let is_noticed = (0..10).any(|_| {
+    let is_noticed = (0..60).any(|_| {
         let wrong = soak(ROUNDS, Some(NO_BARRIER));
         wrong.iter().any(|wrong| wrong.contains("taken back"))
     });
