@@ -5,10 +5,12 @@
     python3 benches/figures.py target/dist/crane embedded|replicated|postgres
 
 The runs have 200 customers and 5 plans. One in ten fails, one in ten has a score, and one in fifty calls a model. The
-count is made of the responses to their submissions, and the node restarts before it is asked. A member of the replicated
-store reads its own copy, so there is only one. PostgreSQL gets 5,000 runs, and copies of their rows that reach back in time.
+count is made of the responses to their submissions, and the node restarts before it is asked. A member of the
+replicated store reads its own copy, so there is only one. PostgreSQL gets 5,000 runs, and copies of their rows that
+reach back in time.
 
-It needs pydantic, and for `postgres` PostgreSQL's programs. One line of JSON a query. Nothing else should run meanwhile.
+It needs pydantic, and for `postgres` PostgreSQL's programs. One line of JSON a query. Nothing else should run
+meanwhile.
 """
 
 import argparse
@@ -70,9 +72,7 @@ async def submit(address: str, numbers: Iterator[int], runs: list[Run]) -> None:
         head = f"{method} /api/v1{path} HTTP/1.1\r\nhost: {address}\r\ncontent-type: application/json\r\n"
         writer.write(f"{head}content-length: {len(body)}\r\n\r\n{body}".encode())
         head = (await reader.readuntil(b"\r\n\r\n")).decode()
-        text = await reader.readexactly(
-            int(head.partition("content-length:")[2].split()[0])
-        )
+        text = await reader.readexactly(int(head.partition("content-length:")[2].split()[0]))
         if not head.startswith("HTTP/1.1 2"):
             raise RuntimeError(f"{path}: {text!r}")
         return json.loads(text)
@@ -84,42 +84,21 @@ async def submit(address: str, numbers: Iterator[int], runs: list[Run]) -> None:
         elif number % 50 == 2:
             step = {"tool": "llm", "input": {"model": "fake", "prompt": "hello"}}
         customer, plan = f"c{number // 7 % 200}", f"p{number // 3 % 5}"
-        request = {
-            "plan": {"name": plan, "steps": [{"id": "a", **step}]},
-            "labels": {"customer": customer},
-        }
+        request = {"plan": {"name": plan, "steps": [{"id": "a", **step}]}, "labels": {"customer": customer}}
         run = await send("POST", "/runs?wait=60s", request)
         score = number // 10 % 5 / 4 if number % 10 == 3 else None
         if score is not None:
             await send("PUT", f"/runs/{run['run_id']}/scores/helpful", {"value": score})
-        created, ended = (
-            datetime.fromisoformat(run[name]) for name in ("created_at", "completed_at")
-        )
+        created, ended = (datetime.fromisoformat(run[name]) for name in ("created_at", "completed_at"))
         took, spent = (ended - created).total_seconds(), run["spent"]
-        runs.append(
-            Run(
-                run["status"],
-                customer,
-                plan,
-                created.timestamp(),
-                took,
-                spent["tokens"],
-                spent["usd"],
-                score,
-            )
-        )
+        runs.append(Run(run["status"], customer, plan, created.timestamp(), took, spent["tokens"], spent["usd"], score))
     writer.close()
 
 
 async def fill(node: crane.testing.Server, count: int) -> list[Run]:
     runs: list[Run] = []
     numbers = iter(range(count))
-    await asyncio.gather(
-        *(
-            submit(node.url.removeprefix("http://"), numbers, runs)
-            for _ in range(CLIENTS)
-        )
-    )
+    await asyncio.gather(*(submit(node.url.removeprefix("http://"), numbers, runs) for _ in range(CLIENTS)))
     return runs
 
 
@@ -135,24 +114,13 @@ def check(figures: Any, runs: list[Run], what: str) -> None:
         ("cost", figures["cost_usd"], math.fsum(run.usd for run in runs), 1e-9),
         ("scores", helpful["count"], len(scores), 0),
         ("mean score", helpful["mean"], fmean(scores or [0]), 1e-9),
-        *(
-            (f"p{p}", figures[f"p{p}_ms"], times[-(-len(times) * p // 100) - 1], 0.03)
-            for p in (50, 95)
-            if times
-        ),
+        *((f"p{p}", figures[f"p{p}_ms"], times[-(-len(times) * p // 100) - 1], 0.03) for p in (50, 95) if times),
     ):
         if not math.isclose(found, expected, rel_tol=tolerance):
-            raise RuntimeError(
-                f"{what}: {name} is {found}, and the count gives {expected}"
-            )
+            raise RuntimeError(f"{what}: {name} is {found}, and the count gives {expected}")
 
 
-def measure(
-    node: crane.testing.Server,
-    query: str,
-    runs: list[Run],
-    key: Callable[[Run], str | None] | None,
-) -> float:
+def measure(node: crane.testing.Server, query: str, runs: list[Run], key: Callable[[Run], str | None] | None) -> float:
     """The median time of a query in milliseconds. It must select these runs, and group them by `key`."""
     times: list[float] = []
     stats: Any = None
@@ -170,12 +138,7 @@ def measure(
     for group in stats["selection"]["groups"]:
         check(group, groups.pop(group["key"]), f"{query}, group {group['key']}")
     accepted = Counter(run.created // 10800 * 10800 for run in runs)
-    points = Counter(
-        {
-            datetime.fromisoformat(point["at"]).timestamp(): point["accepted"]
-            for point in stats["points"]
-        }
-    )
+    points = Counter({datetime.fromisoformat(point["at"]).timestamp(): point["accepted"] for point in stats["points"]})
     if groups or points != accepted:
         raise RuntimeError(f"{query}: groups or points differ from the count")
     return median(times)
@@ -195,9 +158,7 @@ def configuration(store: str, url: str) -> str:
     provider = ThreadingHTTPServer(("127.0.0.1", 0), Provider)
     threading.Thread(target=provider.serve_forever, daemon=True).start()
     address = free_address()
-    cluster = (
-        f'cluster = {{ listen = "{address}", seeds = ["{address}"] }}\nnode.name = "n0"'
-    )
+    cluster = f'cluster = {{ listen = "{address}", seeds = ["{address}"] }}\nnode.name = "n0"'
     return f"""
         {cluster if store != "embedded" else ""}
         {f'store.url = "{url}"' if url else ""}
@@ -210,78 +171,41 @@ def configuration(store: str, url: str) -> str:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(
-        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
-    )
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("program")
     parser.add_argument("store", choices=["embedded", "replicated", "postgres"])
     arguments = parser.parse_args()
     os.environ["CRANE_BIN"] = os.path.abspath(arguments.program)
     with ExitStack() as stack:
-        url: str = (
-            stack.enter_context(database()) if arguments.store == "postgres" else ""
-        )
-        node = stack.enter_context(
-            crane.testing.server(config=configuration(arguments.store, url))
-        )
+        url: str = stack.enter_context(database()) if arguments.store == "postgres" else ""
+        node = stack.enter_context(crane.testing.server(config=configuration(arguments.store, url)))
         wait_until_ready(node)
         runs = asyncio.run(fill(node, math.ceil(RUNS / (COPIES + 1)) if url else RUNS))
         if url:
-            while (
-                sql(
-                    url, "SELECT count(*) FROM crane.runs WHERE history IS NULL"
-                ).strip()
-                != "0"
-            ):
+            while sql(url, "SELECT count(*) FROM crane.runs WHERE history IS NULL").strip() != "0":
                 time.sleep(0.2)
             sql(url, COPY)
             sql(url, "VACUUM ANALYZE")
-            runs = [
-                run._replace(created=run.created - n * SHIFT)
-                for n in range(COPIES + 1)
-                for run in runs
-            ]
+            runs = [run._replace(created=run.created - n * SHIFT) for n in range(COPIES + 1) for run in runs]
         node.kill()
         node.start()
         wait_until_ready(node)
         since = sorted(run.created for run in runs)[len(runs) * 9 // 10] // 1
-        queries: dict[
-            str, tuple[Callable[[Run], bool], Callable[[Run], str | None] | None]
-        ] = {
+        queries: dict[str, tuple[Callable[[Run], bool], Callable[[Run], str | None] | None]] = {
             "status=": (lambda _: True, None),
             "by=status": (lambda _: True, lambda run: run.status),
             "by=label:customer": (lambda _: True, lambda run: run.customer),
             "by=plan": (lambda _: True, lambda run: run.plan),
             "by=model": (lambda _: True, lambda run: "fake" if run.tokens else None),
-            "status=failed&by=label:customer": (
-                lambda run: run.status == "failed",
-                lambda run: run.customer,
-            ),
-            "label=customer=c1&by=plan": (
-                lambda run: run.customer == "c1",
-                lambda run: run.plan,
-            ),
-            time.strftime("since=%FT%TZ", time.gmtime(since)): (
-                lambda run: run.created >= since,
-                None,
-            ),
-            "score=helpful%3C0.5": (
-                lambda run: run.score is not None and run.score < 0.5,
-                None,
-            ),
+            "status=failed&by=label:customer": (lambda run: run.status == "failed", lambda run: run.customer),
+            "label=customer=c1&by=plan": (lambda run: run.customer == "c1", lambda run: run.plan),
+            time.strftime("since=%FT%TZ", time.gmtime(since)): (lambda run: run.created >= since, None),
+            "score=helpful%3C0.5": (lambda run: run.score is not None and run.score < 0.5, None),
         }
         for query, (matches, key) in queries.items():
             took = measure(node, query, list(filter(matches, runs)), key)
             print(
-                json.dumps(
-                    {
-                        "store": arguments.store,
-                        "runs": len(runs),
-                        "query": query,
-                        "ms": round(took),
-                    }
-                ),
-                flush=True,
+                json.dumps({"store": arguments.store, "runs": len(runs), "query": query, "ms": round(took)}), flush=True
             )
 
 

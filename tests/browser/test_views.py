@@ -100,7 +100,9 @@ class Broken(BaseHTTPRequestHandler):
         self.wfile.write(b'data: {"choices": [{"index": 0, "delta": {"content": "Dear"}}]}\n\n')
 
 
-def test_the_list_marks_a_cost_with_a_reservation_and_counts_runs_before_the_start(browser: Browser, tmp_path: Path) -> None:
+def test_the_list_marks_a_cost_with_a_reservation_and_counts_runs_before_the_start(
+    browser: Browser, tmp_path: Path
+) -> None:
     (tmp_path / "plan.yaml").write_text("steps: [{id: a, tool: llm, input: {prompt: Hi}, retry: {max_attempts: 1}}]")
     with serving(Broken) as url:
         settings = f'[models.m]\nwire = "openai"\nurl = "{url}"\nmodel = "m"\nprice = {{ input = 3, output = 15 }}'
