@@ -161,11 +161,18 @@ def test_replays_workflow_in_child_run(site: Site, replays: Replays, provider: P
     unchanged = replays.of(source)
     assert unchanged.result() == result
     assert site.api("GET", f"/runs/{unchanged.id}/comparison")["outcome"] == "same"
-    edited = replays.of(source, workflow(model("llm", "new"), paid("charge"), child=True))
-    assert edited.result() == [["said new", result[0][1]]]
-    other = replays.of(source, workflow(model("llm", "old"), paid("charge", "other"), child=True))
+    other = replays.of(source, workflow(paid("charge", "other"), child=True))
     assert other.end("failed")["reason"] == "diverged"
-    assert (provider.prompts[asked:], effects(site)) == (["new"], before)
+    assert (len(provider.prompts), effects(site)) == (asked, before)
+
+
+def test_goes_on_without_call_that_new_code_has_dropped(site: Site, replays: Replays):
+    later = [value("x"), workflow(paid("post")), paid("book"), workflow(paid("hire"), child=True)]
+    source = site.start(paid("mail"), *later)
+    result = source.result()
+    replays.hire()
+    assert replays.of(source, value("x"), *later).result()[1:] == result[1:]
+    assert replays.of(source, *[value("x")] * 3, *later[2:3]).result()[3] == result[3]
 
 
 def test_replays_random_programs_without_effect(site: Site, replays: Replays):

@@ -239,7 +239,9 @@ export class Execution implements Sender {
     }
     if (activity === 'steps' || activity === 'none') return
     this.#idleSince = since
-    const left = this.host.isFull ? this.#guardMs() : since + IDLE_MS[activity] - performance.now()
+    // In an evaluation, the node may hold an end back behind a call that the new code never makes, until it leaves.
+    const idleMs = IDLE_MS[this.#pass.task.workflow?.replay_of ? 'waits' : activity]
+    const left = this.host.isFull ? this.#guardMs() : since + idleMs - performance.now()
     if (left > 0) this.#timer = setTimeout(this.wake, left + 1)
     else this.#suspend()
   }

@@ -111,8 +111,13 @@ def _suspend_if_due(function: "Function", now: float) -> None:
     blocking = attempt.host.blocking
     if blocking and blocking.scope.attempt is attempt and _awaits_approval(attempt, blocking):
         _free_loop(attempt, blocking)
-    elif quiet >= WAITS_SECONDS and (quiet >= CALLS_SECONDS or only_waits(attempt)) and is_idle(attempt):
+    elif quiet >= WAITS_SECONDS and (quiet >= CALLS_SECONDS or _leaves_early(attempt)) and is_idle(attempt):
         suspend(attempt)
+
+
+def _leaves_early(attempt: Attempt) -> bool:
+    """In an evaluation, the node may hold an end back behind a call that the new code never makes, until it leaves."""
+    return only_waits(attempt) or "replay_of" in attempt.task["workflow"]
 
 
 def _awaits_approval(attempt: Attempt, call: Call) -> bool:
