@@ -106,7 +106,7 @@ fn the_live_view_and_the_tables_are_those_of_a_data_directory() {
     assert_eq!(there.0, here.0);
     for list in [there.1, here.1] {
         assert!(
-            list.contains("2/2") && list.contains("  two  x: 1 -> "),
+            list.contains("2/2") && list.contains("  two   x: 1 -> "),
             "{list}"
         );
     }
