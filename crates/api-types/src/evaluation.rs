@@ -87,7 +87,7 @@ pub struct Evaluation {
     /// All its cases.
     pub total: usize,
     /// What was asked for. Of each plan in it, only the name is left.
-    #[schema(value_type = Object)]
+    #[schema(value_type = Value)]
     pub request: Value,
     /// Once it has completed, its result without `cases`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
