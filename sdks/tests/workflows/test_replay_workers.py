@@ -245,6 +245,7 @@ def test_evaluates_script_without_server(language: str, tmp_path: Path):
     """The node of `--cases` knows neither the workflow nor its tool."""
     script = [*command(language, "script"), "lamp"]
     variables = {name: value for name, value in os.environ.items() if name != "CRANE_SERVER"}
+    variables["CRANE_BIN"] = str(crane.testing.binary())
 
     def run(*words: str) -> bytes:
         return subprocess.check_output(words, cwd=tmp_path, env=variables)
