@@ -91,9 +91,10 @@ def fill(client, count, size):
     file = client.post(f"{API}/files?name=a.txt", content=text).json()["$file"]["id"]
     follow = send("POST", f"/runs/{run['run_id']}/follow", {"ttl": "1h"})["url"].rpartition("/")[2]
     values = {"id": run["run_id"], "name": "t0", "task": task["task"], "token": link.rpartition("/")[2], "file": file}
-    evaluation = send("POST", "/evals?wait=60s", {"runs": [run["run_id"]]})
-    replay = evaluation["result"]["cases"][0]["replay"]
-    return {**values, "follow": follow, "evaluation": evaluation["run_id"], "replay": replay}
+    # A comparison has each value several times, so it gets a smaller run.
+    source = send("POST", "/runs?wait=60s", {"plan": {"steps": plan["steps"][2:]}, "input": {"text": text[:20_000]}})
+    evaluation = send("POST", "/evals?wait=60s", {"runs": [source["run_id"]]})
+    return {**values, **evaluation["result"]["cases"][0], "follow": follow, "evaluation": evaluation["run_id"]}
 
 
 @contextmanager
@@ -124,7 +125,8 @@ def requests_for(client, values):
     for path in [*(path for path, methods in paths.items() if "get" in methods), "/", "/console/js/main.js"]:
         address = "a" if path.endswith("/messages") else "b"
         named = path.replace("/files/{id}", "/files/{file}").replace("/follow/{token}", "/follow/{follow}")
-        named = named.replace("/evals/{id}", "/evals/{evaluation}").replace("{id}/comparison", "{replay}/comparison")
+        named = named.replace("{id}/case", "{source}/case").replace("{id}/comparison", "{replay}/comparison")
+        named = named.replace("/evals/{id}", "/evals/{evaluation}")
         url = str(client.base_url) + named.format(**values, address=address)
         if path.endswith("/runs/events"):
             yield url, "*/*", True
