@@ -2,7 +2,7 @@
 //!
 //! They are computed for each request from what a store keeps of each run. No sums are stored, so none can drift from
 //! the runs, and retention and erasing need no second step. PostgreSQL computes them in SQL; the other stores
-//! [scan](scan) their catalog. Replays and deliveries never count.
+//! scan their catalog. Replays and deliveries never count.
 
 pub(crate) mod durations;
 pub(crate) mod scan;

@@ -1,6 +1,6 @@
 //! The scores of runs. They are no events, so any node can set one, also for a run in history.
 //!
-//! PostgreSQL has a table for them. The other stores keep each change as a [receipt](receipts) of its run.
+//! PostgreSQL has a table for them. The other stores keep each change as a receipt of its run.
 
 pub(crate) mod receipts;
 
