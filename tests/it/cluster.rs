@@ -33,6 +33,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use crane_core::ids::SHARD_COUNT;
 use serde_json::{Value, json};
 
 use crate::program::Home;
@@ -116,13 +117,15 @@ impl Node {
     }
 }
 
-/// Waits until the nodes are connected, each owns shards, and no shard moves any more.
+/// Waits until the nodes are connected, each owns at least half its share of the shards, and no shard moves any more.
 fn settle(nodes: &[Node]) {
+    // Balancing pauses while gossip doubts a node, as on a busy machine, and that pause looks like rest.
+    let least = u64::from(SHARD_COUNT) / (2 * nodes.len() as u64);
     for node in nodes {
-        eventually("all are connected, and each owns something", || {
+        eventually("all are connected, and each owns its part", || {
             let cluster = node.cluster();
             let members = cluster["members"].as_array().unwrap().iter();
-            let owners = members.filter(|member| member["shards"].as_u64() > Some(0));
+            let owners = members.filter(|member| member["shards"].as_u64() >= Some(least));
             node.company() == nodes.len() - 1
                 && cluster["unowned"] == 0
                 && owners.count() == nodes.len()

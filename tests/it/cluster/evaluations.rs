@@ -28,10 +28,10 @@ fn an_evaluation_replays_and_scores_on_all_nodes() {
     assert_eq!(report["scores"]["new"]["better"], 30);
     assert_eq!(provider.count(), 60);
     let path = format!("/runs?label=evaluation={}", run["run_id"].as_str().unwrap());
-    let replays = nodes[1].serving.get(&path).json();
-    let owners = replays.as_array().unwrap().iter();
-    assert_eq!(
-        BTreeSet::from_iter(owners.map(|run| run["node"].as_str())).len(),
-        2
-    );
+    // A list names the present owners, and on a busy machine a node can lose its lease for a moment.
+    eventually("both nodes own replays", || {
+        let replays = nodes[1].serving.get(&path).json();
+        let runs = replays.as_array().unwrap().iter();
+        BTreeSet::from_iter(runs.map(|run| run["node"].as_str())) == [Some("a"), Some("b")].into()
+    });
 }
