@@ -37,8 +37,7 @@ impl Runtime {
         }
         for (old, new) in &order.models {
             let path = format!("models.{old:.64}");
-            if self.services.tools.model(new).is_none() {
-                let message = format!("unknown model \"{new:.64}\"; `crane models` lists them");
+            if let Some(message) = self.unknown_model(new) {
                 findings.push(finding(&path, message));
             } else if old == new {
                 findings.push(finding(&path, "swaps a model for itself; name another one"));
@@ -119,7 +118,7 @@ impl Runtime {
     pub async fn is_case(&self, id: RunId) -> Result<Option<bool>, ReadError> {
         let run = self.services.load(id).await?;
         Ok(run.map(|run| {
-            let is_job = run.accepted.as_deref().is_some_and(crate::bulk::is_job);
+            let is_job = run.accepted.as_deref().is_some_and(crate::job::is_job);
             !(is_job || run.is_trial() || id.is_delivery())
         }))
     }

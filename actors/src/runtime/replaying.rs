@@ -71,22 +71,21 @@ impl Runtime {
     }
 
     fn check_swaps(&self, options: &Options) -> Result<(), SubmitError> {
-        let tools = self.services.tools.current();
-        let known = &tools.models().specs;
-        match options
-            .models
-            .values()
-            .find(|name| !known.contains_key(name.as_str()))
-        {
-            Some(name) => {
-                let nearest = crane_core::plan::nearest(name, known.keys().map(|name| &**name));
-                Err(invalid(
-                    "models",
-                    format!("unknown model \"{name:.100}\"{nearest}; `crane models` lists them"),
-                ))
-            }
+        let mut names = options.models.values();
+        match names.find_map(|name| self.unknown_model(name)) {
+            Some(message) => Err(invalid("models", message)),
             None => Ok(()),
         }
+    }
+
+    /// What to tell the user, if this node has no such model.
+    pub(super) fn unknown_model(&self, name: &str) -> Option<String> {
+        let tools = self.services.tools.current();
+        let known = &tools.models().specs;
+        (!known.contains_key(name)).then(|| {
+            let nearest = crane_core::plan::nearest(name, known.keys().map(|name| &**name));
+            format!("unknown model \"{name:.100}\"{nearest}; `crane models` lists them")
+        })
     }
 
     /// The checked submission of a replay's child. Its sources are in memory one at a time.

@@ -116,8 +116,6 @@ pub struct Record {
     pub cost_usd: Option<Usd>,
     /// What the run itself has paid; `None` if a model has no price.
     pub spent_usd: Option<Usd>,
-    /// Whether [`Options::usd`] has ended it, and not a budget of its own.
-    pub is_unaffordable: bool,
     /// Whether a call has taken the result of one with another input.
     pub is_approximate: bool,
     /// Where a replay has diverged.

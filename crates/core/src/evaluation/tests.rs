@@ -41,7 +41,6 @@ fn record(result: &str, calls: Vec<Call>) -> Record {
         turns: 1,
         cost_usd: None,
         spent_usd: None,
-        is_unaffordable: false,
         is_approximate: false,
         miss: None,
     }

@@ -6,7 +6,6 @@ use serde_json::json;
 
 use super::calls::{Asked, sum};
 use crate::budget::BudgetKind;
-use crate::event::FailureReason;
 use crate::ids::{PartIndex, RunId, StepIndex};
 use crate::json::Json;
 use crate::money::Usd;
@@ -67,7 +66,6 @@ impl Run {
                 .spent(None)
                 .and_then(|spent| spent.of(BudgetKind::Usd))
                 .map(Usd),
-            is_unaffordable: self.is_unaffordable(),
             is_approximate: self
                 .facts
                 .replay
@@ -94,16 +92,6 @@ impl Run {
             }
         }
         self.unless_missing((record, children))
-    }
-
-    fn is_unaffordable(&self) -> bool {
-        let given = self.replay_options().and_then(|options| options.usd);
-        let limit = self
-            .budget(None)
-            .and_then(|budget| budget.limit(BudgetKind::Usd));
-        self.failure == Some(FailureReason::Budget)
-            && self.facts.ledger.account(None).exhausted.is_some()
-            && given.is_some_and(|usd| Some(usd.0) == limit)
     }
 
     /// All steps. A replay takes the calls of a record over before its function runs, so these are put among the others

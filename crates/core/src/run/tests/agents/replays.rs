@@ -80,10 +80,6 @@ fn fails_when_its_evaluation_cannot_afford_a_call() {
         usd: Some(Usd(10)),
         ..Options::default()
     };
-    assert!(
-        solved(&plan)
-            .silent_replay(&plan, &options)
-            .case_record()
-            .is_unaffordable
-    );
+    let record = solved(&plan).silent_replay(&plan, &options).case_record();
+    assert_eq!(record.reason, Some(FailureReason::Budget));
 }
