@@ -290,7 +290,7 @@ pub async fn figures_agree_with_a_plain_count(open: &Open) {
 /// A label with a value for each run gives a bounded response, whose total has all runs.
 pub async fn figures_list_the_most_expensive_groups(open: &Open) {
     let session = Session::start(open).await;
-    let all = store_runs(&session, limits::FIGURE_GROUPS + 300).await;
+    let all = store_runs(&session, limits::FIGURE_GROUPS + limits::FIGURE_SLICE).await;
     let query = Query {
         by: Some(Grouping::Label("order".to_owned())),
         series: SERIES,

@@ -1,7 +1,7 @@
 //! The figures of a store that has its catalog in memory.
 //!
-//! A scan holds the store's locks for a slice of runs at a time. With groups there are two: the first ranks the groups,
-//! so that only those that are listed get a histogram.
+//! A scan holds the store's locks for a slice of runs at a time. Only as many groups as can be listed get a histogram.
+//! When more appear, the scan stops; another ranks all groups, and a last one counts those that are listed.
 
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
@@ -22,16 +22,32 @@ pub(crate) trait InMemory: Sync {
 
 /// As [`RunStore::figures`](crate::RunStore::figures).
 pub(crate) async fn figures(store: &impl InMemory, query: &Query) -> Figures {
-    let mut figures = Figures::empty(query.series);
-    if let Some(by) = &query.by {
-        let keys = ranked_keys(store, query, by).await;
-        figures.more_groups = keys.len().saturating_sub(limits::FIGURE_GROUPS) as u64;
-        let listed = keys.into_iter().take(limits::FIGURE_GROUPS);
-        figures.groups = listed.map(|key| (key, Tally::default())).collect();
+    let (figures, has_all_groups) = count(store, query, None).await;
+    let Some(by) = query.by.as_ref().filter(|_| !has_all_groups) else {
+        return figures;
+    };
+    let mut keys = ranked_keys(store, query, by).await;
+    let more_groups = keys.len().saturating_sub(limits::FIGURE_GROUPS) as u64;
+    keys.truncate(limits::FIGURE_GROUPS);
+    Figures {
+        more_groups,
+        ..count(store, query, Some(keys)).await.0
     }
+}
+
+/// The figures with the groups of `keys`, and with others while there is room. Also tells whether all had room; if not,
+/// and without `keys`, the figures are incomplete.
+async fn count(
+    store: &impl InMemory,
+    query: &Query,
+    keys: Option<Vec<Option<String>>>,
+) -> (Figures, bool) {
+    let is_ranked = keys.is_some();
+    let (mut figures, mut has_all_groups) = (Figures::empty(query.series), true);
     let mut places = ByKey::default();
-    for (place, (key, _)) in figures.groups.iter().enumerate() {
+    for (place, key) in keys.into_iter().flatten().enumerate() {
         places.change(key.as_deref(), |known| *known = place);
+        figures.groups.push((key, Tally::default()));
     }
     scan(store, query, |run, scores| {
         let ended = run.completed_at.filter(|_| run.status.is_ended());
@@ -49,21 +65,34 @@ pub(crate) async fn figures(store: &impl InMemory, query: &Query) -> Figures {
             point.add(run.status, 1, spent.tokens, spent.cost);
         }
         if let Some(by) = &query.by {
-            each_group(run, by, |key, spent| {
-                if let Some(place) = places.get(key) {
-                    add(&mut figures.groups[*place].1, spent);
+            let groups = &mut figures.groups;
+            each_group(run, by, |key, spent| match places.get(key).copied() {
+                Some(place) => add(&mut groups[place].1, spent),
+                None if groups.len() < limits::FIGURE_GROUPS => {
+                    places.change(key, |known| *known = groups.len());
+                    let mut tally = Tally::default();
+                    add(&mut tally, spent);
+                    groups.push((key.map(str::to_owned), tally));
                 }
+                None => has_all_groups = false,
             });
         }
+        has_all_groups || is_ranked
     })
     .await;
     for (_, group) in &mut figures.groups {
         (group.scores).retain(|name, _| figures.total.scores.contains_key(name));
     }
-    figures
+    (figures.groups).sort_by_cached_key(|(key, it)| rank(key.clone(), (it.spent.cost, it.runs)));
+    (figures, has_all_groups)
 }
 
-/// The keys of all groups, in the order of [`Figures::groups`] as far as these are listed.
+/// Sorts groups into the order of [`Figures::groups`]. `size` is the cost and the number of runs.
+fn rank(key: Option<String>, size: (u64, u64)) -> (Reverse<(u64, u64)>, bool, Option<String>) {
+    (Reverse(size), key.is_none(), key)
+}
+
+/// The keys of all groups, beginning with those that are listed.
 async fn ranked_keys(store: &impl InMemory, query: &Query, by: &Grouping) -> Vec<Option<String>> {
     let mut sizes = ByKey::<(u64, u64)>::default();
     scan(store, query, |run, _| {
@@ -73,42 +102,41 @@ async fn ranked_keys(store: &impl InMemory, query: &Query, by: &Grouping) -> Vec
                 *runs += 1;
             });
         });
+        true
     })
     .await;
     let named = sizes.named.into_iter().map(|(key, size)| (Some(key), size));
     let all = named.chain(sizes.unnamed.map(|size| (None, size)));
-    let mut all = Vec::from_iter(all.map(|(key, size)| (Reverse(size), key.is_none(), key)));
-    let listed = all.len().min(limits::FIGURE_GROUPS);
-    if listed < all.len() {
-        all.select_nth_unstable(listed);
+    let mut all = Vec::from_iter(all.map(|(key, size)| rank(key, size)));
+    if all.len() > limits::FIGURE_GROUPS {
+        all.select_nth_unstable(limits::FIGURE_GROUPS);
     }
-    all[..listed].sort_unstable();
     all.into_iter().map(|(_, _, key)| key).collect()
 }
 
-/// Calls `count` with each run of the selection and its scores.
+/// Calls `each` with each run of the selection and its scores. Stops after a slice in which that has returned `false`.
 async fn scan(
     store: &impl InMemory,
     query: &Query,
-    mut count: impl FnMut(&Counted<'_>, &[Latest]),
+    mut each: impl FnMut(&Counted<'_>, &[Latest]) -> bool,
 ) {
     let among: Option<HashSet<&RunId>> = query.among.as_ref().map(|runs| runs.iter().collect());
     let label = match &query.by {
         Some(Grouping::Label(name)) => Some(name.as_str()),
         Some(Grouping::Plan | Grouping::Model | Grouping::Status) | None => None,
     };
-    let mut before = None;
+    let (mut before, mut goes_on) = (None, true);
     loop {
         before = store.look(|catalog, rows| {
             catalog.count_slice(&query.filter, label, before, |run| {
                 let scores = rows.scores().of(run.id);
                 let is_among = among.as_ref().is_none_or(|runs| runs.contains(&run.id));
                 if is_among && meets(scores, &query.filter.scores) {
-                    count(run, scores);
+                    goes_on &= each(run, scores);
                 }
             })
         });
-        if before.is_none() {
+        if before.is_none() || !goes_on {
             return;
         }
         tokio::task::yield_now().await;
