@@ -228,6 +228,15 @@ fn check(options: &Options) -> Result<(), Error> {
     Ok(())
 }
 
+/// When PostgreSQL plans a statement.
+#[derive(Clone, Copy)]
+pub(super) enum Planning {
+    /// It stays prepared. After five times, PostgreSQL may settle on one plan for all values.
+    Kept,
+    /// Each time, for its values. A plan for all values takes every range of times for a small one.
+    Anew,
+}
+
 /// A connection that remembers the statements it has prepared.
 pub(crate) struct Conn {
     pub(crate) client: Client,
@@ -244,6 +253,19 @@ impl Conn {
     pub(crate) async fn query(&self, sql: &str, params: Params<'_>) -> Result<Vec<Row>, Problem> {
         let statement = self.statement(sql).await?;
         Ok(self.client.query(&statement, params).await?)
+    }
+
+    /// The same with a choice of how it is planned.
+    pub(super) async fn query_planned(
+        &self,
+        sql: &str,
+        params: Params<'_>,
+        planning: Planning,
+    ) -> Result<Vec<Row>, Problem> {
+        match planning {
+            Planning::Kept => self.query(sql, params).await,
+            Planning::Anew => Ok(self.client.query(sql, params).await?),
+        }
     }
 
     /// The rows of a statement, as they come.

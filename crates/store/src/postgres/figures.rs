@@ -11,9 +11,10 @@ use crane_core::{RunStatus, limits};
 use serde_json::{Value, json};
 use tokio_postgres::Row;
 
+use super::connect::Planning;
 use super::list::{Values, conditions};
 use super::problem::Problem;
-use super::reads::query;
+use super::reads::query_planned;
 use super::shared::Shared;
 use super::types::{Interval, Time, Uuid, from_text, status_number, status_of, to_text, unsigned};
 use crate::figures::durations::BOUNDS;
@@ -134,6 +135,11 @@ impl Parts {
         format!("({all} AND status >= 10 UNION ALL {all} AND status < 10) parts")
     }
 
+    /// The rows of a statement about them.
+    async fn rows(&self, shared: &Shared, text: &str) -> Result<Vec<Row>, Error> {
+        query_planned(shared, "list", text, &self.values.params(), Planning::Anew).await
+    }
+
     /// The [`Code`] of a part for the place of `value` among the ascending `bounds`.
     fn code(&self, value: &str, bounds: &str) -> String {
         let is_further = self.is_further;
@@ -182,15 +188,15 @@ pub(super) async fn figures(shared: &Shared, asked: &Query) -> Result<Figures, E
         return Ok(figures);
     };
     let text = groups_statement(&mut grouped, asked.by.is_some());
-    for row in query(shared, "list", &text, &grouped.values.params()).await? {
+    for row in grouped.rows(shared, &text).await? {
         add_group(&mut figures, &row).map_err(unreadable)?;
     }
     let text = series_statement(&mut timed, asked.series);
-    for row in query(shared, "list", &text, &timed.values.params()).await? {
+    for row in timed.rows(shared, &text).await? {
         add_point(&mut figures, &row).map_err(unreadable)?;
     }
     let text = scores_statement(&mut scored, &figures);
-    for row in query(shared, "list", &text, &scored.values.params()).await? {
+    for row in scored.rows(shared, &text).await? {
         add_scores(&mut figures, &row).map_err(unreadable)?;
     }
     Ok(figures)

@@ -11,7 +11,7 @@ use crane_core::run::OpenWaits;
 use crane_core::usage::RunUsage;
 use crane_core::{Json, Round, RunId, Seq, ShardId, Timestamp, limits};
 
-use super::connect::{Params, Purpose, within};
+use super::connect::{Params, Planning, Purpose, within};
 use super::problem::Problem;
 use super::shared::Shared;
 use super::types::{Time, Uuid, big, from_text, status_of, to_text, unsigned};
@@ -25,13 +25,28 @@ pub(crate) async fn query(
     statement: &str,
     params: Params<'_>,
 ) -> Result<Vec<tokio_postgres::Row>, Error> {
+    query_planned(shared, op, statement, params, Planning::Kept).await
+}
+
+/// The same with a choice of how it is planned.
+pub(super) async fn query_planned(
+    shared: &Shared,
+    op: &'static str,
+    statement: &str,
+    params: Params<'_>,
+    planning: Planning,
+) -> Result<Vec<tokio_postgres::Row>, Error> {
     shared.still_open()?;
     let mut retries = shared.retries(op);
     let longest = shared.connector.longest(Purpose::Read);
     loop {
         let result = async {
             let mut loan = shared.pool.get(&shared.connector).await?;
-            let result = within(longest, loan.conn()?.query(statement, params)).await;
+            let result = within(
+                longest,
+                loan.conn()?.query_planned(statement, params, planning),
+            )
+            .await;
             if matches!(result, Err(Problem::Lost(_))) {
                 loan.give_up();
             }
