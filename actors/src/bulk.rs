@@ -76,9 +76,11 @@ pub(crate) fn submission(
     crate::job::submission(&PLAN, ("bulk", action), &input, request_hash)
 }
 
-/// Whether a run with this beginning is a bulk action.
+/// Whether a run with this beginning works on other runs: a bulk action, an erasure or an evaluation.
 pub(crate) fn is_job(accepted: &Accepted) -> bool {
     accepted.plan.as_ref() == Some(&*PLAN)
+        || crate::erasure::is_job(accepted)
+        || crate::evaluation::is_evaluation(accepted)
 }
 
 /// Carries out an attempt of one of its steps.

@@ -6,13 +6,6 @@ use crane_core::run::Submission;
 use crane_core::tenant::Priority;
 use serde_json::Value;
 
-/// Whether a run with this beginning is one of them.
-pub(crate) fn is_job(accepted: &Accepted) -> bool {
-    crate::bulk::is_job(accepted)
-        || crate::erasure::is_job(accepted)
-        || crate::evaluation::is_evaluation(accepted)
-}
-
 /// A job belongs to no tenant, and has one label by which lists find it.
 pub(crate) fn submission(
     plan: &Json,

@@ -118,7 +118,7 @@ impl Runtime {
     pub async fn is_case(&self, id: RunId) -> Result<Option<bool>, ReadError> {
         let run = self.services.load(id).await?;
         Ok(run.map(|run| {
-            let is_job = run.accepted.as_deref().is_some_and(crate::job::is_job);
+            let is_job = run.accepted.as_deref().is_some_and(crate::bulk::is_job);
             !(is_job || run.is_trial() || id.is_delivery())
         }))
     }

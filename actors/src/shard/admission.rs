@@ -43,7 +43,7 @@ impl ShardState {
         }
         let admission = &self.services.admission;
         let share = admission.share_of(Some(&submit.submission.accepted));
-        let permit = match crate::job::is_job(&submit.submission.accepted) {
+        let permit = match crate::bulk::is_job(&submit.submission.accepted) {
             // A slot of its own: it must not queue behind the runs that it cancels.
             true => Some(RunPermit::extra()),
             false => admission.slots.try_take(Need::of_new(run), &share),
