@@ -310,6 +310,7 @@ impl Bench {
         assert_eq!(running.len(), self.run.facts.calls.running);
         assert!(running.len() <= self.limits.parallel_steps);
         self.check_parts();
+        self.check_wait_fields();
 
         let waiting = self.run.steps_that_are(StepStatus::Waiting);
         let asking = waiting.filter(|(_, state)| state.question.is_some());
@@ -330,6 +331,17 @@ impl Bench {
             .filter(|record| record.event.is_terminal());
         let over = u32::from(self.run.status().is_ended());
         assert_eq!(terminal.count(), (self.run.round.0 - 1 + over) as usize);
+    }
+
+    /// The fields that follow from the wait of a step agree with the methods of the same names.
+    #[track_caller]
+    fn check_wait_fields(&self) {
+        for step in &self.run.steps {
+            assert!(step.retry_at == step.retry_at() && step.held_up == step.held_up());
+            assert!(
+                step.queued == step.queued() && step.is_in_tool_queue == step.is_in_tool_queue()
+            );
+        }
     }
 
     /// The step with this address.

@@ -113,7 +113,7 @@ impl Run {
         self.facts.calls.running += 1;
         self.facts.calls.queued += 1;
         self.change(step, |state| {
-            state.waiting = Some(wait);
+            state.set_waiting(Some(wait));
             state.lease = None;
         });
     }

@@ -47,7 +47,7 @@ impl Run {
         self.change(code, |state| {
             state.history = Default::default();
             state.status = StepStatus::Waiting;
-            state.waiting = (!resumes).then_some(StepWait::Suspended);
+            state.set_waiting((!resumes).then_some(StepWait::Suspended));
         });
         if resumes {
             self.resume_code(code);

@@ -167,7 +167,7 @@ impl Run {
             true => {
                 self.facts.agenda.deadlines.insert((next, step));
                 self.change(step, |state| {
-                    state.waiting = Some(StepWait::NextTurn);
+                    state.set_waiting(Some(StepWait::NextTurn));
                     state.until = Some(next);
                 });
             }
@@ -176,7 +176,7 @@ impl Run {
 
                 self.facts.agenda.timers.insert((next, step));
                 self.change(step, |state| {
-                    state.waiting = Some(StepWait::next_attempt(next))
+                    state.set_waiting(Some(StepWait::next_attempt(next)));
                 });
             }
         }

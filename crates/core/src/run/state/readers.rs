@@ -27,10 +27,10 @@ impl Run {
         {
             state.status = StepStatus::Waiting;
             self.facts.calls.queued -= usize::from(state.queued().is_some());
-            state.waiting = Some(StepWait::Observed {
+            state.set_waiting(Some(StepWait::Observed {
                 kind: cause,
                 is_in_tool_queue: state.is_in_tool_queue(),
-            });
+            }));
             self.facts.calls.running -= 1;
         }
     }
@@ -41,10 +41,10 @@ impl Run {
             && state.status == StepStatus::Pending
         {
             (state.status, state.attempted_at) = (StepStatus::Waiting, since);
-            state.waiting = Some(StepWait::Observed {
+            state.set_waiting(Some(StepWait::Observed {
                 kind,
                 is_in_tool_queue: false,
-            });
+            }));
         }
     }
 
@@ -53,7 +53,7 @@ impl Run {
         if let Some(state) = self.steps.get_mut(step.position())
             && state.queued().is_some()
         {
-            state.waiting = None;
+            state.set_waiting(None);
             self.facts.calls.queued -= 1;
         }
     }
@@ -72,12 +72,16 @@ impl Run {
 
     /// Shows a call that waits for its next attempt as waiting for a breaker. Only for readers.
     pub fn show_behind_breaker(&mut self, step: StepIndex) {
-        self.change(step, |state| match &mut state.waiting {
-            Some(StepWait::NextAttempt {
-                is_behind_breaker, ..
-            }) => *is_behind_breaker = true,
-            Some(StepWait::Observed { kind, .. }) => *kind = WaitKind::Breaker,
-            _ => {}
+        self.change(step, |state| {
+            let mut waiting = state.waiting;
+            match &mut waiting {
+                Some(StepWait::NextAttempt {
+                    is_behind_breaker, ..
+                }) => *is_behind_breaker = true,
+                Some(StepWait::Observed { kind, .. }) => *kind = WaitKind::Breaker,
+                _ => {}
+            }
+            state.set_waiting(waiting);
         });
     }
 
@@ -95,12 +99,16 @@ impl Run {
         text: &str,
         next_call_at: Option<Timestamp>,
     ) {
-        let state = self.steps.get_mut(step.position());
-        if let Some(StepWait::Observed { kind, .. }) =
-            state.and_then(|state| state.waiting.as_mut())
-            && matches!(*kind, WaitKind::AllBusy | WaitKind::Rate)
+        if let Some(state) = self.steps.get_mut(step.position())
+            && let Some(StepWait::Observed {
+                kind: WaitKind::AllBusy | WaitKind::Rate,
+                is_in_tool_queue,
+            }) = state.waiting
         {
-            *kind = cause;
+            state.set_waiting(Some(StepWait::Observed {
+                kind: cause,
+                is_in_tool_queue,
+            }));
             self.readers.caps.insert(step, text.into());
             (self.readers.next_calls).extend(next_call_at.map(|at| (step, at)));
         }

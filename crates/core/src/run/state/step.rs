@@ -4,7 +4,7 @@ use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
 use super::wait::StepWait;
-use crate::event::TaskLease;
+use crate::event::{TaskLease, WaitKind};
 use crate::ids::{Attempt, Round};
 use crate::json::Json;
 use crate::names::named;
@@ -79,8 +79,17 @@ pub struct StepState {
     pub attempted_at: Timestamp,
     /// Dependencies that have not ended.
     pub blocked_by: u32,
-    /// Why it waits, or why its running attempt does.
+    /// Why it waits, or why its running attempt does. Change it with [`StepState::set_waiting`], since the next four
+    /// fields follow from it.
     pub waiting: Option<StepWait>,
+    /// The value of [`StepState::retry_at()`].
+    pub retry_at: Option<Timestamp>,
+    /// The value of [`StepState::queued()`].
+    pub queued: Option<WaitKind>,
+    /// The value of [`StepState::held_up()`].
+    pub held_up: Option<WaitKind>,
+    /// The value of [`StepState::is_in_tool_queue()`].
+    pub is_in_tool_queue: bool,
     /// How its calls have gone so far. These fields can be read as if they were the step's own.
     pub history: CallHistory,
     /// When the step ends or continues without a call: an attempt outside the node or a group has taken
@@ -184,7 +193,7 @@ impl StepState {
                 self.refused_since = None;
             }
         }
-        self.waiting = Some(StepWait::next_attempt(retry_at));
+        self.set_waiting(Some(StepWait::next_attempt(retry_at)));
         self.error = Some(error.clone());
         self.duration_us = duration_us;
     }
@@ -200,7 +209,7 @@ impl StepState {
     ) {
         self.status = StepStatus::Waiting;
         self.attempt = attempt;
-        self.waiting = Some(wait);
+        self.set_waiting(Some(wait));
         self.question = question.cloned();
         self.until = until;
         self.error = None;

@@ -65,6 +65,16 @@ impl Hold {
 }
 
 impl StepState {
+    /// Sets why the step waits, and the fields that follow from that. Returns the reason that it had before.
+    pub fn set_waiting(&mut self, waiting: Option<StepWait>) -> Option<StepWait> {
+        let before = std::mem::replace(&mut self.waiting, waiting);
+        self.retry_at = self.retry_at();
+        self.queued = self.queued();
+        self.held_up = self.held_up();
+        self.is_in_tool_queue = self.is_in_tool_queue();
+        before
+    }
+
     /// When the next attempt is due, while the step waits for it.
     pub fn retry_at(&self) -> Option<Timestamp> {
         match self.waiting? {
@@ -141,8 +151,10 @@ impl StepState {
 
     /// Moves the next attempt, if the step waits for one.
     pub(in crate::run) fn reschedule(&mut self, to: impl FnOnce(Timestamp) -> Timestamp) {
-        if let Some(StepWait::NextAttempt { at, .. }) = &mut self.waiting {
+        let mut waiting = self.waiting;
+        if let Some(StepWait::NextAttempt { at, .. }) = &mut waiting {
             *at = to(*at);
+            self.set_waiting(waiting);
         }
     }
 }

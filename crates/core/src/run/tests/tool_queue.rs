@@ -52,6 +52,32 @@ fn waits_until_the_call_has_its_permit() {
 }
 
 #[test]
+fn shows_a_wait_in_the_fields_of_its_step() {
+    let fields = |bench: &Bench| {
+        bench.check_wait_fields();
+        let state = bench.run.step(A).unwrap();
+        (state.queued, state.is_in_tool_queue, state.held_up)
+    };
+    let mut bench = waiting(json!({}));
+    assert_eq!(fields(&bench), (Some(WaitKind::AllBusy), true, None));
+    bench.run.show_queued();
+    assert_eq!(fields(&bench), (None, true, Some(WaitKind::AllBusy)));
+    bench.run.show_cap(A, WaitKind::Rate, "a cap", None);
+    assert_eq!(fields(&bench), (None, true, Some(WaitKind::Rate)));
+
+    let mut bench = waiting(json!({}));
+    bench.run.show_taken(A);
+    assert_eq!(fields(&bench), (None, false, None));
+
+    let mut bench = Bench::started(&echoes(&[("a", &[])]));
+    let due = timer(&bench.fail("a", ErrorKind::Transient));
+    assert!(due.is_some());
+    assert_eq!(bench.run.step(A).unwrap().retry_at, due);
+    bench.run.show_behind_breaker(A);
+    assert_eq!(fields(&bench), (None, false, Some(WaitKind::Breaker)));
+}
+
+#[test]
 fn starts_the_same_attempt_when_it_crashed_in_the_queue() {
     let mut bench = waiting(once());
     let turn = bench.crash();

@@ -265,7 +265,7 @@ impl Run {
             Some(Action::Child(..)) => {
                 self.change(step, |state| {
                     state.status = StepStatus::Waiting;
-                    state.waiting = Some(StepWait::Child);
+                    state.set_waiting(Some(StepWait::Child));
                 });
                 self.limit_group(step);
             }
@@ -334,7 +334,7 @@ impl Run {
             calls.running -= 1;
             calls.outside -= usize::from(until.is_some());
         }
-        match state.waiting.take() {
+        match state.set_waiting(None) {
             Some(StepWait::Planned(_)) => _ = agenda.asking.remove(&step),
             Some(StepWait::Held(_)) => {
                 agenda.asking.remove(&step);
