@@ -61,29 +61,26 @@ mod workers;
 
 use std::ffi::OsString;
 use std::process::ExitCode;
+use std::sync::LazyLock;
 
 use clap::{Parser, Subcommand};
 
 use crate::telemetry::DEFAULT_FILTER;
-use crate::{output, process, telemetry};
+use crate::{commit, output, process, telemetry};
 use failure::Failure;
 use place::LOG_VARIABLE;
 use threads::{block_on, block_on_one_thread};
 
 /// Version and commit.
-const VERSION: &str = concat!(
-    env!("CARGO_PKG_VERSION"),
-    " (commit ",
-    env!("CRANE_COMMIT"),
-    ")"
-);
+static VERSION: LazyLock<String> =
+    LazyLock::new(|| format!("{} (commit {})", env!("CARGO_PKG_VERSION"), commit::get()));
 
 /// A durable runtime for AI-agent runs.
 ///
 /// A run executes a plan, a graph of tool calls. Independent steps run in parallel, every finished
 /// step is saved to disk, and after a crash the run resumes where it left off.
 #[derive(Debug, Parser)]
-#[command(name = "crane", version = VERSION, propagate_version = true)]
+#[command(name = "crane", version = VERSION.as_str(), propagate_version = true)]
 #[command(subcommand_required = true, arg_required_else_help = true)]
 struct Cli {
     /// What to log to standard error, such as `info,crane_actors=debug` [default: warnings]

@@ -1,7 +1,7 @@
-//! The binary: command line, wiring, telemetry, bench.
+//! The command line, and the paths of everything that a program needs to embed a node.
 //!
 //! ```text
-//!   cli ──> session ──> Node (store + tools + planner + supervision tree) ──> Runtime
+//!   cli ──> session ──> Node (crane-server) ──> Runtime
 //!    ├───> crane-client ──> the API of another process
 //!    │         └── live view: follows the events of a run, of either
 //!    ├── plan_file: files to JSON, findings to lines
@@ -11,24 +11,15 @@
 //! No rule of the domain lives here: the crates below decide what a plan may contain, when a step is
 //! retried and what is durable.
 
-pub mod api;
-mod backup;
 pub mod bench;
 pub mod cli;
 pub mod client;
-pub mod cluster;
-pub mod config;
-pub mod life;
 pub mod live;
-pub mod metrics;
-mod model_view;
-pub mod node;
-pub mod output;
-pub mod plan_file;
-pub mod plan_view;
-mod process;
 pub mod route;
-pub mod server;
-pub mod telemetry;
-pub mod token;
-pub mod tool_view;
+
+#[doc(inline)]
+pub use crane_server::{
+    api, cluster, commit, config, life, metrics, node, output, plan_file, plan_view, server,
+    telemetry, token, tool_view,
+};
+use crane_server::{backup, model_view, process};

@@ -7,7 +7,8 @@ use std::process::ExitCode;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-fn main() -> ExitCode {
+pub(crate) fn main() -> ExitCode {
+    crane::commit::set(crane_stamp::commit!());
     crane::server::tls::install_provider();
     crane::cli::main(std::env::args_os())
 }

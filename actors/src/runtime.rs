@@ -37,6 +37,7 @@ use std::time::Duration;
 use crane_core::ids::SHARD_COUNT;
 use crane_core::{Run, RunId, RunStatus, Seq, ShardId, limits};
 use crane_store::{Filter, Listing, Page, Summary};
+use futures_util::future::BoxFuture;
 use ractor::Actor;
 use tokio::sync::{oneshot, watch};
 
@@ -83,7 +84,12 @@ impl Runtime {
     ///
     /// # Errors
     /// Tools that cannot be used together, or a store that cannot be read or owned.
-    pub async fn start(options: Options) -> Result<Self, StartError> {
+    pub fn start(options: Options) -> BoxFuture<'static, Result<Self, StartError>> {
+        Box::pin(Self::start_tree(options))
+    }
+
+    // The body of an `async fn` is compiled where it is awaited. Behind a box, the actors stay in this crate.
+    async fn start_tree(options: Options) -> Result<Self, StartError> {
         let restore = options.restore.clone();
         let shards = Arc::new(Shards::new(options.shards));
         let services = Arc::new(Services::new(options)?);

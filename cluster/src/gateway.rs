@@ -25,11 +25,11 @@ mod peers;
 pub(crate) mod socket;
 pub mod tls;
 
-use std::future::Future;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use crane_core::NodeName;
+use futures_util::future::BoxFuture;
 use ractor::Actor as _;
 use tokio::sync::{mpsc, watch};
 
@@ -124,11 +124,19 @@ impl Gateway {
     ///
     /// # Errors
     /// An address that cannot be listened on.
-    pub async fn start(
+    pub fn start(
         options: Options,
         dispatch: Arc<dyn Dispatch>,
         refused: mpsc::Sender<Refused>,
-    ) -> Result<(Self, impl Future<Output = ()> + Send + use<>), Error> {
+    ) -> BoxFuture<'static, Result<(Self, BoxFuture<'static, ()>), Error>> {
+        Box::pin(Self::start_actors(options, dispatch, refused))
+    }
+
+    async fn start_actors(
+        options: Options,
+        dispatch: Arc<dyn Dispatch>,
+        refused: mpsc::Sender<Refused>,
+    ) -> Result<(Self, BoxFuture<'static, ()>), Error> {
         let address = options.listen;
         let listen = |source| Error::Listen { address, source };
         let (listener, address) = Listener::open(&options).await.map_err(listen)?;
@@ -169,7 +177,7 @@ impl Gateway {
                 _ = server_ends => {}
             }
         };
-        Ok((gateway, driver.run(listener, wants, ends)))
+        Ok((gateway, Box::pin(driver.run(listener, wants, ends))))
     }
 
     /// Where it listens.

@@ -23,6 +23,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use crane_core::{Generation, NodeName};
+use futures_util::future::BoxFuture;
 use tokio::sync::{Notify, watch};
 
 use crate::metrics::GossipMetrics;
@@ -83,11 +84,13 @@ impl Gossip {
     ///
     /// # Errors
     /// An address that cannot be listened on.
-    pub async fn start(
+    pub fn start(
         options: Options,
-    ) -> Result<(Self, impl Future<Output = ()> + Send + use<>), Error> {
-        let (transport, metrics) = sealed(&options);
-        Self::start_on(options, transport, metrics).await
+    ) -> BoxFuture<'static, Result<(Self, BoxFuture<'static, ()>), Error>> {
+        Box::pin(async move {
+            let (transport, metrics) = sealed(&options);
+            Self::start_on(options, transport, metrics).await
+        })
     }
 
     /// Starts the work again after its future has ended unexpectedly, such as by a panic. All clones of
@@ -95,19 +98,21 @@ impl Gossip {
     ///
     /// # Errors
     /// As [`Gossip::start`].
-    pub async fn start_again(
+    pub fn start_again(
         &self,
         options: Options,
-    ) -> Result<impl Future<Output = ()> + Send + use<>, Error> {
-        let (transport, metrics) = sealed(&options);
-        self.drive(options, transport, metrics).await
+    ) -> BoxFuture<'_, Result<BoxFuture<'static, ()>, Error>> {
+        Box::pin(async move {
+            let (transport, metrics) = sealed(&options);
+            self.drive(options, transport, metrics).await
+        })
     }
 
     pub(crate) async fn start_on(
         options: Options,
         transport: Box<dyn chitchat::transport::Transport>,
         metrics: Arc<GossipMetrics>,
-    ) -> Result<(Self, impl Future<Output = ()> + Send + use<>), Error> {
+    ) -> Result<(Self, BoxFuture<'static, ()>), Error> {
         let gossip = Self {
             info: Arc::new(watch::Sender::new(options.info.clone())),
             members: Arc::default(),
@@ -124,7 +129,7 @@ impl Gossip {
         options: Options,
         transport: Box<dyn chitchat::transport::Transport>,
         metrics: Arc<GossipMetrics>,
-    ) -> Result<impl Future<Output = ()> + Send + use<>, Error> {
+    ) -> Result<BoxFuture<'static, ()>, Error> {
         // Changes count from here on, also those made while it starts.
         let mut info = self.info.subscribe();
         let options = Options {
@@ -138,7 +143,7 @@ impl Gossip {
         };
         let mut driver = Driver::new(options, transport, metrics, shared);
         driver.begin().await?;
-        Ok(driver.run(info, self.leaving.subscribe()))
+        Ok(Box::pin(driver.run(info, self.leaving.subscribe())))
     }
 
     /// Changes what this node publishes about itself.

@@ -92,7 +92,7 @@ impl std::fmt::Debug for Parts {
 
 /// Ownership of the node in `parts`. It works while the future that is returned is polled, and ends
 /// when the node has left.
-pub fn start(parts: Parts) -> (Ownership, impl Future<Output = ()> + Send) {
+pub fn start(parts: Parts) -> (Ownership, BoxFuture<'static, ()>) {
     let (sender, events) = mpsc::channel(limits::OWNERSHIP_EVENTS);
     let machine = Machine::new(parts.node.clone(), parts.config.clone());
     let (sender_of_standing, standing) = watch::channel(standing_of(&machine));
@@ -114,7 +114,7 @@ pub fn start(parts: Parts) -> (Ownership, impl Future<Output = ()> + Send) {
         table,
     };
     // The sender that the future holds keeps the channel open when all other senders are gone.
-    (ownership, driver.run(events, sender))
+    (ownership, Box::pin(driver.run(events, sender)))
 }
 
 struct Driver {

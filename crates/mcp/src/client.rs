@@ -20,6 +20,7 @@ use std::sync::Arc;
 
 use crane_actors::Runtime;
 use crane_actors::tool::Tool;
+use futures_util::future::BoxFuture;
 use futures_util::future::join_all;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -42,23 +43,24 @@ pub struct McpServers {
 impl McpServers {
     /// Connects to all servers. Returns when each has listed its tools, has failed once, or has used up its
     /// `startup_wait`; the tries continue in the background.
-    pub async fn start(configs: &[McpConfig], launcher: Arc<dyn Launcher>) -> Self {
-        let mut servers = Self::default();
-        for config in configs {
-            let catalog = Arc::new(ServerCatalog::new(config.clone()));
-            servers.catalogs.push(catalog.clone());
-            let supervisor = ServerSupervisor {
-                catalog,
-                launcher: launcher.clone(),
-                stopping: servers.stopping.subscribe(),
-            };
-            servers.tasks.spawn(supervisor.run());
-        }
-        let mut waits = Vec::new();
-        for catalog in &servers.catalogs {
-            let (upstream, launcher) = (&catalog.upstream, &launcher);
-            let (name, wait) = (&upstream.config.name, upstream.config.startup_wait);
-            waits.push(async move {
+    pub fn start(configs: &[McpConfig], launcher: Arc<dyn Launcher>) -> BoxFuture<'_, Self> {
+        Box::pin(async move {
+            let mut servers = Self::default();
+            for config in configs {
+                let catalog = Arc::new(ServerCatalog::new(config.clone()));
+                servers.catalogs.push(catalog.clone());
+                let supervisor = ServerSupervisor {
+                    catalog,
+                    launcher: launcher.clone(),
+                    stopping: servers.stopping.subscribe(),
+                };
+                servers.tasks.spawn(supervisor.run());
+            }
+            let mut waits = Vec::new();
+            for catalog in &servers.catalogs {
+                let (upstream, launcher) = (&catalog.upstream, &launcher);
+                let (name, wait) = (&upstream.config.name, upstream.config.startup_wait);
+                waits.push(async move {
                 if timeout(wait, upstream.tried()).await.is_err() {
                     launcher.warn(&format!(
                         "MCP server {name} has not listed its tools within {wait:?}; they are unknown until it \
@@ -66,9 +68,10 @@ impl McpServers {
                     ));
                 }
             });
-        }
-        join_all(waits).await;
-        servers
+            }
+            join_all(waits).await;
+            servers
+        })
     }
 
     /// The tools to start a node with: a group for each server, and the tools that are known so far.

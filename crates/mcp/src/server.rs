@@ -11,6 +11,7 @@ use axum::body::Body;
 use axum::extract::Request;
 use axum::http::{HeaderValue, header};
 use axum::response::Response;
+use futures_util::future::BoxFuture;
 use rmcp::model::{
     CallToolRequestParams, CallToolResponse, CallToolResult, ListToolsResult,
     PaginatedRequestParams, ServerCapabilities, ServerConfig,
@@ -31,36 +32,40 @@ const INSTRUCTIONS: &str = "Crane executes plans, graphs of tool calls, as durab
     not start it again. If it lists waits, ask the user and use answer_run.";
 
 /// Responds to one request of the streamable HTTP transport. The caller has checked its token, origin, host and size.
-pub async fn respond(api: Arc<dyn CraneApi>, mut request: Request) -> Response {
-    let mut config = StreamableHttpServerConfig::default();
-    config.legacy_session_mode = false;
-    config.json_response = true;
-    config.allowed_hosts.clear();
-    config.max_request_body_bytes = usize::MAX;
-    // Responses are JSON, so a client need not accept streams.
-    let both = HeaderValue::from_static("application/json, text/event-stream");
-    request.headers_mut().insert(header::ACCEPT, both);
-    let sessions = Arc::new(NeverSessionManager::default());
-    let service =
-        StreamableHttpService::new(move || Ok(CraneServer(api.clone())), sessions, config);
-    Box::pin(service.handle(request)).await.map(Body::new)
+pub fn respond(api: Arc<dyn CraneApi>, mut request: Request) -> BoxFuture<'static, Response> {
+    Box::pin(async move {
+        let mut config = StreamableHttpServerConfig::default();
+        config.legacy_session_mode = false;
+        config.json_response = true;
+        config.allowed_hosts.clear();
+        config.max_request_body_bytes = usize::MAX;
+        // Responses are JSON, so a client need not accept streams.
+        let both = HeaderValue::from_static("application/json, text/event-stream");
+        request.headers_mut().insert(header::ACCEPT, both);
+        let sessions = Arc::new(NeverSessionManager::default());
+        let service =
+            StreamableHttpService::new(move || Ok(CraneServer(api.clone())), sessions, config);
+        Box::pin(service.handle(request)).await.map(Body::new)
+    })
 }
 
 /// Serves lines of JSON until the client closes its side.
 ///
 /// # Errors
 /// A client that does not begin as the protocol requires.
-pub async fn serve(api: Arc<dyn CraneApi>, stream: UnixStream) -> Result<(), String> {
-    let (input, output) = stream.into_split();
-    match Box::pin(CraneServer(api).serve((RepairedLines::new(input), output))).await {
-        Ok(service) => service
-            .waiting()
-            .await
-            .map(drop)
-            .map_err(|error| error.to_string()),
-        Err(ServerInitializeError::ConnectionClosed(_)) => Ok(()),
-        Err(error) => Err(error.to_string()),
-    }
+pub fn serve(api: Arc<dyn CraneApi>, stream: UnixStream) -> BoxFuture<'static, Result<(), String>> {
+    Box::pin(async move {
+        let (input, output) = stream.into_split();
+        match Box::pin(CraneServer(api).serve((RepairedLines::new(input), output))).await {
+            Ok(service) => service
+                .waiting()
+                .await
+                .map(drop)
+                .map_err(|error| error.to_string()),
+            Err(ServerInitializeError::ConnectionClosed(_)) => Ok(()),
+            Err(error) => Err(error.to_string()),
+        }
+    })
 }
 
 struct CraneServer(Arc<dyn CraneApi>);

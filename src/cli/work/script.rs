@@ -95,6 +95,7 @@ impl Script {
             mut stdin,
             stdout,
             stderr,
+            ..
         } = pipes;
         let input = format!("{}\n", task.input.as_ref().map_or("null", Json::as_str));
         let name = format!("{} {}", task.run_id, task.step);

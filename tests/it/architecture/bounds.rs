@@ -4,8 +4,9 @@ use std::fs;
 use std::path::Path;
 
 /// Where the product's source is, from the root of the workspace.
-const SOURCES: [&str; 7] = [
+const SOURCES: [&str; 8] = [
     "src",
+    "crates/server/src",
     "crates/core/src",
     "crates/store/src",
     "actors/src",

@@ -11,7 +11,7 @@ use petgraph::graph::{DiGraph, NodeIndex};
 use super::bounds::{in_name, product};
 
 /// How many files of a crate may be in one circle.
-const LARGEST: [(&str, usize); 2] = [("actors/src", 12), ("src", 12)];
+const LARGEST: [(&str, usize); 3] = [("actors/src", 12), ("crates/server/src", 12), ("src", 12)];
 
 /// The text of each module, by its path from the root of the crate.
 pub(super) type Modules = BTreeMap<Vec<String>, String>;

@@ -48,46 +48,48 @@ impl PostgresStore {
     /// not reached for as long as a lease lives.
     // By value: who opens a store has no further use for its options.
     #[allow(clippy::needless_pass_by_value)]
-    pub async fn open(options: Options) -> Result<Self, Error> {
-        let engine = Engine::start("crane-postgres", THREADS)?;
-        let handle = engine.handle().clone();
-        let begun = (options.now)();
-        let connector = Connector::new(&options, handle.clone())?;
-        let shared = Arc::new(Shared {
-            connector,
-            lease: Lease::new(&options.node, options.ttl),
-            renewal: Default::default(),
-            pool: Pool::new(options.readers, Purpose::Read),
-            describing: Pool::new(1, Purpose::Describe),
-            jobs: Jobs::new(options.sql_views),
-            counts: Default::default(),
-            tenant_index: options.tenant_label.as_deref().map(TenantIndex::new),
-            metrics: Metrics::default(),
-            clock: Arc::clone(&options.now),
-            retention: options.retention,
-            fenced: options.is_fenced(),
-            lifecycle: Default::default(),
-            outage: Outage::default(),
-            failover: Default::default(),
-        });
-        let opened = Arc::clone(&shared);
-        let made_ready = handle.spawn(async move { make_ready(&opened).await });
-        match made_ready.await {
-            Ok(result) => result?,
-            Err(_) => return Err(Error::Fatal("a thread of the store has died".into())),
-        }
-        let took = shared.now().since(begun);
-        shared.metrics.recovery_seconds.record(took);
-        tracing::info!(place = %shared.connector.place, ?took, "opened the store");
-        failover::look(&shared).await;
-        let store = Self {
-            queues: (0..limits::STORE_WRITERS).map(|_| Arc::default()).collect(),
-            shared,
-            engine,
-            workers: Mutex::default(),
-        };
-        store.start_workers();
-        Ok(store)
+    pub fn open(options: Options) -> BoxFuture<'static, Result<Self, Error>> {
+        Box::pin(async move {
+            let engine = Engine::start("crane-postgres", THREADS)?;
+            let handle = engine.handle().clone();
+            let begun = (options.now)();
+            let connector = Connector::new(&options, handle.clone())?;
+            let shared = Arc::new(Shared {
+                connector,
+                lease: Lease::new(&options.node, options.ttl),
+                renewal: Default::default(),
+                pool: Pool::new(options.readers, Purpose::Read),
+                describing: Pool::new(1, Purpose::Describe),
+                jobs: Jobs::new(options.sql_views),
+                counts: Default::default(),
+                tenant_index: options.tenant_label.as_deref().map(TenantIndex::new),
+                metrics: Metrics::default(),
+                clock: Arc::clone(&options.now),
+                retention: options.retention,
+                fenced: options.is_fenced(),
+                lifecycle: Default::default(),
+                outage: Outage::default(),
+                failover: Default::default(),
+            });
+            let opened = Arc::clone(&shared);
+            let made_ready = handle.spawn(async move { make_ready(&opened).await });
+            match made_ready.await {
+                Ok(result) => result?,
+                Err(_) => return Err(Error::Fatal("a thread of the store has died".into())),
+            }
+            let took = shared.now().since(begun);
+            shared.metrics.recovery_seconds.record(took);
+            tracing::info!(place = %shared.connector.place, ?took, "opened the store");
+            failover::look(&shared).await;
+            let store = Self {
+                queues: (0..limits::STORE_WRITERS).map(|_| Arc::default()).collect(),
+                shared,
+                engine,
+                workers: Mutex::default(),
+            };
+            store.start_workers();
+            Ok(store)
+        })
     }
 
     fn start_workers(&self) {

@@ -12,6 +12,7 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use crane_core::{NodeName, Timestamp, limits};
+use futures_util::future::BoxFuture;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
@@ -49,32 +50,35 @@ impl ReplicatedStore {
     ///
     /// # Errors
     /// Those of [`EmbeddedStore::open`]; [`Error::Unsuitable`] with what to do when this node cannot be a member.
-    pub async fn open(options: Options) -> Result<Self, Error> {
-        let engine = Engine::start("crane-members", 1)?;
-        let settings = options.local.clone();
-        let opening = tokio::task::spawn_blocking(move || EmbeddedStore::open_replica(&settings));
-        let local = opening
-            .await
-            .map_err(|error| Error::Fatal(error.to_string().into()))??;
-        let shared = Arc::new(Shared::new(options, engine.handle().clone(), local));
-        let driven = Arc::clone(&shared);
-        let driver = thread::Builder::new()
-            .name("crane-journal".to_owned())
-            .spawn(move || driver::run(&driven));
-        let driver = driver.map_err(|source| Error::Io {
-            context: "cannot start the thread of the replicated log".to_owned(),
-            source: Arc::new(source),
-        })?;
-        let store = Self {
-            shared,
-            driver: Some(driver),
-            _engine: engine,
-        };
-        match store.until_ready().await {
-            Ok(()) => Ok(store),
-            Err(Error::Fatal(reason)) => Err(Error::Unsuitable(reason)),
-            Err(error) => Err(error),
-        }
+    pub fn open(options: Options) -> BoxFuture<'static, Result<Self, Error>> {
+        Box::pin(async move {
+            let engine = Engine::start("crane-members", 1)?;
+            let settings = options.local.clone();
+            let opening =
+                tokio::task::spawn_blocking(move || EmbeddedStore::open_replica(&settings));
+            let local = opening
+                .await
+                .map_err(|error| Error::Fatal(error.to_string().into()))??;
+            let shared = Arc::new(Shared::new(options, engine.handle().clone(), local));
+            let driven = Arc::clone(&shared);
+            let driver = thread::Builder::new()
+                .name("crane-journal".to_owned())
+                .spawn(move || driver::run(&driven));
+            let driver = driver.map_err(|source| Error::Io {
+                context: "cannot start the thread of the replicated log".to_owned(),
+                source: Arc::new(source),
+            })?;
+            let store = Self {
+                shared,
+                driver: Some(driver),
+                _engine: engine,
+            };
+            match store.until_ready().await {
+                Ok(()) => Ok(store),
+                Err(Error::Fatal(reason)) => Err(Error::Unsuitable(reason)),
+                Err(error) => Err(error),
+            }
+        })
     }
 
     async fn until_ready(&self) -> Result<(), Error> {

@@ -297,7 +297,7 @@ async fn the_schema_of_a_plan_admits_examples_and_has_the_limits() {
     let schema = bench.get("/schemas/plan").await.json();
     assert_eq!(schema["$defs"]["steps"]["maxItems"], 77);
     let schema = jsonschema::draft202012::new(&schema).unwrap();
-    let examples = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("examples");
+    let examples = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples");
     let mut count = 0;
     for entry in std::fs::read_dir(examples).unwrap() {
         let path = entry.unwrap().path();

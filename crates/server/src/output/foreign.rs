@@ -18,7 +18,7 @@ static MARK: LazyLock<String> = LazyLock::new(|| {
 });
 
 /// Whether a character controls a terminal or the direction of text. Line ends and tabs do not count.
-pub(crate) fn controls_display(character: char) -> bool {
+pub fn controls_display(character: char) -> bool {
     match character {
         '\n' | '\t' => false,
         '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' => {
@@ -45,7 +45,7 @@ pub(crate) fn escaped_line(text: &str) -> String {
 }
 
 /// The text as it is written to a stream.
-pub(crate) fn for_display(text: &str) -> String {
+pub fn for_display(text: &str) -> String {
     filter(text, str::to_owned)
 }
 

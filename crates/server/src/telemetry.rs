@@ -181,10 +181,12 @@ fn filter(text: &str) -> Result<EnvFilter, Error> {
     text.split(',')
         .try_for_each(check_directive)
         .map_err(refused)?;
+    // Users know the modules of this crate as those of `crane`, which exports them.
+    let here = text.replace("crane::", "crane_server::");
     // The MCP library logs whole messages, with the secrets in them.
     let parsed = EnvFilter::builder()
         .with_regex(false)
-        .parse(format!("{text},rmcp=off"));
+        .parse(format!("{text},{here},rmcp=off"));
     parsed.map_err(|error| refused(error.to_string()))
 }
 
@@ -274,6 +276,19 @@ mod tests {
         assert_eq!(subscriber.max_level_hint(), Some(LevelFilter::DEBUG));
         handle.reload(filter("error").unwrap()).unwrap();
         assert_eq!(subscriber.max_level_hint(), Some(LevelFilter::ERROR));
+    }
+
+    #[test]
+    fn finds_a_module_by_its_path_in_the_crate_crane() {
+        let logs_here = |text| {
+            let (subscriber, _) = lines(filter(text).unwrap(), Format::Json);
+            tracing::subscriber::with_default(subscriber, || {
+                tracing::enabled!(tracing::Level::DEBUG)
+            })
+        };
+        assert!(logs_here("warn,crane::telemetry=debug"));
+        assert!(!logs_here("warn,crane::api=debug"));
+        assert!(!logs_here("crane=debug,crane::telemetry=warn"));
     }
 
     #[test]

@@ -73,7 +73,8 @@ use axum::Router;
 use utoipa_axum::router::OpenApiRouter;
 
 pub use error::ApiError;
-pub(crate) use in_process::InProcess;
+#[doc(hidden)]
+pub use in_process::InProcess;
 use middleware::Middleware;
 pub use state::{Api, Parts};
 

@@ -24,7 +24,7 @@ const INPUT_CHARS: usize = 160;
 const MEMBERS: usize = 12;
 
 /// Why the workflow is held, what its code does, and what it has recorded instead. It has no colors.
-pub(crate) fn describe(divergence: &Divergence) -> String {
+pub fn describe(divergence: &Divergence) -> String {
     let mut lines = vec![one_line(&divergence.reason, usize::MAX)];
     let recorded = divergence.recorded.as_slice();
     let twin = divergence.call.as_ref().and_then(|new| {
@@ -54,7 +54,7 @@ pub(crate) fn describe(divergence: &Divergence) -> String {
 }
 
 /// The answers that the hold takes, each with what it does.
-pub(crate) fn choices(divergence: &Divergence) -> Vec<(&'static str, &'static str)> {
+pub fn choices(divergence: &Divergence) -> Vec<(&'static str, &'static str)> {
     let fail = ("fail", "fail the workflow");
     if divergence.error.is_some() {
         return vec![fail];

@@ -65,7 +65,7 @@ pub fn install() -> Result<(), Error> {
     );
     let labels = [
         ("version", env!("CARGO_PKG_VERSION")),
-        ("commit", env!("CRANE_COMMIT")),
+        ("commit", crate::commit::get()),
     ];
     gauge!("crane_build_info", &labels).set(1.0);
     // The recorder above can be installed once, and so this is the first time.

@@ -8,7 +8,7 @@ use std::path::{Component, Path, PathBuf};
 ///
 /// # Errors
 /// A sentence that names `target` and what is wrong with it.
-pub(crate) fn check_target(data: &Path, target: &Path) -> Result<(), String> {
+pub fn check_target(data: &Path, target: &Path) -> Result<(), String> {
     let shown = target.display();
     if !target.is_absolute() {
         return Err(format!("{shown} is not an absolute path"));

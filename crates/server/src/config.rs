@@ -60,7 +60,8 @@ pub use models::ModelsConfig;
 pub use origin::{Finding, Origin, Refused};
 pub use planner::PlannerConfig;
 pub use reader::Setting;
-pub(crate) use sections::DEFAULT_DATA;
+#[doc(hidden)]
+pub use sections::DEFAULT_DATA;
 pub use telemetry::TelemetryConfig;
 pub use workers::{WorkerConfig, is_node_variable};
 
@@ -325,7 +326,8 @@ impl Config {
 }
 
 /// The name of this machine.
-pub(crate) fn host_name() -> Option<String> {
+#[doc(hidden)]
+pub fn host_name() -> Option<String> {
     let system = rustix::system::uname();
     let name = system.nodename().to_str().ok()?;
     Some(name.to_owned())

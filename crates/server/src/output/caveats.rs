@@ -10,7 +10,7 @@ const NAMED: usize = 10;
 const NAME_CHARS: usize = 100;
 
 /// The warnings about a run, each with what to do.
-pub(crate) fn of(run: &Run) -> Vec<String> {
+pub fn of(run: &Run) -> Vec<String> {
     let mut steps = (0..run.steps.len()).map(StepIndex::from_position);
     let lost = steps.find_map(|step| lost_history(run, step));
     // A request is named by its host and path.
@@ -34,7 +34,7 @@ pub(crate) fn of(run: &Run) -> Vec<String> {
 }
 
 /// The warning about an agent whose chat has lost its beginning.
-pub(crate) fn lost_history(run: &Run, step: StepIndex) -> Option<String> {
+pub fn lost_history(run: &Run, step: StepIndex) -> Option<String> {
     let address = run.has_lost_history(step).then(|| run.address(step))??;
     Some(format!(
         "warning: the model of step {address} has not seen all earlier turns of its chat, since their runs are gone; \

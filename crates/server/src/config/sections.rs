@@ -23,7 +23,7 @@ use crate::telemetry;
 use crate::token::Tokens;
 
 /// The default data directory.
-pub(crate) const DEFAULT_DATA: &str = "./crane-data";
+pub const DEFAULT_DATA: &str = "./crane-data";
 /// The default address of the API.
 const DEFAULT_LISTEN: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 8080);
 /// Longest time for which ended runs can be kept: 50 years, so that a backup of any age opens with its runs.

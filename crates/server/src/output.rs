@@ -1,12 +1,15 @@
 //! Everything the command line writes: results to standard output, the rest to standard error.
 //!
-//! No other module of this crate writes to the two streams. So a closed pipe (`crane runs list | head
+//! No other module writes to the two streams. So a closed pipe (`crane runs list | head
 //! -1`) stops no work, log lines do not break progress bars, and color is decided in one place. So is
 //! what foreign text may do to a terminal (`foreign.rs`).
 
-pub(crate) mod caveats;
-pub(crate) mod divergence;
-pub(crate) mod foreign;
+#[doc(hidden)]
+pub mod caveats;
+#[doc(hidden)]
+pub mod divergence;
+#[doc(hidden)]
+pub mod foreign;
 mod indent;
 mod paint;
 pub mod spending;

@@ -25,28 +25,31 @@ use tokio::signal::unix::{SignalKind, signal};
 use crate::output;
 
 /// Whether this program has the command `guard`. One that embeds a node does not, and must not start itself again.
-pub(crate) static HAS_GUARD: AtomicBool = AtomicBool::new(false);
+pub static HAS_GUARD: AtomicBool = AtomicBool::new(false);
 
 /// Starts processes, and has them killed when this one ends.
 #[derive(Clone, Debug)]
-pub(crate) struct ProcessGuard(Option<Arc<ChildStdin>>);
+pub struct ProcessGuard(Option<Arc<ChildStdin>>);
 
 /// A child and all processes that it starts.
-pub(crate) struct ProcessGroup {
+#[derive(Debug)]
+pub struct ProcessGroup {
     /// `None` once it was reaped.
     child: Option<Child>,
     guard: ProcessGuard,
 }
 
 /// The standard streams of a child.
-pub(crate) struct Pipes {
-    pub(crate) stdin: Sender,
-    pub(crate) stdout: Receiver,
-    pub(crate) stderr: Receiver,
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Pipes {
+    pub stdin: Sender,
+    pub stdout: Receiver,
+    pub stderr: Receiver,
 }
 
 impl ProcessGuard {
-    pub(crate) fn start() -> io::Result<Self> {
+    pub fn start() -> io::Result<Self> {
         if !HAS_GUARD.load(Ordering::Relaxed) {
             return Ok(Self(None));
         }
@@ -59,7 +62,7 @@ impl ProcessGuard {
         Ok(Self(Some(Arc::new(pipe(guard.spawn()?.stdin)?.into()))))
     }
 
-    pub(crate) fn spawn(&self, command: &mut Command) -> io::Result<(ProcessGroup, Pipes)> {
+    pub fn spawn(&self, command: &mut Command) -> io::Result<(ProcessGroup, Pipes)> {
         command
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
@@ -99,14 +102,14 @@ fn pipe(stream: Option<impl Into<OwnedFd>>) -> io::Result<OwnedFd> {
 
 impl ProcessGroup {
     /// Sends SIGTERM to all its processes.
-    pub(crate) fn terminate(&self) {
+    pub fn terminate(&self) {
         if let Some(child) = &self.child {
             let _ = kill_process_group(Pid::from_child(child), Signal::TERM);
         }
     }
 
     /// Waits for the end of the child, and kills what it leaves behind. Safe to cancel.
-    pub(crate) async fn wait(&mut self) -> io::Result<ExitStatus> {
+    pub async fn wait(&mut self) -> io::Result<ExitStatus> {
         let mut changes = signal(SignalKind::child())?;
         let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
         let pid = Pid::from_child(self.child.as_ref().ok_or(io::ErrorKind::NotFound)?);
@@ -134,7 +137,7 @@ impl Drop for ProcessGroup {
 }
 
 /// How a process has ended, as the predicate of a sentence.
-pub(crate) fn ending(status: ExitStatus) -> String {
+pub fn ending(status: ExitStatus) -> String {
     match status.code() {
         Some(code) => format!("exited with code {code}"),
         None => format!(
@@ -145,7 +148,7 @@ pub(crate) fn ending(status: ExitStatus) -> String {
 }
 
 /// Copies a stream to the log, each line behind `name`. Returns the last line that is not empty.
-pub(crate) async fn log_lines(
+pub async fn log_lines(
     name: &str,
     stream: Receiver,
     mut mask: impl FnMut(String) -> String,
@@ -168,7 +171,7 @@ pub(crate) async fn log_lines(
 }
 
 /// `crane guard`: kills the groups that are left when its standard input ends.
-pub(crate) async fn guard() -> io::Result<()> {
+pub async fn guard() -> io::Result<()> {
     // A service manager sends SIGTERM to all processes, and this one has to be the last.
     let _ignored = (
         signal(SignalKind::interrupt())?,

@@ -139,7 +139,7 @@ async fn get_health(State(api): State<Api>, caller: Option<Extension<Caller>>) -
         Health {
             status,
             version: env!("CARGO_PKG_VERSION").to_owned(),
-            commit: env!("CRANE_COMMIT").to_owned(),
+            commit: crate::commit::get().to_owned(),
             node: api.name.clone(),
             system: System {
                 os: std::env::consts::OS.to_owned(),

@@ -155,7 +155,7 @@ fn the_variables_of_earlier_releases_work() {
 
 #[test]
 fn the_documented_example_has_all_settings_at_their_defaults() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/crane.toml");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/crane.toml");
     let text = std::fs::read_to_string(path).unwrap();
     let loaded = read(&text, &[], &[]).unwrap();
     assert_eq!(loaded.config, Config::default());

@@ -40,6 +40,7 @@ use crane_store::memory::MemoryStore;
 use crane_store::replicated::ReplicatedStore;
 use crane_tools::ToolsConfig;
 use crane_tools::planner::RulesPlanner;
+use futures_util::future::BoxFuture;
 
 use crate::cluster::{self, Cluster, Link, Port, StoreKind};
 use crate::config::Config;
@@ -90,22 +91,24 @@ impl Node {
     ///
     /// # Errors
     /// A store that cannot be opened or owned, tools that cannot be used together.
-    pub async fn open(config: &Config, restore: Restore) -> Result<Self, OpenError> {
-        if config.store.postgres.is_some() {
-            return Err(OpenError::Shared);
-        }
-        let clock = Clock::system();
-        let store_options = store_options(config, &clock);
-        // Opening reads and syncs files for as long as recovery takes.
-        let store = tokio::task::spawn_blocking(move || EmbeddedStore::open(store_options))
-            .await
-            .map_err(|error| OpenError::Thread(error.to_string()))??;
-        // Before any run is restored, so that agents find these tools.
-        let mcp = mcp::start(config).await;
-        let mut node =
-            Self::start(Arc::new(store), clock, config, mcp, Owning::All, restore).await?;
-        node.data = Some(config.node.data.clone());
-        Ok(node)
+    pub fn open(config: &Config, restore: Restore) -> BoxFuture<'_, Result<Self, OpenError>> {
+        Box::pin(async move {
+            if config.store.postgres.is_some() {
+                return Err(OpenError::Shared);
+            }
+            let clock = Clock::system();
+            let store_options = store_options(config, &clock);
+            // Opening reads and syncs files for as long as recovery takes.
+            let store = tokio::task::spawn_blocking(move || EmbeddedStore::open(store_options))
+                .await
+                .map_err(|error| OpenError::Thread(error.to_string()))??;
+            // Before any run is restored, so that agents find these tools.
+            let mcp = mcp::start(config).await;
+            let mut node =
+                Self::start(Arc::new(store), clock, config, mcp, Owning::All, restore).await?;
+            node.data = Some(config.node.data.clone());
+            Ok(node)
+        })
     }
 
     /// Opens a node that serves at `api`, a URL. In a cluster it begins to look for the others; it
@@ -113,28 +116,30 @@ impl Node {
     ///
     /// # Errors
     /// As [`Node::open`], and what keeps it from its cluster.
-    pub async fn serve(config: &Config, api: String) -> Result<Self, OpenError> {
-        let clock = Clock::system();
-        // MCP servers start before the node has a lease, which could run out meanwhile.
-        if let Some(postgres) = &config.store.postgres {
+    pub fn serve(config: &Config, api: String) -> BoxFuture<'_, Result<Self, OpenError>> {
+        Box::pin(async move {
+            let clock = Clock::system();
+            // MCP servers start before the node has a lease, which could run out meanwhile.
+            if let Some(postgres) = &config.store.postgres {
+                let mcp = mcp::start(config).await;
+                let joined = shared::open(config, postgres, &clock).await?;
+                let options = cluster_options(config, &joined, None, api);
+                return Self::share(joined.store, options, clock, config, mcp).await;
+            }
+            if !config.is_replicated() {
+                return Self::open(config, Restore::All).await;
+            }
+            // The store comes first here: other nodes may need this one for their majority.
+            let port = Port::bind(&config.cluster).await?;
+            let store = replicated::open(config, &port, &clock).await?;
             let mcp = mcp::start(config).await;
-            let joined = shared::open(config, postgres, &clock).await?;
-            let options = cluster_options(config, &joined, None, api);
-            return Self::share(joined.store, options, clock, config, mcp).await;
-        }
-        if !config.is_replicated() {
-            return Self::open(config, Restore::All).await;
-        }
-        // The store comes first here: other nodes may need this one for their majority.
-        let port = Port::bind(&config.cluster).await?;
-        let store = replicated::open(config, &port, &clock).await?;
-        let mcp = mcp::start(config).await;
-        let joined = replicated::join(&store).await?;
-        let options = cluster_options(config, &joined, Some(port.streams), api);
-        let mut node = Self::share(joined.store, options, clock, config, mcp).await?;
-        node.replicated = Some(store);
-        node.data = Some(config.node.data.clone());
-        Ok(node)
+            let joined = replicated::join(&store).await?;
+            let options = cluster_options(config, &joined, Some(port.streams), api);
+            let mut node = Self::share(joined.store, options, clock, config, mcp).await?;
+            node.replicated = Some(store);
+            node.data = Some(config.node.data.clone());
+            Ok(node)
+        })
     }
 
     /// Does `then` with the node; closes the node if that fails.
@@ -186,9 +191,8 @@ impl Node {
     ///
     /// # Errors
     /// An address that cannot be listened on; the node is closed then.
-    pub async fn join(self, life: Life) -> Result<Self, OpenError> {
-        self.or_close(async |node| node.open_to_others(life).await)
-            .await
+    pub fn join(self, life: Life) -> BoxFuture<'static, Result<Self, OpenError>> {
+        Box::pin(self.or_close(async |node| node.open_to_others(life).await))
     }
 
     async fn open_to_others(&self, life: Life) -> Result<(), OpenError> {
@@ -225,18 +229,20 @@ impl Node {
     ///
     /// # Errors
     /// Tools that cannot be used together.
-    pub async fn in_memory(config: &Config) -> Result<Self, OpenError> {
-        let store = Arc::new(MemoryStore::new());
-        let mcp = mcp::start(config).await;
-        Self::start(
-            store,
-            Clock::system(),
-            config,
-            mcp,
-            Owning::All,
-            Restore::None,
-        )
-        .await
+    pub fn in_memory(config: &Config) -> BoxFuture<'_, Result<Self, OpenError>> {
+        Box::pin(async move {
+            let store = Arc::new(MemoryStore::new());
+            let mcp = mcp::start(config).await;
+            Self::start(
+                store,
+                Clock::system(),
+                config,
+                mcp,
+                Owning::All,
+                Restore::None,
+            )
+            .await
+        })
     }
 
     async fn start(
@@ -387,7 +393,9 @@ fn cluster_options(
     }
 }
 
-pub(crate) fn store_options(config: &Config, clock: &Clock) -> embedded::Options {
+/// The options of the embedded store in the data directory of `config`.
+#[doc(hidden)]
+pub fn store_options(config: &Config, clock: &Clock) -> embedded::Options {
     let clock = clock.clone();
     let store = &config.store;
     let mut options = embedded::Options::new(&config.node.data, Arc::new(move || clock.now()));

@@ -8,7 +8,7 @@ use crane_api_types::{LanguageModel, ModelPrice, ModelPrompt, ModelTokens, Model
 use crate::tool_view;
 
 /// What to do on a node without models.
-pub(crate) const NO_MODELS: &str =
+pub const NO_MODELS: &str =
     "no models are configured; add [models.NAME] with wire, url and model to crane.toml";
 const GREETING: &str = "Reply with a short greeting.";
 

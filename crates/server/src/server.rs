@@ -36,6 +36,7 @@ use std::time::Duration;
 
 use axum::Router;
 use crane_core::limits;
+use futures_util::future::BoxFuture;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep_until, timeout};
@@ -132,15 +133,17 @@ impl Server {
     }
 
     /// Accepts and answers until the life of the node is closing, and lets connections end then.
-    pub async fn run(self, listener: Listener) {
-        let life = self.life.clone();
-        let mut connections = Connections::new(self);
-        tokio::select! {
-            () = life.reached(Phase::Closing) => {}
-            () = connections.accept(&listener.0) => {}
-        }
-        connections.take_rest(listener);
-        connections.close().await;
+    pub fn run(self, listener: Listener) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let life = self.life.clone();
+            let mut connections = Connections::new(self);
+            tokio::select! {
+                () = life.reached(Phase::Closing) => {}
+                () = connections.accept(&listener.0) => {}
+            }
+            connections.take_rest(listener);
+            connections.close().await;
+        })
     }
 }
 

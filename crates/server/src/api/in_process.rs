@@ -30,14 +30,14 @@ use crate::token::Caller;
 
 /// The routes that commands need, for one caller.
 #[derive(Debug)]
-pub(crate) struct InProcess {
+pub struct InProcess {
     routes: Router,
     caller: Caller,
 }
 
 impl InProcess {
     /// The routes of a node that was opened with this configuration.
-    pub(crate) fn new(node: &Node, config: &Config, caller: Caller) -> Self {
+    pub fn new(node: &Node, config: &Config, caller: Caller) -> Self {
         let api = Api::new(Parts {
             node: node.clone(),
             name: config.node.name.clone(),
