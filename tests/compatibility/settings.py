@@ -1,4 +1,4 @@
-"""The surface of the configuration: each setting that `crane config show` lists for settings.toml."""
+"""The surface of the configuration: each setting that `crane config show` lists for a release's settings.toml."""
 
 import json
 import subprocess
@@ -8,10 +8,8 @@ from typing import Any
 
 from tree import Tree
 
-SAMPLE = Path(__file__).with_suffix(".toml")
 
-
-def shown(program: Path, sample: Path = SAMPLE) -> dict[str, Any]:
+def shown(program: Path, sample: Path) -> dict[str, Any]:
     """Returns the settings in effect. Raises `ValueError` if the file is refused, as when a setting is missing."""
     command = [program, "config", "show", "--config", sample, "--output", "json"]
     with tempfile.TemporaryDirectory() as home:

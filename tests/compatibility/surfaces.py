@@ -1,6 +1,6 @@
-"""Reads the surfaces of a program and its SDKs. As a script, it writes them to release/.
+"""Reads the surfaces of a program and its SDKs. As a script, it writes them to the folder of a release.
 
-Usage: surfaces.py PROGRAM SDKS     (`.ci/compatibility PROGRAM --write` runs it with the SDKs of the release)
+Usage: surfaces.py RELEASE PROGRAM SDKS     (`.ci/compatibility PROGRAM --write RELEASE` runs it)
 """
 
 import json
@@ -8,6 +8,7 @@ import os
 import subprocess
 import sys
 from collections.abc import Callable
+from functools import cache
 from pathlib import Path
 
 import command_line
@@ -17,6 +18,8 @@ import tree
 from tree import Tree
 
 HERE = Path(__file__).parent
+RELEASES = (HERE / "releases.txt").read_text().split()
+"""Their commits, oldest first. Each has a folder of that name."""
 
 
 def of_python(sdks: Path) -> Tree:
@@ -33,27 +36,44 @@ def of_typescript(sdks: Path) -> Tree:
     return json.loads(subprocess.check_output(["tsx", os.environ["SURFACE_TS"], *files]))
 
 
-KINDS: dict[str, Callable[[Path, Path], Tree]] = {
+_READERS: dict[str, Callable[[Path, Path], Tree]] = {
     "api": lambda program, _: openapi.surface(openapi.document(program)),
     "command-line": lambda program, _: command_line.surface(command_line.help_of(program)),
-    "settings": lambda program, _: settings.surface(settings.shown(program)),
     "python": lambda _, sdks: of_python(sdks),
     "typescript": lambda _, sdks: of_typescript(sdks),
 }
+KINDS = (*_READERS, "settings")
 
 
-def fixture(kind: str) -> Path:
-    """Returns the file with a surface of the release."""
-    return HERE / "release" / f"{kind}.txt"
+@cache
+def _read_once(kind: str, program: Path, sdks: Path) -> Tree:
+    return _READERS[kind](program, sdks)
 
 
-def main(program: str, sdks: str) -> None:
-    """Writes all fixtures."""
-    for kind, read in KINDS.items():
-        surface = read(Path(program), Path(sdks))
+def read(release: str, kind: str, program: Path, sdks: Path) -> Tree:
+    """Returns a surface of a program or its SDKs. The settings are those for the sample of the release."""
+    if kind == "settings":
+        return settings.surface(settings.shown(program, sample(release)))
+    return _read_once(kind, program, sdks)
+
+
+def sample(release: str) -> Path:
+    """Returns a configuration with each kind of named section that a release has."""
+    return HERE / release / "settings.toml"
+
+
+def fixture(release: str, kind: str) -> Path:
+    """Returns the file with a surface of a release."""
+    return HERE / release / f"{kind}.txt"
+
+
+def main(release: str, program: str, sdks: str) -> None:
+    """Writes all fixtures of a release."""
+    for kind in KINDS:
+        surface = read(release, kind, Path(program), Path(sdks))
         if tree.read(tree.write(surface)) != surface:
             sys.exit(f"the surface {kind} has a name that its file cannot hold")
-        fixture(kind).write_text(tree.write(surface), encoding="utf-8")
+        fixture(release, kind).write_text(tree.write(surface), encoding="utf-8")
 
 
 if __name__ == "__main__":

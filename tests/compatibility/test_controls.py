@@ -9,7 +9,7 @@ import command_line
 import openapi
 import pytest
 import settings
-from surfaces import of_python, of_typescript
+from surfaces import RELEASES, of_python, of_typescript, sample
 from tree import Tree, breaks
 
 PROGRAM = Path(os.environ["CRANE_BIN"])
@@ -78,14 +78,15 @@ def test_finds_breaks_of_the_command_line() -> None:
         assert expected in breaks(old, surface(change))
 
 
-def test_finds_breaks_of_the_settings(tmp_path: Path) -> None:
-    old = settings.shown(PROGRAM)
+@pytest.mark.parametrize("release", RELEASES)
+def test_finds_breaks_of_the_settings(release: str, tmp_path: Path) -> None:
+    old = settings.shown(PROGRAM, sample(release))
     new = copy.deepcopy(old)
     new["api"]["added"] = new["api"].pop("listen")
     assert_breaks(settings.surface(old), settings.surface(new), "api > listen was removed")
     # To a program that requires one more setting, or knows one choice less, the sample looks like these.
     for change in [(', model = "m"', ""), ('role = "work"', 'role = "removed"')]:
-        (tmp_path / "crane.toml").write_text(changed(settings.SAMPLE.read_text(), change))
+        (tmp_path / "crane.toml").write_text(changed(sample(release).read_text(), change))
         with pytest.raises(ValueError, match="is refused"):
             settings.shown(PROGRAM, tmp_path / "crane.toml")
 
@@ -145,6 +146,11 @@ export class Client {
   close(): void {}
 }
 export function call(): void {}
+export class Flow {
+  private constructor(pass: { id: string }) {}
+  /** @internal */
+  static of(pass: { id: string }): void {}
+}
 """
 
 
@@ -156,6 +162,7 @@ def test_finds_breaks_of_the_typescript_sdk(tmp_path: Path) -> None:
         ("seq: number", "added: number"),
         ("close()", "added()"),
         ("function call", "function added"),
+        ("pass: { id", "pass: { added"),
     )
     # As two entry points of one package, they need only one start of the compiler.
     (tmp_path / "typescript/src").mkdir(parents=True)

@@ -37,7 +37,11 @@ function isOwn(node: ts.Node | undefined): boolean {
 }
 
 function isPublic({ declarations: [node] = [], name }: ts.Symbol): boolean {
-  if (!node || !isOwn(node) || name.startsWith('#')) return false
+  return !!node && !name.startsWith('#') && isOffered(node)
+}
+
+function isOffered(node: ts.Declaration): boolean {
+  if (!isOwn(node) || ts.getJSDocTags(node).some((tag) => tag.tagName.text === 'internal')) return false
   return !(ts.getCombinedModifierFlags(node) & ts.ModifierFlags.NonPublicAccessibilityModifier)
 }
 
@@ -85,7 +89,7 @@ function describe(type: ts.Type, isInput: boolean, parents: ts.Type[]): Tree {
   })) {
     // The first of several overloads is the one that existing calls get.
     const [signature] = signatures
-    if (!signature || (signature.declaration && !isOwn(signature.declaration))) continue
+    if (!signature || (signature.declaration && !isOffered(signature.declaration))) continue
     tree[kind] = describeCall(signature, isInput, inside)
   }
   return tree
