@@ -141,8 +141,9 @@ fn ten_disturbed_nodes_lose_nothing_and_repeat_nothing() {
 }
 
 /// Old and new nodes forward requests to each other, and continue each other's runs after kills.
+/// If the old program has workflows, their runs are among these.
 #[test]
-#[ignore = "needs the program of the release before, in CRANE_OLD_BIN"]
+#[ignore = "needs the program of a release, in CRANE_OLD_BIN"]
 fn a_rolling_upgrade_loses_nothing_and_repeats_nothing() {
     upgrade(Shape::replicated());
     upgrade(Shape {
@@ -163,6 +164,7 @@ fn upgrade(shape: Shape) {
     fleet.calm();
     let mut random = Random::from_env();
     let load = Load::start(&fleet, &mut random, Kind::MIXED);
+    let mut workflows = has_workflows(&fleet).then(|| Workflows::start(&load));
     let mut nemesis = Nemesis::new(random);
     for node in 0..3 {
         load.progress(&fleet, 4 * RUNS_BETWEEN);
@@ -171,10 +173,24 @@ fn upgrade(shape: Shape) {
         fleet.nodes[node].program = system::crane();
         crate::nemesis::restart(&mut fleet, &[node]);
     }
-    let seen = load.finish(&fleet);
+    assert!(has_workflows(&fleet), "the probe misses workflows");
+    if let Some(workflows) = &mut workflows {
+        workflows.stop();
+    }
+    let mut seen = load.finish(&fleet);
+    if let Some(workflows) = workflows {
+        workflows.check(&mut seen);
+    }
     let (wrong, tally) = checker::check(&fleet, &seen, &nemesis.disturbances);
     println!("{} runs, {tally}", seen.info.len());
     assert!(wrong.is_empty(), "{wrong:#?}\n{}", fleet.tails());
+}
+
+/// Whether the API has the route by which workflows make their calls.
+fn has_workflows(fleet: &Fleet) -> bool {
+    let answer = fleet.any_ready().ask("/api/v1/openapi.json").unwrap();
+    assert_eq!(answer.status, 200, "{answer:?}");
+    answer.json()["paths"]["/api/v1/work/calls"].is_object()
 }
 
 #[test]
