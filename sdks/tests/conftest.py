@@ -1,5 +1,6 @@
 """Each test here runs once with the Python SDK and once with the TypeScript SDK, unless it is `only_in` one."""
 
+import os
 from collections.abc import Iterator
 from contextlib import ExitStack
 
@@ -24,6 +25,12 @@ def _is_twin(item: pytest.Item) -> bool:
     case: dict[str, object] = getattr(getattr(item, "callspec", None), "params", {})
     marks = item.iter_markers("only_in")
     return any(case["language"] != mark.args[0] and mark.kwargs.items() <= case.items() for mark in marks)
+
+
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    if item.get_closest_marker("older") and not os.environ.get("CRANE_OLD_BIN"):
+        stop = pytest.fail if os.environ.get("CRANE_REQUIRE_ALL") == "1" else pytest.skip
+        stop("CRANE_OLD_BIN is not set; set it to the path that `.ci/older d09b2191` prints")
 
 
 @pytest.fixture(params=list(COMMANDS))

@@ -144,7 +144,7 @@ def test_a_restored_backup_has_the_files(stack: ExitStack, tmp_path: Path):
     assert digest(read(Api(restored.url), scan)) == digest(content(2))
 
 
-@pytest.mark.skipif("CRANE_OLD_BIN" not in os.environ, reason="CRANE_OLD_BIN names no release without files")
+@pytest.mark.older
 def test_an_upload_does_not_stop_a_member_without_files(
     stack: ExitStack, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ):

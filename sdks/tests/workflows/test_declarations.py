@@ -57,7 +57,7 @@ def test_gives_old_worker_tools_of_workflow_but_no_workflow(site: Site):
     until(lambda: (waiting := unserved.get().get("waiting_for")) and waiting["kind"] == "no_worker", unserved.describe)
 
 
-@pytest.mark.skipif("CRANE_OLD_BIN" not in os.environ, reason="needs a program without workflows in CRANE_OLD_BIN")
+@pytest.mark.older
 def test_ends_worker_when_old_node_refuses_declaration(language: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setenv("CRANE_BIN", os.environ["CRANE_OLD_BIN"])
     with crane.testing.server() as server:
