@@ -9,6 +9,7 @@ mod applications;
 mod customers;
 mod evaluations;
 pub(crate) mod format1;
+mod release_40949179;
 mod workflows;
 
 use std::process::Command;
