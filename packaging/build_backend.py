@@ -1,6 +1,7 @@
 """The build backend (PEP 517) of the repository's root: compiles the program, and makes the SDK's wheel with it.
 
-CRANE_BUILD_PROFILE selects Cargo's profile: `release` by default, or `dist`.
+CRANE_BUILD_PROFILE selects Cargo's profile: `release` by default, or `dist`. CRANE_BUILD_PROGRAM names a program that
+is built already, by its absolute path.
 """
 
 import json
@@ -19,6 +20,10 @@ ONLY_THE_SDK = "the SDK alone needs no Rust: add #subdirectory=sdks/python to th
 
 def compile_program() -> str:
     """Returns the path of the program."""
+    if given := os.environ.get("CRANE_BUILD_PROGRAM"):
+        if not (os.path.isabs(given) and os.path.isfile(given)):
+            sys.exit(f'invalid CRANE_BUILD_PROGRAM "{given}"; use the absolute path of a program, or unset it')
+        return given
     if not shutil.which("cargo"):
         sys.exit(
             f"cannot find cargo, which builds the program crane; install Rust 1.95 (https://rustup.rs); {ONLY_THE_SDK}"
