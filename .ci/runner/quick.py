@@ -6,7 +6,6 @@ import shlex
 import subprocess
 import sys
 import tomllib
-from dataclasses import replace
 from fnmatch import fnmatch
 from pathlib import Path
 
@@ -61,7 +60,7 @@ def choose(files: list[str], crates: dict[str, str]) -> list[Step]:
     names = touched(files, "steps")
     if expression := test_filter(files, crates):
         command = f".ci/nextest --profile quick --ignore-default-filter --no-tests warn -E {shlex.quote(expression)}"
-        steps["touched-tests"] = replace(steps["tests"], name="touched-tests", seconds=0, run=command)
+        steps["touched-tests"] = Step("touched-tests", table.SHORT, 0, command, needs=["build", "tools"])
         names.append("touched-tests")
     return table.with_needs(steps, names)
 

@@ -17,10 +17,10 @@
 //! when CRANE_REQUIRE_ALL=1 is set.
 //!
 //! * `CRANE_SOAK_ROUNDS=N`: N rounds of every nemesis.
-//! * `ten_disturbed_nodes -- --ignored`: the soak on PostgreSQL with ten nodes.
+//! * `disturbed -- --ignored`: the soaks with every disturbance, one of them with ten nodes.
 //! * `CRANE_SEED=N`: the same choices again.
 //! * `CRANE_BIN=FILE`: another program, such as one that was built for release.
-//! * `CRANE_OLD_BIN=FILE`: the program of the release before, for `a_rolling_upgrade -- --ignored`.
+//! * `CRANE_OLD_BIN=FILE`: the program of a release, for `a_rolling_upgrade -- --ignored`.
 //! * `CRANE_KEEP=1`: keeps the logs of the nodes, and prints their directory.
 
 #![allow(

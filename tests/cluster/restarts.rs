@@ -106,6 +106,7 @@ fn a_rolling_restart_fails_no_request() {
 }
 
 #[test]
+#[ignore = "the same on the other store"]
 fn a_rolling_restart_fails_no_request_on_postgres() {
     rolling_restart(Shape {
         nodes: 3,

@@ -182,6 +182,7 @@ fn parents_end_and_repeat_no_child_that_retention_removes() {
 }
 
 #[test]
+#[ignore = "the same on the other store"]
 fn parents_repeat_no_removed_child_on_postgres() {
     let Some(_turn) = system::turn() else { return };
     let mut fleet = Fleet::start(Shape {

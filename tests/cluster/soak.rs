@@ -13,6 +13,8 @@ use crate::{checker, copies, strangers};
 
 /// Runs that are acknowledged between two acts.
 const RUNS_BETWEEN: usize = 8;
+/// The acts of a short soak. Its schedules need not tick for a whole minute.
+const FEW_ACTS: usize = 3;
 
 /// Disturbs a cluster under load; returns what the checker finds wrong in the end.
 fn soak(fleet: &mut Fleet, acts: &[Act], kind: Kind) -> (Vec<String>, Observed) {
@@ -20,9 +22,9 @@ fn soak(fleet: &mut Fleet, acts: &[Act], kind: Kind) -> (Vec<String>, Observed) 
     let begun = Instant::now();
     let load = Load::start(fleet, &mut random, kind);
     load.progress(fleet, RUNS_BETWEEN);
-    // Schedules need a minute.
-    let is_long = !fleet.shape.unfenced && !fleet.shape.has_disks;
-    let mut starters = is_long.then(|| Starters::start(fleet));
+    let ticks = if acts.len() > FEW_ACTS { 63 } else { 10 };
+    let has_starters = !fleet.shape.unfenced && !fleet.shape.has_disks;
+    let mut starters = has_starters.then(|| Starters::start(fleet, ticks));
     let mut families = (!fleet.shape.unfenced).then(|| Families::start(&load));
     let mut workflows = (!fleet.shape.unfenced).then(|| Workflows::start(&load));
     let mut nemesis = Nemesis::new(random);
@@ -89,6 +91,26 @@ fn soak_copies(fleet: &mut Fleet, acts: &[Act]) {
 }
 
 #[test]
+fn replicas_survive_a_few_disturbances() {
+    let Some(_turn) = system::turn() else { return };
+    let acts: [_; FEW_ACTS] = [Act::KillLeader, Act::CutLeader, Act::Wipe];
+    soak_copies(&mut Fleet::start(Shape::replicated()), &acts);
+}
+
+#[test]
+fn nodes_on_postgres_survive_a_few_disturbances() {
+    let Some(_turn) = system::turn() else { return };
+    let mut fleet = Fleet::start(Shape {
+        nodes: 3,
+        ..Shape::default()
+    });
+    let acts: [_; FEW_ACTS] = [Act::Kill, Act::LongPause, Act::LongOutage];
+    let (wrong, _) = soak(&mut fleet, &rounds(&acts), Kind::MIXED);
+    assert!(wrong.is_empty(), "{wrong:#?}\n{}", fleet.tails());
+}
+
+#[test]
+#[ignore = "takes minutes"]
 fn three_disturbed_replicas_lose_nothing_and_repeat_nothing() {
     let Some(_turn) = system::turn() else { return };
     let mut fleet = Fleet::start(Shape {
@@ -114,6 +136,7 @@ fn replicas_lose_nothing_when_all_lose_their_power() {
 }
 
 #[test]
+#[ignore = "takes minutes"]
 fn five_disturbed_nodes_lose_nothing_and_repeat_nothing() {
     let Some(_turn) = system::turn() else { return };
     // The strangers have the spare ones.
@@ -218,6 +241,7 @@ fn the_checker_finds_deleted_events_and_nothing_else() {
 }
 
 #[test]
+#[ignore = "the same on the other store"]
 fn without_fences_the_checker_turns_red() {
     unfenced(Store::Replicated);
 }

@@ -15,8 +15,6 @@ use crate::system::{self, Random};
 use crate::wire;
 
 const SCHEDULES: usize = 8;
-/// Each schedule ticks at least so often.
-const TICKS: u64 = 63;
 /// The limit of each client's key. The last one is the negative control: its runs must be found to overlap.
 const LIMITS: [usize; 3] = [1, 1, 3];
 /// The number of the first client, behind those of the load.
@@ -25,12 +23,14 @@ const PATIENCE: Duration = Duration::from_secs(120);
 
 /// Schedules that tick every second, and clients that each submit runs of one key.
 pub(crate) struct Starters {
+    /// Each schedule ticks at least so often.
+    ticks: u64,
     clients: EndOfClients,
     threads: Vec<JoinHandle<()>>,
 }
 
 impl Starters {
-    pub(crate) fn start(fleet: &Fleet) -> Self {
+    pub(crate) fn start(fleet: &Fleet, ticks: u64) -> Self {
         let schedule = json!({ "every": "1s", "overlap": "allow", "catch_up": "all" });
         let plan = json!({ "schedule": schedule, "steps": [{ "id": "a", "tool": "echo" }] });
         for number in 0..SCHEDULES {
@@ -58,6 +58,7 @@ impl Starters {
             thread::spawn(move || submitter.work())
         });
         Self {
+            ticks,
             threads: threads.collect(),
             clients: EndOfClients(shared),
         }
@@ -74,7 +75,7 @@ impl Starters {
             system::until("the schedule has caught up", PATIENCE, || {
                 let schedule = ask(fleet, "GET", &name, "")["schedule"].take();
                 schedule["last_tick"].as_str() >= next.as_str()
-                    && schedule["started_total"].as_u64() >= Some(TICKS)
+                    && schedule["started_total"].as_u64() >= Some(self.ticks)
             });
             assert_eq!(
                 ask(fleet, "POST", &format!("{name}/pause"), "")["skipped_total"],
@@ -91,7 +92,7 @@ impl Starters {
         );
         for name in (0..SCHEDULES).map(|number| format!("s{number}")) {
             let runs = Vec::from_iter(ticks.iter().filter(|run| run["labels"]["schedule"] == name));
-            assert!(runs.len() as u64 >= TICKS);
+            assert!(runs.len() as u64 >= self.ticks);
             seen.unexpected.extend(check_ticks(&runs));
         }
         for (number, limit) in (FIRST..).zip(LIMITS) {

@@ -30,6 +30,7 @@ AGENTS = [
     )
 ]
 TRIES_ALL_POINTS = os.environ.get("CRANE_POINTS") == "all"
+TRIES_ONE_POINT = os.environ.get("CRANE_POINTS") == "one"
 
 tally = Counter[tuple[str, str]]()
 """What the crashes have led to, by kind of crash. It is printed at the end."""
@@ -41,7 +42,7 @@ def sample(points: list[str], size: int, *, first: str = "", seed: str = "") -> 
         return points
     others = [point for point in points if point != first]
     random.Random(os.environ.get("CRANE_SEED", "") + seed).shuffle(others)
-    return ([first] * bool(first) + others)[:size]
+    return ([first] * bool(first) + others)[: 1 if TRIES_ONE_POINT else size]
 
 
 class Ticket(Case):
