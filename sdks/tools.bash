@@ -3,6 +3,7 @@
 #   python_environment PYTHON PACKAGE...    prints the directory of an environment with these packages
 #   conda_environment NAME=VERSION          the same for a program of conda-forge
 #   pyright_directory                       the same for pyright, which is in its node_modules/.bin
+#   copy_sources DIRECTORY PATHSPEC...      copies the files that Git does not ignore, as they are now
 #   use_tools                               puts generators, compilers and formatters on the PATH; sets node_modules
 
 sdks=$(realpath "$(dirname "${BASH_SOURCE[0]}")")
@@ -16,6 +17,11 @@ install_once() {
         flock 9
         [[ -f $1/complete ]] || { "$2" "$1" "${@:3}" >&2 && touch "$1/complete"; }
     } 9>"$1.lock"
+}
+
+copy_sources() {
+    git ls-files -coz --exclude-standard "${@:2}" | { grep -zvxFf <(git ls-files --deleted) || true; } |
+        xargs -0 cp --parents -t "$1"
 }
 
 install_python() {

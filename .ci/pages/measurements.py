@@ -1,7 +1,7 @@
 """Runs each benchmark and each selection of tests that a page names, in a shell block or in its text.
 
 It checks that they work, and measures nothing: they run side by side, with CRANE_BENCH_QUICK=1 and bin/cargo.
-The release build stands in for that of the profile dist. OLDER_CRANE is the program of the last release (.ci/older).
+The release build stands in for that of the profile dist. OLDER_CRANE is the program of a release (.ci/older).
 """
 
 import re

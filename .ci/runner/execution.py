@@ -58,8 +58,24 @@ def _start(step: Step, logs: Path) -> _Job:
     return _Job(step, process, log, time.monotonic())
 
 
+def _descendants(pid: int) -> Iterator[int]:
+    with contextlib.suppress(OSError):
+        for children in Path(f"/proc/{pid}/task").glob("*/children"):
+            for child in map(int, children.read_text().split()):
+                yield child
+                yield from _descendants(child)
+
+
+def _stop(leader: int) -> None:
+    """Ends the process group of a step, and the groups that `timeout` has made below it."""
+    for pid in [-leader, *_descendants(leader)]:
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(pid, signal.SIGTERM)
+
+
 def _finish(job: _Job, status: int, processor_seconds: float) -> Result:
     job.process.returncode = code = os.waitstatus_to_exitcode(status)
+    _stop(job.process.pid)
     log = job.log.read_text(errors="replace")
     skip = SKIP.search(log)
     fault = f"failed with {code}" if code else f"skipped a test: {skip[0].strip()}" if skip else ""
@@ -104,5 +120,6 @@ def execute(steps: list[Step], logs: Path) -> Iterator[Step | Result]:
             yield Result(step, "could not start")
     finally:
         for pid in jobs:
-            with contextlib.suppress(ProcessLookupError):
-                os.killpg(pid, signal.SIGTERM)
+            _stop(pid)
+        for job in jobs.values():
+            job.process.wait()

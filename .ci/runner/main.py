@@ -5,17 +5,18 @@ import sys
 
 import report
 import table
-from table import SHORT, Step, UnknownNameError
+from table import PARTS, SHORT, Step, TableError, UnknownNameError
 
 
 def choose(steps: dict[str, Step], names: list[str], is_long: bool) -> list[Step]:
-    if not is_long:
-        return table.with_needs(steps, names or table.of_tiers(steps, [SHORT]))
-    parts = table.parts(steps)
     for name in names:
-        if name not in parts:
-            raise UnknownNameError("part", name, parts)
-    return table.with_needs(steps, table.of_tiers(steps, names or parts))
+        if is_long and name not in PARTS:
+            raise UnknownNameError("part", name, PARTS)
+        if not is_long and name in PARTS and name not in steps:
+            raise TableError(f"{name} is a part of the long checks; use --long {name}")
+    if is_long:
+        return table.with_needs(steps, table.of_tiers(steps, names or PARTS))
+    return table.with_needs(steps, names or table.of_tiers(steps, [SHORT]))
 
 
 def main() -> None:
@@ -25,10 +26,7 @@ def main() -> None:
     parser.add_argument("--list", action="store_true", help="print the steps, with their tiers and usual times")
     arguments = parser.parse_args()
     steps = table.read()
-    try:
-        chosen = choose(steps, arguments.names, arguments.long)
-    except UnknownNameError as error:
-        parser.error(str(error))
+    chosen = choose(steps, arguments.names, arguments.long)
     if arguments.list:
         for step in chosen if arguments.names or arguments.long else steps.values():
             print(f"{step.name:22}{step.tier:12}{step.seconds:5} s")
@@ -40,5 +38,5 @@ def main() -> None:
 if __name__ == "__main__":
     try:
         main()
-    except KeyboardInterrupt:
-        sys.exit(130)
+    except TableError as error:
+        sys.exit(f"error: {error}")

@@ -2,11 +2,14 @@
 
 import argparse
 import json
+import re
 import shlex
 import subprocess
 import sys
 import tomllib
+from dataclasses import replace
 from fnmatch import fnmatch
+from functools import cache
 from pathlib import Path
 
 import report
@@ -15,6 +18,8 @@ from table import ROOT, Step
 
 # What all crates are built with.
 WORKSPACE_FILES = ("Cargo.toml", "Cargo.lock", ".cargo/config.toml", ".config/nextest.toml")
+# The pages whose commands can be run.
+PAGE = re.compile(r"((examples/[^/]+|sdks(/[^/]+)?)/)?README\.md|docs/[^/]+\.md")
 
 
 def git(*arguments: str) -> list[str]:
@@ -33,10 +38,14 @@ def crate_folders() -> dict[str, str]:
     return {f"{path.parent.relative_to(ROOT)}/": name for path, name in manifests.items() if path.parent != ROOT}
 
 
+@cache
+def rows_of_touches() -> list[dict[str, list[str]]]:
+    return tomllib.loads(table.TABLE.read_text())["touches"]
+
+
 def touched(files: list[str], key: str) -> list[str]:
     """Returns the values of this key in all rows of `touches` that match a file."""
-    rows: list[dict[str, list[str]]] = tomllib.loads(table.TABLE.read_text())["touches"]
-    rows = [row for row in rows if any(fnmatch(file, pattern) for file in files for pattern in row["files"])]
+    rows = [row for row in rows_of_touches() if any(fnmatch(file, one) for file in files for one in row["files"])]
     return list(dict.fromkeys(value for row in rows for value in row.get(key, [])))
 
 
@@ -49,6 +58,7 @@ def test_filter(files: list[str], crates: dict[str, str]) -> str:
         changed.update(crates.values())
     # The unit tests of a changed crate and of the crates above it.
     terms = [f"(rdeps(={name}) and default())" for name in sorted(changed)]
+    terms += [f"({expression})" for expression in touched(files, "tests")]
     modules = touched(files, "it")
     modules += [Path(file).parts[2].removesuffix(".rs") for file in files if fnmatch(file, "tests/it/*")]
     terms += [f"(binary_id(=crane::it) and test(/^{module}::/))" for module in dict.fromkeys(modules)]
@@ -59,9 +69,12 @@ def choose(files: list[str], crates: dict[str, str]) -> list[Step]:
     steps = table.read()
     names = touched(files, "steps")
     if expression := test_filter(files, crates):
-        command = f".ci/nextest --profile quick --ignore-default-filter --no-tests warn -E {shlex.quote(expression)}"
+        command = f".ci/nextest --profile quick --ignore-default-filter -E {shlex.quote(expression)}"
         steps["touched-tests"] = Step("touched-tests", table.SHORT, 0, command, needs=["build", "tools"])
         names.append("touched-tests")
+    pages = [file for file in files if PAGE.fullmatch(file) and (ROOT / file).exists()]
+    if pages:
+        steps["manual"] = replace(steps["manual"], run=f'.ci/pages/run "$PROGRAM" {shlex.join(pages)}')
     return table.with_needs(steps, names)
 
 
@@ -74,12 +87,16 @@ def main() -> None:
         files = changed_files(arguments.base)
     except subprocess.CalledProcessError:
         parser.error(f"cannot compare with {arguments.base!r}; name a commit, such as main or HEAD~")
-    steps = choose(files, crate_folders())
-    if not steps:
-        print(f"no check belongs to the {len(files)} files that differ from {arguments.base}; name an older commit")
-    elif arguments.list:
+    if not files:
+        print(f"nothing differs from {arguments.base}; to check commits, name the one before them")
+    crates = crate_folders()
+    for file in files:
+        if not touched([file], "steps") and not test_filter([file], crates):
+            print(f"no quick check belongs to {file}; `.ci/run --list` has all steps")
+    steps = choose(files, crates)
+    if arguments.list:
         print(*(f"{step.name}: {step.run.strip()}" for step in steps), sep="\n")
-    else:
+    elif steps:
         report.prepare_environment()
         sys.exit(not report.run(steps))
 
@@ -87,5 +104,5 @@ def main() -> None:
 if __name__ == "__main__":
     try:
         main()
-    except KeyboardInterrupt:
-        sys.exit(130)
+    except table.TableError as error:
+        sys.exit(f"error: {error}")

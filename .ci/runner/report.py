@@ -39,7 +39,8 @@ def prepare_environment() -> None:
 
 def run(steps: list[Step], logs: Path = LOGS) -> bool:
     """Returns whether every step has passed."""
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
+    for ending in (signal.SIGHUP, signal.SIGINT, signal.SIGTERM):
+        signal.signal(ending, lambda number, _: sys.exit(128 + number))
     began = time.monotonic()
     results: dict[str, Result] = {}
     for event in execute(steps, logs):

@@ -1,7 +1,7 @@
 """Reads steps.toml, and chooses steps from it."""
 
 import tomllib
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
 from difflib import get_close_matches
 from pathlib import Path
@@ -10,6 +10,7 @@ ROOT = Path(__file__).resolve().parents[2]
 TABLE = ROOT / ".ci/steps.toml"
 SHORT = "short"
 SETUP = "setup"
+PARTS = ("soaks", "crashes", "upgrades", "clients", "packages", "benchmarks")
 
 
 @dataclass(frozen=True)
@@ -24,7 +25,11 @@ class Step:
     needs: list[str] = field(default_factory=list[str])
 
 
-class UnknownNameError(Exception):
+class TableError(Exception):
+    """The table, or a choice from it, is wrong."""
+
+
+class UnknownNameError(TableError):
     """No step or part has this name."""
 
     def __init__(self, kind: str, name: str, known: Iterable[str]) -> None:
@@ -37,7 +42,12 @@ def read(path: Path = TABLE) -> dict[str, Step]:
     """Returns the steps in the order of the table."""
     steps: dict[str, Step] = {}
     for name, row in tomllib.loads(path.read_text())["steps"].items():
-        step = Step(name, **row)
+        try:
+            step = Step(name, **row)
+        except TypeError as error:
+            raise TableError(f"the step {name!r} in {path} has wrong fields: {error}") from error
+        if step.tier not in (tiers := (SHORT, SETUP, *PARTS)):
+            raise UnknownNameError("tier", step.tier, tiers)
         for need in step.needs:
             if need not in steps:
                 raise UnknownNameError("earlier step", need, steps)
@@ -45,12 +55,7 @@ def read(path: Path = TABLE) -> dict[str, Step]:
     return steps
 
 
-def parts(steps: dict[str, Step]) -> list[str]:
-    """Returns the parts of --long."""
-    return list(dict.fromkeys(step.tier for step in steps.values() if step.tier not in (SHORT, SETUP)))
-
-
-def of_tiers(steps: dict[str, Step], tiers: list[str]) -> list[str]:
+def of_tiers(steps: dict[str, Step], tiers: Collection[str]) -> list[str]:
     return [step.name for step in steps.values() if step.tier in tiers]
 
 

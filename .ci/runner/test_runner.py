@@ -2,6 +2,8 @@
 
 import contextlib
 import io
+import os
+import select
 import tempfile
 import unittest
 from pathlib import Path
@@ -68,6 +70,16 @@ class Execution(unittest.TestCase):
         ):
             assert faults(step("a", f"echo '{line}'")) == {"a": ""}, line
 
+    def test_no_process_outlives_an_interrupted_run(self):
+        with tempfile.TemporaryDirectory() as folder:
+            os.mkfifo(pipe := f"{folder}/pipe")
+            running = execute([step("a", f"timeout 600 bash -c 'echo; exec sleep 600' >{pipe}; true")], Path(folder))
+            next(running)
+            with open(pipe) as output:
+                output.readline()
+                running.close()
+                assert select.select([output], [], [], 60)[0], "the pipe still has a writer"
+
     def test_a_step_with_both_cores_runs_alone_and_in_its_turn(self):
         happened = events(step("a"), step("b", cores=2), step("c"))
         order = [event.name if isinstance(event, Step) else f"/{event.step.name}" for event in happened]
@@ -77,8 +89,14 @@ class Execution(unittest.TestCase):
 class Table(unittest.TestCase):
     def test_every_step_is_in_a_tier_or_needed_by_one(self):
         steps = table.read()
-        named = table.of_tiers(steps, [table.SHORT, *table.parts(steps)])
+        named = table.of_tiers(steps, [table.SHORT, *table.PARTS])
         assert table.with_needs(steps, named) == list(steps.values())
+
+    def test_a_slip_in_a_row_is_refused(self):
+        for row, said in (('tier = "shrot"', "did you mean short"), ('tier = "short"\nneed = []', "wrong fields")):
+            with tempfile.NamedTemporaryFile("w") as file, self.assertRaisesRegex(table.TableError, said):
+                print(f'[steps.a]\nseconds = 1\nrun = "true"\n{row}', file=file, flush=True)
+                table.read(Path(file.name))
 
     def test_the_short_tier_has_one_build(self):
         steps = table.read()
@@ -96,7 +114,7 @@ class Table(unittest.TestCase):
 class Quick(unittest.TestCase):
     def test_a_crate_selects_its_tests_and_those_above_it(self):
         chosen = quick.choose(["actors/src/run.rs"], CRATES)
-        assert [step.name for step in chosen] == ["build", "tools", "format", "touched-tests"]
+        assert [step.name for step in chosen] == ["compiler", "build", "tools", "format", "touched-tests"]
         assert "rdeps(=crane-actors)" in chosen[-1].run
         assert "crane-core" not in chosen[-1].run
 
@@ -104,4 +122,5 @@ class Quick(unittest.TestCase):
         assert "test(/^http::/)" in quick.test_filter(["tests/it/http/hostile.rs"], CRATES)
 
     def test_a_page_selects_no_test_in_rust(self):
-        assert [step.name for step in quick.choose(["docs/start.md"], CRATES)][-1] == "manual"
+        last = quick.choose(["docs/caps.md"], CRATES)[-1]
+        assert (last.name, last.run.split()[2:]) == ("manual", ["docs/caps.md"])

@@ -1,4 +1,5 @@
-//! Forks, case by case. Those with models are in `agents/forks.rs`, those of requests in `src/api/tests/forks.rs`.
+//! Forks, case by case. Those with models are in `agents/forks.rs`, those of requests in
+//! `crates/server/src/api/tests/forks.rs`.
 
 use super::waits::{answer, signal};
 use super::*;
