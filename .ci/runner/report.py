@@ -16,7 +16,7 @@ LAST_LINES = 60
 
 
 def prepare_environment() -> None:
-    """Sets nothing that Cargo would build again for."""
+    """Leaves a developer's build as it is."""
     os.environ.update(
         CARGO_TARGET_DIR=str(TARGET),
         CARGO_TERM_COLOR="never",
@@ -27,6 +27,9 @@ def prepare_environment() -> None:
         # Thousands of short processes would each have huge pages cleared for them.
         MIMALLOC_ALLOW_THP="0",
     )
+    if os.environ.get("CI"):
+        # That clone is built only once, so the gigabytes of incremental results would never be read.
+        os.environ.setdefault("CARGO_INCREMENTAL", "0")
     # The same cases each time, so that a failure can be repeated. `cargo test` alone draws new ones.
     os.environ.setdefault("CRANE_SEED", "1")
     os.environ.setdefault("PROPTEST_RNG_SEED", "1")
