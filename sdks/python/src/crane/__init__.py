@@ -15,7 +15,9 @@ from ._worker import Worker
 from ._workflows.flow import Flow, current
 from ._workflows.handles import RunHandle
 from ._workflows.steps import StepFunction, step
+from ._workflows.stores import recorded
 from ._workflows.waits import Approval
+from ._workflows.warnings import ReplayWarning
 from ._workflows.workflow import Hook, Workflow
 from .models import Cap, Event, FollowLink, OpenWait, Run, RunSummary, Schedule, Score, Subscription, Tenant
 
@@ -41,6 +43,7 @@ __all__ = [
     "Priority",
     "Progress",
     "Rejected",
+    "ReplayWarning",
     "Run",
     "RunHandle",
     "RunSummary",
@@ -62,6 +65,7 @@ __all__ = [
     "model_env",
     "model_url",
     "models",
+    "recorded",
     "step",
     "sync",
     "testing",

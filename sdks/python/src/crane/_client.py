@@ -20,6 +20,7 @@ from ._channel import AsyncChannel, Channel
 from ._errors import ApiError
 from ._files import File
 from ._http import Embedded, Endpoint, endpoints, path
+from ._instrument.escapes import report_io
 from ._links import follow_link
 from ._place import Place
 from ._plans import YAML, Plan, YamlPlan, document, read_yaml
@@ -67,6 +68,7 @@ class Client(Administration):
     @property
     def _transport(self) -> Transport:
         """A module may make its client before the program starts the embedded node."""
+        report_io("crane.Client", "use the methods of a run's handle, which are recorded, or make it in a step")
         if self._awaits_embedded and Embedded.node:
             self._awaits_embedded, self._nodes = False, [Endpoint(*Embedded.node)]
             self._connections.close()
@@ -81,7 +83,7 @@ class Client(Administration):
 
     async def close(self) -> None:
         """Closes the client's idle connections."""
-        self._transport.close()
+        self._connections.close()
 
     async def submit(
         self,
@@ -191,6 +193,7 @@ class Client(Administration):
         content: str | None = None,
         plan: str | None = None,
         score: str | None = None,
+        warnings: bool | None = None,
     ) -> builtins.list[Run]:
         """Returns up to `limit` (at most 100) runs, newest first. Pass the last one as `before` to get more.
 
@@ -206,6 +209,7 @@ class Client(Administration):
             content=content,
             plan=plan,
             score=score,
+            warnings=None if warnings is None else json.dumps(warnings),
         )
         runs: builtins.list[Run] = []
         cursor = _id(before) if before else None

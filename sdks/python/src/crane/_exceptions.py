@@ -12,9 +12,10 @@ from typing import Any, TypeVar, cast
 from pydantic_core import from_json
 
 from ._errors import CallFailed, Error, OutcomeUnknown, Permanent, Rejected
-from ._failures import RECORDED
+from ._failures import RECORDED, describe, members
 from ._tokens import hidden
 from ._values import encode
+from ._workflows import frameworks, packing
 from ._workflows.returns import not_plain
 
 E = TypeVar("E", bound=BaseException)
@@ -52,7 +53,7 @@ def recorded(error: BaseException, kind: str, message: str) -> dict[str, Any]:
 
 def details(error: BaseException) -> dict[str, Any]:
     """The members `type` and `data` of an error."""
-    data = _state(error) or _remains(error)
+    data = _data(error, _DATA_BYTES - 100)
     if b"/proxy/" in (written := encode(data)):
         data = from_json(hidden(written.decode()))
     text = formatted(error)[-_DATA_BYTES:]
@@ -72,8 +73,7 @@ def rebuilt(error: dict[str, Any], step: str | None, original: BaseException | N
     data = cast(dict[str, Any], error["data"]) if isinstance(error.get("data"), dict) else {}
     if original is not None and _name(type(original)) != name:
         original = None
-    cls = None if not name or kind in _BY_KIND else _find(name) if original is None else _own_class(type(original))
-    built = _build(cls, data, message) if cls and issubclass(cls, Exception) else None
+    built = None if not name or kind in _BY_KIND else _nearest(name, data, message, step, original)
     if isinstance(built, _StandIn):
         vars(built).update(kind=kind, type=name, step=step)
     cause: BaseException | None = None
@@ -89,6 +89,15 @@ def rebuilt(error: dict[str, Any], step: str | None, original: BaseException | N
     # A frozen dataclass refuses an assignment.
     BaseException.__setattr__(built, "__cause__", cause)
     return without_retry(built)
+
+
+def lost_class(error: Exception) -> str | None:
+    """The name of the original class, if an exception from `rebuilt` is not an instance of it."""
+    name = vars(error).get("type") if isinstance(error, CallFailed) and error.kind not in _BY_KIND else None
+    is_lost = (
+        name and name not in map(_name, type(error).__mro__) and not name.endswith((".CancelledError", ".Abandoned"))
+    )
+    return name if is_lost else None
 
 
 def without_retry(error: E) -> E:
@@ -127,6 +136,66 @@ def _name(cls: type[BaseException]) -> str:
     return f"{module}.{cls.__qualname__}"
 
 
+def _data(error: BaseException, room: int) -> dict[str, Any]:
+    """What an exception is built from again. Unless that is all of it, it names the bases to fall back on."""
+    if inside := members(error):
+        return _group(error, inside, room)
+    state = _state(error) or _packed(error) or _remains(error)
+    if "args" in state or "packed" in state:
+        return state
+    bases = [_name(cls) for cls in _own_class(type(error)).__mro__[1:] if issubclass(cls, Exception)][:-1]
+    return state | {"bases": bases[:8]} if bases else state
+
+
+def _group(error: BaseException, inside: list[BaseException], room: int) -> dict[str, Any]:
+    """If not all members fit, one of each class comes first, and they lose their details."""
+    firsts = {type(one): one for one in reversed(inside)}
+    title = str(getattr(error, "message", ""))[:200]
+    written: dict[int, dict[str, Any]] = {}
+    for is_whole in (True, False):
+        written, left = {}, room - len(encode(title)) - 100
+        for one in [*firsts.values(), *inside[:100]]:
+            member = {"type": _name(type(one)), "message": describe(one)[: _TEXT_CHARACTERS if is_whole else 80]}
+            member["data"] = _data(one, left // 2) if is_whole or members(one) else {}  # pyright: ignore[reportArgumentType]
+            if id(one) not in written and (left := left - len(encode(member)) - 1) >= 0:
+                written[id(one)] = member
+        if len(written) == len(inside):
+            break
+    return {"title": title, "members": [written[id(one)] for one in inside if id(one) in written]}
+
+
+def _packed(error: BaseException) -> dict[str, Any] | None:
+    """A framework reads the arguments of the exceptions that steer it."""
+    with suppress(packing.Unpackable):
+        if frameworks.is_signal(error):
+            attributes = {name: one for name, one in vars(error).items() if name != RECORDED}
+            state = {"packed": packing.pack({"args": list(error.args), "attributes": attributes}, ("error",))}
+            return state if len(encode(state)) <= _DATA_BYTES - 100 else None
+    return None
+
+
+def _nearest(
+    name: str, data: dict[str, Any], message: str, step: str | None, original: BaseException | None
+) -> Exception | None:
+    """An instance of the class, or of its nearest base that is loaded and can be built."""
+    own = _find(name) if original is None else _own_class(type(original))
+    if own and not issubclass(own, Exception):
+        return None
+    if "members" in data:
+        inside = [rebuilt(member, step) for member in data["members"]]
+        data = {"members": [data["title"], inside]}
+    elif own and (built := _build(own, data, message)):
+        return built
+    else:
+        data = {"attributes": data.get("attributes", {}), "bases": data.get("bases", ())}
+    for cls in (
+        own.__mro__ if own else map(_find, data.get("bases") or ["builtins.ExceptionGroup"] * ("members" in data))
+    ):
+        if cls and cls is not Exception and issubclass(cls, Exception) and (built := _build(cls, data, message)):
+            return built
+    return None
+
+
 def _state(error: BaseException) -> dict[str, Any] | None:
     """The arguments and attributes of an exception, if they are all that it consists of, and are plain JSON."""
     # An `OSError` keeps its file names beside its arguments.
@@ -153,7 +222,11 @@ def _remains(error: BaseException) -> dict[str, Any]:
 
 def _build(cls: type[Exception], data: dict[str, Any], message: str) -> Exception | None:
     with suppress(Exception):
+        if "members" in data:
+            return _instance(_stand_in(cls), {"args": data["members"]})
         state = from_json(encode(data))
+        if "packed" in state:
+            return _instance(cls, packing.unpack(state["packed"]))
         if "args" in state:
             return _instance(cls, state)
         return _instance(cls if issubclass(cls, Permanent) else _stand_in(cls), state | {"args": [message]})

@@ -79,13 +79,13 @@ def _describe(error: BaseException, seen: set[int]) -> str:
         cause = one.__cause__ or (None if is_own or one.__suppress_context__ else one.__context__)
         # What is behind a recorded error depends on the attempt that has met it.
         cause = None if is_recorded(one) else cause
-        if cause or _members(one) or chain or not is_outermost:
+        if cause or members(one) or chain or not is_outermost:
             text = text[:_PART_CHARACTERS]
         if (is_own or isinstance(one, CallFailed)) and is_outermost and not chain:
             line = text or name
         else:
             line = f"{name}: {text}" if text else name
-        if inside := [part for member in _members(one) if (part := _describe(member, seen))]:
+        if inside := [part for member in members(one) if (part := _describe(member, seen))]:
             line += f" [{'; '.join(dict.fromkeys(inside))}]"
         # Libraries repeat the text of a cause in their own.
         if not (chain and text and not inside and text in chain[-1] and name in chain[-1]):
@@ -101,7 +101,7 @@ def _text(error: BaseException) -> str:
         return ""
 
 
-def _members(error: BaseException) -> list[BaseException]:
+def members(error: BaseException) -> list[BaseException]:
     """What is directly inside an exception group. Python 3.10 has groups only from a package."""
     inside = getattr(error, "exceptions", ())
     grouped = cast("tuple[object, ...]", inside) if isinstance(inside, tuple) else ()
@@ -111,7 +111,7 @@ def _members(error: BaseException) -> list[BaseException]:
 def _leaves(error: BaseException) -> list[BaseException]:
     if isinstance(error, Permanent | Transient | OutcomeUnknown):
         return [error]
-    return [leaf for member in _members(error) for leaf in _leaves(member)] or [error]
+    return [leaf for member in members(error) for leaf in _leaves(member)] or [error]
 
 
 def _related(error: BaseException) -> Iterator[BaseException]:
@@ -120,7 +120,7 @@ def _related(error: BaseException) -> Iterator[BaseException]:
     while pending:
         one = pending.pop()
         yield one
-        for other in (one.__cause__ or one.__context__, *_members(one)):
+        for other in (one.__cause__ or one.__context__, *members(one)):
             if other is not None and id(other) not in seen:
                 seen.add(id(other))
                 pending.append(other)

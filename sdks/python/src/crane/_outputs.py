@@ -117,8 +117,8 @@ class _Fitting:
         raise Unwritable(f"{dotted(path)} is a {_name(value)}, but its declared type is a {declared}")
 
     def _items(self, shape: Items, value: Any, path: Path, is_exact: bool) -> Any:
-        # Pydantic writes the items of a named tuple by their own classes.
-        is_exact = is_exact or shape.make is tuple
+        # Pydantic writes the items of a named tuple by their own classes, and those of a list in place of an iterator.
+        is_exact = is_exact or shape.make is tuple or shape.is_iterable
         items = [self.fit(shape.at(place), item, (*path, place), is_exact) for place, item in enumerate(value)]
         return cast(object, getattr(value, "_make", shape.make)(items))
 

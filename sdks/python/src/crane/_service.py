@@ -6,6 +6,7 @@ import logging
 import os
 import signal
 import threading
+import warnings
 import weakref
 from collections import OrderedDict
 from collections.abc import AsyncGenerator, Callable
@@ -16,6 +17,7 @@ from typing import TYPE_CHECKING, Any
 from . import _replay_worker
 from ._errors import ApiError, Error
 from ._http import endpoints, path
+from ._instrument import watch
 from ._isolation import isolated
 from ._ledger import Ledger
 from ._nodes import Nodes
@@ -25,6 +27,7 @@ from ._threads import Threads
 from ._values import encode, present
 from ._workers import workers
 from ._workflows.host import Hosting
+from ._workflows.warnings import ReplayWarning, Shown
 
 if TYPE_CHECKING:
     from ._worker import Worker
@@ -79,6 +82,9 @@ class Service:
         self.workflows = dict(worker.workflows)
         self.grace = worker.grace
         self.replays = False
+        self.raised_warnings: set[tuple[str, str, str]] | None = None
+        """In the testing kit: the runs, kinds and messages of the warnings that it has raised."""
+        self._shown = Shown()
         self.is_implicit = is_implicit
         self.stops = stops or (Future[None](), Future[None]())
         self.ready = Future[Place]()
@@ -132,6 +138,16 @@ class Service:
         """Lets running tasks end. A second call releases them."""
         request_stop(self.stops)
 
+    def show_warnings(self, run: dict[str, Any]) -> None:
+        """Tells the program that has waited for a run of the warnings that this worker has not logged or raised."""
+        for one in run.get("warnings") or ():
+            key = (run["run_id"], one["kind"], one["message"])
+            if self.raised_warnings is None:
+                self._shown.log(*key)
+            elif key not in self.raised_warnings:
+                self.raised_warnings.add(key)
+                warnings.warn(ReplayWarning(one["message"], one["kind"], one.get("step")), stacklevel=2)
+
     def has_effect_under_way(self) -> bool:
         """Whether stopping now would leave a call with an unknown outcome. Any thread may ask."""
         return bool(self._runner and self._runner.has_effect_under_way())
@@ -164,7 +180,10 @@ class Service:
         group = place.group or (os.environ.get("CRANE_WORKER_GROUP") if os.environ.get("CRANE_WORK") == "1" else None)
         group = self._replay_group or group
         identity = present(worker=worker.label, session=place.new_session(), tools=tools, group=group or None)
-        hosting = Hosting(self.workflows, worker.workflow_slots, self.replays, self._note) if self.workflows else None
+        hosting = None
+        if self.workflows:
+            hosting = Hosting(self.workflows, worker.workflow_slots, self.replays, self._note, self._shown)
+            watch()
         ledger = Ledger(identity, 0 if self._replay_group else worker.slots, worker.workflow_slots if hosting else None)
         self._runner = Runner(worker.tools, nodes, ledger, threads, hosting)
         self.ready.set_result(place)

@@ -9,7 +9,7 @@ from typing import Any, Literal, cast
 Path = tuple[str | int, ...]
 Schema = Mapping[str, Any]
 
-_CONTAINERS: dict[str, Any] = {"list": list, "set": set, "frozenset": frozenset, "generator": iter, "deque": deque}
+_CONTAINERS: dict[str, Any] = {"list": list, "set": set, "frozenset": frozenset, "generator": list, "deque": deque}
 _RECORDS = ("model", "dataclass", "typed-dict")
 _MAPPINGS: dict[str, Any] = {"dict": dict, "ordered-dict": OrderedDict}
 
@@ -68,6 +68,8 @@ class Items:
 
     make: Any
     shapes: "list[Shape]"
+    is_iterable: bool = False
+    """Whether it is declared as an iterable, for which a list stands."""
 
     def at(self, place: int) -> "Shape":
         """The shape of an item."""
@@ -104,6 +106,8 @@ class Layout:
     def __init__(self, schema: Schema, *, is_output: bool) -> None:
         self.records: list[Record] = []
         self.has_secrets = False
+        self.has_iterables = False
+        """Whether pydantic reads a part as an iterator, which its first use would use up."""
         self._is_output = is_output
         self._definitions: dict[str, Schema] = {}
         self._known: dict[int, Record] = {}
@@ -141,7 +145,9 @@ class Layout:
             shape = self._read(schema.get("values_schema"))
             return Values(_MAPPINGS[kind], shape) if shape else None
         if kind in _CONTAINERS:
-            return self._items(_CONTAINERS[kind], [schema.get("items_schema")])
+            self.has_iterables |= kind == "generator"
+            items = self._items(_CONTAINERS[kind], [schema.get("items_schema")])
+            return Items(items.make, items.shapes, True) if isinstance(items, Items) and kind == "generator" else items
         if kind == "tuple":
             return self._items(tuple, schema["items_schema"])
         if kind in ("call", "named-tuple"):
@@ -230,6 +236,20 @@ def _paths(alias: Any) -> list[Path]:
 def _is_secret(serializer: object) -> bool:
     name: str = getattr(serializer, "__qualname__", "")
     return getattr(serializer, "__module__", "") == "pydantic.types" and "secret" in name.lower()
+
+
+def with_lists(value: Any) -> Any:
+    """Puts lists in place of the iterators in a value that pydantic has just read. Raises `ValidationError`."""
+    if isinstance(value, Iterator | list):
+        return [with_lists(item) for item in cast(Iterable[Any], value)]
+    if type(value) is tuple:
+        return tuple(map(with_lists, cast(Iterable[Any], value)))
+    is_record = hasattr(value, "__pydantic_fields_set__") or hasattr(value, "__dataclass_fields__")
+    members: Any = getattr(value, "__dict__", None) if is_record else value
+    if isinstance(members, dict):
+        for name, item in cast(dict[Any, Any], members).items():
+            members[name] = with_lists(item)
+    return value
 
 
 def dotted(path: Path) -> str:

@@ -19,6 +19,7 @@ from ._inputs import InputSchema, Misnamed, masks, with_accepted_names
 from ._outputs import Output
 from ._shapes import Layout, dotted
 from ._values import Approvers, Duration, duration, encode, present
+from ._workflows import threads
 from ._workflows.identity import Parameters
 from ._workflows.options import CallOptions, Kind, check
 from ._workflows.remote import Remote
@@ -91,7 +92,7 @@ class Tool(Generic[P, R]):
         return bound
 
     def __call__(self, *args: P.args, **kwargs: P.kwargs) -> R:
-        if scope := current.get():
+        if (scope := current.get()) and not threads.keeps_tool_out(scope, self.remote.form):
             return self.remote.call(scope, args, kwargs)
         _replay_worker.refuse_unrecorded(self.remote.form.what)
         return self.function(*args, **kwargs)

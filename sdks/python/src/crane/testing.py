@@ -9,7 +9,7 @@ import threading
 import time
 from collections.abc import Callable, Generator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import TypeVar
 
@@ -139,7 +139,7 @@ def server(*workers: Worker, config: str = "", replay: bool = False) -> Generato
 
     Within the block CRANE_SERVER names this server, and CRANE_PROXY is not set. `config` is the content of
     the server's crane.toml. With `replay`, each workflow starts over whenever one of its calls has ended, and waiting
-    for a run that the guard holds raises `CallFailed`.
+    for a run that the guard holds raises `CallFailed`. Each warning of a run is raised as a `ReplayWarning`.
     """
     with ExitStack() as stack:
         node = Server(Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="crane-"))))
@@ -149,9 +149,18 @@ def server(*workers: Worker, config: str = "", replay: bool = False) -> Generato
         for name, value in (("CRANE_SERVER", node.url), ("CRANE_PROXY", None)):
             stack.callback(_set_variable, name, os.environ.get(name))
             _set_variable(name, value)
-        for worker in workers:
-            stack.enter_context(_serving(worker, node.url, replay))
+        raised: set[tuple[str, str, str]] = set()
+        services = [stack.enter_context(_serving(worker, node.url, replay, raised)) for worker in workers]
         yield node
+        if with_workflows := [service for service in services if service.workflows]:
+            _raise_warnings(node, with_workflows[0])
+
+
+def _raise_warnings(node: Server, service: Service) -> None:
+    """Those of the runs that the test has not waited for. It may have killed the server."""
+    with suppress(Error), sync.Client(node.url, service.worker.token, proxy="", retry_for=0) as client:
+        for run in client.list(warnings=True, limit=100):
+            service.show_warnings(run.model_dump())
 
 
 def _set_variable(name: str, value: str | None) -> None:
@@ -162,14 +171,16 @@ def _set_variable(name: str, value: str | None) -> None:
 
 
 @contextmanager
-def _serving(worker: Worker, url: str, replays: bool) -> Generator[None, None, None]:
+def _serving(
+    worker: Worker, url: str, replays: bool, raised: set[tuple[str, str, str]]
+) -> Generator[Service, None, None]:
     service = Service(worker, Place(url, worker.token, ""))
-    service.grace, service.replays = 0, replays
+    service.grace, service.replays, service.raised_warnings = 0, replays, raised
     with ThreadPoolExecutor(1) as thread:
         ended = thread.submit(lambda: asyncio.run(service.serve()))
         try:
             service.ready.result()
-            yield
+            yield service
         finally:
             service.stop()
         ended.result()

@@ -1,9 +1,11 @@
 """Makes the agents of other frameworks durable: their requests to models go through the node's model proxy.
 
     imports     patches a library when it is imported, or at once if it has been
-    clients     the hooks in HTTP clients; `routes` tells which of their requests are for a model
+    clients     the hooks in HTTP clients, with `aiohttp_client`; `routes` and `providers` tell what is for a model
+    escapes     warns of requests that nothing records
     relay       carries one request to the node and its answer back, across failures of the node
     mcp         each `call_tool` of the MCP client as a step
+    traces      keeps replays out of a framework's traces
 
 `_workflows.traffic` has the state that the requests of one attempt share.
 """
@@ -12,10 +14,11 @@ import functools
 from typing import Literal
 
 from .._tokens import hide_in_logs
+from .._workflows import threads
 from .._workflows.context import running_scope
 from .._workflows.scope import Abandoned
 from .._workflows.traffic import Traffic
-from . import clients, imports, mcp, routes
+from . import aiohttp_client, clients, escapes, imports, mcp, routes, traces
 
 _ROOTS = {"openai": "/openai/v1", "openai-responses": "/openai/v1", "anthropic": "/anthropic", "gemini": "/gemini"}
 _PLACEHOLDER = "crane-adds-the-key"
@@ -25,17 +28,29 @@ _PLACEHOLDER = "crane-adds-the-key"
 def instrument() -> None:
     """Records the model calls and the MCP calls that any library makes inside a workflow.
 
-    Requests that httpx or httpx2 would send to a configured provider go to Crane, which pays them from the run's
-    budget and answers them from the record in a replay. Outside of workflows nothing changes. Call it once, before
-    or after those libraries are imported.
+    Requests that httpx, httpx2, aiohttp, requests or DSPy would send to a configured provider go to Crane, which pays
+    them from the run's budget and answers them from the record in a replay. The jobs that a workflow gives to a
+    `ThreadPoolExecutor` stay inside it. Outside of workflows nothing changes. Call it once, before or after those
+    libraries are imported.
     """
+    watch()
+    clients.start_routing()
+    threads.carry()
+    imports.when_imported({"mcp.client.session": mcp.patch, "agents.tracing.provider": traces.patch_agents})
+
+
+@functools.cache
+def watch() -> None:
+    """Sets the hooks in HTTP clients, which until `instrument` only warn of requests outside of steps."""
+    escapes.watch_python()
     imports.when_imported(
         {
             "httpx": clients.patch_httpx,
             "httpx2": clients.patch_httpx,
-            "aiohttp": clients.watch_aiohttp,
-            "requests": clients.watch_requests,
-            "mcp.client.session": mcp.patch,
+            "aiohttp": aiohttp_client.patch,
+            "requests": clients.patch_requests,
+            "dspy._vendor.lm15.transports._sync": clients.patch_dspy,
+            "dspy._vendor.lm15.transports._async": clients.patch_dspy,
         }
     )
 
@@ -48,7 +63,12 @@ def model_url(wire: Literal["openai", "openai-responses", "anthropic", "gemini"]
     """
     if wire not in _ROOTS:
         raise ValueError(f'unknown wire "{wire}"; use "openai", "anthropic" or "gemini"')
-    return _address("crane.model_url()") + _ROOTS[wire]
+    address = _address("crane.model_url()")
+    attempt = running_scope("crane.model_url()").attempt
+    # The SDK may not see these answers, and so cannot know which ids a framework has invented.
+    if wire == "gemini" and attempt.traffic and not attempt.record.is_on_old_ground:
+        attempt.traffic.lacks_ids = True
+    return address + _ROOTS[wire]
 
 
 def model_env() -> dict[str, str]:

@@ -1,17 +1,58 @@
-"""The hooks in HTTP clients. Outside of a workflow, each only calls what it has replaced."""
+"""The hooks in HTTP clients. Outside of a workflow, each only calls what it has replaced.
 
-import functools
-import json
-from collections.abc import AsyncIterator, Iterator
-from contextlib import suppress
+Until `instrument` is called, they only watch.
+"""
+
+import contextvars
+import sys
+from collections.abc import AsyncIterator, Generator, Iterable, Iterator
+from contextlib import contextmanager
 from typing import Any
+from urllib.parse import urlsplit
 
 from .._channel import finish
 from .._workflows.scope import Scope, current
-from . import routes
+from . import escapes, routes
+from .imports import replace
 from .relay import Relay
 
-_PATCHED = "__crane_patched__"
+is_passing = contextvars.ContextVar("crane_passing", default=False)
+"""Set while httpx sends a request itself."""
+
+_IN_PROCESS = ("ASGI", "WSGI", "Mock")
+
+_is_routing = False
+
+
+def start_routing() -> None:
+    """Has the hooks send the requests to models to the node."""
+    global _is_routing
+    _is_routing = True
+
+
+def is_routed(scope: Scope, method: object, path: str, is_new: bool = False) -> bool:
+    """Whether a request is worth a `Relay`. `is_new` is for a client that the first rules have not recorded."""
+    if is_new and scope.attempt.record.is_on_old_ground:
+        return False
+    return _is_routing and str(method).upper() == "POST" and routes.may_be_for_model(path)
+
+
+async def relayed(relay: Relay, url: str, headers: Iterable[tuple[str, str]], body: bytes) -> Relay | None:
+    """Sends a request to the node, if that serves it, and waits for the beginning of the answer."""
+    if route := await relay.route(url, body):
+        await relay.send(route, headers, body)
+        return relay
+    if not routes.looks_like_model_call(url, body):
+        escapes.report_request(url)
+    return None
+
+
+def report(scope: Scope, method: object, url: str, body: bytes | None) -> None:
+    """Tells of a request that goes its own way."""
+    if _is_routing and str(method).upper() == "POST" and body and routes.looks_like_model_call(url, body):
+        scope.attempt.host.report_unrecorded(scope.attempt, routes.place(url))
+    else:
+        escapes.report_request(url)
 
 
 def patch_httpx(httpx: Any) -> None:
@@ -25,12 +66,10 @@ def patch_httpx(httpx: Any) -> None:
             self._relay = relay
 
         def __iter__(self) -> Iterator[bytes]:
-            while data := finish(self._relay.read()):
-                yield data
+            return _pieces(self._relay)
 
-        async def __aiter__(self) -> AsyncIterator[bytes]:
-            while data := await self._relay.read():
-                yield data
+        def __aiter__(self) -> AsyncIterator[bytes]:
+            return _pieces_async(self._relay)
 
         def close(self) -> None:
             self._relay.close()
@@ -38,75 +77,142 @@ def patch_httpx(httpx: Any) -> None:
         async def aclose(self) -> None:
             self._relay.close()
 
-    async def relayed(relay: Relay, request: Any, body: bytes) -> Any:
-        if not (route := await relay.route(str(request.url), body)):
-            return None
-        await relay.send(route, request.headers.items(), body)
-        return httpx.Response(relay.status, headers=relay.headers, stream=Stream(relay))
-
     class Transport:
         def __init__(self, scope: Scope, chosen: Any) -> None:
             self._scope = scope
             self._chosen = chosen
 
         def handle_request(self, request: Any) -> Any:
-            response = request.method == "POST" and finish(relayed(Relay(self._scope, True), request, request.read()))
-            return response or self._chosen.handle_request(request)
+            if self._is_routed(request) and (response := finish(self._relayed(request, request.read(), True))):
+                return response
+            return self._chosen.handle_request(request)
 
         async def handle_async_request(self, request: Any) -> Any:
-            response = request.method == "POST" and await relayed(
-                Relay(self._scope, False), request, await request.aread()
-            )
-            return response or await self._chosen.handle_async_request(request)
+            if self._is_routed(request) and (response := await self._relayed(request, await request.aread(), False)):
+                return response
+            with _passing():
+                return await self._chosen.handle_async_request(request)
 
         def __getattr__(self, name: str) -> Any:
             return getattr(self._chosen, name)
 
+        def _is_routed(self, request: Any) -> bool:
+            if is_routed(self._scope, request.method, request.url.path):
+                return True
+            if not type(self._chosen).__name__.startswith(_IN_PROCESS):
+                escapes.report_request(str(request.url))
+            return False
+
+        async def _relayed(self, request: Any, body: bytes, is_blocking: bool) -> Any:
+            relay = await relayed(Relay(self._scope, is_blocking), str(request.url), request.headers.items(), body)
+            return relay and httpx.Response(relay.status, headers=relay.headers, stream=Stream(relay))
+
     def transport_for_url(choose: Any, client: Any, url: Any) -> Any:
         chosen, scope = choose(client, url), current.get()
-        return Transport(scope, chosen) if scope and routes.may_be_for_model(url.path) else chosen
+        return Transport(scope, chosen) if scope and (not scope.call or is_routed(scope, "POST", url.path)) else chosen
 
     for cls in (httpx.Client, httpx.AsyncClient):
-        _replace(cls, "_transport_for_url", transport_for_url)
+        replace(cls, "_transport_for_url", transport_for_url)
 
 
-def watch_aiohttp(aiohttp: Any) -> None:
-    """Reports the model calls that go through aiohttp, which are not recorded."""
+def patch_requests(requests: Any) -> None:
+    """Takes the place of the adapter, so that the session's hooks see the response."""
 
-    def request(send: Any, session: Any, method: str, str_or_url: Any, **options: Any) -> Any:
-        _report(method, str_or_url, options.get("data") or options.get("json"))
-        return send(session, method, str_or_url, **options)
+    class Raw:
+        def __init__(self, relay: Relay) -> None:
+            self.close = relay.close
+            self._relay = relay
+            self._rest = b""
 
-    _replace(aiohttp.ClientSession, "_request", request)
+        def read(self, size: int | None = None, **_: object) -> bytes:
+            if size is None:
+                return b"".join([self.read(len(self._rest)), *_pieces(self._relay)])
+            data = self._rest or (finish(self._relay.read()) if size else b"")
+            self._rest = data[size:]
+            return data[:size]
+
+        def stream(self, size: int | None = None, **_: object) -> Iterator[bytes]:
+            while data := self.read(size or 2**16):
+                yield data
+
+    class Adapter:
+        def __init__(self, scope: Scope, chosen: Any) -> None:
+            self._scope = scope
+            self._chosen = chosen
+
+        def send(self, request: Any, **options: Any) -> Any:
+            body = request.body.encode() if isinstance(request.body, str) else request.body
+            body = body if isinstance(body, bytes) else None
+            if body is None or not is_routed(self._scope, request.method, urlsplit(request.url).path, is_new=True):
+                report(self._scope, request.method, request.url, body)
+            elif relay := finish(relayed(Relay(self._scope, True), request.url, request.headers.items(), body)):
+                response = requests.Response()
+                response.status_code, response.raw, response.connection = relay.status, Raw(relay), self._chosen
+                response.url, response.request, response.reason, response.encoding = request.url, request, "", "utf-8"
+                response.headers.update(relay.headers)
+                return response
+            return self._chosen.send(request, **options)
+
+        def __getattr__(self, name: str) -> Any:
+            return getattr(self._chosen, name)
+
+    def get_adapter(choose: Any, session: Any, url: str) -> Any:
+        chosen, scope = choose(session, url), current.get()
+        return Adapter(scope, chosen) if scope else chosen
+
+    replace(requests.Session, "get_adapter", get_adapter)
 
 
-def watch_requests(requests: Any) -> None:
-    """Reports the model calls that go through requests, which are not recorded."""
+def patch_dspy(transports: Any) -> None:
+    """DSPy brings a client of its own, whose module for blocking or for async requests this is."""
+    types: Any = sys.modules[f"{transports.__package__}._types"]
 
-    def request(send: Any, session: Any, request: Any, **options: Any) -> Any:
-        _report(getattr(request, "method", ""), getattr(request, "url", ""), getattr(request, "body", None))
-        return send(session, request, **options)
+    async def send(request: Any, is_blocking: bool) -> dict[str, Any] | None:
+        if (scope := current.get()) is None:
+            return None
+        if not is_routed(scope, request.method, urlsplit(request.url).path, is_new=True):
+            return report(scope, request.method, request.url, request.body)
+        if not (relay := await relayed(Relay(scope, is_blocking), request.url, request.headers, request.body)):
+            return None
 
-    _replace(requests.Session, "send", request)
+        async def release(_: bool) -> None:
+            relay.close()
+
+        body = {"chunks": _pieces_async(relay), "release": release}
+        if is_blocking:
+            body = {"chunks": _pieces(relay), "release": lambda is_read: finish(release(is_read))}  # pyright: ignore
+        return {"status": relay.status, "reason": "", "headers": relay.headers, "http_version": "HTTP/1.1", **body}
+
+    def stream(plain: Any, transport: Any, request: Any) -> Any:
+        answer = finish(send(request, True))
+        return types.TransportResponse(**answer) if answer else plain(transport, request)
+
+    async def stream_async(plain: Any, transport: Any, request: Any) -> Any:
+        answer = await send(request, False)
+        return types.AsyncTransportResponse(**answer) if answer else await plain(transport, request)
+
+    for name, method, hook in (
+        ("StdlibTransport", "stream", stream),
+        ("StdlibAsyncTransport", "_do_stream", stream_async),
+    ):
+        if hasattr(cls := getattr(transports, name, None), method):
+            replace(cls, method, hook)
 
 
-def _report(method: object, url: object, body: object) -> None:
-    if (scope := current.get()) and str(method).upper() == "POST":
-        with suppress(TypeError, ValueError):
-            if not isinstance(body, bytes) and routes.may_be_for_model(routes.place(str(url))):
-                body = (body if isinstance(body, str) else json.dumps(body)).encode()
-            if isinstance(body, bytes) and routes.looks_like_model_call(str(url), body):
-                scope.attempt.host.report_unrecorded(scope.attempt, routes.place(str(url)))
+def _pieces(relay: Relay) -> Iterator[bytes]:
+    while data := finish(relay.read()):
+        yield data
 
 
-def _replace(cls: Any, name: str, hook: Any) -> None:
-    """Has a method call the hook, with the original as its first argument. A library may be loaded under two names."""
-    original = getattr(cls, name)
-    if not hasattr(original, _PATCHED):
+async def _pieces_async(relay: Relay) -> AsyncIterator[bytes]:
+    while data := await relay.read():
+        yield data
 
-        @functools.wraps(original)
-        def method(*args: Any, **kwargs: Any) -> Any:
-            return hook(original, *args, **kwargs)
 
-        setattr(method, _PATCHED, True)
-        setattr(cls, name, method)
+@contextmanager
+def _passing() -> Generator[None, None, None]:
+    token = is_passing.set(True)
+    try:
+        yield
+    finally:
+        is_passing.reset(token)

@@ -1,5 +1,6 @@
 """Patches modules of other libraries without importing them."""
 
+import functools
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from importlib.machinery import ModuleSpec
@@ -8,6 +9,8 @@ from typing import Any
 
 Patch = Callable[[Any], None]
 
+_PATCHED = "__crane_patched__"
+
 
 def when_imported(patches: Mapping[str, Patch]) -> None:
     """Calls each function with its module: now if that is loaded, and whenever it is loaded later."""
@@ -15,6 +18,19 @@ def when_imported(patches: Mapping[str, Patch]) -> None:
     for name, patch in patches.items():
         if module := sys.modules.get(name):
             patch(module)
+
+
+def replace(owner: Any, name: str, hook: Any) -> None:
+    """Has a method call the hook, with the original as its first argument. A library may be loaded under two names."""
+    original = getattr(owner, name)
+    if not hasattr(original, _PATCHED):
+
+        @functools.wraps(original)
+        def method(*args: Any, **kwargs: Any) -> Any:
+            return hook(original, *args, **kwargs)
+
+        setattr(method, _PATCHED, True)
+        setattr(owner, name, method)
 
 
 class _Finder:

@@ -12,7 +12,7 @@ from pydantic_core import from_json
 from .. import _replay_worker
 from .._errors import OutcomeUnknown, Permanent
 from .._values import encode
-from .._workflows import calls
+from .._workflows import calls, threads
 from .._workflows.identity import canonical, digest
 from .._workflows.options import Form
 from .._workflows.returns import Returns
@@ -40,7 +40,7 @@ def patch(module: Any) -> None:
 
     @functools.wraps(plain)
     async def call_tool(session: Any, /, *args: Any, **kwargs: Any) -> Any:
-        if (scope := current.get()) is None:
+        if (scope := current.get()) is None or threads.has_outlived(scope):
             _replay_worker.refuse_unrecorded("a tool of an MCP server")
             return await plain(session, *args, **kwargs)
         given = signature.bind(session, *args, **kwargs).arguments

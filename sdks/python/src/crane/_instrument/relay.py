@@ -10,29 +10,25 @@ It uses the SDK's own connections, so the client's proxy, timeouts and logs neve
 """
 
 import asyncio
+import hashlib
 import re
-import time
 import uuid
-import weakref
 import zlib
 from collections.abc import Generator, Iterable
 from concurrent.futures import Future
 from contextlib import contextmanager
-from typing import Any, NoReturn
-
-from pydantic_core import from_json
+from typing import Any, NoReturn, cast
 
 from .._errors import ApiError, Error, Unreachable, is_retryable
 from .._http import backoff
 from .._transport import Incoming
-from .._workflows import calls
-from .._workflows.host import Host
+from .._workflows import calls, threads
+from .._workflows.order import Arrival, Order
 from .._workflows.scope import Abandoned, Scope, running_loop
 from .._workflows.traffic import Exit, Traffic
-from . import routes
+from . import providers, routes
 from .routes import Route
 
-_PROVIDERS_SECONDS = 60
 # After this silence the request is repeated, in case the node has vanished. The model's own timeout is the node's.
 _SILENCE_SECONDS = 75
 _SPIN_SECONDS = 0.01
@@ -41,8 +37,12 @@ _UNSENT_HEADERS = _CONNECTION_HEADERS | {"accept-encoding", "content-type", "exp
 _CREDENTIALS = re.compile("authorization|api-?key|cookie|token$|^x-crane-")
 _IDS = re.compile(rb'"(?:id|call_id)"\s*:\s*"([^"\\]{0,200})"')
 _ID_BYTES = 240
-
-_providers: "weakref.WeakKeyDictionary[Host, tuple[float, list[dict[str, str]]]]" = weakref.WeakKeyDictionary()
+_KEYS = ("authorization", "api-key", "x-api-key", "x-goog-api-key")
+# The events after which a client takes a stream for complete.
+_LAST_EVENT = re.compile(
+    rb'^data: ?\[DONE\]|^(?:event: ?|data: ?\{"type": ?")(?:response\.(?:completed|incomplete|failed)|message_stop)',
+    re.MULTILINE,
+)
 
 
 class _Stuck(Exception):
@@ -65,13 +65,19 @@ class Relay:
         self._request: tuple[str, bytes, dict[str, str]] = ("", b"", {})
         self._incoming: Incoming | None = None
         self._call: tuple[int, str | None, str | None] | None = None
+        self._is_stream = False
         self._failures = 0
         self._pending = self._tail = b""
-        self._delivered = self._checksum = 0
+        self._delivered = self._checksum = self._number = 0
+        self._order: Order | None = None
+        """Set while the request has a place in that order."""
 
     async def route(self, url: str, body: bytes) -> Route | None:
         """Where the proxy serves a request. One for a model that it does not serve is reported."""
-        route = routes.own(url) or routes.configured(url, await self._providers())
+        if threads.has_outlived(self._scope):
+            return None
+        listed = await self._providers()
+        route = routes.own(url, listed) or routes.configured(url, listed)
         if not route and routes.looks_like_model_call(url, body):
             self._host.report_unrecorded(self._scope.attempt, routes.place(url))
         return route
@@ -80,20 +86,36 @@ class Relay:
         """Sends the request once all before it is durable, and waits for the beginning of the answer."""
         await self._check_scope()
         calls.check_awaited(self._scope)
-        await self._open_key()
-        sent = {name: value for name, value in headers if _is_sent(name, value)}
-        sent["x-crane-request"] = uuid.uuid4().hex
-        if route.origin:
-            sent["x-crane-origin"] = route.origin
+        sent = _sent(route, headers)
+        sent["x-crane-request"] = id = uuid.uuid4().hex
+        # Equal requests get their answers in the order in which the node has them.
+        if earlier := self._begin(body, id):
+            sent["x-crane-after"] = earlier
         self._request = (f"{self._traffic.address(self._scope)}/{route.path}", body, sent)
         self._traffic.lacks_ids |= route.path.startswith("gemini/")
-        self._pending = await self._receive()
+        try:
+            await self._open_key()
+            self._pending = await self._receive()
+            if not self._is_stream:
+                await self._take_turn()
+        except BaseException:
+            self.close()
+            raise
+        finally:
+            if self._traffic.asking.get(self._twin) == id:
+                self._traffic.asking.pop(self._twin, None)
 
     async def read(self) -> bytes:
         """The next bytes of the answer, or none at its end."""
         data, self._pending = self._pending, b""
         if not data and self._incoming:
             data = await self._receive()
+        if self._order:
+            last = _LAST_EVENT.search(data)
+            if last and last.start():
+                data, self._pending = data[: last.start()], data[last.start() :]
+            elif last or not data:
+                await self._take_turn()
         self._delivered += len(data)
         self._checksum = zlib.crc32(data, self._checksum)
         self._note_ids(data)
@@ -101,26 +123,66 @@ class Relay:
 
     def close(self) -> None:
         """Stops reading. The call goes on at the node."""
+        if order := self._order:
+            self._order = None
+            order.requests.discard(self._number)
+        self._disconnect()
+
+    def _disconnect(self) -> None:
         if incoming := self._incoming:
             self._incoming = None
             incoming.close()
 
-    async def _providers(self) -> list[dict[str, str]]:
-        while (known := _providers.get(self._host)) is None or time.monotonic() > known[0]:
-            await self._check_scope()
+    async def _providers(self) -> list[providers.Provider]:
+        while True:
             try:
-                data, _ = await self._transport.request("GET", "/proxy")
-                _providers[self._host] = (time.monotonic() + _PROVIDERS_SECONDS, from_json(data)["providers"])
+                return await providers.listed(self._host, self._transport)
             except Error as error:
                 if not is_retryable(error):
                     self._fail(error)
-                await self._pause()
-        return known[1]
+            await self._pause()
+            await self._check_scope()
+
+    def _begin(self, body: bytes, id: str) -> str | None:
+        """Gives the request its place in the scope. Returns the id of an equal one that may not have reached the node."""
+        attempt = self._scope.attempt
+        with self._host.lock:
+            self._traffic = Traffic.of(attempt)
+            if not self._is_blocking and running_loop() is self._host.loop and not self._scope.is_closed:
+                self._order = order = attempt.order_of(self._scope)
+                self._number = order.begun = order.begun + 1
+                order.requests.add(self._number)
+            self._twin = (self._scope.id, hashlib.blake2b(body, digest_size=16).digest())
+            earlier, self._traffic.asking[self._twin] = self._traffic.asking.get(self._twin), id
+        return earlier
+
+    async def _take_turn(self) -> None:
+        """Waits until the end of the answer may reach the client."""
+        order, self._order = self._order, None
+        if not order:
+            return
+        turn: asyncio.Future[None] = self._host.loop.create_future()
+        name = (self._call and self._call[1]) or f"request {self._number}"
+
+        def deliver() -> None:
+            if not turn.done():
+                turn.set_result(None)
+
+        try:
+            with self._host.lock:
+                if order.scope.is_closed or order.is_alone(self._number):
+                    return
+                order.add(Arrival(name, 0, self._number, deliver, turn.done))
+            self._host.turns.watch(self._scope.attempt)
+            await turn
+        finally:
+            order.requests.discard(self._number)
+        self._traffic.activity += 1
+        await self._check_scope()
 
     async def _open_key(self) -> None:
         scope, attempt = self._scope, self._scope.attempt
         with self._host.lock:
-            self._traffic = Traffic.of(attempt)
             # A worker that stops begins nothing new, but lets its steps end.
             is_withheld = self._host.is_draining and not scope.id and not self._holds_loop
             attempt.has_withheld |= is_withheld
@@ -135,7 +197,7 @@ class Relay:
         try:
             with self._working():
                 while (data := await self._try_to_receive()) is None:
-                    self.close()
+                    self._disconnect()
                     await self._pause()
             await self._check_scope()
         except _Stuck as stuck:
@@ -145,7 +207,7 @@ class Relay:
             raise
         self._failures = 0
         if self._incoming and self._incoming.response.is_complete:
-            self.close()
+            self._disconnect()
         return data
 
     async def _try_to_receive(self) -> bytes | None:
@@ -172,7 +234,7 @@ class Relay:
             return None
         if self._delivered:
             return await self._skip(incoming, call, data)
-        self.status, self._call = status, call
+        self.status, self._call, self._is_stream = status, call, is_stream
         self.headers = [(name, value) for name, value in headers.items() if name not in _CONNECTION_HEADERS]
         return data
 
@@ -243,6 +305,18 @@ class Relay:
                 self._traffic.activity += 1
 
 
-def _is_sent(name: str, value: str) -> bool:
-    """The node has the key, and passes on only the headers that it knows."""
-    return name not in _UNSENT_HEADERS and not _CREDENTIALS.search(name) and value.isprintable()
+def _sent(route: Route, headers: Iterable[tuple[str, str]]) -> dict[str, str]:
+    """The node gets the client's credentials only if an entry forwards them. Of a key it gets a fingerprint."""
+    given = {
+        name.lower(): value for name, value in headers if isinstance(cast(object, value), str) and value.isprintable()
+    }
+    sent = {
+        name: value
+        for name, value in given.items()
+        if name not in _UNSENT_HEADERS and (name in route.forwarded or not _CREDENTIALS.search(name))
+    }
+    if key := next((given[name] for name in _KEYS if name in given), None):
+        sent["x-crane-key"] = hashlib.sha256(key.encode()).hexdigest()[:16]
+    if route.origin:
+        sent["x-crane-origin"] = route.origin
+    return sent

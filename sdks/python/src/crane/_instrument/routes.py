@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
+from typing import Any
 from urllib.parse import urlsplit
 
 given_out: set[str] = set()
@@ -14,6 +15,7 @@ _GEMINI = "models/[^:]+(?::|%3A)(?:generateContent|streamGenerateContent|countTo
 _VERSION = r"v\d+(?:(?:alpha|beta)\d*)?"
 _ROUTES = {"openai": re.compile(_OPENAI), "anthropic": re.compile(_ANTHROPIC), "gemini": re.compile(_GEMINI)}
 _OWN = re.compile(r"(.*)/api/v1/proxy/[0-9a-f]{32}\.[\w-]+/[\w-]+/(.+)")
+_AZURE = re.compile(f"(.*/openai)(?:/deployments/[^/]+)?/({_OPENAI})")
 # Besides the routes of the proxy, those of Bedrock, Vertex and Ollama, and the old completions.
 _OTHERS = (
     "completions|api/chat|api/generate|[^/]+:(?:rawPredict|streamRawPredict|generateContent|streamGenerateContent)"
@@ -31,6 +33,8 @@ class Route:
     """What follows the address of a scope, with the query."""
     origin: str | None
     """The configured base URL that the client has aimed at."""
+    forwarded: frozenset[str] = frozenset()
+    """The headers whose values the provider gets from the client."""
 
 
 def may_be_for_model(path: str) -> bool:
@@ -50,15 +54,18 @@ def place(url: str) -> str:
     return parts.netloc.rpartition("@")[2] + parts.path
 
 
-def own(url: str) -> Route | None:
+def own(url: str, providers: Iterable[Mapping[str, Any]] = ()) -> Route | None:
     """The route for an address from `model_url`, even if a client has kept it from an earlier attempt."""
     found = _OWN.fullmatch(_normal(url))
-    return Route(found[2] + _query(url), None) if found and found[1] in map(_normal, given_out.copy()) else None
+    if not found or found[1] not in map(_normal, given_out.copy()):
+        return None
+    return Route(found[2] + _query(url), None, frozenset(name for one in providers for name in _forwarded(one)))
 
 
-def configured(url: str, providers: Iterable[Mapping[str, str]]) -> Route | None:
+def configured(url: str, providers: Iterable[Mapping[str, Any]]) -> Route | None:
     """The route for a URL below that of a provider."""
     target = _normal(url)
+    providers = list(providers)
     for provider in providers:
         wire, base = provider["wire"], _normal(provider["base_url"])
         # A client of Gemini chooses the version itself.
@@ -69,8 +76,17 @@ def configured(url: str, providers: Iterable[Mapping[str, str]]) -> Route | None
         if wire != "openai" and (found := re.fullmatch(f"({_VERSION})/(.+)", rest)):
             version, rest = found.groups()
         if _ROUTES[wire].fullmatch(rest):
-            return Route(f"{wire}/{version}/{rest}{_query(url)}", provider["base_url"])
+            return Route(f"{wire}/{version}/{rest}{_query(url)}", provider["base_url"], _forwarded(provider))
+    # The client `AzureOpenAI` takes the older way to a resource whose entry has the newer one.
+    if found := _AZURE.fullmatch(target):
+        for provider in providers:
+            if provider["wire"] == "openai" and _normal(provider["base_url"]) == f"{found[1]}/v1":
+                return Route(f"openai/v1/{found[2]}", provider["base_url"], _forwarded(provider))
     return None
+
+
+def _forwarded(provider: Mapping[str, Any]) -> frozenset[str]:
+    return frozenset(name.lower() for name in provider.get("forward_headers", ()))
 
 
 def _normal(url: str) -> str:

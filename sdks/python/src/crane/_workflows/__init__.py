@@ -13,8 +13,17 @@ How a call travels:
     calls                gives it to the attempt, and blocks or awaits until it has ended
     attempt              decides, with the `record` that it has read and the `outbox` that it fills
     link, lanes          send the entries of all attempts, and `answers` applies what comes back
-    bodies               runs a step when the node has recorded its start; `returns` writes and reads outputs
+    bodies               runs a step when the node has recorded its start; `returns` and `results` keep its output
     traffic              the requests to the model proxy, which `crane._instrument` makes beside the entries
+
+What makes a replay the first attempt again, or gives `warnings`:
+
+    changes              what a step changes in its arguments, by `shots`, with values in the form of `packing`
+    order, arrivals      the place of `timers` and of the answers of models among the ends of calls
+    origins              two functions with one step name
+    others, stores       requests about other runs, and the methods of a framework's store, as calls
+    threads, unawaited   calls in thread pools, and calls that lack their `await`
+    frameworks, frames   what the objects of other frameworks are, and whose code runs
 
 What keeps that going:
 

@@ -7,6 +7,7 @@ from .._ledger import UNKNOWN
 from .._values import encode
 from .attempt import Attempt
 from .outbox import Entry
+from .warnings import warn
 
 if TYPE_CHECKING:
     from .host import Function
@@ -19,6 +20,8 @@ def apply(function: "Function", entry: Entry, answer: dict[str, Any]) -> None:
     attempt.entry = None
     if "unrecorded_tools" in answer:
         attempt.host.log_unrecorded(attempt, answer["unrecorded_tools"])
+    for warning in answer.get("warnings", ()):
+        attempt.host.hosting.shown.log(attempt.task["run_id"], warning["kind"], warning["message"])
     if status == "over":
         attempt.host.dismiss(function, answer.get("reason", "stale"))
         return
@@ -88,7 +91,7 @@ def _starts_over(function: "Function", answer: dict[str, Any]) -> bool:
     # Counting keeps a function whose pure calls differ in each attempt from being replayed for ever.
     if not attempt.host.replays or ends <= max(attempt.ends, function.replayed_ends) or attempt.root.is_closed:
         return False
-    if attempt.bodies or attempt.outbox.results or answer.get("start"):
+    if attempt.bodies or attempt.outbox.results or attempt.outbox.values or answer.get("start"):
         return False
     function.replayed_ends = ends
     return True
@@ -100,6 +103,11 @@ def refused(attempt: Attempt, entry: Entry, reason: str) -> bool:
     attempt.entry = None
     if len(entry.results) + len(entry.values) + len(entry.calls) + entry.ends + bool(entry.notes) > 1:
         outbox.is_careful = True
+        outbox.restore(entry)
+    elif entry.results and entry.results[0].changes:
+        result, problem = entry.results[0], f"the changes of {entry.results[0].call.form.what} cannot be sent: {reason}"
+        warn(result.call.scope, "unrecorded_change", f"{problem}; let it return less, or list them in `ignore`")
+        result.changes = None
         outbox.restore(entry)
     elif entry.results and not (result := entry.results[0]).is_replaced:
         form = result.call.form

@@ -7,23 +7,27 @@ Only calls that are awaited on the worker's loop wait for idleness; all others g
 that it takes the host's lock, its caller holds it.
 """
 
+import functools
 import heapq
 import threading
 import time
 import weakref
 from typing import TYPE_CHECKING, Any
 
-from pydantic_core import to_json
+from pydantic_core import from_json, to_json
 
 from .._values import encode
+from . import arrivals, origins
+from .order import Arrival, Order, value_id
 from .outbox import Entry, Outbox, Result
 from .record import Item, Record
 from .scope import Abandoned, Call, Scope
 from .traffic import Traffic
 
 if TYPE_CHECKING:
-    from .calls import Wait
     from .host import Host
+    from .timers import Timer
+    from .unawaited import Note
 
 # A larger output is more likely to be stored in another form, which would start the function over.
 _AHEAD_BYTES = 256 * 1024
@@ -35,6 +39,9 @@ class Attempt:
     def __init__(self, host: "Host", task: dict[str, Any], n: int = 0) -> None:
         self.host = host
         self.task = task
+        self.definition = host.hosting.workflows[task["tool"]]
+        self.has_rules: bool = "rules" in task["workflow"]
+        """Whether the node takes warnings and changes."""
         self.started_at = time.time()
         self.traffic: Traffic | None = None
         self.unrecorded: set[str] = set()
@@ -55,7 +62,11 @@ class Attempt:
         self.fresh: list[Call] = []
         self.ended: list[tuple[float, str, int, Call]] = []
         self.bodies: dict[Call, Scope] = {}
-        self.unawaited: dict[int, Wait.Note] = {}
+        self.unawaited: dict[int, Note] = {}
+        self.orders: dict[Order, None] = {}
+        self.timers: list[Timer] = []
+        self.most_timers = 16
+        """When to clear `timers` of those that have fired or were cancelled."""
         self.stirred = 0
         """The clock of `Turns` when a callback of the function was last scheduled."""
         self.ends = 0
@@ -64,6 +75,7 @@ class Attempt:
         """Whether it has gone beyond its record."""
         self.has_withheld = False
         """Whether a worker that stops has kept a call from being sent."""
+        self._remembered: list[bytes] = []
         self._end: bytes | None = None
         self._woken: threading.Condition | None = None
 
@@ -72,15 +84,45 @@ class Attempt:
         """Whether the function is passing code that an earlier attempt has passed."""
         return not self.is_live and bool(self.record.unreached or self.ended)
 
+    def open_record(self) -> None:
+        """Takes note of a record that is complete, before the function runs."""
+        if rules := self.record.read_rules():
+            self.remember("rules", rules)
+        if self.record.has_notes:
+            self.order_of(self.root)
+
+    def remember(self, id: str, value: object) -> None:
+        """Has a value of the SDK's own stored with the next call."""
+        self.record.values[id] = value
+        self._remembered.append(to_json({"id": id, "value": value}))
+
+    def order_of(self, scope: Scope) -> Order:
+        """That of an open scope, which is made at the first need."""
+        if not scope.order:
+            scope.order = Order(scope, self.record)
+            self.orders[scope.order] = None
+        return scope.order
+
     def make(self, call: Call) -> None:
         """Gives a call its id, and answers it from the record or has it sent. Raises `Abandoned`."""
         scope = call.scope
         if self.is_over or (scope.is_closed and scope.call):
             raise Abandoned
-        id = scope.next_id(call.digest)
-        # A call with `keep` may have taken the place of this one.
-        while id in self.record.reached:
+        record, origin = self.record, call.origin
+        if origin and len(origin.namesakes) > 1:
+            call.id = id = origins.free_id(self, call, origin)
+            origins.note(self, call, origin)
+            self.outbox.unguarded = functools.partial(origins.without_namesakes, weakref.proxy(self))
+        else:
             id = scope.next_id(call.digest)
+            # A call with `keep` may have taken the place of this one.
+            while id in record.reached:
+                id = scope.next_id(call.digest)
+            if origin and record.values.get(origin.key) != origin.text:
+                call.id = id
+                origins.note(self, call, origin)
+        if record.older and not scope.id:
+            record.made += 1
         self.open[call] = scope.open[call] = None
         if not self._claim(call, id):
             self._send_later(call)
@@ -106,15 +148,21 @@ class Attempt:
     def advance(self) -> bool:
         """Moves an idle function on, on the loop's thread. Returns whether it has work again. Takes the lock."""
         with self.host.lock:
-            call = self._next_ended() if self.ended else None
-            if not call:
+            due = self._next_due() if self.ended or self.orders else None
+            if not due:
                 self.release()
-                call = self._next_ended() if self.ended else None
-            if not call:
+                due = self._next_due() if self.ended else None
+            if not due:
                 return False
-            self._forget(call)
-        if call.future and not call.future.done():
-            call.future.set_result(None)
+            if is_awaited := isinstance(due, Call) and not due.is_settled:
+                self._forget(due)
+                due.scope.last = due
+        if isinstance(due, Arrival):
+            due.deliver()
+        elif is_awaited and due.future and not due.future.done():
+            due.future.set_result(None)
+        elif due.watch:
+            due.watch.replay(due)
         return True
 
     def release(self) -> None:
@@ -122,9 +170,11 @@ class Attempt:
         fresh, self.fresh = self.fresh, []
         if self.record.unreached:
             fresh = [call for call in fresh if not call.is_settled and not self._keep(call)]
-        if self.ended:
+        if self.ended or (self.orders and arrivals.hold_calls(self)):
             self.fresh = fresh
             return
+        if self.orders:
+            arrivals.flush(self, is_needed=False)
         if self.unawaited and fresh:
             # Waits may be made first and then awaited one after the other.
             has_effect = any(not call.form.is_wait and not call.is_settled for call in fresh)
@@ -169,7 +219,9 @@ class Attempt:
         if not item.get("same"):
             self.record.update(item)
         elif call and call.scope.id:
-            self.record.add(call, seq=item["seq"], written=call.written)
+            self.record.add(
+                call, seq=item["seq"], written=call.written, changes=call.changed and from_json(call.changed)
+            )
         if not call:
             return
         if "seq" in item:
@@ -193,6 +245,8 @@ class Attempt:
         self.outbox.calls.pop(call, None)
         self.outbox.cancels.pop(call.id, None)
         self.record.reopen(call.id)
+        if self.record.has_notes and value_id(call.id, 1) in self.record.values:
+            self.order_of(scope)
         if call.form.timeout is not None:
             scope.deadline = time.monotonic() + call.form.timeout
         if call.is_inline and not call.is_settled:
@@ -207,10 +261,12 @@ class Attempt:
         if scope.is_closed or not call:
             return False
         scope.outcome = outcome
-        call.written = outcome if isinstance(outcome, bytes) else None
+        call.written, call.changed = outcome if isinstance(outcome, bytes) else None, scope.changes
         if is_with_caller and self._may_run_ahead(call):
             call.is_ahead, call.output = True, call.written
             self._forget(call)
+            if call.is_ordered:
+                call.scope.last = call
         self._close(scope)
         if not call.is_ahead:
             self.push()
@@ -219,7 +275,7 @@ class Attempt:
     def conclude(self, end: bytes) -> None:
         """Ends the workflow with an encoded output or error, once its running bodies have ended."""
         if not self.root.is_closed:
-            self._end = end
+            self._end = self.root.outcome = end
             self._close(self.root)
             self.push()
 
@@ -246,12 +302,15 @@ class Attempt:
                 self.host.interrupt(scope)
         if self.traffic:
             self.traffic.abandon()
+        for order in list(self.orders):
+            arrivals.close(self, order)
         # These would keep the attempt alive until the collector looks for cycles.
         self.calls.clear()
         self.fresh.clear()
         self.ended.clear()
+        self.timers.clear()
         self.root.twins.clear()
-        self.root.task = None
+        self.root.task = self.root.last = None
         self.root = Scope(weakref.proxy(self), None, self.task)
         self.root.is_closed = True
 
@@ -262,7 +321,7 @@ class Attempt:
         item = self.record.claim(id)
         if not item:
             return False
-        call.step = item.get("step")
+        call.step, call.changes = item.get("step"), item.get("changes")
         if "seq" in item:
             self._ended(call, item)
         else:
@@ -302,6 +361,11 @@ class Attempt:
         else:
             self.is_live = self.is_live or not call.is_sent
             self.outbox.calls[call] = None
+            if self._remembered:
+                self.outbox.values += self._remembered
+                self._remembered.clear()
+            if self.orders:
+                arrivals.flush(self)
 
     def _ended(self, call: Call, item: Item) -> None:
         del self.calls[call.id]
@@ -315,6 +379,8 @@ class Attempt:
             scope.outcome = None
             self._close(scope)
         self.record.finish(call)
+        if call.watch:
+            call.changes = item.get("changes")
         if call.is_settled:
             return
         if "error" in item:
@@ -326,18 +392,23 @@ class Attempt:
         else:
             self._settle(call)
 
-    def _next_ended(self) -> Call | None:
+    def _next_due(self) -> Call | Arrival | None:
+        """A call that nothing awaits any more still has its changes made."""
         while self.ended:
-            call = heapq.heappop(self.ended)[-1]
-            if not call.is_settled:
-                return call
-        return None
+            seq, _, _, call = self.ended[0]
+            if call.is_settled and not (call.changes and call.watch):
+                heapq.heappop(self.ended)
+            elif not call.scope.order or call.scope.order.lets_pass(seq):
+                return heapq.heappop(self.ended)[-1]
+            else:
+                return arrivals.take(self, call)
+        return arrivals.take(self, None) if self.orders else None
 
     def _may_run_ahead(self, call: Call) -> bool:
         # Inside a step, the status `replay` would have to abandon that step too.
         if call.written is None or call.form.is_once or call.scope.id or self.host.replays:
             return False
-        if self.traffic and self.traffic.is_exposed:
+        if (self.traffic and self.traffic.is_exposed) or (call.scope.order and call.scope.order.is_replaying):
             return False
         is_alone = len(self.open) == 1 and len(self.bodies) == 1 and call in self.open
         # In a replay, it would get this output only when it is idle.
@@ -348,13 +419,15 @@ class Attempt:
     def _close(self, scope: Scope) -> None:
         """Ends what is open in a scope whose code has returned, and reports each body that has nothing left inside."""
         scope.is_closed = True
+        if scope.order:
+            arrivals.close(self, scope.order)
         for call in list(scope.open) if scope.open else ():
             if call.seq is None or scope.call:
                 self.withdraw(call)
         while (call := scope.call) and scope.is_closed and not scope.running and self.bodies.get(call) is scope:
             del self.bodies[call]
             if scope.outcome is not None:
-                self.outbox.results.append(Result(call, scope.number, scope.outcome))
+                self.outbox.results.append(Result(call, scope.number, scope.outcome, scope.changes))
                 if call.is_settled and call.written is None:
                     self.outbox.cancels[call.id] = None
             scope = call.scope

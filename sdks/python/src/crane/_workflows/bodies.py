@@ -16,10 +16,14 @@ from .._isolation import is_in_tool
 from .._ledger import UNKNOWN
 from .._outputs import Unwritable
 from .._traces import trace
-from .._values import encode
+from .._values import encode, encode_plain
+from . import frameworks
 from .attempt import Attempt
+from .changes import check_variables
 from .identity import refuse_coroutine
+from .returns import Unfit
 from .scope import Abandoned, Call, Scope, current, running_loop
+from .warnings import warn
 
 log = logging.getLogger("crane")
 
@@ -31,7 +35,7 @@ def begin(attempt: Attempt) -> None:
     host = attempt.host
     if "input" not in attempt.task:
         host.pool.submit(_fetch_input, attempt)
-    elif host.hosting.workflows[attempt.task["tool"]].is_async:
+    elif attempt.definition.is_async:
         host.defer(_start_function, attempt)
     else:
         host.pool.submit(contextvars.Context().run, _run_function, attempt)
@@ -62,7 +66,7 @@ def _invoke(attempt: Attempt) -> Any:
         raise Abandoned
     current.set(attempt.root)
     is_in_tool.set(True)
-    return attempt.host.hosting.workflows[attempt.task["tool"]].enter(attempt)
+    return attempt.definition.enter(attempt)
 
 
 async def _await_function(attempt: Attempt) -> None:
@@ -107,16 +111,30 @@ def _conclude(attempt: Attempt, value: object, error: BaseException | None) -> N
     if error is None and attempt.unawaited:
         error = next(iter(attempt.unawaited.values())).error()
     if error is None:
-        definition = attempt.host.hosting.workflows[attempt.task["tool"]]
+        definition = attempt.definition
         try:
             refuse_coroutine(value, "it", TypeError)
-            end = b'{"output":%b}' % definition.output.write(definition.output.fitted(value))
+            end = b'{"output":%b}' % _output(attempt, value)
         except Exception as unwritable:
             error = TypeError(f'cannot record the output of workflow "{definition.name}": {unwritable}')
     if error is not None:
         end = b'{"error":%b}' % encode(function_failure(attempt, error))
     with attempt.host.lock:
         attempt.conclude(end)
+
+
+def _output(attempt: Attempt, value: object) -> bytes:
+    returns = attempt.definition.returns
+    if type(value) in returns.exact:
+        return encode_plain(value)
+    output = attempt.definition.output
+    data = output.write(output.fitted(value))
+    try:
+        returns.read(data)
+    except Exception as error:
+        if isinstance(error, Unfit):
+            warn(attempt.root, "changed_value", f"the output of {returns.what} {error.advice}")
+    return data
 
 
 def function_failure(attempt: Attempt, error: BaseException) -> dict[str, Any]:
@@ -150,7 +168,9 @@ def start_task(call: Call, scope: Scope) -> None:
 
 async def _await_body(call: Call, scope: Scope) -> None:
     current.set(scope)
-    attempt = scope.attempt
+    attempt, variables = scope.attempt, contextvars.copy_context()
+    if call.watch:
+        call.watch.begin(call)
     try:
         assert call.body
         try:
@@ -164,6 +184,7 @@ async def _await_body(call: Call, scope: Scope) -> None:
     except BaseException as error:
         outcome = _failure(call, scope, error)
     scope.task = None
+    _look_back(call, scope, variables)
     with attempt.host.lock:
         is_ahead = attempt.finish(scope, outcome, call.is_ordered)
     if is_ahead and call.future and not call.future.done():
@@ -181,7 +202,9 @@ def run(call: Call, scope: Scope, is_with_caller: bool) -> None:
     if scope.is_closed:
         return
     scope.outer_loop = running_loop()
-    token = current.set(scope)
+    token, variables = current.set(scope), contextvars.copy_context()
+    if call.watch:
+        call.watch.begin(call)
     try:
         assert call.body
         try:
@@ -195,14 +218,28 @@ def run(call: Call, scope: Scope, is_with_caller: bool) -> None:
     except BaseException as error:
         outcome = _failure(call, scope, error)
     finally:
+        _look_back(call, scope, variables)
         current.reset(token)
     with scope.attempt.host.lock:
         scope.attempt.finish(scope, outcome, is_with_caller)
 
 
+def _look_back(call: Call, scope: Scope, variables: contextvars.Context) -> None:
+    """Finds what a body has changed."""
+    if call.watch and not scope.is_closed:
+        call.watch.end(scope)
+    try:
+        # Contexts that nothing has touched are equal without a look at their values.
+        if variables == contextvars.copy_context():
+            return
+    except Exception:
+        pass
+    check_variables(call, variables)
+
+
 def _written(call: Call, value: object) -> _Outcome:
     try:
-        return call.returns.write(value)
+        return call.returns.keep(call, value)
     except Exception as problem:
         reason = str(problem) if isinstance(problem, Unwritable) else _failures.describe(problem)
     call.raised = error = TypeError(f"cannot record the output of {call.form.what}: {reason}")
@@ -218,11 +255,16 @@ def _failure(call: Call, scope: Scope, error: BaseException) -> _Outcome:
         return {"kind": "permanent", "message": "the workflow has ended"}
     call.raised = error
     kind, message, pause = _failures.judge(error, call.form.is_once)
+    if is_signal := frameworks.is_signal(error):
+        kind = "permanent"
     if isinstance(error, asyncio.CancelledError) and call.form.is_once and not isinstance(error, Abandoned):
         message = UNKNOWN + message
-    if not _failures.is_deliberate(error) and not _failures.is_recorded(error):
+    if not (is_signal or _failures.is_deliberate(error) or _failures.is_recorded(error)):
         run_id = scope.attempt.task["run_id"]
         log.warning("attempt %d of step %s in run %s failed: %s", scope.number, scope.step, run_id, message)
     failure = _exceptions.recorded(error, kind, message)
+    if is_signal and not failure["data"].keys() & {"args", "packed"}:
+        problem = f"raises a {type(error).__name__} whose content does not fit the record; keep that small and plain"
+        warn(call.scope, "changed_value", f"{call.form.what} at {call.place} {problem}", scope.step)
     failure |= trace(scope.attempt.task, _exceptions.formatted(error), scope.logged)
     return failure | {"retry_after": pause} if pause else failure

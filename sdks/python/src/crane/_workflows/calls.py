@@ -3,17 +3,17 @@
 import asyncio
 import contextvars
 import functools
-import sys
-from collections.abc import Callable, Coroutine, Generator, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, cast
 
 from .. import _exceptions
-from . import bodies
-from .identity import Parameters, context_member, digest
+from . import bodies, unawaited
+from .frameworks import context_member
+from .identity import Parameters, digest
 from .options import Form
 from .returns import Returns
 from .scope import Abandoned, Call, Scope, running_loop
+from .warnings import misused, warn
 
 _NO_ARGUMENTS: Mapping[str, Any] = {}
 _capture = contextvars.ContextVar[list[Call] | None]("crane_capture", default=None)
@@ -45,7 +45,7 @@ def perform(call: Call) -> Any:
     if not is_async_code(call.scope):
         return block(call)
     coroutine = wait(call)
-    return Wait(call, coroutine) if call.form.is_wait else coroutine
+    return unawaited.Wait(call, coroutine) if call.form.is_wait else coroutine
 
 
 def captured(method: Callable[[], object]) -> Call:
@@ -136,16 +136,27 @@ def first(calls: Sequence[Call]) -> Call:
             call.is_watched = False
     if attempt.is_over:
         raise Abandoned
-    return min(settled, key=lambda call: call.seq or 0)
+    call = min(settled, key=lambda call: call.seq or 0)
+    if call.changes and call.watch:
+        call.watch.replay(call)
+    return call
 
 
 def result(call: Call) -> Any:
     """What a settled call returns or raises."""
+    if call.changes and call.watch:
+        call.watch.replay(call)
     if call.output is not None:
-        return call.returns.read(call.output)
+        return call.returns.take(call, call.output)
     if call.error is None:
         raise Abandoned
-    raise _exceptions.rebuilt(call.error, call.step, call.raised)
+    error = _exceptions.rebuilt(call.error, call.step, call.raised)
+    if call.origin and (lost := _exceptions.lost_class(error)):
+        problem = (
+            f"raises a {lost}, which its caller gets as one of its bases; catch it inside the step, or catch a base"
+        )
+        warn(call.scope, "changed_value", f"{call.form.what} at {call.place} {problem}", call.step)
+    raise error
 
 
 def _block_on(call: Call) -> None:
@@ -176,16 +187,17 @@ def check_awaited(scope: Scope) -> None:
 
 def _make(call: Call) -> None:
     if call.owner is not None or call.function is not None:
-        _check_twins(call)
+        check_twins(call)
     attempt = call.scope.attempt
     with attempt.host.lock:
         attempt.make(call)
 
 
-def _check_twins(call: Call) -> None:
+def check_twins(call: Call) -> None:
     """Refuses equal calls that differ in what the record cannot see: a replay could swap their results."""
-    if call.form.name is not None:
+    if call.form.name is not None or call.is_checked:
         return
+    call.is_checked = True
     earlier, overlapping = call.scope.twins.setdefault(call.digest, (call.owner, []))
     while overlapping and overlapping[-1].is_settled:
         overlapping.pop()
@@ -198,10 +210,8 @@ def _check_twins(call: Call) -> None:
             overlapping.append(call)
         return
     remedy = f"pass what differs as an argument, or label each call: {call.form.target}.options(name=...)(...)"
-    raise TypeError(
-        f"{call.form.what} is called with equal arguments {difference}, so a replay could not tell the calls apart; "
-        f"{call.remedy or remedy}"
-    )
+    problem = f"is called with equal arguments {difference}, so a replay could not tell the calls apart"
+    raise misused(TypeError(f"{call.form.what} {problem}; {call.remedy or remedy}"), call.scope)
 
 
 def _captured(function: Any) -> list[object]:
@@ -227,6 +237,10 @@ def _is_equal(one: object, other: object) -> bool:
 
 
 def _would_block(call: Call) -> RuntimeError:
+    return misused(_blocking_error(call), call.scope)
+
+
+def _blocking_error(call: Call) -> RuntimeError:
     around = call.scope.call
     if not around or not call.scope.holds_loop:
         name = call.form.target
@@ -252,59 +266,4 @@ def _check_waits(scope: Scope, is_on_loop: bool) -> None:
             raise Abandoned
 
 
-class Wait(Coroutine[Any, Any, Any]):
-    """The coroutine of a timer, an approval, a question or a signal. Code must not get past one without `await`."""
-
-    @dataclass(slots=True)
-    class Note:
-        """A wait that has not been awaited so far."""
-
-        what: str
-        place: str
-        stirred: int
-        is_dropped: bool = False
-
-        def error(self) -> RuntimeError:
-            """What the workflow fails with."""
-            return RuntimeError(
-                f"the {self.what} at {self.place} is not awaited; put `await` before it, and `async` before the "
-                "function that it is in. To wait beside other calls, pass it to asyncio.create_task or asyncio.gather"
-            )
-
-    def __init__(self, call: Call, coroutine: Coroutine[Any, Any, Any]) -> None:
-        frame: Any = sys._getframe(1)  # pyright: ignore[reportPrivateUsage]
-        while frame.f_back and frame.f_globals.get("__package__") == __package__:
-            frame = frame.f_back
-        attempt = call.scope.attempt
-        self._coroutine = coroutine
-        self._notes = attempt.unawaited
-        self._note = Wait.Note(call.form.what, f"{frame.f_code.co_filename}:{frame.f_lineno}", attempt.stirred)
-        self._notes[id(self._note)] = self._note
-
-    def send(self, value: Any, /) -> Any:
-        return self._begin().send(value)
-
-    def throw(self, *error: Any) -> Any:  # pyright: ignore[reportIncompatibleMethodOverride]
-        return self._begin().throw(*error)
-
-    def close(self) -> None:
-        self._begin().close()
-
-    def __await__(self) -> Generator[Any, Any, Any]:
-        return self._begin().__await__()
-
-    def __bool__(self) -> bool:
-        raise self._note.error()
-
-    def __getattr__(self, name: str) -> Any:
-        # Debuggers and libraries such as anyio read the frame and the name.
-        return getattr(self._coroutine, name)
-
-    def __del__(self) -> None:
-        if id(self._note) in self._notes:
-            self._note.is_dropped = True
-            self._coroutine.close()
-
-    def _begin(self) -> Coroutine[Any, Any, Any]:
-        self._notes.pop(id(self._note), None)
-        return self._coroutine
+unawaited.watched.add(wait.__code__)

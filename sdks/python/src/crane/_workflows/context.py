@@ -65,6 +65,11 @@ class Basics(Unlisted):
         return self._scope.is_closed
 
     @property
+    def replaying(self) -> bool:
+        """Whether a replay is repeating code that an earlier attempt has run. The body of a step never is."""
+        return not self._scope.call and self._attempt.is_replaying
+
+    @property
     def traceparent(self) -> str | None:
         """The span of the workflow's function, as W3C Trace Context, if the run has a trace."""
         return self._attempt.task.get("traceparent")

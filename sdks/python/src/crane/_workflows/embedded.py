@@ -37,6 +37,8 @@ class Attachment:
         self.since = datetime.now(timezone.utc)
         self.is_interrupted = False
         """Whether the last `run` was left before its end, so that the next process should join it."""
+        self.has_unknown_outcome = False
+        """Whether a `run` has raised because of one, so that the next process must not make that call again."""
         self._occurrences = Counter[str]()
         self._sessions = itertools.count()
         self._folder = os.getcwd()
@@ -131,7 +133,7 @@ def attach(directory: Path | None) -> Attachment:
 def _leave() -> None:
     is_interrupted = isinstance(getattr(sys, "last_value", None), KeyboardInterrupt)
     for node in _attachments.values():
-        node.close(not (is_interrupted or node.is_interrupted))
+        node.close(not (is_interrupted or node.is_interrupted or node.has_unknown_outcome))
         node.wait()
 
 

@@ -1,11 +1,15 @@
 """Handles of runs, with and without `await`. The coroutines behind them serve both kinds of connection."""
 
+import functools
 import uuid
-from collections.abc import AsyncGenerator, Generator, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Generator, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, aclosing, nullcontext
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
+from pydantic_core import from_json
+
 from .._channel import finish, iterate
+from .._errors import ApiError
 from .._exceptions import hide_frames
 from .._http import path
 from .._links import follow_link
@@ -14,13 +18,19 @@ from .._service import Service, service_of
 from .._streams import stream
 from .._text import Delta
 from .._transport import Transport
-from .._values import Duration, encode
-from ..models import Event, FollowLink, Run
+from .._values import Duration, encode, present
+from ..models import Event, FollowLink, Run, RunSummary
+from . import others
+from .context import running_scope
+from .identity import digest
 from .outcomes import Outcome
+from .results import Lenient
+from .returns import Returns
 from .serving import serving, serving_async
 
 if TYPE_CHECKING:
     from .runs import Launch
+    from .workflow import Definition
 
 R = TypeVar("R", covariant=True)
 
@@ -41,6 +51,9 @@ class RunHandle(Generic[R]):
         Raises `TimeoutError` after `timeout` seconds; the run continues.
         """
         launch = self._launch
+        if scope := others.recording():
+            request = functools.partial(self.result, timeout=timeout)
+            return await others.wait(scope, "result", {"run": self.run_id}, request, _Result(launch.definition))
         place = await launch.place_async()
         try:
             async with _served_async(launch, place) as service:
@@ -58,11 +71,16 @@ class RunHandle(Generic[R]):
                 yield item
 
     async def get(self) -> Run:
-        """Returns the run as it is now."""
+        """Returns the run as it is now. In a workflow's own code, it has only the summary and the result."""
+        if scope := others.recording():
+            return await others.wait(scope, "get", {"run": self.run_id}, self.get, _SUMMARY)
         return await _get((await self._launch.place_async()).asynchronous, self.run_id)
 
     async def signal(self, name: str, data: object = None, *, key: str | None = None) -> None:
         """Sends a signal, with `{}` unless `data` is given. Signals with the same `key` count once."""
+        if scope := others.recording():
+            input = present(run=self.run_id, name=name, data=data, key=key)
+            return await others.wait(scope, "signal", input, lambda: self.signal(name, data, key=key or _step_key()))
         await _signal((await self._launch.place_async()).asynchronous, self.run_id, name, data, key)
 
     async def follow_link(
@@ -73,6 +91,8 @@ class RunHandle(Generic[R]):
 
     async def cancel(self) -> None:
         """Cancels the run. Raises `ApiError` (409) if it has ended."""
+        if scope := others.recording():
+            return await others.wait(scope, "cancel", {"run": self.run_id}, lambda: _once_more(self.cancel()))
         await (await self._launch.place_async()).asynchronous.request("DELETE", path("runs", self.run_id))
 
 
@@ -89,6 +109,9 @@ class SyncRunHandle(Generic[R]):
     def result(self, *, timeout: float | None = None) -> R:
         """Waits for the end of the run, and returns its result or raises its error."""
         launch = self._launch
+        if scope := others.recording():
+            request = functools.partial(self.result, timeout=timeout)
+            return others.block(scope, "result", {"run": self.run_id}, request, _Result(launch.definition))
         place = launch.place()
         try:
             with _served(launch, place) as service:
@@ -104,11 +127,16 @@ class SyncRunHandle(Generic[R]):
             yield from iterate(stream(place.blocking, self.run_id))
 
     def get(self) -> Run:
-        """Returns the run as it is now."""
+        """Returns the run as it is now. In a workflow's own code, it has only the summary and the result."""
+        if scope := others.recording():
+            return others.block(scope, "get", {"run": self.run_id}, self.get, _SUMMARY)
         return finish(_get(self._launch.place().blocking, self.run_id))
 
     def signal(self, name: str, data: object = None, *, key: str | None = None) -> None:
         """Sends a signal, with `{}` unless `data` is given. Signals with the same `key` count once."""
+        if scope := others.recording():
+            input = present(run=self.run_id, name=name, data=data, key=key)
+            return others.block(scope, "signal", input, lambda: self.signal(name, data, key=key or _step_key()))
         finish(_signal(self._launch.place().blocking, self.run_id, name, data, key))
 
     def follow_link(
@@ -119,7 +147,46 @@ class SyncRunHandle(Generic[R]):
 
     def cancel(self) -> None:
         """Cancels the run. Raises `ApiError` (409) if it has ended."""
-        finish(self._launch.place().blocking.request("DELETE", path("runs", self.run_id)))
+        cancel = functools.partial(self._launch.place().blocking.request, "DELETE", path("runs", self.run_id))
+        if scope := others.recording():
+            return others.block(scope, "cancel", {"run": self.run_id}, lambda: finish(_once_more(cancel())))
+        finish(cancel())
+
+
+class _Summary(Returns):
+    """A run without its steps, which may be many."""
+
+    def write(self, value: Any) -> bytes:
+        kept = {*RunSummary.model_fields, "result"}
+        return encode(value.model_dump(mode="json", by_alias=True, exclude_unset=True, include=kept))
+
+    def read(self, data: bytes) -> Run:
+        return Run.model_validate(_NO_DETAILS | from_json(data))
+
+
+class _Result(Lenient):
+    """The result of another run."""
+
+    def __init__(self, definition: "Definition") -> None:
+        super().__init__(definition.returns.what, definition.output)
+
+
+_SUMMARY = _Summary("a run", None)
+_NO_DETAILS: dict[str, Any] = {"execution_log": [], "input": {}}
+
+
+def _step_key() -> str:
+    """The same in each attempt of the running step, in the characters of a header."""
+    return digest("", b"signal", running_scope("a signal").key.encode())
+
+
+async def _once_more(cancel: Awaitable[object]) -> None:
+    """If the worker was lost after it had cancelled the run, the step's next attempt finds that run ended."""
+    try:
+        await cancel
+    except ApiError as error:
+        if error.status != 409 or running_scope("a cancel").number == 1:
+            raise
 
 
 def _served(launch: "Launch", place: Place) -> AbstractContextManager[Service | None]:

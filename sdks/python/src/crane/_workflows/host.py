@@ -8,17 +8,18 @@ import time
 from collections.abc import Callable, Generator, Mapping
 from concurrent.futures import Future
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Protocol
 
 from .._nodes import Nodes
 from .._texts import Texts
-from . import bodies, upkeep
+from . import bodies, threads, timers, unawaited, upkeep
 from .attempt import Attempt
 from .link import Link
 from .pool import Pool
 from .scope import Call, Scope, hosts, running_loop
 from .turns import Turns
+from .warnings import Shown
 
 if TYPE_CHECKING:
     from .workflow import Definition
@@ -49,6 +50,7 @@ class Hosting:
     """Whether each function starts over after each of its calls, for tests."""
     on_failure: Callable[[str, str, BaseException], bool] | None = None
     """Gets the run, the address and the error of a failed function. Returns true if it shows the error to the user."""
+    shown: Shown = field(default_factory=Shown)
 
 
 class Function:
@@ -73,6 +75,7 @@ class Function:
     def begin(self) -> None:
         """Runs the function from the top."""
         self.has_begun = True
+        self.attempt.open_record()
         bodies.begin(self.attempt)
 
     def restart(self) -> None:
@@ -95,6 +98,9 @@ class Host:
         self.fail = owner.fail
         self.loop = asyncio.get_running_loop()
         self.turns = Turns.of(self.loop)
+        timers.install(self.loop)
+        unawaited.install()
+        threads.watch()
         self.lock = threading.Lock()
         self.link = Link(self, nodes, session)
         self.pool = Pool()
@@ -199,7 +205,7 @@ class Host:
                 self._unrecorded.add((workflow, name))
                 problem = (
                     "calls a model at %r past Crane, so a replay pays again and no budget applies; add that provider "
-                    "to [models], and if its client uses neither httpx nor httpx2, give it crane.model_url(...)"
+                    "to [models], and if it is there, give its client crane.model_url(...)"
                     if "/" in name
                     else "has a tool %r that no step records, so it runs again in every replay; add @crane.step to it"
                 )
@@ -296,14 +302,17 @@ class Host:
                 self._give_back(function)
         elif len(self.functions) >= self.hosting.slots:
             idle = [function.attempt for function in quiet if upkeep.is_idle(function.attempt)]
+            idle = [attempt for attempt in idle if not timers.keeping(attempt)] or idle
             for attempt in [attempt for attempt in idle if upkeep.only_waits(attempt)] or idle:
                 upkeep.suspend(attempt)
 
     def _give_back(self, function: Function) -> None:
         attempt = function.attempt
-        if upkeep.is_idle(attempt):
+        is_idle = upkeep.is_idle(attempt)
+        if is_idle and not timers.keeping(attempt):
             upkeep.suspend(attempt)
-        elif attempt.has_withheld and upkeep.can_leave(attempt):
+        # Another worker sets its timers again.
+        elif is_idle or (attempt.has_withheld and upkeep.can_leave(attempt)):
             self.dismiss(function, "released")
 
 

@@ -4,6 +4,7 @@ import dataclasses
 import inspect
 from collections import deque
 from collections.abc import Callable, Collection, Iterator, Mapping
+from contextlib import suppress
 from hashlib import blake2b
 from types import CoroutineType
 from typing import Any, Literal, cast, get_origin
@@ -13,7 +14,9 @@ from pydantic_core import from_json, to_json
 
 from .._context import Context
 from .._values import encode, encode_plain
+from .frameworks import context_member, is_supplied
 from .scope import current
+from .warnings import misused
 
 _EXACT = frozenset({str, int, bool, type(None)})
 _MISSING = inspect.Parameter.empty
@@ -50,7 +53,12 @@ class Parameters:
         self.owner = kept[0].name if kept and kept[0].name in ("self", "cls") else None
         """The parameter that gets the object of a method."""
         self.ignored = frozenset([*ignore, self.owner] if self.owner else ignore)
-        if not self.rest and (unknown := sorted(set(ignore) - self.names)):
+        self.ignored_paths = frozenset(path for path in ignore if "." in path)
+        self.unhashed: Collection[str] = ()
+        """The parameters whose values differ between attempts for no reason of the program's."""
+        self.is_decorated = False
+        """Whether a decorator may supply some arguments, or take others."""
+        if not self.rest and (unknown := sorted({path.partition(".")[0] for path in ignore} - self.names)):
             raise TypeError(
                 f'cannot ignore "{unknown[0]}" of {what}; its parameters are {", ".join(sorted(self.names))}'
             )
@@ -66,6 +74,8 @@ class Parameters:
         try:
             given = dict(self._signature.bind(*args, **kwargs).arguments)
         except TypeError as error:
+            if self.is_decorated:
+                return self._bind_loosely(args, kwargs)
             raise TypeError(f"invalid call of {self._what}: {error}") from None
         return given | given.pop(self.rest) if self.rest in given else given
 
@@ -82,8 +92,10 @@ class Parameters:
             elif isinstance(value, Unlisted | Context):
                 continue
             else:
-                input[name], form = self._forms(name, value, advice)
                 is_exact = False
+                if not (forms := self._forms(name, value, advice)):
+                    continue
+                input[name], form = forms
             if name not in self.defaults or not _is_default(value, self.defaults[name]):
                 hashed[name] = form
         written = encode_plain(input)
@@ -100,24 +112,49 @@ class Parameters:
         """The member of the input that stands for a framework's context."""
         return next((name for name, value in given.items() if name not in self.ignored and context_member(value)), None)
 
-    def _forms(self, name: str, value: Any, advice: str) -> tuple[Any, Any]:
+    def _bind_loosely(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any]:
+        """Assumes that the decorator supplies what is ignored or has only a name. Otherwise the positions count."""
+        kept = [
+            one
+            for one in self._signature.parameters.values()
+            if one.name in (self.owner, *kwargs) or not (one.name in self.ignored or one.kind is one.KEYWORD_ONLY)
+        ]
+        with suppress(TypeError):
+            given = dict(inspect.Signature(kept, __validate_parameters__=False).bind(*args, **kwargs).arguments)
+            return given | given.pop(self.rest) if self.rest in given else given
+        names = [self.owner or "arg0", *(f"arg{place}" for place in range(1, len(args)))]
+        return dict(zip(names, args, strict=False)) | kwargs
+
+    def _forms(self, name: str, value: Any, advice: str) -> tuple[Any, Any] | None:
+        """`None` for what a framework has supplied."""
+        if name in self.unhashed and not ((scope := current.get()) and scope.attempt.record.is_on_old_ground):
+            return None
         refuse_coroutine(value, f'argument "{name}" of {self._what}', TypeError)
         value = _without_context(value)
         try:
             data = _json_form(value)
-            return data, _canonical(value, data)
+            forms = data, _canonical(value, data)
         except (ValueError, RecursionError) as error:
+            if is_supplied(value):
+                return None
             kind = type(value).__name__
             inside = "" if kind in str(error) else f" ({error})"
             problem = f'argument "{name}" of {self._what} is a {kind}, which has no JSON form{inside}'
-            raise TypeError(f"{problem}; {advice.replace('NAME', name)}") from None
+            raise misused(TypeError(f"{problem}; {advice.replace('NAME', name)}")) from None
+        for path in self.ignored_paths:
+            if (keys := path.split("."))[0] == name:
+                _leave_out(list(forms), keys[1:])
+        return forms
 
 
-def context_member(value: object) -> str | None:
-    """If the value is the context that a framework passes to a tool, the attribute with the id of the model's call."""
-    if isinstance(value, BaseModel):
-        return None
-    return next((name for name in ("tool_call_id", "function_call_id") if hasattr(value, name)), None)
+def _leave_out(data: Any, keys: list[str]) -> None:
+    if isinstance(data, list):
+        for item in cast(list[Any], data):
+            _leave_out(item, keys)
+    elif isinstance(data, dict) and len(keys) > 1:
+        _leave_out(cast(dict[str, Any], data).get(keys[0]), keys[1:])
+    elif isinstance(data, dict):
+        cast(dict[str, Any], data).pop(keys[0], None)
 
 
 def _without_context(value: Any) -> object:

@@ -80,7 +80,7 @@ class StepSettings(StepOptions, total=False):
     """The settings of a step."""
 
     ignore: Collection[str]
-    """Parameters that are neither recorded nor compared, such as a connection."""
+    """Parameters that are neither recorded nor compared, such as a connection, or paths such as "ctx.deps.token"."""
 
 
 def check(options: Mapping[str, object], known: Any, what: str) -> None:

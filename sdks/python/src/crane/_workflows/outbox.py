@@ -1,6 +1,7 @@
 """What a function still has to tell the node, and the entries that follow from it. No threads, no network."""
 
 import time
+from collections.abc import Callable
 from dataclasses import dataclass
 from itertools import islice
 from typing import Any
@@ -8,6 +9,7 @@ from typing import Any
 from .._values import encode
 from .record import Record
 from .scope import Call
+from .warnings import Unsent
 
 ENTRY_BYTES = 900_000
 """What an entry is filled to. A single larger part goes alone."""
@@ -20,11 +22,14 @@ class Result:
     call: Call
     attempt: int
     outcome: bytes | dict[str, Any]
+    changes: bytes | None = None
     is_replaced: bool = False
 
     def encode(self) -> bytes:
         """The result as an entry has it."""
         head = b'{"id":"%b","attempt":%d' % (self.call.id.encode(), self.attempt)
+        if self.changes:
+            head += b',"changes":' + self.changes
         if not isinstance(self.outcome, bytes):
             return b'%b,"error":%b}' % (head, encode(self.outcome))
         return b'%b,"output":%b%b}' % (head, self.outcome, b',"ahead":true' if self.call.is_ahead else b"")
@@ -56,6 +61,11 @@ class Outbox:
         self.calls: dict[Call, None] = {}
         self.notes: dict[str, Any] = {}
         """The members `proxy` and `unrecorded`."""
+        self.warnings: Unsent | None = None
+        self.missed: bytes | None = None
+        """Set when a replay has not met a timer that the record notes."""
+        self.unguarded: Callable[[list[Call], list[str]], list[str]] | None = None
+        """Leaves out the unreached calls that these new ones cannot stand for."""
         self.end: bytes | None = None
         """Set when the function has ended and no body runs."""
         self.suspends = False
@@ -78,6 +88,8 @@ class Outbox:
         """Whether an entry would have nothing to say or to ask."""
         if self.results or self.values or self.cancels or self.suspends or self.wants_news or self.notes:
             return False
+        if self.warnings and self.warnings.waiting:
+            return False
         return not (self.calls or self.end) or self.is_doubted
 
     def take(self, is_reading: bool) -> Entry:
@@ -86,6 +98,8 @@ class Outbox:
         self.wants_news = False
         entry = Entry(b"", [], [], [], False, self._record.claims)
         parts = [b'{"task":%b,"n":%d,"after":%d' % (self._task, self.n, self.after)]
+        if self.warnings and self.warnings.waiting:
+            parts.append(b'"warnings":' + self.warnings.take())
         if self.notes and not is_reading:
             self._fill_with_notes(entry, parts)
         elif not is_reading and not self._fill_whole(entry, parts):
@@ -121,14 +135,18 @@ class Outbox:
 
     def _fill_whole(self, entry: Entry, parts: list[bytes]) -> bool:
         """The short way for the usual entry: one call, the result before it, and nothing for the guard."""
-        if self.values or self.cancels or self.doubted is not None or self.is_careful or self._record.unreached:
+        if self.cancels or self.doubted is not None or self.is_careful or self._record.unreached or self.missed:
             return False
         if len(self.calls) != 1 or len(self.results) > 1:
             return False
         call = next(iter(self.calls))
         result = self.results[0].encode() if self.results else b""
-        if len(result) + len(call.members) > ENTRY_BYTES:
+        values = b",".join(self.values) if self.values else b""
+        if len(result) + len(values) + len(call.members) > ENTRY_BYTES:
             return False
+        if values:
+            parts.append(b'"values":[%b]' % values)
+            entry.values, self.values = self.values, []
         parts.append(b'"results":[%b],"calls":[%b],"tentative":true' % (result, call.encode()))
         entry.results, entry.calls, self.results, self.calls = self.results, [call], [], {}
         call.is_sent = True
@@ -144,7 +162,7 @@ class Outbox:
             room, entry.values = self._fit(self.values, room)
             del self.values[: len(entry.values)]
             parts.append(b'"values":[%b]' % b",".join(entry.values))
-        if self.cancels:
+        if self.cancels and not self.values:
             parts.append(b'"cancel":%b' % encode(list(self.cancels)))
             self.cancels = {}
         if self.results or self.values or self.is_doubted:
@@ -156,7 +174,10 @@ class Outbox:
                 del self.calls[call]
                 call.is_sent = True
             parts.append(b'"calls":[%b]' % b",".join(taken))
-            self._add_unreached(parts, self._record.guarded() if self._record.unreached else [])
+            guarded = self._record.guarded() if self._record.unreached else []
+            self._add_unreached(parts, self.unguarded(entry.calls, guarded) if self.unguarded else guarded)
+            if self.missed:
+                parts.append(b'"missed":' + self.missed)
         elif self.end and self._fit([self.end], room)[1]:
             entry.ends = True
             parts.append(b'"end":%b' % self.end)

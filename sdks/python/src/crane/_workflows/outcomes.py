@@ -15,7 +15,7 @@ from .._service import Service
 from .._transport import Transport
 from .._values import encode
 from .prompts import Prompts, explain_failure
-from .returns import Returns
+from .returns import Unfit
 
 if TYPE_CHECKING:
     from .workflow import Definition
@@ -46,6 +46,8 @@ class Outcome:
         self._transport = transport
         self._deadline = math.inf if timeout is None else time.monotonic() + timeout
         self._prompts: Prompts | None = None
+        self.is_noted = False
+        """Whether the next start of this script would join the run."""
         self.is_attended = bool(service and (service.is_implicit or service.replays or place.node))
         """Whether a person at this program, or a test, has to learn what the run waits for."""
 
@@ -70,10 +72,14 @@ class Outcome:
         """Follows a run from this state on. Returns its result, or raises its error."""
         if run["status"] not in self.ENDS:
             run = await self._follow(run)
+        if self._service:
+            self._service.show_warnings(run)
         if run["status"] == "failed" and self._service and self._service.is_implicit:
             if run.get("unknown_outcome_count"):
+                if self._place.node and self.is_noted:
+                    self._place.node.has_unknown_outcome = True
                 run = from_json((await self._transport.request("GET", path("runs", run["run_id"])))[0])
-            explain_failure(run, self._service, self._place)
+            explain_failure(run, self._service, self._place, self.is_noted)
         if run["status"] != "completed":
             raise await self._error(run)
         result: object = run.get("result")
@@ -81,7 +87,10 @@ class Outcome:
             data, _ = await self._transport.request("GET", path("runs", run["run_id"], "result"))
         else:
             data = encode(run["result"])
-        return Returns(f'workflow "{self._definition.name}"', self._definition.output).read(data)
+        try:
+            return self._definition.returns.read(data)
+        except Unfit:
+            return from_json(data)
 
     async def _follow(self, run: dict[str, Any]) -> dict[str, Any]:
         """Reads the events in short turns, between which it looks at the worker, the waits and the terminal."""
@@ -102,8 +111,9 @@ class Outcome:
                         if prompts and prompts.notice(event, frame) and pause > _FIRST_LOOK_SECONDS:
                             pause = _FIRST_LOOK_SECONDS / 2
                             raise TimeoutError
-                if (run := await self.summary(run_id))["status"] in self.ENDS:
-                    return run
+            # Also after a turn without the last event, which a stream that was cut off may never bring.
+            if (run := await self.summary(run_id))["status"] in self.ENDS:
+                return run
             if service and service.error:
                 raise service.error
             if self._place.node and self._place.node.error:

@@ -141,8 +141,8 @@ class Prompts:
         return f"to answer: {program} runs approve {target}   # or reject, in place of approve"
 
 
-def explain_failure(run: dict[str, Any], service: Service, place: Place) -> None:
-    """Prints how to continue a failed run, since starting the program again makes a new one."""
+def explain_failure(run: dict[str, Any], service: Service, place: Place, is_noted: bool) -> None:
+    """Prints how to continue a failed run. If it `is_noted`, an unknown outcome keeps the script from a new one."""
     run_id: str = run["run_id"]
     unknown: list[str] = run.get("unknown_outcomes") or []
     program, where = _program(service, place)
@@ -155,11 +155,16 @@ def explain_failure(run: dict[str, Any], service: Service, place: Place) -> None
         return
     assume = " ".join(f"--assume {step}=OUTPUT" for step in unknown)
     repeat = " ".join(f"--repeat {step}" for step in unknown)
+    otherwise = "starting the program again makes a new run instead, which repeats every step"
+    if is_noted:
+        otherwise = (
+            f"to give the run up, and let the program make a new one: {program} runs mark-checked {run_id}{where}"
+        )
     say(
         f"crane: run {run_id} has failed, and {', '.join(unknown)} may or may not have had its effect; find that out\n"
         f"  if it has, continue with its output as JSON: {retry} {assume}\n"
         f"  if it has not, call it again: {retry} {repeat}\n"
-        "  starting the program again makes a new run instead, which repeats every step\n"
+        f"  {otherwise}\n"
     )
 
 

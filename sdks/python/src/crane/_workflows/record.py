@@ -9,6 +9,9 @@ from .scope import Call
 Item = dict[str, Any]
 _Place = tuple[str | None, str, str | None]
 
+RULES = 2
+"""The version of the rules for what is recorded. Releases that knew none have recorded under the first."""
+
 
 class Record:
     """The items of all answers so far."""
@@ -19,15 +22,37 @@ class Record:
         self.claims = 0
         """Grows whenever a call stops being unreached."""
         self.reached: set[str] = set()
+        self.has_notes = False
+        """Whether any scope has noted the order of its arrivals."""
+        self.overlapped: set[str] = set()
+        """The calls that were running when another one recorded changes of the same objects."""
+        self.older = 0
+        """How many calls of the function itself were recorded under the first rules."""
+        self.made = 0
+        """How many calls the function itself has made in this attempt."""
         # A step that is tried again asks for the calls inside it again.
         self._inside: dict[str, dict[str, Item]] = {}
         self._substitutes: dict[_Place, deque[str]] | None = None
+
+    @property
+    def is_on_old_ground(self) -> bool:
+        """Whether the function repeats what it has done under the first rules, and so must behave as it did then."""
+        return self.made < self.older
+
+    def read_rules(self) -> dict[str, int] | None:
+        """Reads the value `rules` of a complete record. If there is none, returns the one that it should get."""
+        if noted := self.values.get("rules"):
+            self.older = noted["older"]
+            return None
+        self.older = sum(not item.get("parent") for item in self.unreached.values())
+        return {"version": RULES, "older": self.older}
 
     def update(self, item: Item) -> None:
         """Takes the newest state of a call or a value."""
         id = item["id"]
         if "value" in item:
             self.values[id] = item["value"]
+            self.has_notes = self.has_notes or id.startswith("order.")
             return
         if parent := item.get("parent"):
             self._inside.setdefault(parent, {})[id] = item
@@ -50,6 +75,8 @@ class Record:
         item = self.unreached.pop(id, None)
         if item:
             self.claims += 1
+            if changes := item.get("changes"):
+                self.overlapped.update(changes[0].get("beside", ()))
         return item
 
     def finish(self, call: Call) -> None:

@@ -10,8 +10,10 @@ from .._values import encode
 from . import calls
 from .identity import Unlisted, canonical, digest
 from .options import CallOptions, Form, Kind, check
-from .returns import Returns, typed
+from .results import Lenient
+from .returns import typed
 from .scope import Call, Scope
+from .warnings import misused
 
 if TYPE_CHECKING:
     from .._tool import Tool
@@ -27,7 +29,7 @@ class Remote:
         self.options = options
         self._kind: Kind = kind
         self._tool = tool
-        self._returns = Returns(self.form.what, tool.output)
+        self._returns = Lenient(self.form.what, tool.output)
 
     def with_options(self, options: Mapping[str, Any]) -> "Remote":
         """The same target with more options."""
@@ -54,6 +56,6 @@ def named(scope: Scope, kind: Kind, target: str, input: object, output: Any, opt
     try:
         hashed, written = canonical(input), encode(input)
     except ValueError as error:
-        raise TypeError(f"the input of {form.what} has no JSON form ({error}); {_ADVICE}") from None
+        raise misused(TypeError(f"the input of {form.what} has no JSON form ({error}); {_ADVICE}")) from None
     members = form.members(b"input", written, from_json(written) if form.undo else {})
     return Call(scope, form, digest(scope.id, form.stem, hashed), members, typed(form.what, output))

@@ -2,42 +2,58 @@
 
 import functools
 import math
-from typing import Any, cast
+import re
+from typing import TYPE_CHECKING, Any, cast
 
 from pydantic import ValidationError
 from pydantic_core import from_json
 
-from .._callables import Described
 from .._inputs import Misnamed, masks, with_accepted_names
 from .._outputs import Output, Unwritable
-from .._shapes import Path, dotted
+from .._shapes import Path, dotted, with_lists
 from .._values import encode, encode_plain
 from .identity import refuse_coroutine
+from .packing import INTEGERS
+
+if TYPE_CHECKING:
+    from .scope import Call
 
 _SCALARS = frozenset({str, bool, type(None)})
-# The node stores other integers as strings.
-_INTEGERS = range(-(2**63), 2**64)
 _BY_SCHEMA: dict[str, tuple[type]] = {"str": (str,), "int": (int,), "bool": (bool,), "none": (type(None),)}
 _DECLARE = "return plain JSON, or declare a return type that describes it, such as a dataclass or a model"
+
+
+class Unfit(TypeError):
+    """A recorded output does not fit its type. `advice` says so without the value."""
+
+    advice = ""
 
 
 class Returns:
     """The type of an output. `what` names its source, as in `step "charge"`."""
 
     def __init__(self, what: str, output: Output | None, advice: str = _DECLARE) -> None:
-        self._what = what
-        self._output = output
+        self.what = what
+        self.output = output
         self._advice = advice
         schema = output.adapter.core_schema if output else None
         # Pydantic has nothing to add to a value of exactly such a type, unless the type has constraints.
-        self._exact = _SCALARS if not schema else _BY_SCHEMA.get(schema["type"], ()) if len(schema) == 1 else ()
+        self.exact = _SCALARS if not schema else _BY_SCHEMA.get(schema["type"], ()) if len(schema) == 1 else ()
+
+    def keep(self, call: "Call", value: object) -> bytes:
+        """Like `write`, for the body of this call."""
+        return self.write(value)
+
+    def take(self, call: "Call", data: bytes) -> Any:
+        """Like `read`, for the caller of this call."""
+        return self.read(data)
 
     def write(self, value: object) -> bytes:
         """Encodes what a body has returned. Raises `Unwritable`."""
-        if type(value) in self._exact:
+        if type(value) in self.exact:
             return encode_plain(value)
         refuse_coroutine(value, "the output", Unwritable)
-        if output := self._output:
+        if output := self.output:
             return output.write(output.fitted(value) if output.layout.shape else value)
         if found := not_plain(value, ("output",)):
             path, kind = found
@@ -46,13 +62,14 @@ class Returns:
 
     def read(self, data: bytes) -> Any:
         """Builds the value from a recorded output. Raises `TypeError` if it does not fit the type."""
-        if not (output := self._output):
+        if not (output := self.output):
             return from_json(data)
         layout = output.layout
         try:
             if layout.has_renamed:
                 data = encode(with_accepted_names(layout, from_json(data)))
             value = output.adapter.validator.validate_json(data)
+            value = with_lists(value) if layout.has_iterables else value
         except ValidationError as error:
             problems = [f"{dotted(('output', *one['loc']))}: {one['msg']}" for one in error.errors()[:5]]
         except Misnamed as error:
@@ -62,18 +79,16 @@ class Returns:
                 return value
             problems = [f"{dotted(('output', *masked))}: a secret is recorded only as its mask"]
         shown = data[:200].decode(errors="ignore")
-        raise TypeError(
-            f"the output of {self._what} does not fit its declared type: {'; '.join(problems)}. "
+        failure = (TypeError if layout.has_secrets else Unfit)(
+            f"the output of {self.what} does not fit its declared type: {'; '.join(problems)}. "
             f"It was recorded as {shown}; change the type, or what is returned"
         )
-
-
-def returns_of(what: str, described: Described) -> Returns:
-    """The return type of a step. Without one, only plain JSON comes back as what it was."""
-    try:
-        return typed(what, described.hint("return"))
-    except NameError as error:
-        return Returns(what, None, f"its return type cannot be read ({error}), so define that at the top of the module")
+        problem = re.sub(r"\[\d+\]", "[]", problems[0])
+        vars(failure)["advice"] = (
+            f"does not fit its declared type ({problem}), so its caller gets plain JSON; "
+            "change the type, or what is returned"
+        )
+        raise failure
 
 
 def typed(what: str, hint: Any) -> Returns:
@@ -101,7 +116,7 @@ def not_plain(value: object, path: Path) -> tuple[Path, str] | None:
     if kind in _SCALARS:
         return None
     if kind is int:
-        return None if value in _INTEGERS else (path, "number above 64 bits")
+        return None if value in INTEGERS else (path, "number above 64 bits")
     if kind is float:
         return None if math.isfinite(cast(float, value)) else (path, f"float {value}")
     if len(path) > 100:

@@ -21,12 +21,13 @@ from .._transfers import by_content
 from .._transport import Transport
 from .._values import duration, encode, present
 from ..models import Run
+from . import others
 from .handles import RunHandle, SyncRunHandle
 from .identity import digest
 from .options import with_durations
 from .outcomes import Outcome
 from .prompts import say
-from .scope import Abandoned, current, running_loop
+from .scope import Abandoned, Scope, current, running_loop
 from .serving import serving, serving_async
 
 if TYPE_CHECKING:
@@ -66,18 +67,27 @@ class Launch:
     def start(self, args: _Arguments, kwargs: dict[str, Any]) -> SyncRunHandle[Any]:
         """Returns the handle of a new run."""
         input = self._input(args, kwargs, waits=False)
-        if self._only_serves():
+        if self._only_serves() and not current.get():
             self._serve_and_exit()
-        place = self.place()
-        return SyncRunHandle(self, finish(self._start(place, place.blocking, *input)))
+        place, key = self.place(), self._key(input[1])
+        if not (scope := others.recording()):
+            return SyncRunHandle(self, finish(self._start(place, place.blocking, self._body(input[0], None), key)))
+        body, shown = self._started_by(scope, input[0])
+        run_id = others.block(scope, "start", shown, lambda: finish(self._start(place, place.blocking, body, key)))
+        return SyncRunHandle(self, run_id)
 
     async def start_async(self, args: _Arguments, kwargs: dict[str, Any]) -> RunHandle[Any]:
         """Like `start`."""
         input = self._input(args, kwargs, waits=False)
-        if self._only_serves():
+        if self._only_serves() and not current.get():
             await self._serve_and_exit_async()
         place = await self.place_async()
-        return RunHandle(self, await self._start(place, place.asynchronous, *input))
+        key = self._key(input[1])
+        if not (scope := others.recording()):
+            return RunHandle(self, await self._start(place, place.asynchronous, self._body(input[0], None), key))
+        body, shown = self._started_by(scope, input[0])
+        run_id = await others.wait(scope, "start", shown, lambda: self._start(place, place.asynchronous, body, key))
+        return RunHandle(self, run_id)
 
     def place(self) -> Place:
         """Where the worker is served, or would be."""
@@ -93,7 +103,7 @@ class Launch:
         name = self.definition.name
         if waits and (scope := current.get()) and not scope.call:
             raise RuntimeError(f"a workflow cannot wait for a run; call {name}(...) like a function, which records it")
-        if _replay_worker.is_active() and (scope := current.get()):
+        if _replay_worker.is_active() and (scope := current.get()) and not others.recording():
             problem = f'a replay cannot start a run of "{name}"; start it in a step, which the record answers'
             with scope.attempt.host.lock:
                 scope.attempt.fail(Error(problem))
@@ -104,11 +114,19 @@ class Launch:
         input, hashed = parameters.encode(parameters.bind(args, kwargs), _ADVICE)
         return input, digest("", name.encode(), by_content(hashed))
 
-    def _body(self, input: bytes, group: str | None) -> bytes:
+    def _started_by(self, scope: Scope, input: bytes) -> tuple[bytes, dict[str, Any]]:
+        """The request of a workflow for a new run, which has its tenant, and the input of the call for that."""
+        task = scope.attempt.task
+        label = task["workflow"].get("tenant_label")
+        labels = {label: task["tenant"], **(self.options.get("labels") or {})} if label else None
+        shown = present(workflow=self.definition.name, input=from_json(input), key=self.options.get("key"))
+        return self._body(input, None, labels), shown
+
+    def _body(self, input: bytes, group: str | None, labels: Mapping[str, str] | None = None) -> bytes:
         budget, timeout = self.options.get("budget"), self.options.get("timeout")
         members = present(
             workflow=self.definition.name,
-            labels=self.options.get("labels"),
+            labels=labels or self.options.get("labels"),
             priority=self.options.get("priority"),
             budget=budget and with_durations(budget, "time"),
             timeout=timeout and duration(timeout),
@@ -125,8 +143,7 @@ class Launch:
             return scope.next_id(digest(scope.key, b"run", content.encode()))
         return uuid.uuid4().hex
 
-    async def _start(self, place: Place, transport: Transport, input: bytes, content: str) -> str:
-        body, key = self._body(input, None), self._key(content)
+    async def _start(self, place: Place, transport: Transport, body: bytes, key: str) -> str:
         is_declared = service_of(self.worker) is not None
         if place.node and not is_declared:
             is_declared = await self._declare(transport)
@@ -176,14 +193,17 @@ class Launch:
         # A web application must not answer a request with the run of one that it had before a restart.
         node = place.node if service.is_implicit and not self.options.get("key") and not current.get() else None
         # A key belongs to one request, so other labels or another budget make another note.
-        key = node.note(name, digest(content, self._body(b"{}", None), b"")) if node else self._key(content)
+        noted = digest(content, self._body(b"{}", None), b"")
+        key = node.note(name, noted) if node else self._key(content)
         body = self._body(input, place.group)
         with Outcome(self.definition, service, place, transport) as outcome:
             # A run that is joined says so before its steps write anything.
-            may_join = node is not None and node.is_resumed
+            may_join, outcome.is_noted = node is not None and node.is_resumed, node is not None
             query = "" if may_join else "?wait=200ms" if outcome.is_attended else "?wait=10s"
             try:
                 run = await self._submit(transport, query, body, key, is_noted=node is not None)
+                while node and may_join and await _is_given_up(transport, run):
+                    run = await self._submit(transport, query, body, node.note(name, noted), is_noted=True)
                 if node and may_join and Run.model_validate(run).created_at < node.since:
                     state = "has ended" if run["status"] in Outcome.ENDS else "continues"
                     say(f"crane: joining run {run['run_id']} of {name} from an interrupted start; it {state}\n")
@@ -216,6 +236,13 @@ class Launch:
         async with serving_async(self.worker) as service:
             await asyncio.wrap_future(service.ended)
         _exit(service.error)
+
+
+async def _is_given_up(transport: Transport, run: dict[str, Any]) -> bool:
+    """Whether a run has failed with an unknown outcome, and a person has marked it as checked."""
+    if run["status"] != "failed":
+        return False
+    return bool(from_json((await transport.request("GET", path("runs", run["run_id"])))[0]).get("outcomes_checked"))
 
 
 def _exit(error: Exception | None) -> NoReturn:

@@ -10,13 +10,17 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from .._texts import Text
     from .attempt import Attempt
+    from .changes import Watch
+    from .host import Host
     from .options import Form
+    from .order import Order
+    from .origins import Origin
     from .returns import Returns
 
 current: "contextvars.ContextVar[Scope | None]" = contextvars.ContextVar("crane_scope", default=None)
 """Set in a workflow's function, and inherited by its tasks and by the threads that copy its context."""
 
-hosts: set[object] = set()
+hosts: "set[Host]" = set()
 """Not empty while this process serves workflows."""
 
 running_loop: Callable[[], asyncio.AbstractEventLoop | None] = asyncio._get_running_loop  # pyright: ignore[reportPrivateUsage]
@@ -42,15 +46,18 @@ class Scope:
     __slots__ = (
         "attempt",
         "call",
+        "changes",
         "counts",
         "deadline",
         "holds_loop",
         "id",
         "is_closed",
         "key",
+        "last",
         "logged",
         "number",
         "open",
+        "order",
         "outer_loop",
         "outcome",
         "running",
@@ -75,7 +82,12 @@ class Scope:
         """How many bodies run directly inside."""
         self.is_closed = False
         self.outcome: bytes | dict[str, Any] | None = None
-        """The output or the error of a body that has ended."""
+        """The output or the error of a body or a function that has ended."""
+        self.changes: bytes | None = None
+        """What that body has changed in its arguments."""
+        self.order: Order | None = None
+        self.last: Call | None = None
+        """The call whose end it has got last on the worker's loop."""
         self.task: asyncio.Task[None] | None = None
         self.text: Text | None = None
         self.logged: deque[str] | None = None
@@ -102,6 +114,14 @@ class Call:
     """The object of a method."""
     function: object = None
     """The function of a step that may have captured variables."""
+    origin: "Origin | None" = None
+    watch: "Watch | None" = None
+    changes: list[dict[str, Any]] | None = None
+    """What the record says that it has changed, until that has been done again."""
+    changed: bytes | None = None
+    """What its body has changed last."""
+    read_back: tuple[bytes, Any] | None = None
+    """An output with the value that it gives, if that is known already."""
     remedy: str | None = None
     """What to do if it cannot be told from an equal call, unless a label would help."""
     is_async = False
@@ -116,6 +136,8 @@ class Call:
     holds_loop = False
     is_watched = False
     """Whether the caller waits for it, which it need not do after `ctx.start`."""
+    is_checked = False
+    """Whether it has been compared with equal calls."""
     is_cancelled = False
     is_sent = False
     is_ahead = False
@@ -139,6 +161,11 @@ class Call:
         self.members = members
         """Its JSON without the braces, the id and the parent."""
         self.returns = returns
+
+    @property
+    def place(self) -> str:
+        """Where the function of a step is."""
+        return self.origin.place if self.origin else ""
 
     def encode(self) -> bytes:
         """The call as an entry has it."""

@@ -1,5 +1,6 @@
 """`@crane.step`: any function as a recorded call that runs in the process of its workflow."""
 
+import asyncio
 import functools
 import inspect
 from collections.abc import Callable, Collection, Mapping
@@ -8,11 +9,15 @@ from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Protocol, TypeVar
 
 from .. import _replay_worker
 from .._callables import Described
-from . import calls
+from . import calls, frameworks, results, threads, unawaited
+from .changes import Watch
 from .identity import Parameters
 from .options import Form, StepOptions, StepSettings, check
-from .returns import Returns, returns_of
+from .origins import Origin
+from .returns import Returns
 from .scope import Call, Scope, current, hosts
+from .shots import LEAVES
+from .warnings import is_misuse, misused
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -24,6 +29,7 @@ T = TypeVar("T")
 S = TypeVar("S")
 
 _ADVICE = 'pass plain data, a model or a dataclass, or leave it out of the record with @crane.step(ignore=["NAME"])'
+_RUNS_LOOP = frozenset({"run", "run_sync", "run_until_complete", "result", "async_to_sync"})
 
 
 class StepFunction(Protocol[P, R]):
@@ -90,6 +96,9 @@ class _Source:
             raise TypeError(f"{self.what} is a generator, whose items cannot be recorded; return a list")
         self.is_async: bool = described.is_async
         self.parameters = Parameters(self.what, described.parameters, ignore=ignore)
+        self.parameters.is_decorated = hasattr(function, "__wrapped__")
+        self.passes_coroutine = not self.is_async and _passes_coroutine(function)
+        self.origin = Origin(self.name, function)
         self.is_method = inspect.isfunction(function) and self.parameters.owner is not None
         self.owner: object = function.__self__ if inspect.ismethod(function) else None
         is_local = not inspect.isfunction(function) or "<locals>" in function.__qualname__
@@ -98,7 +107,21 @@ class _Source:
     @functools.cached_property
     def returns(self) -> Returns:
         """Read at the first call, when the classes that it names exist."""
-        return returns_of(self.what, self._described)
+        names = [name for name in self.parameters.names if frameworks.is_whole_state(self._hint(name))]
+        self.parameters.unhashed = names
+        return results.of_step(self.what, self._described)
+
+    def _hint(self, name: str) -> Any:
+        try:
+            return self._described.hint(name)
+        except NameError:
+            return Any
+
+
+def _passes_coroutine(function: Any) -> bool:
+    """Whether it is a decorator's function without `async` that returns the coroutine of one with, and runs no loop."""
+    is_wrapper = inspect.isfunction(function) and inspect.iscoroutinefunction(inspect.unwrap(function))
+    return is_wrapper and _RUNS_LOOP.isdisjoint(function.__code__.co_names)
 
 
 class LocalStep:
@@ -128,7 +151,11 @@ class LocalStep:
         given = source.parameters.bind(args, kwargs)
         call = calls.prepare(scope, self.form, source.parameters, given, source.returns, _ADVICE)
         call.body = functools.partial(source.function, *args, **kwargs)
-        call.is_async = source.is_async
+        call.is_async, call.origin = source.is_async, source.origin
+        for value in given.values():
+            if type(value) not in LEAVES:
+                call.watch = Watch.of(call, given, source.parameters)
+                break
         call.owner = given.get(source.parameters.owner) if source.parameters.owner else source.owner
         if source.has_captured:
             call.function = source.function
@@ -142,14 +169,28 @@ class LocalStep:
             if (scope := current.get()) is None:
                 self._check_unrecorded()
                 return plain(*args, **kwargs)
-            return calls.block(self.prepare(scope, args, kwargs))
+            if self.source.passes_coroutine and calls.is_async_code(scope):
+                return call_async(*args, **kwargs)
+            if not threads.carried.get():
+                return calls.block(self.prepare(scope, args, kwargs))
+            made = self._prepare_in_job(scope, args, kwargs)
+            return calls.block(made) if made else threads.outside(plain, *args, **kwargs)
 
         async def call_async(*args: Any, **kwargs: Any) -> Any:
             if (scope := current.get()) is None:
                 self._check_unrecorded()
                 return await plain(*args, **kwargs)
-            return await calls.wait(self.prepare(scope, args, kwargs))
+            made = (
+                self._prepare_in_job(scope, args, kwargs)
+                if threads.carried.get()
+                else self.prepare(scope, args, kwargs)
+            )
+            if not made:
+                return await threads.outside(asyncio.ensure_future, plain(*args, **kwargs))
+            made.is_async = True
+            return await calls.wait(made)
 
+        unawaited.watched.add(call_async.__code__)
         function = call_async if self.source.is_async else call
         functools.update_wrapper(function, plain, updated=())
         members = vars(plain) if inspect.isfunction(plain) else {}
@@ -158,15 +199,33 @@ class LocalStep:
         vars(function)["__crane_step__"] = (self, function.__code__)
         return function
 
-    def _check_unrecorded(self) -> None:
+    def _prepare_in_job(self, scope: Scope, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Call | None:
+        """`None` if the job of a thread pool has to call the plain function."""
+        if not threads.is_job(scope):
+            return self.prepare(scope, args, kwargs)
+        if threads.has_outlived(scope):
+            self._check_unrecorded(scope)
+            threads.run_plainly(scope, self.source.what, "the code that has submitted the job has ended; wait for it")
+            return None
+        try:
+            call = self.prepare(scope, args, kwargs)
+            calls.check_twins(call)
+        except TypeError as error:
+            if self.form.is_once or self.form.needs_approval or not is_misuse(error) or _replay_worker.is_active():
+                raise
+            return None
+        return call
+
+    def _check_unrecorded(self, scope: Scope | None = None) -> None:
         _replay_worker.refuse_unrecorded(self.source.what)
         if hosts and (self.form.is_once or self.form.needs_approval):
             option = "approve=True" if self.form.needs_approval else "idempotent=False"
-            raise RuntimeError(
+            error = RuntimeError(
                 f"{self.source.what} has {option}, but is called outside of a workflow, where nothing would protect "
                 "it. A thread gets the workflow's context from asyncio.to_thread or contextvars.copy_context().run; "
                 f"to call it unrecorded, use {self.source.name}.function(...)"
             )
+            raise misused(error, scope or threads.suspect())
 
 
 class _Method:

@@ -1,4 +1,4 @@
-"""What an attempt knows about its requests to the model proxy. They do not travel in entries, and have no order.
+"""What an attempt knows about its requests to the model proxy. They do not travel in entries.
 
 An attempt without such requests has no `Traffic`. Unless a method says otherwise, its caller holds the host's lock.
 """
@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Literal
 
 from .._http import path
+from . import arrivals
 from .scope import Scope
 
 if TYPE_CHECKING:
@@ -47,13 +48,15 @@ class Traffic:
         """Whether the program has the address, and so may send requests that the SDK does not see."""
         self.call_ids: set[str] = set()
         """The ids in the answers so far."""
+        self.asking: dict[tuple[str, bytes], str] = {}
+        """By scope and body: the id of the latest request, until its answer begins."""
         self.lacks_ids = False
         """Whether an answer may have had a call without an id."""
         attempt.outbox.notes["proxy"] = {
             "key_sha256": hashlib.sha256(key.encode()).hexdigest(),
             "started_ms": int(attempt.started_at * 1000),
             "utc_offset_s": time.localtime().tm_gmtoff,
-            "exact": attempt.host.hosting.workflows[attempt.task["tool"]].matches_exactly,
+            "exact": attempt.definition.matches_exactly,
         }
 
     @staticmethod
@@ -68,6 +71,7 @@ class Traffic:
 
     def durable(self, attempt: "Attempt", is_blocking: bool) -> Future[None] | None:
         """Sends all that a request could depend on. Returns what to wait for, unless the node has it already."""
+        arrivals.flush(attempt)
         if attempt.is_over or not _is_ahead(attempt):
             return None
         self._waiters.append(waiter := _waiter())

@@ -7,9 +7,11 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from .._traces import trace
+from . import arrivals, timers
 from .attempt import Attempt
 from .scope import Call, Scope
 from .traffic import Traffic
+from .warnings import warn
 
 if TYPE_CHECKING:
     from .host import Function
@@ -25,6 +27,8 @@ def tend(function: "Function", now: float) -> bool:
     outbox = attempt.outbox
     if attempt.bodies:
         _time_out(attempt, now)
+    if attempt.orders:
+        arrivals.tend(attempt, now)
     traffic = attempt.traffic
     if outbox.doubted is not None:
         _insist(function, now)
@@ -54,6 +58,8 @@ def is_idle(attempt: Attempt) -> bool:
         return False
     if outbox.calls or not outbox.is_empty or not _is_waiting(attempt.root):
         return False
+    if any(order.has_ripe for order in attempt.orders):
+        return False
     return not (attempt.traffic and attempt.traffic.working) and can_leave(attempt)
 
 
@@ -69,6 +75,8 @@ def only_waits(attempt: Attempt) -> bool:
 
 def suspend(attempt: Attempt) -> None:
     """Asks the node to end the attempt until one of its calls ends."""
+    arrivals.flush(attempt)
+    timers.drop(attempt)
     attempt.outbox.suspends = True
     attempt.push()
 
@@ -112,7 +120,8 @@ def _suspend_if_due(function: "Function", now: float) -> None:
     if blocking and blocking.scope.attempt is attempt and _awaits_approval(attempt, blocking):
         _free_loop(attempt, blocking)
     elif quiet >= WAITS_SECONDS and (quiet >= CALLS_SECONDS or _leaves_early(attempt)) and is_idle(attempt):
-        suspend(attempt)
+        if not timers.keeping(attempt):
+            suspend(attempt)
 
 
 def _leaves_early(attempt: Attempt) -> bool:
@@ -130,18 +139,20 @@ def _free_loop(attempt: Attempt, call: Call) -> None:
         suspend(attempt)
     elif not attempt.outbox.calls:
         name = call.form.target
-        attempt.fail(
-            RuntimeError(
-                f"{call.form.what} would block the event loop while it waits for its approval; "
-                f"use `await ctx.call({name}, ...)`, or define it with `async def`"
-            )
+        error = RuntimeError(
+            f"{call.form.what} would block the event loop while it waits for its approval; "
+            f"use `await ctx.call({name}, ...)`, or define it with `async def`"
         )
+        warn(call.scope, "misuse", f"{error} (at {call.place})")
+        attempt.fail(error)
 
 
 def _time_out(attempt: Attempt, now: float) -> None:
     for call, scope in list(attempt.bodies.items()):
         if scope.deadline is not None and now >= scope.deadline and not scope.is_closed:
             call.raised = None
+            if call.watch:
+                call.watch.end(scope)
             message = f"{call.form.what} has not ended within its timeout of {call.form.timeout:g}s"
             attempt.finish(scope, {"kind": "timeout", "message": message, **trace(attempt.task, "", scope.logged)})
             attempt.host.interrupt(scope)

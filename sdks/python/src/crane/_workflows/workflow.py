@@ -3,18 +3,32 @@
 import functools
 import inspect
 from collections.abc import Callable, Coroutine, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Concatenate, Generic, Literal, ParamSpec, Protocol, TypedDict, TypeVar, overload
+from typing import (
+    TYPE_CHECKING,
+    Any,
+    Concatenate,
+    Generic,
+    Literal,
+    ParamSpec,
+    Protocol,
+    TypedDict,
+    TypeVar,
+    get_args,
+    overload,
+)
 
 from .._exceptions import hide_frames
 from .._tool import Tool
 from .._values import Duration, Priority, present
-from . import flow, sync_flow
+from . import flow, frames, sync_flow
 from .attempt import Attempt
 from .handles import RunHandle, SyncRunHandle
 from .options import CallOptions, check, with_durations
 from .remote import Remote
+from .returns import Returns
 from .runs import Launch
 from .scope import current
+from .warnings import Kind
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -62,6 +76,8 @@ class WorkflowSettings(TypedDict, total=False):
     match: Literal["clock", "exact"]
     """When a replay's request to a model gets the recorded answer: also if only the current time in it differs
     (the default), or only if it is the same."""
+    quiet: Sequence[Kind]
+    """The kinds of warnings that its runs do not get."""
     schedule: str | Mapping[str, Any]
     """When runs start: a cron pattern, or a schedule as in plans, such as `{"every": "15m"}`."""
     hook: Hook
@@ -96,12 +112,16 @@ class Definition(Tool[..., Any]):
         if (match := own.pop("match", "clock")) not in ("clock", "exact"):
             raise ValueError(f'invalid match "{match}" of a workflow; use "clock" or "exact"')
         self.matches_exactly: bool = match == "exact"
+        self.is_strict: bool = bool(own.get("strict"))
+        self.quiet: Sequence[str] = _checked_kinds(own.get("quiet", ()))
         if schedule := own.get("schedule"):
             schedule = {"cron": schedule} if isinstance(schedule, str) else schedule
             own["schedule"] = with_durations(schedule, "every", "jitter", "catch_up_window")
         if "budget" in own:
             own["budget"] = with_durations(own["budget"], "time")
         super().__init__(function, name, outer | {"workflow": own})
+        self.returns = Returns(f'workflow "{self.name}"', self.output)
+        frames.adopt(function)
         self.takes_context = bool(self._contexts)
         if self.is_generator:
             raise TypeError(f'workflow "{self.name}" is a generator; return its result, and log with ctx.logger')
@@ -125,6 +145,12 @@ class Definition(Tool[..., Any]):
 
     def _problems(self) -> list[str]:
         return [] if self.is_unbound_method else super()._problems()
+
+
+def _checked_kinds(kinds: Sequence[str]) -> Sequence[str]:
+    if isinstance(kinds, str) or not set(kinds) <= set(get_args(Kind)):
+        raise ValueError(f"invalid quiet {kinds!r} of a workflow; use a list of {', '.join(get_args(Kind))}")
+    return kinds
 
 
 class Workflow(Generic[P, R]):

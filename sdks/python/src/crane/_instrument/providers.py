@@ -1,0 +1,41 @@
+"""The providers that the node serves, as a worker last saw them."""
+
+import time
+import weakref
+from contextlib import suppress
+from typing import Any
+from urllib.parse import urlsplit
+
+from pydantic_core import from_json
+
+from .._channel import finish
+from .._errors import Error
+from .._transport import Transport
+from .._workflows.host import Host
+from .._workflows.scope import Scope
+
+Provider = dict[str, Any]
+
+_KEPT_SECONDS = 60
+_LOOK_SECONDS = 2
+
+_known: "weakref.WeakKeyDictionary[Host, tuple[float, list[Provider]]]" = weakref.WeakKeyDictionary()
+
+
+async def listed(host: Host, transport: Transport, deadline: float = float("inf")) -> list[Provider]:
+    """Asks the node, unless it has answered lately. Raises `Error`."""
+    if (known := _known.get(host)) is None or time.monotonic() > known[0]:
+        data, _ = await transport.request("GET", "/proxy", deadline=deadline)
+        known = _known[host] = (time.monotonic() + _KEPT_SECONDS, from_json(data)["providers"])
+    return known[1]
+
+
+def has(scope: Scope, host: str, port: object) -> bool:
+    """Whether a provider is at this address, as far as the node tells at once."""
+    worker = scope.attempt.host
+    with suppress(Error, TimeoutError):
+        for provider in finish(listed(worker, worker.nodes.blocking, time.monotonic() + _LOOK_SECONDS)):
+            url = urlsplit(provider["base_url"])
+            if (url.hostname, str(url.port or (443 if url.scheme == "https" else 80))) == (host.lower(), str(port)):
+                return True
+    return False

@@ -1,0 +1,169 @@
+"""What a step changes outside of its result: in its arguments, in a framework's context, and in context variables.
+
+The first two are stored beside its outcome, and made again wherever the record answers the call.
+"""
+
+import contextvars
+import sys
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from typing import Any
+
+from .._values import encode_plain
+from . import frames, frameworks, shots
+from .identity import Parameters, Unlisted
+from .packing import unpack
+from .scope import Call, Scope
+from .shots import LEAVES, Change, Comparison
+from .warnings import warn
+
+_is_users: dict[contextvars.ContextVar[Any], bool] = {}
+_MOST_VARIABLES = 1000
+_MOST_BESIDE = 16
+
+
+class Watch:
+    """The arguments of one call that its body can change."""
+
+    def __init__(self, call: Call, arguments: dict[str, Any], parameters: Parameters) -> None:
+        self._arguments = arguments
+        self._ignored = parameters.ignored_paths
+        self._what = f"{call.form.what} at {call.place}"
+        self._shots: dict[tuple[str, ...], Any] | None = None
+        self._seen: dict[int, object] = {}
+        self._beside: dict[Call, None] = {}
+        """The calls that have run at the same time, with some of the same objects."""
+        self._last: list[Change] = []
+
+    @staticmethod
+    def of(call: Call, given: Mapping[str, Any], parameters: Parameters) -> "Watch | None":
+        """`None` if no argument can change."""
+        mutable = {
+            name: value
+            for name, value in given.items()
+            if type(value) not in LEAVES and name not in parameters.ignored and not isinstance(value, Unlisted)
+        }
+        return Watch(call, mutable, parameters) if mutable else None
+
+    def begin(self, call: Call) -> None:
+        """Takes the snapshots before the body first runs here, and goes on from where a failed attempt has ended."""
+        attempt = call.scope.attempt
+        if call.id in attempt.record.overlapped:
+            problem = "runs again after a step has recorded changes of the same objects, which may include its own"
+            self._warn(call, f"{problem}; give each its own object, or let it return what it adds")
+        if self._shots is None:
+            self._shots = {}
+            try:
+                self._shots = {at: shots.shoot(value, self._seen) for at, value in self._roots(self._seen)}
+            except Exception as error:
+                self._warn(call, f"has arguments whose changes cannot be seen ({type(error).__name__})")
+            self._make(call)
+        with attempt.host.lock:
+            for other in attempt.bodies:
+                watch = other.watch
+                if watch and len(self._beside) < _MOST_BESIDE and self._shares(watch, call, other):
+                    self._beside[other] = watch._beside[call] = None
+
+    def end(self, scope: Scope) -> None:
+        """Puts the changes since `begin` into the scope of a body that has ended."""
+        call = scope.call
+        assert call
+        comparison = Comparison(self._ignored)
+        try:
+            for at, shot in (self._shots or {}).items():
+                comparison.look(shot, at)
+        except Exception as error:
+            comparison.lost.append(f"its changes cannot be read ({type(error).__name__})")
+        for reason in comparison.lost[:4]:
+            self._warn(call, f"makes a change that a replay will lack: {reason}; return it, or list it in `ignore`")
+        self._last = changes = comparison.changes
+        if changes and not scope.attempt.has_rules:
+            self._warn(call, f"changes {changes[0]['path']}, which this node cannot record; upgrade the node")
+        elif changes:
+            self._check_overlaps(call)
+            running = [other.id for other in self._beside if other in scope.attempt.bodies]
+            scope.changes = encode_plain([changes[0] | {"beside": running}, *changes[1:]] if running else changes)
+
+    def replay(self, call: Call) -> None:
+        """Makes the recorded changes of a call, unless its body has made them here."""
+        if self._shots is None:
+            self._make(call)
+
+    def _make(self, call: Call) -> None:
+        changes, call.changes = call.changes, None
+        for change in changes or ():
+            try:
+                name, *keys = unpack(change["at"])
+                if frameworks.is_context(value := self._arguments[name]):
+                    shots.apply(change, dict(frameworks.state_of(value)), keys)
+                else:
+                    shots.apply(change, self._arguments, [name, *keys])
+            except Exception as error:
+                self._warn(call, f"has changed {change['path']}, which the replay cannot do again ({error!r})")
+
+    def _roots(self, seen: dict[int, object]) -> Iterator[tuple[tuple[str, ...], object]]:
+        for name, value in self._arguments.items():
+            if not frameworks.is_context(value):
+                if not frameworks.is_supplied(value):
+                    yield (name,), value
+                continue
+            for member, state in frameworks.state_of(value):
+                # A view is made for each call, so the object behind it shows who else has the state.
+                if isinstance(state, frameworks.Keyed):
+                    seen[id(state.holder)] = state.holder
+                if f"{name}.{member}" not in self._ignored:
+                    yield (name, member), state
+
+    def _shares(self, watch: "Watch", call: Call, other: Call) -> bool:
+        if watch is self or self._seen.keys().isdisjoint(watch._seen.keys()):
+            return False
+        scope = call.scope
+        while scope.call and scope.call is not other:
+            scope = scope.call.scope
+        return scope.call is None
+
+    def _check_overlaps(self, call: Call) -> None:
+        """Each sees the changes of the other too, so only a different end shows that both have made some."""
+        own = {_place(change): change for change in self._last}
+        for other in self._beside:
+            for theirs in other.watch._last if other.watch else ():
+                mine = own.get(_place(theirs))
+                if mine and any(mine.get(part) != theirs.get(part) for part in ("set", "items", "add", "remove")):
+                    self._warn(
+                        call,
+                        f"and {other.form.what} both change {mine['path']} at the same time, so a replay may see "
+                        "other values between their ends; let them return what they add, or call them in turn",
+                    )
+
+    def _warn(self, call: Call, text: str) -> None:
+        warn(call.scope, "unrecorded_change", f"{self._what} {text}", call.step)
+
+
+def _place(change: Change) -> bytes:
+    """Two steps may have different names for one parameter."""
+    return encode_plain(change["at"][1:])
+
+
+def check_variables(call: Call, before: contextvars.Context) -> None:
+    """Warns if a body leaves a context variable of the user's code changed. Libraries keep caches in theirs."""
+    for variable, value in contextvars.copy_context().items():
+        if before.get(variable, before) is not value and _belongs_to_user(variable):
+            message = (
+                f"{call.form.what} at {call.place} leaves the context variable {variable.name} changed, which its "
+                "caller does not see in a replay; return the value, and set the variable in the workflow"
+            )
+            warn(call.scope, "unrecorded_change", message, call.step)
+
+
+def _belongs_to_user(variable: contextvars.ContextVar[Any]) -> bool:
+    if (known := _is_users.get(variable)) is not None:
+        return known
+    owners: list[bool] = []
+    for module in list(sys.modules.values()):
+        with suppress(Exception):
+            if any(value is variable for value in list(vars(module).values())):
+                owners.append(frames.is_users(module))
+    known = bool(owners) and all(owners)
+    if len(_is_users) < _MOST_VARIABLES:
+        _is_users[variable] = known
+    return known
