@@ -18,6 +18,8 @@ class Model(ThreadingHTTPServer):
         self.requests: list[dict[str, Any]] = []
         self.midway: Callable[[], object] = lambda: None
         """Called between the two pieces of an answer."""
+        self.before_end: Callable[[Any], object] = lambda _: None
+        """Called after that, with the prompt."""
         threading.Thread(target=self.serve_forever, args=[0.05], daemon=True).start()
 
     def server_close(self) -> None:
@@ -42,6 +44,7 @@ class _Handler(BaseHTTPRequestHandler):
             else:
                 self.send({"content": "said "})
                 model.midway()
+                model.before_end(last["content"])
                 self.send({"content": last["content"] if isinstance(last["content"], str) else "parts"}, "stop")
             self.wfile.write(b"data: [DONE]\n\n")
 

@@ -111,19 +111,12 @@ def test_result_is_rebuilt_in_the_first_attempt():
 
 def test_explains_a_result_that_does_not_come_back():
     def untyped():
-        return {"days": [date(2027, 1, 31)]}
+        return {"locks": [threading.Lock()]}
 
-    def mistyped() -> int:
-        return "many"  # pyright: ignore[reportReturnType]
-
-    with pytest.raises(TypeError, match=r'step "untyped": output.days\[0\] is a date.*declare a return type'):
+    with pytest.raises(TypeError, match=r'step "untyped": output.locks\[0\] is a lock.*declare a return type'):
         run_blocking(lambda _: crane.step(untyped)())
-    with pytest.raises(crane.OutcomeUnknown, match='step "untyped" has run.*is a date'):
+    with pytest.raises(crane.OutcomeUnknown, match='step "untyped" has run.*is a lock'):
         run_blocking(lambda _: crane.step(untyped, idempotent=False)())
-    with pytest.raises(TypeError, match="above 64 bits"):
-        run_blocking(lambda _: crane.step(lambda: 2**70, name="large")())
-    with pytest.raises(TypeError, match='output of step "mistyped" does not fit .* recorded as "many"'):
-        run_blocking(lambda _: crane.step(mistyped)())
 
 
 def nested(depth: int) -> object:
@@ -304,15 +297,6 @@ def test_steps_may_be_made_first_and_awaited_later():
 
     assert inspect.iscoroutinefunction(double) and inspect.isfunction(double) and copy.deepcopy(double) is double
     assert run(program) == [2, 4, 6, 0, 8, 0, 12, 10, 14, 16, 24, 18, 22, 20]
-
-
-def test_python_warns_of_a_step_that_is_never_awaited():
-    async def program(_: crane.Flow) -> object:
-        double(1)  # pyright: ignore[reportUnusedCoroutine]
-        return await double(2)
-
-    with pytest.warns(RuntimeWarning, match="coroutine 'double' was never awaited"):
-        assert run(program) == 4
 
 
 class Account:

@@ -127,7 +127,7 @@ def own_traceback(error: BaseException) -> TracebackType | None:
 
 
 def _own_class(cls: type[BaseException]) -> type[BaseException]:
-    return cls.__bases__[1] if issubclass(cls, _StandIn) else cls
+    return cls.__bases__[-1] if _StandIn in cls.__bases__ else cls
 
 
 def _name(cls: type[BaseException]) -> str:
@@ -151,6 +151,8 @@ def _group(error: BaseException, inside: list[BaseException], room: int) -> dict
     """If not all members fit, one of each class comes first, and they lose their details."""
     firsts = {type(one): one for one in reversed(inside)}
     title = str(getattr(error, "message", ""))[:200]
+    # Members may be one object many times.
+    inside = [*{id(one): one for one in inside}.values()] if len(inside) > 100 else inside
     written: dict[int, dict[str, Any]] = {}
     for is_whole in (True, False):
         written, left = {}, room - len(encode(title)) - 100
@@ -159,7 +161,7 @@ def _group(error: BaseException, inside: list[BaseException], room: int) -> dict
             member["data"] = _data(one, left // 2) if is_whole or members(one) else {}  # pyright: ignore[reportArgumentType]
             if id(one) not in written and (left := left - len(encode(member)) - 1) >= 0:
                 written[id(one)] = member
-        if len(written) == len(inside):
+        if len(written) == len({id(one) for one in inside}):
             break
     return {"title": title, "members": [written[id(one)] for one in inside if id(one) in written]}
 

@@ -144,7 +144,7 @@ class Relay:
             await self._check_scope()
 
     def _begin(self, body: bytes, id: str) -> str | None:
-        """Gives the request its place in the scope. Returns the id of an equal one that may not have reached the node."""
+        """Gives the request its place in the scope. Returns the id of an equal one that may still be on its way."""
         attempt = self._scope.attempt
         with self._host.lock:
             self._traffic = Traffic.of(attempt)

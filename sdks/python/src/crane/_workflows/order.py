@@ -86,11 +86,11 @@ class Order:
     @property
     def is_contended(self) -> bool:
         """Whether something else that is recorded could reach the scope now."""
-        return bool(self.scope.open or self.requests or self._noted or self._waiting)
+        return bool(self.requests) or self._has_others()
 
     def is_alone(self, request: int) -> bool:
         """Whether the answer to a request has nothing to race with."""
-        return not (self.scope.open or self._noted or self._waiting) and self.requests <= {request}
+        return self.requests <= {request} and not self._has_others()
 
     @property
     def is_replaying(self) -> bool:
@@ -187,6 +187,11 @@ class Order:
             record.update(value := {"id": id, "value": rows})
             values.append(to_json(value | {"parent": self.scope.id} if self.scope.id else value))
         return values
+
+    def _has_others(self) -> bool:
+        """A function that is watched may still be running on what it has got last."""
+        attempt = self.scope.attempt
+        return bool(self.scope.open or self._noted or self._waiting) or attempt in attempt.host.turns.watched
 
     def _load(self, rows: list[list[Any]], record: Record) -> None:
         for row in rows:

@@ -23,7 +23,7 @@ LONGEST_SECONDS = 3600.0
 """A timer that is further away does not keep a function in memory."""
 
 _ADVICE = "use ctx.sleep, or the `timeout` of a wait or a step"
-# The name and the place of the user's code that has made a task of nothing but asyncio, such as `create_task(sleep(5))`.
+# The name and the place of the user's code behind a task of nothing but asyncio, such as `create_task(sleep(5))`.
 _makers: "weakref.WeakKeyDictionary[Any, tuple[str, str]]" = weakref.WeakKeyDictionary()
 
 
@@ -138,11 +138,12 @@ def _patch(cls: Any, name: str) -> None:
 
     @functools.wraps(create)
     def create_task(loop: Any, coroutine: Any, **options: Any) -> Any:
+        task = create(loop, coroutine, **options)
         if current.get() is not None:
             frame: FrameType | None = getattr(coroutine, "cr_frame", None)
             if frame and frames.owner_of(frame) == "python" and (maker := _setter(frames.caller(1), loop)):
-                _makers[coroutine] = maker
-        return create(loop, coroutine, **options)
+                _makers[task] = maker
+        return task
 
     setattr(cls, name, call)
     cls.create_task = create_task
@@ -157,5 +158,5 @@ def _setter(frame: FrameType, loop: asyncio.AbstractEventLoop) -> tuple[str, str
         if (owner := frames.owner_of(one)) != "python":
             return (one.f_code.co_name, frames.place(one)) if owner == "user" else None
         if one is first:
-            return _makers.get(coroutine)
+            return _makers.get(task)
     return None

@@ -3,6 +3,7 @@
 import asyncio
 import dis
 import functools
+import gc
 import warnings
 from collections.abc import Coroutine, Generator
 from dataclasses import dataclass
@@ -82,10 +83,13 @@ class Wait(Coroutine[Any, Any, Any]):
 def install() -> None:
     """Hears of each coroutine that is freed without having started, before Python warns of it."""
     tell_python = vars(warnings)["_warn_unawaited_coroutine"]
+    # The collector frees what any run has left behind, in the midst of whichever runs then.
+    phases = ["stop"]
+    gc.callbacks.append(lambda phase, _: phases.__setitem__(0, phase))
 
     def dropped(coroutine: Any) -> None:
         scope, frame = current.get(), frames.caller(0).f_back
-        if scope and frame and not scope.is_closed and coroutine.cr_code in watched:
+        if scope and frame and not scope.is_closed and phases[0] == "stop" and coroutine.cr_code in watched:
             _report(scope, coroutine, frame)
         else:
             tell_python(coroutine)

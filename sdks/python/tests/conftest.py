@@ -1,0 +1,3 @@
+from replays import model, way
+
+__all__ = ["model", "way"]

@@ -1,0 +1,147 @@
+"""Timers of the language and answers of models come at the same places in a replay."""
+
+import asyncio
+import json
+import threading
+from typing import Any
+
+import httpx
+import pytest
+from replays import Way, attempts, effect, effects, pause
+from scripted_model import Model
+
+import crane
+from crane._workflows import timers, upkeep
+
+
+@pytest.fixture(autouse=True)
+def impatient(monkeypatch: pytest.MonkeyPatch):
+    monkeypatch.setattr(upkeep, "WAITS_SECONDS", 0.05)
+    crane.instrument()
+
+
+async def in_task(wait: Any, seconds: float):
+    return await asyncio.create_task(asyncio.wait_for(wait, seconds))
+
+
+@pytest.mark.parametrize("limit", [asyncio.wait_for, in_task])
+def test_timer_keeps_the_function_in_memory_and_its_wait_stays_cancelled(way: Way, limit: Any):
+    async def program(ctx: crane.Flow):
+        with pytest.raises(asyncio.TimeoutError):
+            # A replay that waited for this timer would not end.
+            await limit(ctx.signal("accepted"), 3000 if effects else 0.5)
+        return await effect("expired")
+
+    seen = way.check(program, "expired", "expired")
+    assert sum(event.type == "step_waiting" for event in way.server.client().events(seen.run.run_id)) == 1
+
+
+def test_timer_that_has_won_wins_again(way: Way):
+    fell_back = threading.Event()
+
+    @crane.step
+    async def quote() -> int:
+        await asyncio.to_thread(fell_back.wait)
+        return 7
+
+    async def program(ctx: crane.Flow):
+        task = asyncio.ensure_future(quote())
+        try:
+            await effect(f"bought at {await asyncio.wait_for(asyncio.shield(task), 0.05)}")
+        except asyncio.TimeoutError:
+            await effect("fell back")
+        fell_back.set()
+        return [await task, pause()]
+
+    way.check(program, [7, None], "fell back")
+
+
+def test_timer_fires_behind_the_ends_that_came_before_it(way: Way):
+    async def talk(ctx: crane.Flow, said: list[str]):
+        said += [await effect("a"), await effect("b")]
+        await ctx.signal("never")
+
+    async def program(ctx: crane.Flow):
+        said: list[str] = []
+        task = asyncio.create_task(talk(ctx, said))
+        while len(said) < 2:
+            await asyncio.sleep(0.02)
+        task.cancel()
+        return await effect("".join(said))
+
+    way.check(program, "ab", "a", "b", "ab")
+
+
+def test_replay_without_the_timer_is_held(way: Way):
+    async def program(ctx: crane.Flow):
+        if len(attempts) == 1:
+            with pytest.raises(asyncio.TimeoutError):
+                await asyncio.wait_for(ctx.signal("accepted"), 0.05)
+            await ctx.signal("deployed")
+        return await effect("shipped")
+
+    handle = way.start(program)
+    client = way.server.client()
+    for event in client.events(handle):
+        if event.type == "code_suspended":
+            break
+    handle.signal("deployed")
+    assert "sets no such timer" in json.dumps(way.server.question(handle).model_dump(mode="json")) and not effects
+    way.server.answer(handle, "repeat")
+    assert way.end(handle).result == "shipped"
+
+
+@pytest.mark.parametrize(("file", "warns"), [(__file__, ["local_timer"]), ("/site-packages/agent.py", [])])
+def test_far_timer_and_one_of_a_package_are_dropped(way: Way, file: str, warns: list[str]):
+    package: dict[str, Any] = {"__name__": "agent", "asyncio": asyncio}
+    exec(compile("async def limit(wait, seconds): return await asyncio.wait_for(wait, seconds)", file, "exec"), package)
+
+    async def program(ctx: crane.Flow):
+        return await package["limit"](ctx.signal("go", int), timers.LONGEST_SECONDS + 60 if warns else 45)
+
+    handle = way.start(program)
+    next(event for event in way.server.client().events(handle) if event.type == "code_suspended")
+    handle.signal("go", 1)
+    seen = way.end(handle)
+    assert (seen.result, list(seen.warnings)) == (1, warns)
+
+
+async def by_httpx(url: str, body: object) -> str:
+    async with httpx.AsyncClient(verify=False) as client, client.stream("POST", url, json=body) as response:
+        lines: list[str] = []
+        async for line in response.aiter_lines():
+            if "[DONE]" in line:
+                break
+            lines.append(line)
+        return "\n".join(lines)
+
+
+async def by_aiohttp(url: str, body: object) -> str:
+    import aiohttp
+
+    async with aiohttp.ClientSession() as session, session.post(url, json=body, raise_for_status=True) as response:
+        return "".join([line.decode() async for line in response.content])
+
+
+@pytest.mark.parametrize("post", [by_httpx, by_aiohttp])
+def test_answers_of_models_come_in_their_recorded_order(way: Way, model: Model, post: Any):
+    may_end = {name: threading.Event() for name in "abc"}
+    may_end["c"].set()
+    model.requests.clear()
+    model.before_end = lambda prompt: may_end[prompt].wait()
+
+    async def ask(prompt: str) -> str:
+        body = {"model": "m", "stream": True, "messages": [{"role": "user", "content": prompt}]}
+        assert "said " in await post(f"{model.url}/chat/completions", body)
+        return prompt
+
+    async def program(_: object):
+        order = ""
+        for answer in asyncio.as_completed([asyncio.create_task(ask(prompt)) for prompt in "abc"]):
+            order += await answer
+            may_end["b" if len(order) == 1 else "a"].set()
+        await effect(order)
+        return order
+
+    way.check(program, "cba", "cba")
+    assert len(model.requests) == 3
