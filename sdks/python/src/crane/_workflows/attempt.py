@@ -20,7 +20,7 @@ from .._values import encode
 from . import arrivals, origins
 from .order import Arrival, Order, value_id
 from .outbox import Entry, Outbox, Result
-from .record import Item, Record
+from .record import RULES, Item, Record
 from .scope import Abandoned, Call, Scope
 from .traffic import Traffic
 
@@ -75,7 +75,8 @@ class Attempt:
         """Whether it has gone beyond its record."""
         self.has_withheld = False
         """Whether a worker that stops has kept a call from being sent."""
-        self._remembered: list[bytes] = []
+        self.remembered: list[bytes] = []
+        """Values of the SDK's own, which are stored with the next call."""
         self._end: bytes | None = None
         self._woken: threading.Condition | None = None
 
@@ -86,15 +87,10 @@ class Attempt:
 
     def open_record(self) -> None:
         """Takes note of a record that is complete, before the function runs."""
-        if rules := self.record.read_rules():
-            self.remember("rules", rules)
+        if not self.record.read_rules():
+            self.remembered.append(b'{"id":"rules","value":{"version":%d,"older":%d}}' % (RULES, self.record.older))
         if self.record.has_notes:
             self.order_of(self.root)
-
-    def remember(self, id: str, value: object) -> None:
-        """Has a value of the SDK's own stored with the next call."""
-        self.record.values[id] = value
-        self._remembered.append(to_json({"id": id, "value": value}))
 
     def order_of(self, scope: Scope) -> Order:
         """That of an open scope, which is made at the first need."""
@@ -361,9 +357,9 @@ class Attempt:
         else:
             self.is_live = self.is_live or not call.is_sent
             self.outbox.calls[call] = None
-            if self._remembered:
-                self.outbox.values += self._remembered
-                self._remembered.clear()
+            if self.remembered:
+                self.outbox.values += self.remembered
+                self.remembered.clear()
             if self.orders:
                 arrivals.flush(self)
 

@@ -146,6 +146,10 @@ def result(call: Call) -> Any:
     """What a settled call returns or raises."""
     if call.changes and call.watch:
         call.watch.replay(call)
+    if kept := call.read_back:
+        call.read_back = None
+        if kept[0] is call.output:
+            return kept[1]
     if call.output is not None:
         return call.returns.take(call, call.output)
     if call.error is None:

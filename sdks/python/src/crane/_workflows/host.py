@@ -5,9 +5,9 @@ import contextvars
 import logging
 import threading
 import time
-from collections.abc import Callable, Generator, Mapping
+from collections.abc import Callable, Mapping
 from concurrent.futures import Future
-from contextlib import contextmanager, suppress
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Protocol
 
@@ -211,13 +211,12 @@ class Host:
                 )
                 log.warning(f"workflow %s of run %s {problem}", workflow, attempt.task["run_id"], name)
 
-    @contextmanager
-    def batching(self) -> Generator[None, None, None]:
-        """Takes the lock for many changes, after which the loop is woken and the session is told only once."""
+    def batch(self, action: Callable[..., object], *args: Any) -> None:
+        """Calls an action under the lock. After its changes, the loop is woken and the session is told only once."""
         with self.lock:
             self._is_batching = True
             try:
-                yield
+                action(*args)
             finally:
                 self._is_batching = False
                 if not (is_on_loop := running_loop() is self.loop):
@@ -289,12 +288,12 @@ class Host:
                 with self.lock:
                     self._has_work.wait_for(lambda: self.functions or self._is_closed or self._ended)
                 time.sleep(_TICK_SECONDS)
-                with self.batching():
-                    self._tick(time.monotonic())
+                self.batch(self._tick)
         except Exception as error:
             self.fail(error)
 
-    def _tick(self, now: float) -> None:
+    def _tick(self) -> None:
+        now = time.monotonic()
         self.link.tick(now)
         quiet = [function for function in list(self.functions.values()) if upkeep.tend(function, now)]
         if self.is_draining:

@@ -130,12 +130,14 @@ class Link:
     def _on_readable(self, lane: Lane) -> None:
         """Takes the lock."""
         try:
-            with self._host.batching():
-                if lane in self._lanes:
-                    self._receive(lane)
-                    self._use_lane()
+            self._host.batch(self._read_lane, lane)
         except Exception as error:
             self._host.fail(error)
+
+    def _read_lane(self, lane: Lane) -> None:
+        if lane in self._lanes:
+            self._receive(lane)
+            self._use_lane()
 
     def _receive(self, lane: Lane) -> None:
         try:
@@ -223,9 +225,7 @@ class Link:
                 connection = Connection(self._nodes.current)
             try:
                 replies = _exchange(connection, body, len(batch))
-                with self._host.batching():
-                    self._apply(batch, replies)
-                    self._offer_lane(connection)
+                self._host.batch(self._accept, connection, batch, replies)
                 self._nodes.succeeded()
                 break
             except Error as error:
@@ -237,6 +237,10 @@ class Link:
                 time.sleep(max(pause, backoff(failures - 1)) if failures else pause)
                 failures += 1
         return connection
+
+    def _accept(self, connection: Connection, batch: Batch, replies: list[dict[str, Any]]) -> None:
+        self._apply(batch, replies)
+        self._offer_lane(connection)
 
     def _isolate(self, connection: Connection, batch: Batch, error: ApiError) -> Connection:
         """One function's invalid entry must not fail those of the others."""

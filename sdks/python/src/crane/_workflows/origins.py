@@ -11,6 +11,7 @@ from hashlib import blake2b
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
+from .._values import encode
 from .scope import Call
 from .warnings import warn
 
@@ -33,6 +34,7 @@ class Origin:
         self.place = f"{code.co_filename}:{code.co_firstlineno}" if code else self.text
         self.key = f"origin:{name if name.isascii() and len(name) < 80 else _short(name)}"
         """The id of the value for its name."""
+        self.value = encode({"id": self.key, "value": self.text})
         self.namesakes = _loaded.setdefault(name, set())
         """The origins of all loaded functions of that name."""
         self.namesakes.add(self.text)
@@ -63,11 +65,15 @@ def free_id(attempt: "Attempt", call: Call, origin: Origin) -> str:
 def note(attempt: "Attempt", call: Call, origin: Origin) -> None:
     """Has the origin of a call stored, unless the record has the call, or implies the origin."""
     record = attempt.record
-    if call.id in record.unreached or _recorded(attempt, call.id, origin) == origin.text:
+    if call.id in record.unreached:
         return
     # A value for the name would also speak for the calls of an earlier release.
-    is_first = origin.key not in record.values and not record.older
-    attempt.remember(origin.key if is_first else f"origin:{call.id}", origin.text)
+    if origin.key not in record.values and not record.older:
+        record.values[origin.key] = origin.text
+        attempt.remembered.append(origin.value)
+    elif _recorded(attempt, call.id, origin) != origin.text:
+        record.values[id := f"origin:{call.id}"] = origin.text
+        attempt.remembered.append(encode({"id": id, "value": origin.text}))
 
 
 def without_namesakes(attempt: "Attempt", calls: list[Call], unreached: list[str]) -> list[str]:

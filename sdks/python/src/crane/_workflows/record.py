@@ -39,13 +39,13 @@ class Record:
         """Whether the function repeats what it has done under the first rules, and so must behave as it did then."""
         return self.made < self.older
 
-    def read_rules(self) -> dict[str, int] | None:
-        """Reads the value `rules` of a complete record. If there is none, returns the one that it should get."""
+    def read_rules(self) -> bool:
+        """Finds the old ground of a complete record. Returns whether the record has the value `rules`."""
         if noted := self.values.get("rules"):
             self.older = noted["older"]
-            return None
-        self.older = sum(not item.get("parent") for item in self.unreached.values())
-        return {"version": RULES, "older": self.older}
+        elif self.unreached:
+            self.older = sum(not item.get("parent") for item in self.unreached.values())
+        return bool(noted)
 
     def update(self, item: Item) -> None:
         """Takes the newest state of a call or a value."""

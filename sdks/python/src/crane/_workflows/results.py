@@ -41,8 +41,12 @@ class OfStep(Lenient):
     """The output of a step, which is compared with what comes back."""
 
     def keep(self, call: Call, value: object) -> bytes:
-        if type(value) in self.exact:
-            return encode_plain(value)
+        if (kind := type(value)) in self.exact:
+            data = encode_plain(value)
+            # Other text may have had surrogates.
+            if kind is not str or data.isascii():
+                call.read_back = (data, value)
+            return data
         if self.output is None:
             return self._keep_untyped(call, value)
         try:
@@ -66,10 +70,6 @@ class OfStep(Lenient):
         return data
 
     def take(self, call: Call, data: bytes) -> Any:
-        if kept := call.read_back:
-            call.read_back = None
-            if kept[0] is data:
-                return kept[1]
         if not data.startswith(_PACKED):
             return super().take(call, data)
         try:

@@ -8,7 +8,7 @@ import functools
 import time
 import weakref
 from collections.abc import Callable
-from types import FrameType
+from types import CoroutineType, FrameType
 from typing import TYPE_CHECKING, Any
 
 from . import frames
@@ -23,6 +23,7 @@ LONGEST_SECONDS = 3600.0
 """A timer that is further away does not keep a function in memory."""
 
 _ADVICE = "use ctx.sleep, or the `timeout` of a wait or a step"
+_TIMED = {function.__code__.co_filename for function in (asyncio.sleep, asyncio.wait, asyncio.wait_for)}
 # The name and the place of the user's code behind a task of nothing but asyncio, such as `create_task(sleep(5))`.
 _makers: "weakref.WeakKeyDictionary[Any, tuple[str, str]]" = weakref.WeakKeyDictionary()
 
@@ -139,9 +140,8 @@ def _patch(cls: Any, name: str) -> None:
     @functools.wraps(create)
     def create_task(loop: Any, coroutine: Any, **options: Any) -> Any:
         task = create(loop, coroutine, **options)
-        if current.get() is not None:
-            frame: FrameType | None = getattr(coroutine, "cr_frame", None)
-            if frame and frames.owner_of(frame) == "python" and (maker := _setter(frames.caller(1), loop)):
+        if type(coroutine) is CoroutineType and coroutine.cr_code.co_filename in _TIMED and current.get():
+            if maker := _setter(frames.caller(1), loop):
                 _makers[task] = maker
         return task
 
