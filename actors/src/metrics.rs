@@ -18,6 +18,7 @@ pub(crate) mod models;
 pub(crate) mod planner;
 pub(crate) mod tasks;
 mod tools;
+mod warnings;
 
 use crane_core::budget::BudgetKind;
 use crane_core::event::{Event, WaitKind};
@@ -181,6 +182,7 @@ pub(crate) struct RuntimeMetrics {
     /// Local calls of workflows.
     pub(crate) local_steps: StepCounts,
     pub(crate) entries: tasks::EntryCounts,
+    warnings: warnings::WarningCounts,
     unfinished: [Gauge; 3],
     /// Open waits by kind: how many, and the age of the oldest.
     waits: [(Gauge, Gauge); WaitKind::ANSWERABLE.len()],
@@ -223,6 +225,7 @@ impl RuntimeMetrics {
             unknown_tool: StepCounts::new(UNKNOWN_TOOL),
             local_steps: StepCounts::new(LOCAL_STEPS),
             entries: tasks::EntryCounts::new(),
+            warnings: warnings::WarningCounts::new(),
             unfinished: UNFINISHED
                 .map(|status| gauge!("crane_runs_active", "state" => status.as_str())),
             waits: WaitKind::ANSWERABLE.map(|kind| {
@@ -273,7 +276,10 @@ impl RuntimeMetrics {
                 Event::RunCompleted { .. } => 0,
                 Event::RunFailed { .. } => 1,
                 Event::RunCancelled => 2,
-                _ => continue,
+                other => {
+                    self.warnings.count(&other.warnings());
+                    continue;
+                }
             };
             let took = record.at.since(created_at);
             let (count, duration) = &self.finished[ended];

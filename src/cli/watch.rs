@@ -172,12 +172,15 @@ pub(super) fn report(run: &Run, json: Option<&Json>, target: &Target) -> Result<
         (None, Some(result)) => output::print_json(&result.to_value())?,
         (None, None) => {}
     }
+    for caveat in output::caveats::of(run) {
+        output::note(&caveat);
+    }
     advise(run, target, None);
     Ok(code_of(run))
 }
 
-/// Prints the caveats of a run, the calls whose outcome is unknown, and how to continue if it has failed or was
-/// cancelled. `fork` is a fork that is known to repeat those calls.
+/// Prints the calls of a run whose outcome is unknown, and how to continue if it has failed or was cancelled. `fork` is
+/// a fork that is known to repeat those calls.
 pub(super) fn advise(run: &Run, target: &Target, fork: Option<(RunId, RunStatus)>) {
     let mut option = target.option_with_workers();
     if has_workflow(run) && matches!(target, Target::Data(_, work) if work.commands.is_empty()) {
@@ -188,9 +191,6 @@ pub(super) fn advise(run: &Run, target: &Target, fork: Option<(RunId, RunStatus)
     let is_hopeless = run.failure == Some(FailureReason::Planning);
     let can_retry =
         matches!(run.status(), RunStatus::Failed | RunStatus::Cancelled) && !is_hopeless;
-    for caveat in output::caveats::of(run) {
-        output::note(&caveat);
-    }
     print_unknown_calls(run, can_retry);
     if let Some((id, status)) = fork {
         output::note(&format!(

@@ -27,7 +27,7 @@ pub(super) fn of(run: &Run, record: &Record, paint: Paint) -> Option<String> {
         Event::CodeSuspended { resumes: false, .. } => {
             paint.dim("suspended until one of its calls ends")
         }
-        Event::CallsUnmatched { steps } => format!(
+        Event::CallsUnmatched { steps, .. } => format!(
             "{} without its recorded {}",
             paint.warn("ends"),
             unmatched(steps)

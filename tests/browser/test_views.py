@@ -22,7 +22,7 @@ def test_a_proxied_call_shows_like_one_of_an_agent(browser: Browser, node: Node,
     assert all(part in messages for part in ("Be brief.", "<b>order</b>", "orders {}", "You have no orders."))
 
     browser.open(f"{node.url}/#/runs/{run}")
-    browser.see(".unrecorded", "orders")
+    browser.see(".warning", "orders")
     browser.see("#side .message", "You have no orders.")
     browser.click("#timeline .step", "model.2")
     for selector, text in [("dd", model), ("dd", "25 out"), ("dd", cost), (".message", "<b>order</b>")]:

@@ -196,7 +196,7 @@ impl Tail {
         let mut records: Vec<Record> = piece.cloned().collect();
         let values = records
             .iter_mut()
-            .filter_map(|record| record.event.value_mut())
+            .filter_map(|record| record.event.shown_value_mut())
             .collect();
         self.services.payloads.show(values, &mut budget).await?;
         self.ready.drain(..records.len());

@@ -25,6 +25,10 @@ const COUNTERS: &[(&str, &str)] = &[
         "Entries of the functions of workflows, by the status of their answers.",
     ),
     (
+        "crane_run_warnings_total",
+        "Warnings that runs have recorded, with their repeats, by kind.",
+    ),
+    (
         "crane_schedule_skipped_total",
         "Ticks of schedules that got no run, by reason.",
     ),

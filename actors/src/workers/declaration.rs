@@ -102,6 +102,7 @@ impl Tool for ToolRecord {
                 strict: workflow.strict,
                 budget: workflow.budget.clone(),
                 timeout: workflow.timeout.clone(),
+                quiet: workflow.quiet.clone(),
             }),
             ..ToolSpec::new(
                 self.name.as_str(),

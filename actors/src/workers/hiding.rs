@@ -13,6 +13,14 @@ use crate::secrets::Secrets;
 pub(super) fn hide_in(secrets: &Secrets, entry: &mut Entry) {
     for result in &mut entry.results {
         result.is_changed = hide_end(secrets, &mut result.output, &mut result.error);
+        result.is_changed |= hide_changes(secrets, &mut result.changes);
+    }
+    let messages = entry
+        .warnings
+        .iter_mut()
+        .map(|warning| &mut warning.message);
+    for text in messages.chain(entry.missed.iter_mut().map(|missed| &mut missed.reason)) {
+        *text = secrets.mask_text(text.to_string()).into();
     }
     for recorded in &mut entry.values {
         let text = || Json::from_value(&recorded.value.as_str().into());
@@ -56,11 +64,8 @@ fn hide_end(secrets: &Secrets, output: &mut Option<Json>, error: &mut Option<Rai
     let Some(sent) = output.take() else {
         return false;
     };
-    match exact(&sent) {
-        Ok(written) => {
-            let is_rewritten = written != sent && loses_something(sent.as_str());
-            let hidden = secrets.mask_json(written.clone(), &[]);
-            let is_changed = is_rewritten || hidden != written;
+    match hide_value(secrets, &sent) {
+        Ok((hidden, is_changed)) => {
             *output = Some(hidden);
             is_changed
         }
@@ -73,6 +78,25 @@ fn hide_end(secrets: &Secrets, output: &mut Option<Json>, error: &mut Option<Rai
             true
         }
     }
+}
+
+/// The same for changes. Those that cannot be stored become `null`, about which the run warns.
+fn hide_changes(secrets: &Secrets, changes: &mut Option<Json>) -> bool {
+    let Some(sent) = changes else {
+        return false;
+    };
+    let (hidden, is_changed) = hide_value(secrets, sent).unwrap_or_else(|_| (Json::null(), false));
+    *sent = hidden;
+    is_changed
+}
+
+/// A value as it is stored, and whether that is another one.
+fn hide_value(secrets: &Secrets, sent: &Json) -> serde_json::Result<(Json, bool)> {
+    let written = exact(sent)?;
+    let is_rewritten = written != *sent && loses_something(sent.as_str());
+    let hidden = secrets.mask_json(written.clone(), &[]);
+    let is_changed = is_rewritten || hidden != written;
+    Ok((hidden, is_changed))
 }
 
 /// The input of a local call is only shown. That of any other call is what its target gets, so it stays as it is.

@@ -39,7 +39,7 @@ impl Sweeper {
         if task.id.attempt != start.attempt {
             return;
         }
-        let (id, mut content) = (task.id, content_of(run, &start));
+        let (id, mut content) = (task.id, content_of(services, run, &start));
         // A later attempt is recorded at once, so that crashes in a row do not poison a step that only waits.
         if services.admission.slots.is_short() || id.attempt.0 > 1 {
             task.due = task.since;
@@ -179,7 +179,7 @@ impl Sweeper {
                     Ok(None) => break,
                     Ok(Some(mut start)) => {
                         run.drop_large_payloads();
-                        let mut content = content_of(&run, &start);
+                        let mut content = content_of(&self.services, &run, &start);
                         let is_plain = start.secrets.is_empty() && start.links.is_empty();
                         if !is_plain
                             && let Some(large) = LargeInput::take(&self.services, &run, &mut start)
@@ -288,7 +288,7 @@ fn surviving(
     (task.is_recorded || services.tasks.tool(&task.tool).is_some_and(is_once)).then_some(task)
 }
 
-fn content_of(run: &Run, start: &StartStep) -> TaskContent {
+fn content_of(services: &Services, run: &Run, start: &StartStep) -> TaskContent {
     let origin = Origin {
         run: run.id,
         step: start.address.clone(),
@@ -316,6 +316,10 @@ fn content_of(run: &Run, start: &StartStep) -> TaskContent {
             is_recorded: run.has_record(start.step),
             labels: labels.clone(),
             replay_of: run.replayed_id(),
+            rules: Some(crane_core::workflow::RULES),
+            tenant_label: (services.tenants.label())
+                .filter(|_| !services.tenants.of(&labels).is_default())
+                .map(str::to_owned),
         }),
         called_by: run.called_by(start.step),
         labels,

@@ -226,6 +226,12 @@ pub struct GivenFunction {
     /// In a replay, the id of its source.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replay_of: Option<crane_core::RunId>,
+    /// The [rules](crane_core::workflow::RULES) of the run's owner; `None` from an earlier release.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rules: Option<u32>,
+    /// The name of the label that has the run's tenant, if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tenant_label: Option<String>,
 }
 
 /// Entries of one worker's functions.

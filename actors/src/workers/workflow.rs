@@ -25,6 +25,9 @@ pub struct Workflow {
     /// Which webhooks start it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hook: Option<Value>,
+    /// The kinds of warnings that its runs do not get.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub quiet: Vec<String>,
 }
 
 impl Workflow {

@@ -3,7 +3,7 @@
 import { evaluationLink, here, param, runLink } from "../address.js";
 import { follow, list, listRuns, may, query } from "../api.js";
 import { h, patch } from "../dom.js";
-import { ESTIMATED, cut, dollars, duration, number, sum, waiting } from "../format.js";
+import { ESTIMATED, count, cut, dollars, duration, number, sum, waiting } from "../format.js";
 import { elapsed, isEvaluation } from "../model.js";
 import { paced, poll, sleep } from "../pace.js";
 import { evaluateButton } from "../parts/evaluate.js";
@@ -60,6 +60,11 @@ function cost({ usd, estimated }) {
   return estimated && usd != null ? h("abbr", { title: ESTIMATED }, `≈ ${dollars(usd)}`) : dollars(usd);
 }
 
+function warningMark(warnings) {
+  const title = [...new Set(warnings.map(({ kind }) => kind))].join(", ");
+  return h("span.badge.warned", { "data-status": "waiting", title }, count(warnings.length, "warning"));
+}
+
 /** What a run was asked, and what came of it. Without either, its id tells it from others. */
 function gist({ run_id: id, preview: { input, result } = {}, error, waiting_for: wait }) {
   const why = error ?? (wait && waiting(wait));
@@ -81,7 +86,7 @@ class RunList {
   counts = {};
 
   constructor(root, filter, signal) {
-    const { text, content, tool, plan, since, label, score, parent } = filter;
+    const { text, content, tool, warnings, plan, since, label, score, parent } = filter;
     const before = param("before");
     Object.assign(this, { root, filter, before });
     this.load = paced(signal, 2000, () => this.read(signal));
@@ -89,7 +94,7 @@ class RunList {
     // A search has no exact counts.
     const recount = paced(signal, 3000, async () => {
       const start = performance.now();
-      for (const status of text || content || tool ? [] : STATUSES) {
+      for (const status of text || content || tool || warnings ? [] : STATUSES) {
         this.counts[status] = (
           await list(`/runs${query({ view: "summary", limit: 1, status, since, label, parent, plan, score })}`, signal)
         ).total;
@@ -122,11 +127,12 @@ class RunList {
   }
 
   matches(run) {
-    const { status, retrying, paused, since } = this.filter;
+    const { status, retrying, paused, warnings, since } = this.filter;
     return (
       (!status || status.split(",").includes(run.status)) &&
       (!retrying || retrying === String(run.retrying > 0)) &&
       (!paused || paused === String(run.waiting_for?.kind === "paused")) &&
+      (!warnings || warnings === String("warnings" in run)) &&
       run.created_at >= since
     );
   }
@@ -198,8 +204,8 @@ class RunList {
   }
 
   chips() {
-    const { status, retrying, paused } = this.filter;
-    const only = (state) => refine({ status: "", retrying: "", paused: "", ...state });
+    const { status, retrying, paused, warnings } = this.filter;
+    const only = (state) => refine({ status: "", retrying: "", paused: "", warnings: "", ...state });
     const of = (one) =>
       chip(
         only({ status: one }),
@@ -209,10 +215,11 @@ class RunList {
         one in this.counts && h("b", {}, number(this.counts[one])),
       );
     return [
-      chip(only({}), !status && !retrying && !paused, "all"),
+      chip(only({}), !status && !retrying && !paused && !warnings, "all"),
       STATUSES.map(of),
       chip(only({ retrying: "true" }), retrying === "true", "retrying"),
       chip(only({ paused: "true" }), paused === "true", "paused"),
+      chip(only({ warnings: "true" }), warnings === "true", "with warnings"),
       removable(this.filter),
     ];
   }
@@ -247,6 +254,7 @@ class RunList {
           h("a.name", { href, "data-item": true }, name),
           labels(run.labels, (label) => narrow("label", label)),
           scoreTags(run.scores),
+          run.warnings && warningMark(run.warnings),
         ),
         gist(run),
       ),

@@ -39,8 +39,9 @@ const nameOf = ({ target, name }) => h("code", {}, line(target, name));
  * The recorded calls beside what the code does instead.
  * @param {Hold} hold
  */
-export function comparison({ run_id: run, divergence: { reason, call, error, recorded } }) {
-  const twin = recorded.find((one) => one.target === call?.target) ?? recorded[0];
+export function comparison({ run_id: run, divergence: { reason, call, error, recorded, may_keep: mayKeep = true } }) {
+  // Without a result to keep, the new call stands for none of another target.
+  const twin = recorded.find((one) => one.target === call?.target) ?? (mayKeep ? recorded[0] : null);
   /** @param {Call} one */
   const before = (one) => [
     title("Recorded", nameOf(one), h("a.note", { href: runLink(run, one.step) }, one.step)),
@@ -78,8 +79,8 @@ export function choices({ divergence: { call, error, may_keep: mayKeep = true } 
           ),
         confirmed(
           "Make the new call",
-          "Make the new call as well?",
-          `${call.target} is called with the new input. What the recorded call has done is not undone.`,
+          mayKeep ? "Make the new call as well?" : "Make the new call all the same?",
+          `${call.target} is called with the new input. Nothing that the run has done is undone.`,
           "repeat",
         ),
       ]

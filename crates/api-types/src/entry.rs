@@ -58,6 +58,23 @@ pub struct WorkflowEntry {
     /// Host and path of requests that look like model calls and have gone to no configured provider.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unrecorded: Vec<String>,
+    /// What the SDK has noticed. They are taken first, whatever becomes of the rest. Only with `rules` 2.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<crate::NewWarning>,
+    /// Holds the new calls of this entry that have an effect. Only with `rules` 2.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub missed: Option<Missed>,
+}
+
+/// Something that the record notes and a replay has not met, such as a timer that has fired.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct Missed {
+    /// At most 96 ASCII bytes. After a person's `repeat`, this id holds nothing in the workflow any more.
+    pub id: String,
+    /// Why the run is held, for people.
+    pub reason: String,
 }
 
 /// How an attempt of a local call has ended: with an output or with an error.
@@ -75,6 +92,11 @@ pub struct CallResult {
     /// Why it failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<CallError>,
+    /// What the call has changed in its arguments: objects with a string `path`, whose other members are opaque. They
+    /// replace those of its earlier attempts. Only with `rules` 2.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Vec<BTreeMap<String, Value>>>)]
+    pub changes: Option<Json>,
     /// Whether the function already has this output.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub ahead: bool,
@@ -221,6 +243,9 @@ pub struct EntryAnswer {
     /// The tools whose results a model has read although no step has recorded them, if there are any.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unrecorded_tools: Vec<String>,
+    /// The warnings that the run has got since the entry's `after`, also with `over`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<crate::RunWarning>,
 }
 
 /// `ok`: all was stored. `diverges`: no call and no end was stored, since the run would be held. `replay`: run the
@@ -270,6 +295,10 @@ pub struct RecordItem {
     /// Why it failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<RecordedError>,
+    /// The changes of its latest result, whether it has ended or not; left out with `same`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Vec<BTreeMap<String, Value>>>)]
+    pub changes: Option<Json>,
     /// It is not in progress, and must be sent in full if the function still awaits it.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub again: bool,

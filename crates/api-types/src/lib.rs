@@ -52,6 +52,7 @@ mod tool;
 mod undo;
 mod wait;
 mod waiting;
+mod warning;
 mod work;
 mod workflow;
 
@@ -67,8 +68,8 @@ pub use cluster::{Cluster, Member, MemberLoad, MemberReport, ShardOwner, Waiting
 pub use declaration::{BreakerSettings, ToolDeclaration};
 pub use entry::{
     CallError, CallErrorKind, CallResult, CallStart, EntriesRequest, EntriesResponse, EntryAnswer,
-    EntryStatus, KeepFor, RecordItem, RecordedError, RecordedValue, WorkflowCall, WorkflowEnd,
-    WorkflowEntry,
+    EntryStatus, KeepFor, Missed, RecordItem, RecordedError, RecordedValue, WorkflowCall,
+    WorkflowEnd, WorkflowEntry,
 };
 pub use error::{ApiError, ErrorType};
 pub use evaluation::{
@@ -106,6 +107,7 @@ pub use tool::{
 pub use undo::UndoCounts;
 pub use wait::OpenWait;
 pub use waiting::{DecisionComment, Waiting};
+pub use warning::{NewWarning, RunWarning};
 pub use work::{
     ProgressReport, Task, TaskError, TaskErrorKind, TaskNotice, TaskResult, TextPiece, TextRequest,
     VersionedTool, WorkRequest, WorkResponse, WorkTool, WorkerSession,

@@ -136,6 +136,9 @@ pub struct Run {
     /// Any JSON, once the run has completed.
     #[schema(value_type = Value)]
     pub result: Option<Json>,
+    /// Where a replay may differ from the first attempt: at most 32 warnings, oldest first, if there are any.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<crate::RunWarning>,
     /// Why it failed.
     pub error: Option<String>,
     /// The kind of its failure, such as `step_failed` or `budget_exhausted`.
@@ -213,6 +216,9 @@ pub struct RunSummary {
     /// What it waits for, while it waits; of several things the one that matters first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waiting_for: Option<Waiting>,
+    /// Where a replay may differ from the first attempt: at most 32 warnings, oldest first, if there are any.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<crate::RunWarning>,
     /// Why it failed.
     pub error: Option<String>,
     /// The kind of its failure, such as `step_failed` or `budget_exhausted`.
@@ -369,6 +375,9 @@ pub struct ExecutedStep {
     /// Whether it continues a conversation whose earlier turns are gone.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub history_lost: bool,
+    /// The paths of what this step of a workflow has changed in its arguments, if anything.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub changes: Vec<String>,
     /// Why the function of a workflow is held.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub divergence: Option<crate::Divergence>,

@@ -44,6 +44,9 @@ pub struct RunSteps {
     /// What it waits for, while it waits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waiting_for: Option<Waiting>,
+    /// Where a replay may differ from the first attempt: at most 32 warnings, oldest first, if there are any.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<crate::RunWarning>,
     /// Why it failed.
     pub error: Option<String>,
     /// The kind of its failure.
@@ -149,6 +152,9 @@ pub struct StepOutline {
     /// Whether it continues a conversation whose earlier turns are gone.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub history_lost: bool,
+    /// The paths of what this step of a workflow has changed in its arguments, if anything.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub changes: Vec<String>,
     /// The duration of its last attempt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub duration_ms: Option<f64>,

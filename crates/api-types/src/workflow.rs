@@ -33,6 +33,9 @@ pub struct WorkflowSettings {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<BTreeMap<String, Value>>)]
     pub hook: Option<Value>,
+    /// The kinds of warnings that its runs do not get, such as `unrecorded_io`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub quiet: Vec<String>,
 }
 
 /// What the task of a workflow's function has in addition.
@@ -46,6 +49,12 @@ pub struct WorkflowTask {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>, format = "uuid")]
     pub replay_of: Option<crane_core::RunId>,
+    /// 2 if entries may have `warnings`, `missed` and the `changes` of results. Earlier releases send none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rules: Option<u32>,
+    /// The name of the label that has the run's tenant, if the run has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tenant_label: Option<String>,
 }
 
 /// Why a workflow is held: its code does not make the calls that it has recorded.

@@ -78,8 +78,8 @@ pub use bench::BenchConnection;
 pub use crane_api_types::{Cap, CapSettings};
 pub use crane_api_types::{
     Divergence, DivergentCall, Event, FollowLink, HookResponse, HookSample, Message, NewFollowLink,
-    NewRun, OpenWait, PlanRun, RefusedHook, Run, RunPlan, RunSummary, Schedule, StoredPlan,
-    StoredPlanSummary, Task, TaskError, TaskErrorKind, ToolDeclaration, WorkerSession,
+    NewRun, OpenWait, PlanRun, RefusedHook, Run, RunPlan, RunSummary, RunWarning, Schedule,
+    StoredPlan, StoredPlanSummary, Task, TaskError, TaskErrorKind, ToolDeclaration, WorkerSession,
     WorkflowSettings,
 };
 pub use crane_api_types::{Figures, NewScore, Score, Selection};

@@ -42,6 +42,8 @@ pub struct RunQuery {
     pub paused: bool,
     /// Only runs with a call whose outcome is unknown.
     pub unknown_outcomes: bool,
+    /// Only runs with warnings. Older servers ignore it.
+    pub warnings: bool,
     /// Only runs that wait for one of these; empty for all runs.
     pub waiting_for: Vec<WaitKind>,
     /// Longest page, from 1 to 100.
@@ -86,6 +88,9 @@ impl RunQuery {
         }
         if self.unknown_outcomes {
             pairs.append_pair("unknown_outcomes", "true");
+        }
+        if self.warnings {
+            pairs.append_pair("warnings", "true");
         }
         for kind in &self.waiting_for {
             pairs.append_pair("waiting_for", kind.as_str());

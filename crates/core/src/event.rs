@@ -31,6 +31,7 @@ mod value;
 mod wait;
 mod workflow;
 
+use std::ops::Not;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -44,6 +45,7 @@ use crate::plan::Delivery;
 use crate::replay::Miss;
 use crate::time::{Timestamp, as_milliseconds};
 use crate::tool::ToolError;
+use crate::warning::Warning;
 pub use accepted::{Accepted, Labels};
 pub use child::{ChildEnd, Command, FailedItem, ParentOrder, Restart, Restarts};
 pub use failure::FailureReason;
@@ -55,9 +57,10 @@ pub use proxy::{ProxySession, RequestTerms, Stamp};
 pub use replay::{ReplayTerms, SourceCall};
 pub use trace::ErrorTrace;
 pub use wait::WaitKind;
+pub(crate) use workflow::{APPROVAL, ASK, SLEEP};
 pub use workflow::{
     CallKind, CallSite, Divergence, ErrorDetail, Guard, RecordedCall, RememberedCall, Resolution,
-    ShownCall,
+    ShownCall, Unmet,
 };
 
 /// One event with its place in the run's sequence.
@@ -179,6 +182,9 @@ pub enum Event {
         /// Its outcome, when it reported one after the cancellation was durable; it has no effect on
         /// the run and is kept for the audit.
         late: Option<Json>,
+        /// Whether it is an approval or a question of a function that has not cancelled it itself.
+        #[serde(default, skip_serializing_if = "Not::not")]
+        withdrawn: bool,
     },
     /// Somebody asked for the run to be cancelled.
     RunCancelRequested,
@@ -382,6 +388,9 @@ pub enum Event {
     CallsUnmatched {
         /// Their addresses.
         steps: Vec<Address>,
+        /// Whether its workflow has switched the warning about that off.
+        #[serde(default, skip_serializing_if = "Not::not")]
+        quiet: bool,
     },
     /// A workflow of the source has this in its record. All of these are stored together with the first event.
     CallRemembered(Box<RememberedCall>),
@@ -407,6 +416,9 @@ pub enum Event {
     ToolsUnrecorded {
         /// The names of the tools, or the addresses of the models.
         names: Vec<Arc<str>>,
+        /// Whether its workflow has switched the warnings about them off.
+        #[serde(default, skip_serializing_if = "Not::not")]
+        quiet: bool,
     },
     /// The failure of this attempt, which follows, has this traceback and log.
     ErrorTraced(Box<ErrorTrace>),
@@ -424,6 +436,36 @@ pub enum Event {
     },
     /// The replay cannot go on, and is about to fail.
     ReplayDiverged(Arc<Miss>),
+    /// The run gets these warnings, or counts them again.
+    WarningsGiven {
+        /// The warnings.
+        warnings: Vec<Warning>,
+        /// The number of the function's entry that has brought them, so that its repeat does not count.
+        #[serde(default, rename = "_entry")]
+        entry: Option<u64>,
+    },
+    /// The attempt of this local call that has just ended has changed its arguments. Without paths, the changes of its
+    /// earlier attempts count no more.
+    ChangesRecorded {
+        /// What it has changed, for people.
+        paths: Vec<Arc<str>>,
+        /// The changes as its SDK has written them (JSON text).
+        #[serde(default = "Json::null", rename = "_changes")]
+        changes: Json,
+    },
+    /// The call in the `run_remembered` event before this one has made these changes in the source.
+    ChangesRemembered {
+        /// What it has changed, for people.
+        paths: Vec<Arc<str>>,
+        /// The changes as its SDK has written them (JSON text).
+        #[serde(default = "Json::null", rename = "_changes")]
+        changes: Json,
+    },
+    /// This wait passes over a signal that does not fit its schema, and so do its other items, turns and calls.
+    SignalPassed {
+        /// The `signal_received` event of that signal.
+        signal: Seq,
+    },
 }
 
 /// Numbers of items or turns, one after the other. Users see a list; the store has the first and how many.
@@ -531,6 +573,10 @@ impl Event {
             | Self::RunReplayed(_)
             | Self::StepApproximated
             | Self::CallsReused { .. }
+            | Self::WarningsGiven { .. }
+            | Self::ChangesRecorded { .. }
+            | Self::ChangesRemembered { .. }
+            | Self::SignalPassed { .. }
             | Self::ReplayDiverged(_) => false,
         }
     }

@@ -57,6 +57,7 @@ pub mod tool;
 pub mod trace;
 mod url;
 pub mod usage;
+pub mod warning;
 pub mod workflow;
 
 pub use cause::Cause;

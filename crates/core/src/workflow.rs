@@ -19,7 +19,13 @@ use crate::json::Json;
 pub use answer::{Answer, AnswerStatus, Item, ItemError, LocalStart, OverReason};
 pub use call::{Call, Callee};
 pub(crate) use call::{IfChanged, Options, ReplayMode, UndoOptions, UndoWord};
-pub use entry::{CallResult, End, Entry, EntryInput, RaisedError, RaisedKind, RecordedValue};
+pub use entry::{
+    CallResult, End, Entry, EntryInput, Missed, RaisedError, RaisedKind, RecordedValue,
+};
+
+/// The version of the protocol that this node speaks with functions. With 2, entries may have `warnings`, `missed` and
+/// the `changes` of results.
+pub const RULES: u32 = 2;
 
 /// What a worker declares about a workflow, beside what it declares about any tool.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -30,6 +36,8 @@ pub struct WorkflowSpec {
     pub budget: Option<Value>,
     /// Its timeout, written as in a plan.
     pub timeout: Option<Value>,
+    /// The kinds of warnings that its runs do not get.
+    pub quiet: Vec<String>,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {

@@ -57,6 +57,7 @@ fn workflow(declared: &Workflow) -> WorkflowSettings {
         concurrency: declared.concurrency.clone(),
         budget: declared.budget.clone(),
         timeout: timeout.map(str::to_owned),
+        quiet: declared.quiet.clone(),
     }
 }
 

@@ -170,6 +170,8 @@ export interface components {
              */
             attempts: number;
             budget?: components["schemas"]["BudgetLimits"] | null;
+            /** @description The paths of what this step of a workflow has changed in its arguments, if anything. */
+            changes?: string[];
             /** @description The run that does its work. */
             child_run?: string | null;
             /**
@@ -780,6 +782,8 @@ export interface components {
                 [key: string]: number;
             };
             waiting_for?: components["schemas"]["Waiting"] | null;
+            /** @description Where a replay may differ from the first attempt: at most 32 warnings, oldest first, if there are any. */
+            warnings?: components["schemas"]["RunWarning"][];
         };
         /** @description The plan of a run. */
         RunPlan: {
@@ -904,6 +908,22 @@ export interface components {
             /** @description The number of calls whose outcome is unknown, unless they are marked as checked. A completed run can have some. */
             unknown_outcome_count?: number | null;
             waiting_for?: components["schemas"]["Waiting"] | null;
+            /** @description Where a replay may differ from the first attempt: at most 32 warnings, oldest first, if there are any. */
+            warnings?: components["schemas"]["RunWarning"][];
+        };
+        /** @description A warning of a run. Those with the same kind and message count as one. */
+        RunWarning: {
+            /**
+             * Format: int32
+             * @description How often it was seen, at least.
+             */
+            count: number;
+            /** @description Its kind, such as `changed_value` or `unfit_signal`. Later versions may add kinds. */
+            kind: string;
+            /** @description What was seen, and what to do. */
+            message: string;
+            /** @description The address of the step at which it was first seen. */
+            step: string;
         };
         /** @description The schedule of a stored plan. Its times are RFC 3339 in its zone. */
         Schedule: {

@@ -107,6 +107,11 @@ pub(in crate::cli) struct Conditions {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     unknown_outcomes: bool,
 
+    /// Only runs with warnings
+    #[arg(long)]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    warnings: bool,
+
     /// Only runs that wait for this, such as breaker, no_worker or approval; may be repeated, or separated by commas
     #[arg(long, value_name = "KIND", value_delimiter = ',')]
     #[serde(skip_serializing_if = "Vec::is_empty")]

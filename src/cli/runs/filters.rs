@@ -49,6 +49,10 @@ pub(crate) struct Filters {
     #[arg(long)]
     unknown_outcomes: bool,
 
+    /// Only runs with warnings
+    #[arg(long)]
+    warnings: bool,
+
     /// Only runs that wait for this, such as breaker, no_worker or approval; may be repeated, or separated by commas
     #[arg(long, value_name = "KIND", value_delimiter = ',')]
     waiting_for: Vec<WaitKind>,
@@ -79,6 +83,7 @@ impl Filters {
             scores: self.score.clone(),
             paused: self.paused,
             unknown_outcomes: self.unknown_outcomes,
+            warnings: self.warnings,
             waiting_for: self.waiting_for.clone(),
             parent: match &self.parent {
                 Some(parent) => Some(parent.find(client).await?),

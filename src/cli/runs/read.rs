@@ -98,6 +98,9 @@ pub(super) async fn show(Show { one, step, all }: Show) -> Result<u8, Failure> {
             });
             let (run, scores, fork, hints) = read.await?;
             output::print(&show::run(&run, &scores, all))?;
+            if let Some(lost) = output::caveats::first_lost_history(&run) {
+                output::note(&lost);
+            }
             watch::advise(&run, &target, fork);
             hints.iter().for_each(|hint| output::note(hint));
         }

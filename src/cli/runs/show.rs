@@ -18,7 +18,7 @@ use serde_json::Value;
 
 use super::waiting;
 use crate::cli::{waits, watch};
-use crate::output::{COLORS, Table, duration, fitted, one_line, seconds, spending};
+use crate::output::{COLORS, Table, caveats, duration, fitted, one_line, seconds, spending};
 
 pub(super) use events::{EventPrinter, print_events};
 pub(super) use step::print_step;
@@ -63,7 +63,9 @@ pub(super) fn list(runs: &[api::RunSummary]) -> String {
         let wait = run.waiting_for.as_ref().map(waits::reason);
         table.row([
             run.run_id.to_string(),
-            COLORS.run(run.status) + &unknown_outcomes(run.unknown_outcome_count.unwrap_or(0)),
+            COLORS.run(run.status)
+                + &unknown_outcomes(run.unknown_outcome_count.unwrap_or(0))
+                + &warnings(run.warnings.len()),
             format!("{done}/{all}"),
             seconds(run.created_at),
             took(run.created_at, run.completed_at),
@@ -105,6 +107,14 @@ fn unknown_outcomes(count: usize) -> String {
     }
 }
 
+/// The same for its warnings.
+fn warnings(count: usize) -> String {
+    match count {
+        0 => String::new(),
+        count => format!(", {}", crate::output::counted(count, "warning")),
+    }
+}
+
 /// A name and a value for each mark of the unknown outcomes of a run: its time, who made it, and the comment.
 fn checks(run: &Run) -> impl Iterator<Item = (&'static str, String)> {
     run.outcome_checks.iter().map(|check| {
@@ -138,7 +148,7 @@ pub(super) fn run(run: &Run, scores: &BTreeMap<String, api::Score>, all: bool) -
         match name {
             _ if value.is_empty() => {}
             // Its end often has the cause, and what to do.
-            "error" | "checked" | "withdrawn" | "score" => lines.push(text),
+            "error" | "warning" | "checked" | "withdrawn" | "score" => lines.push(text),
             _ => lines.push(fitted(&text)),
         }
     };
@@ -186,6 +196,8 @@ pub(super) fn run(run: &Run, scores: &BTreeMap<String, api::Score>, all: bool) -
         "error",
         one_line(run.error.as_deref().unwrap_or_default(), usize::MAX),
     );
+    run.warnings()
+        .for_each(|warning| line("warning", caveats::describe(warning)));
     for (name, count) in run.unused_signals() {
         line("signal", format!("{name}: {count} not taken by a wait"));
     }

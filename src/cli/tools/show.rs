@@ -99,12 +99,14 @@ pub(super) fn describe(tool: &Tool, node: Option<&str>) -> String {
 /// A line for each setting that a workflow has, but for its timeout.
 fn settings(workflow: &WorkflowSettings) -> impl Iterator<Item = String> {
     let strict = workflow.strict.filter(|strict| *strict).map(Value::from);
+    let quiet = Some(&workflow.quiet).filter(|kinds| !kinds.is_empty());
     let all = [
         ("schedule", workflow.schedule.clone()),
         ("hook", workflow.hook.clone()),
         ("concurrency", workflow.concurrency.clone()),
         ("budget", workflow.budget.clone()),
         ("strict", strict),
+        ("quiet", quiet.map(|kinds| kinds.as_slice().into())),
     ];
     all.into_iter()
         .filter_map(|(name, value)| Some(format!("{name:13}{}", value?)))

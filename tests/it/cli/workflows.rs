@@ -100,3 +100,33 @@ fn counts_the_calls_of_a_long_workflow_and_shows_those_that_fail() {
     let all = home.crane("runs show last --all").stdout;
     assert_eq!(all.matches("order.count.").count(), 120);
 }
+
+#[test]
+fn shows_lists_and_counts_warnings_and_names_the_paths_of_changes() {
+    let home = Home::new();
+    let node = serve(&home);
+    home.crane("run --workflow order --detach");
+    Function::take(&node).send(json!({"end": {}}));
+    let mut run = home.start("run --workflow order");
+    run.wait_for("accepted");
+    Function::warn(&node, "it came back \u{1b}[2Jas text");
+
+    for text in [run.end().stderr, home.crane("runs show last").stdout] {
+        let parts = [
+            "order.note.1: it came back",
+            "as text [changed_value, 2 times]",
+        ];
+        assert!(parts.iter().all(|part| text.contains(part)), "{text}");
+        assert!(!text.contains('\u{1b}'), "{text}");
+    }
+    let listed = home.crane("runs list --warnings").stdout;
+    assert!(
+        listed.lines().count() == 2 && listed.contains("1 warning"),
+        "{listed}"
+    );
+    let step = home.crane("runs show last --step order.note.1");
+    assert!(step.stderr.contains("changes: history"), "{step:?}");
+    let metrics = node.ask("GET", "/metrics", "", b"");
+    let count = r#"crane_run_warnings_total{kind="changed_value"} 2"#;
+    assert!(metrics.text().contains(count));
+}

@@ -34,3 +34,26 @@ fn starts_a_workflow_and_compares_the_calls_that_hold_it() {
     console.see("article", "Answered \"repeat\"");
     console.assert_no_errors();
 }
+
+#[test]
+fn marks_a_run_with_warnings_and_shows_them_as_text() {
+    let Some(console) = Console::start("") else {
+        return;
+    };
+    Function::declare(&console.node);
+    console.node.post("/runs", &json!({"workflow": "order"}));
+    Function::warn(&console.node, &markup("warned"));
+
+    console.visit("/runs");
+    console.click(".chip", "with warnings");
+    console.see(".runs .warned", "1 warning");
+    console.click(".runs a.name", "order");
+    console.see(".warning", "2 times");
+    if let Some(source) = axe() {
+        console.inject(&source);
+    }
+    check(&console, "warned");
+    console.click(".warning a", "order.note.1");
+    console.see("#side dd", "history");
+    console.assert_no_errors();
+}

@@ -136,6 +136,7 @@ const OUTCOMES: &[&str] = &[
 fn is_known(label: &str, value: &str) -> bool {
     let among = |known: &[&str]| known.contains(&value);
     match label {
+        "kind" if among(crane_core::warning::WarningKind::NAMES) => true,
         "kind" => among(&[
             "node",
             "journal",
@@ -155,6 +156,8 @@ fn is_known(label: &str, value: &str) -> bool {
             "model_calls",
             "tool_calls",
             "time",
+            // warnings of later SDKs
+            "other",
         ]),
         "tool" => among(&[
             "agent",

@@ -46,6 +46,18 @@ impl<'a> Function<'a> {
         response.json()["entries"][0].take()
     }
 
+    /// Makes a call that changes `history`, and ends with a warning that was seen twice.
+    pub(crate) fn warn(node: &'a Serving, message: &str) {
+        let mut function = Self::take(node);
+        function.send(json!({"calls": [{"id": "a", "step": "note"}]}));
+        let changes = json!([{"path": "history", "items": ["private"]}]);
+        function.send(json!({
+            "warnings": [{"kind": "changed_value", "message": message, "step": "order.note.1", "count": 2}],
+            "results": [{"id": "a", "attempt": 1, "changes": changes}],
+            "end": {"output": 1},
+        }));
+    }
+
     /// Charges 4,200 cents to `card`. In the next attempt it charges 4,300 instead, so that the run is held.
     pub(crate) fn diverge(node: &'a Serving, card: &str) {
         let charge = |id: &str, cents: u32| json!({"id": id, "step": "charge", "input": {"card": card, "cents": cents}});

@@ -14,8 +14,6 @@ import { forkButton } from "./fork.js";
 import { purpose } from "./purpose.js";
 import { isAnswerable } from "./questions.js";
 
-const MOST_NAMED = 8;
-
 /** `retried` is called after a retry, and `scored` after a new score. */
 export function head(run, retried, scored) {
   const { view } = run;
@@ -54,8 +52,7 @@ export function head(run, retried, scored) {
     purpose(view),
     why(run),
     undos(view, retried),
-    unmatched(view.unmatched_calls),
-    unrecorded(view.unrecorded_tools),
+    warnings(view.warnings),
     h(
       ".tiles.of-run",
       {},
@@ -87,46 +84,20 @@ function why(run) {
   return wait && !isAnswerable(wait) && h("p.callout", { "data-status": "waiting" }, waiting(wait));
 }
 
-/** The recorded calls that a workflow's code has not made when it ran for the last time. */
-function unmatched(calls = []) {
-  return (
-    calls.length > 0 &&
+/** Where a replay may differ from the first attempt. */
+function warnings(all = []) {
+  return all.map(({ kind, step, message, count }) =>
     h(
-      ".callout.row",
+      "p.callout.warning",
       { "data-status": "waiting" },
-      "These calls were made, but the code has ended without them:",
-      calls.slice(0, MOST_NAMED).map((step) => h("a", { href: here({ step }) }, step)),
-      calls.length > MOST_NAMED && `and ${number(calls.length - MOST_NAMED)} more`,
-    )
+      h("b", {}, "Warning"),
+      " at ",
+      h("a", { href: here({ step }) }, step),
+      " ",
+      soft("(", h("code", {}, kind), count > 1 && `, ${number(count)} times`, ")"),
+      `\n${message}`,
+    ),
   );
-}
-
-/** What a framework has called past Crane: tools by their name, and models by their address. */
-function unrecorded(names = []) {
-  const { tools, models } = Object.groupBy(names, (name) => (name.includes("/") ? "models" : "tools"));
-  const warning = (some, what, advice) =>
-    some &&
-    h(
-      "p.callout.unrecorded",
-      { "data-status": "waiting" },
-      h("b", {}, `${what}: `),
-      some.slice(0, MOST_NAMED).map((name, index) => [index > 0 && ", ", h("code", {}, name)]),
-      some.length > MOST_NAMED && ` and ${number(some.length - MOST_NAMED)} more`,
-      `\n${advice}`,
-    );
-  return [
-    warning(
-      tools,
-      "Tools that no step has recorded",
-      "They run again whenever the workflow is replayed, after a crash or a long wait. " +
-        "Make each a step: with @crane.step in Python, or step() in TypeScript.",
-    ),
-    warning(
-      models,
-      "Model requests that went past Crane",
-      "No budget counts them, and each replay pays for them again. Add their provider to [models] in crane.toml.",
-    ),
-  ];
 }
 
 /** Tiles for what a run or step has spent, each against its limit. */

@@ -138,6 +138,7 @@ function stepFacts(step, parent, view, child) {
     facts([
       ["Function", step.local && `${step.target}, in the workflow's process`],
       ["Label", step.called_by && step.name],
+      ["Has changed", step.changes && h("code", {}, step.changes.join(", "))],
       ["Kind of error", step.status === "failed" && step.error_kind && words(step.error_kind)],
       ["Exception", step.error_type && h("code", {}, step.error_type)],
       [

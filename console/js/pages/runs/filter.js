@@ -8,7 +8,7 @@ import { button, chip } from "../../parts/widgets.js";
 
 /** @typedef {Record<string, string | string[]>} Filter */
 
-const SINGLE = ["text", "content", "tool", "plan", "status", "retrying", "paused", "parent"];
+const SINGLE = ["text", "content", "tool", "plan", "status", "retrying", "paused", "warnings", "parent"];
 const COMPARISONS = { "<": "is below", "<=": "is at most", ">=": "is at least", ">": "is above" };
 
 /**

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::{Event, RequestTerms};
 use crate::json::Json;
+use crate::warning::Warning;
 
 /// One list of the events with a value, for both kinds of borrow.
 macro_rules! value_of {
@@ -16,11 +17,13 @@ macro_rules! value_of {
             | Event::StepCompleted { output: value, .. }
             | Event::RunCompleted { result: value }
             | Event::SignalReceived { data: value, .. } => Some(value),
-            Event::StepCancelled { late: value } | Event::StepReleased { input: value } => value.into(),
+            Event::StepCancelled { late: value, .. } | Event::StepReleased { input: value } => value.into(),
             Event::RunRemembered(step) => Some(& $($mut)? step.output),
             Event::RunReopened { restart: Some(restart), .. } => Some(& $($mut)? restart.input),
             Event::ModelSettled(end) => (& $($mut)? end.rejected).into(),
-            Event::ValueRecorded { value, .. } => Some(value),
+            Event::ValueRecorded { value, .. }
+            | Event::ChangesRecorded { changes: value, .. }
+            | Event::ChangesRemembered { changes: value, .. } => Some(value),
             Event::CallAdded(call) => Some(& $($mut)? $shared(call).input),
             Event::CallRemembered(remembered) => Some(& $($mut)? remembered.call.input),
             Event::RunReopened { restart: None, .. }
@@ -60,16 +63,18 @@ macro_rules! value_of {
             | Event::DivergenceResolved { .. }
             | Event::CallsUnmatched { .. }
             | Event::RecordInherited { .. }
-| Event::ProxyOpened(_)
-| Event::ProxyClosed
-| Event::RequestReceived { .. }
-| Event::ToolsUnrecorded { .. }
-| Event::ErrorTraced(_)
-| Event::ApproversNamed(_)
-| Event::RunReplayed(_)
-| Event::StepApproximated
-| Event::CallsReused { .. }
-| Event::ReplayDiverged(_) => None,
+            | Event::ProxyOpened(_)
+            | Event::ProxyClosed
+            | Event::RequestReceived { .. }
+            | Event::ToolsUnrecorded { .. }
+            | Event::ErrorTraced(_)
+            | Event::ApproversNamed(_)
+            | Event::RunReplayed(_)
+            | Event::StepApproximated
+            | Event::CallsReused { .. }
+            | Event::WarningsGiven { .. }
+            | Event::SignalPassed { .. }
+            | Event::ReplayDiverged(_) => None,
         }
     };
 }
@@ -87,6 +92,15 @@ impl Event {
     /// As [`Event::value`], to exchange a value for its reference or the reverse.
     pub fn value_mut(&mut self) -> Option<&mut Json> {
         value_of!(self, Arc::make_mut, mut)
+    }
+
+    /// The same unless users never see it, so that nobody loads it for them.
+    pub fn shown_value_mut(&mut self) -> Option<&mut Json> {
+        let is_hidden = matches!(
+            self,
+            Self::ChangesRecorded { .. } | Self::ChangesRemembered { .. }
+        );
+        self.value_mut().filter(|_| !is_hidden)
     }
 
     /// Bytes of the strings and values in the event, without payloads that are stored apart.
@@ -114,7 +128,14 @@ impl Event {
                 remembered.call.content_bytes() + terms_bytes(remembered.terms.as_deref())
             }
             Self::RequestReceived { terms, .. } => terms_bytes(terms.as_deref()),
-            Self::ToolsUnrecorded { names } => names.iter().map(|name| name.len()).sum(),
+            Self::ToolsUnrecorded { names, .. }
+            | Self::ChangesRecorded { paths: names, .. }
+            | Self::ChangesRemembered { paths: names, .. } => {
+                names.iter().map(|name| name.len()).sum()
+            }
+            Self::WarningsGiven { warnings, .. } => {
+                warnings.iter().map(Warning::content_bytes).sum()
+            }
             Self::ErrorTraced(trace) => trace.content_bytes(),
             Self::ApproversNamed(approvers) => approvers.groups.iter().map(|name| name.len()).sum(),
             Self::ValueRecorded { id, parent, .. } => {
@@ -125,7 +146,7 @@ impl Event {
             Self::CodeDiverged(divergence) => divergence.content_bytes(),
             Self::RunReplayed(terms) => terms.content_bytes(),
             Self::ReplayDiverged(miss) => miss.text.len(),
-            Self::CallsUnmatched { steps } | Self::CallsReused { steps } => {
+            Self::CallsUnmatched { steps, .. } | Self::CallsReused { steps } => {
                 steps.iter().map(|step| step.as_str().len()).sum()
             }
             Self::ChildEnded(end) => end.failures.iter().map(|item| item.message.len()).sum(),
@@ -165,6 +186,7 @@ impl Event {
             | Self::RecordInherited { .. }
             | Self::ProxyOpened(_)
             | Self::ProxyClosed
+            | Self::SignalPassed { .. }
             | Self::StepApproximated => 0,
         };
         let length = |json: Option<&Json>| json.map_or(0, |json| json.as_str().len());
@@ -233,6 +255,10 @@ impl Event {
             | Self::RunReplayed(_)
             | Self::StepApproximated
             | Self::CallsReused { .. }
+            | Self::WarningsGiven { .. }
+            | Self::ChangesRecorded { .. }
+            | Self::ChangesRemembered { .. }
+            | Self::SignalPassed { .. }
             | Self::ReplayDiverged(_) => None,
         }
     }

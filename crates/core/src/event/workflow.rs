@@ -32,7 +32,8 @@ pub struct RecordedCall {
     pub input: Json,
     /// Its undo as the function has written it.
     pub undo: Option<Json>,
-    /// The id of the unreached call that it stands for, with `if_changed: repeat`.
+    /// The id of the unreached call that it stands for: with `if_changed: repeat`, or as a new approval or question. In a
+    /// fork it is its own id if it is an approval or a question that counted no more in the source.
     pub replaces: Option<Arc<str>>,
     /// The function had read its record up to this event.
     pub after: Seq,
@@ -125,6 +126,19 @@ pub struct Divergence {
     /// Whether `keep` is a possible answer. It is not if no recorded call is left for the new one, or after an error.
     #[serde(default)]
     pub may_keep: bool,
+    /// What `repeat` lets the function go on without, if the new call stands for no recorded one.
+    #[serde(default, rename = "_unmet", skip_serializing_if = "Option::is_none")]
+    pub unmet: Option<Unmet>,
+}
+
+/// What a function should have met before a new call. It is stored as it stands here.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Unmet {
+    /// These approvals and questions.
+    Questions(Vec<StepIndex>),
+    /// What its SDK has reported under this id.
+    Missed(Arc<str>),
 }
 
 impl Divergence {
@@ -183,6 +197,20 @@ pub struct RememberedCall {
     /// Of a proxied call: what requests are matched with. Other calls do not store this field, so none may follow it.
     #[serde(default, rename = "_terms", skip_serializing_if = "Option::is_none")]
     pub terms: Option<Arc<RequestTerms>>,
+}
+
+/// The target of a wait for a time.
+pub(crate) const SLEEP: &str = "sleep";
+/// The target of a wait for a person's yes or no.
+pub(crate) const APPROVAL: &str = "approval";
+/// The target of a wait for a person's answer.
+pub(crate) const ASK: &str = "ask";
+
+impl CallKind {
+    /// Whether a call of this kind and target is a wait for a person.
+    pub(crate) fn asks(self, target: &ToolName) -> bool {
+        self == Self::Wait && matches!(target.as_str(), APPROVAL | ASK)
+    }
 }
 
 impl RecordedCall {

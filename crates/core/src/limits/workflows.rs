@@ -24,3 +24,13 @@ pub const UNMATCHED_CALLS: usize = 1_000;
 pub const TRACE_BYTES: usize = 16 << 10;
 /// Bytes of these in one run, after which it keeps no more of them.
 pub const RUN_TRACE_BYTES: usize = 16 << 20;
+/// Different warnings that a run keeps.
+pub const WARNINGS: usize = 32;
+/// Longest message of a warning, and longest reason of a hold that an SDK gives, in bytes.
+pub const WARNING_BYTES: usize = 2 << 10;
+/// Longest kind of a warning, in bytes.
+pub const WARNING_KIND_BYTES: usize = 64;
+/// Bytes of the warnings in the events of one run, after which it counts no more repeats of them.
+pub const RUN_WARNING_BYTES: usize = 1 << 20;
+/// Paths of changes that a step shows.
+pub const SHOWN_CHANGES: usize = 64;

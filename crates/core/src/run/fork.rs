@@ -27,6 +27,7 @@ use crate::json::Json;
 use crate::plan::Step;
 use crate::replay::Miss;
 use crate::run::graph::Part;
+use crate::run::state::workflows::Changes;
 use crate::run::{Decision, Run};
 use crate::time::Timestamp;
 pub use from::Forgotten;
@@ -40,13 +41,33 @@ pub use replay::ChildRecord;
 pub struct Inheritance {
     source: RunId,
     /// The steps of each source.
-    steps: Vec<Vec<Remembered>>,
+    steps: Vec<Vec<Done>>,
     /// The records of their workflows, one behind the other.
     records: Vec<Inherited>,
     /// The addresses of the source's calls with an unknown outcome. Only a [`Preview`] uses them.
     unknown_outcomes: Vec<String>,
     /// For a replay: its terms, and what keeps the source from being replayed.
     replay: Option<(ReplayTerms, Option<Miss>)>,
+}
+
+/// A step of the source, with what it has changed in its arguments if it is a local call.
+#[derive(Clone, Debug)]
+struct Done {
+    step: Remembered,
+    changes: Option<Changes>,
+}
+
+impl Done {
+    fn note(self, decision: &mut Decision) {
+        decision.note(Event::RunRemembered(Box::new(self.step)));
+        if let Some(Changes {
+            paths,
+            value: changes,
+        }) = self.changes
+        {
+            decision.note(Event::ChangesRemembered { paths, changes });
+        }
+    }
 }
 
 impl Inheritance {
@@ -80,12 +101,13 @@ impl Inheritance {
         // index. The later of these get the number of their source in front, which leaves their place as it is.
         let mut owners = BTreeMap::new();
         for (number, steps) in self.steps.into_iter().enumerate() {
-            for mut step in steps {
+            for mut done in steps {
+                let step = &mut done.step;
                 let index = step.source_step.split('.').nth(1).map(str::to_owned);
                 if *owners.entry(index).or_insert(number) != number {
                     step.source_step = format!("{number}.{}", step.source_step).into();
                 }
-                decision.note(Event::RunRemembered(Box::new(step)));
+                done.note(decision);
             }
         }
     }
@@ -96,6 +118,8 @@ impl Inheritance {
 pub(super) struct Memory {
     source: RunId,
     steps: BTreeMap<Seq, Remembered>,
+    /// What the local calls among them have changed, by the same events.
+    changes: BTreeMap<Seq, Changes>,
     /// Those that are not used yet, by key. Each is used once: one call of the source stands for one call.
     by_key: BTreeSet<(u128, Seq)>,
     /// The same by their addresses in the source.
@@ -201,6 +225,7 @@ impl Run {
         self.facts.memory = Some(Box::new(Memory {
             source,
             steps: BTreeMap::new(),
+            changes: BTreeMap::new(),
             by_key: BTreeSet::new(),
             by_address: BTreeMap::new(),
             pools: BTreeMap::new(),
@@ -225,6 +250,14 @@ impl Run {
         self.facts.bytes -= step.output.as_str().len();
     }
 
+    /// The fold of `changes_remembered`. They belong to the event before, and count when that is kept.
+    pub(super) fn remember_changes(&mut self, event: Seq, changes: Option<Changes>) {
+        if let Some((memory, changes)) = self.facts.memory.as_mut().zip(changes) {
+            self.facts.bytes -= changes.value.as_str().len();
+            memory.changes.insert(Seq(event.0 - 1), changes);
+        }
+    }
+
     pub(super) fn keep(&mut self, step: StepIndex, input: &Json, event: Seq, at: Timestamp) {
         let Some(memory) = &mut self.facts.memory else {
             return;
@@ -235,9 +268,14 @@ impl Run {
         memory.mark_used(&done, event, None);
         memory.kept.insert(step, event);
         self.facts.bytes += done.output.as_str().len();
+        let changes = memory.changes.get(&event).cloned();
+        self.facts.bytes += changes
+            .as_ref()
+            .map_or(0, |changes| changes.value.as_str().len());
+        self.set_changes(step, changes);
         self.note_replayed(step, &done, event);
         if done.edited.is_some() {
-            self.facts.approved.insert(step, done.edited);
+            self.facts.calls.approved.insert(step, done.edited);
         }
         let input = self.wait(step).is_none().then(|| input.clone());
         self.finish(step, at, |state| {

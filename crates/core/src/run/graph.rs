@@ -16,7 +16,8 @@ mod end_order;
 mod grow;
 pub(super) mod places;
 mod proxied;
-pub(super) mod record;
+pub(super) mod questions;
+mod record;
 pub(super) mod slices;
 mod track;
 
@@ -291,6 +292,10 @@ impl Graph {
             | Event::RunReplayed(_)
             | Event::StepApproximated
             | Event::CallsReused { .. }
+            | Event::WarningsGiven { .. }
+            | Event::ChangesRecorded { .. }
+            | Event::ChangesRemembered { .. }
+            | Event::SignalPassed { .. }
             | Event::ReplayDiverged(_) => {}
         }
     }

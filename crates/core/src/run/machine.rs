@@ -31,3 +31,4 @@ mod start;
 mod turn;
 pub(super) mod unknown;
 mod waiting;
+mod warn;

@@ -14,4 +14,5 @@ pub(super) mod step;
 pub(super) mod storage;
 pub(super) mod undos;
 pub(super) mod wait;
+pub(super) mod warnings;
 pub(super) mod workflows;

@@ -31,6 +31,7 @@ impl Run {
 
     /// Puts off the end of a run that has undos or children. Every way to fail passes here.
     #[deny(clippy::wildcard_enum_match_arm)]
+    #[expect(clippy::too_many_lines, reason = "one arm for each event")]
     pub(super) fn defer_end(&self, event: &mut Event) {
         let (reason, error) = match event {
             Event::RunFailed { reason, error, .. } => (Some(*reason), Some(error.clone())),
@@ -92,6 +93,10 @@ impl Run {
             | Event::RunReplayed(_)
             | Event::StepApproximated
             | Event::CallsReused { .. }
+            | Event::WarningsGiven { .. }
+            | Event::ChangesRecorded { .. }
+            | Event::ChangesRemembered { .. }
+            | Event::SignalPassed { .. }
             | Event::ReplayDiverged(_) => return,
         };
         if self.live.is_aborting {

@@ -6,3 +6,4 @@ mod early;
 pub(super) mod open_waits;
 pub(super) mod signal;
 pub(super) mod signals;
+mod unfit;

@@ -3,6 +3,7 @@
 //! ```text
 //!   entry ──> results, values, cancels ──> guard ──> calls ──> suspension or end        entry, guard, calls
 //!                                            └─ diverges ──> held for a person
+//!   a result ──> what its call has changed in its arguments                             changes
 //!   end of the turn ──> the changes of the record since the last answer                 answer
 //!   a request to a model ──> the recorded call that fits, or a new one                 proxy
 //! ```
@@ -12,6 +13,7 @@
 
 mod answer;
 mod calls;
+mod changes;
 pub(super) mod driver;
 mod entry;
 mod form;

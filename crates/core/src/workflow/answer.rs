@@ -9,6 +9,7 @@ use crate::event::CallSite;
 use crate::ids::{Address, Attempt, Seq, ToolName};
 use crate::json::Json;
 use crate::tool::ErrorKind;
+use crate::warning::Warning;
 
 /// What a function gets for an entry.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -36,6 +37,9 @@ pub struct Answer {
     /// The tools and models that the run's functions use without a step.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unrecorded_tools: Vec<Arc<str>>,
+    /// The warnings that the run has got behind the `after` of the entry.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<Warning>,
 }
 
 impl Answer {
@@ -56,11 +60,13 @@ impl Answer {
         }
     }
 
-    /// Its outputs and values. The run gives [references](Json::reference) for large ones, which must be exchanged
+    /// Its outputs, changes and values. The run gives [references](Json::reference) for large ones, which must be exchanged
     /// before the answer leaves the node.
     pub fn values_mut(&mut self) -> impl Iterator<Item = &mut Json> {
         let items = self.record.iter_mut();
-        items.flat_map(|item| item.output.iter_mut().chain(&mut item.value))
+        items
+            .flat_map(|item| [&mut item.output, &mut item.changes, &mut item.value])
+            .flatten()
     }
 }
 
@@ -129,6 +135,9 @@ pub struct Item {
     /// Its error.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<ItemError>,
+    /// What its latest result has changed in its arguments, also if another attempt follows.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub changes: Option<Json>,
     /// Whether it is not in progress, and starts only if it is sent again.
     #[serde(skip_serializing_if = "is_default")]
     pub again: bool,

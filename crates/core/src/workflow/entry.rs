@@ -13,6 +13,7 @@ use crate::json::Json;
 use crate::plan::parse_duration;
 use crate::proxy::Opening;
 use crate::tool::{ErrorKind, ToolError};
+use crate::warning::Warning;
 
 /// An entry on its way to the run, with the attempt of the function that has sent it.
 #[derive(Clone, Debug)]
@@ -43,6 +44,9 @@ pub struct Entry {
     pub n: u64,
     /// The `after` of the last answer.
     pub after: Seq,
+    /// What its SDK has noticed. They are taken whatever becomes of the rest.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<Warning>,
     /// The key with which this run of the function sends requests to models.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub proxy: Option<Opening>,
@@ -61,6 +65,9 @@ pub struct Entry {
     /// The ids of recorded calls that this attempt has not made.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unreached: Vec<Arc<str>>,
+    /// Something else in the record that this attempt has not met.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub missed: Option<Missed>,
     /// Whether the guard only reports a divergence, and does not hold the run.
     #[serde(skip_serializing_if = "is_default")]
     pub tentative: bool,
@@ -73,6 +80,17 @@ pub struct Entry {
     /// How the function has ended.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub end: Option<End>,
+}
+
+/// Something that the record notes and a replay has not met, such as a timer that has fired. Only its SDK knows of it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct Missed {
+    /// What a person's `repeat` is remembered by.
+    pub id: Arc<str>,
+    /// What has happened, for people.
+    pub reason: Arc<str>,
 }
 
 /// How an attempt of a local call has ended.
@@ -89,6 +107,9 @@ pub struct CallResult {
     /// Its error.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<RaisedError>,
+    /// What the call has changed in its arguments: a list of objects, of which the run reads only `path`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub changes: Option<Json>,
     /// Whether the function has got the output already.
     #[serde(default, skip_serializing_if = "is_default")]
     pub ahead: bool,

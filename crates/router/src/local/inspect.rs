@@ -53,7 +53,7 @@ impl Local {
                 };
                 let values = events
                     .iter_mut()
-                    .filter_map(|(_, record)| record.event.value_mut())
+                    .filter_map(|(_, record)| record.event.shown_value_mut())
                     .collect();
                 payloads.show(values, &mut budget).await?;
                 to_vec(&Vec::from_iter(

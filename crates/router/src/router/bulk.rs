@@ -62,11 +62,12 @@ impl Router {
             lineage,
             ..Filter::default()
         });
-        // Nearly every run is neither retrying nor paused, and has no unknown outcome.
+        // Nearly every run is neither retrying nor paused, and has no unknown outcome and no warning.
         let is_wide = Search {
             retrying: order.search.retrying.filter(|is_retrying| *is_retrying),
             paused: order.search.paused.filter(|is_paused| *is_paused),
             unknown_outcomes: order.search.unknown_outcomes.filter(|has_any| *has_any),
+            warnings: order.search.warnings.filter(|has_any| *has_any),
             ..order.search.clone()
         } == Search::default();
         if is_wide && all.contains(&order.filter) {

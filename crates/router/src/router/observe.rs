@@ -232,6 +232,9 @@ fn summary_matches(summary: &[u8], search: &Search) -> bool {
     !summary.is_empty()
         && (search.waiting_for.is_empty() || wait_kind(summary).is_some_and(is_wanted))
         && search.unknown_outcomes.is_none_or(is_as_asked)
+        && search
+            .warnings
+            .is_none_or(|wanted| wanted == has_warnings(summary))
         && has_plan_and_content(summary, search)
 }
 
@@ -255,6 +258,11 @@ pub(crate) fn wait_kind(summary: &[u8]) -> Option<WaitKind> {
 fn has_unknown_outcomes(summary: &[u8]) -> bool {
     serde_json::from_slice::<Value>(summary)
         .is_ok_and(|summary| summary["unknown_outcome_count"].is_u64())
+}
+
+/// Whether a run has warnings, according to the JSON of its summary.
+fn has_warnings(summary: &[u8]) -> bool {
+    serde_json::from_slice::<Value>(summary).is_ok_and(|summary| summary["warnings"].is_array())
 }
 
 /// Limits a filter to the runs that the search can find, as far as stores have an index for that.

@@ -54,6 +54,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         ("retrying" = Option<bool>, Query, description = "As for the list of runs"),
         ("paused" = Option<bool>, Query, description = "As for the list of runs"),
         ("unknown_outcomes" = Option<bool>, Query, description = "As for the list of runs"),
+        ("warnings" = Option<bool>, Query, description = "As for the list of runs"),
         ("waiting_for" = Option<Vec<models::WaitingForFilter>>, Query, description = "As for the list of runs"),
     ),
     responses(

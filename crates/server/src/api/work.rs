@@ -267,6 +267,8 @@ fn task(given: GivenTask) -> Task {
             recorded: function.is_recorded,
             labels: function.labels,
             replay_of: function.replay_of,
+            rules: function.rules,
+            tenant_label: function.tenant_label,
         }),
         called_by: given.called_by.map(|workflow| workflow.to_string()),
         labels: given.labels,

@@ -29,7 +29,9 @@ pub fn describe(divergence: &Divergence) -> String {
     let recorded = divergence.recorded.as_slice();
     let twin = divergence.call.as_ref().and_then(|new| {
         let same = recorded.iter().position(|old| old.target == new.target);
-        Some((same.or(recorded.first().map(|_| 0))?, new))
+        // Without a result to keep, the new call stands for none of another target.
+        let first = recorded.first().filter(|_| divergence.may_keep);
+        Some((same.or(first.map(|_| 0))?, new))
     });
     match (twin, &divergence.call, &divergence.error) {
         (Some((old, new)), ..) => {

@@ -12,6 +12,7 @@ mod forks;
 mod proxy;
 mod replays;
 mod tenants;
+mod warnings;
 mod workflows;
 
 use std::fmt::Debug;
@@ -151,6 +152,7 @@ fn events() -> Vec<(String, Fact)> {
         Event::StepSkipped.of(StepIndex(300), Attempt(0)),
         of(Event::StepCancelled {
             late: Some(json("1")),
+            withdrawn: false,
         }),
         Event::RunCancelRequested.into(),
         Event::RunReopened {
@@ -203,6 +205,7 @@ fn events() -> Vec<(String, Fact)> {
         .chain(proxy::events().map(of))
         .chain([of(tenants::approvers())])
         .chain(replays::events().map(of))
+        .chain(warnings::events().map(of))
         .collect();
     let names: Vec<&str> = facts.iter().map(|fact| fact.event.name()).collect();
     assert_eq!(names, Event::NAMES, "a sample for each event, in order");
@@ -243,10 +246,15 @@ fn events() -> Vec<(String, Fact)> {
     ));
     named.extend(tenants::accepted(&bare));
     named.extend(workflows::other_calls().map(|(name, event)| (name, of(event))));
+    named.extend(warnings::grown().map(|(name, event)| (name.to_owned(), of(event))));
     named.push(("call_remembered_proxied".into(), proxy::remembered().into()));
     let bare = Event::RunAccepted(Box::new(bare));
     named.push(("run_accepted_bare".into(), bare.into()));
-    let bare = Event::StepCancelled { late: None }.of(StepIndex(0), Attempt(1));
+    let bare = Event::StepCancelled {
+        late: None,
+        withdrawn: false,
+    }
+    .of(StepIndex(0), Attempt(1));
     named.push(("step_cancelled_bare".into(), bare));
     for kind in ErrorKind::ALL {
         let event = Event::StepFailed {

@@ -92,7 +92,13 @@ impl From<Event> for Fact {
                 of(about, New::StepFailed { error, duration_us })
             }
             Event::StepSkipped(step) => of(About(step, 0), New::StepSkipped),
-            Event::StepCancelled(about, late) => of(about, New::StepCancelled { late }),
+            Event::StepCancelled(about, late) => of(
+                about,
+                New::StepCancelled {
+                    late,
+                    withdrawn: false,
+                },
+            ),
             Event::RunCancelRequested => New::RunCancelRequested.into(),
             Event::RunReopened(round) => Self::from(New::RunReopened {
                 round: Round(round),

@@ -272,6 +272,23 @@ class RunReplay(BaseModel):
     source: Annotated[str, Field(description="The run that it replays.")]
 
 
+class RunWarning(BaseModel):
+    """
+    A warning of a run. Those with the same kind and message count as one.
+    """
+
+    model_config = ConfigDict(
+        extra="allow",
+        protected_namespaces=(),
+    )
+    count: Annotated[int, Field(description="How often it was seen, at least.", ge=0)]
+    kind: Annotated[
+        str, Field(description="Its kind, such as `changed_value` or `unfit_signal`. Later versions may add kinds.")
+    ]
+    message: Annotated[str, Field(description="What was seen, and what to do.")]
+    step: Annotated[str, Field(description="The address of the step at which it was first seen.")]
+
+
 class Score(BaseModel):
     """
     A number that is kept with a run.
@@ -514,6 +531,10 @@ class ExecutedStep(BaseModel):
     )
     attempts: Annotated[int, Field(description="The number of its last attempt.", ge=0)]
     budget: BudgetLimits | None = None
+    changes: Annotated[
+        list[str] | None,
+        Field(description="The paths of what this step of a workflow has changed in its arguments, if anything."),
+    ] = None
     child_run: Annotated[str | None, Field(description="The run that does its work.")] = None
     completed_at: Annotated[AwareDatetime | None, Field(description="When it ended.")] = None
     cost_usd: Annotated[float | None, Field(description="Their price; null if it is unknown.")] = None
@@ -713,6 +734,12 @@ class RunSummary(BaseModel):
         ),
     ] = None
     waiting_for: Waiting | None = None
+    warnings: Annotated[
+        list[RunWarning] | None,
+        Field(
+            description="Where a replay may differ from the first attempt: at most 32 warnings, oldest first, if there are any."
+        ),
+    ] = None
 
 
 class Schedule(BaseModel):
@@ -815,3 +842,9 @@ class Run(BaseModel):
         Field(description="The number of signals that no wait has taken, by name, if there are any."),
     ] = None
     waiting_for: Waiting | None = None
+    warnings: Annotated[
+        list[RunWarning] | None,
+        Field(
+            description="Where a replay may differ from the first attempt: at most 32 warnings, oldest first, if there are any."
+        ),
+    ] = None

@@ -63,6 +63,10 @@ pub(in super::super) fn print_step(
     {
         output::note(&text);
     }
+    if let (Format::Table, paths @ [_, ..]) = (format, run.changed_paths(step)) {
+        let paths = output::one_line(&paths.join(", "), usize::MAX);
+        output::note(&format!("changes: {paths}"));
+    }
     if format == Format::Table && run.is_proxied(step) {
         output::note(
             "hint: `crane runs messages` shows this request and its answer as a conversation",

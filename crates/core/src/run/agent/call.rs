@@ -56,7 +56,7 @@ impl Run {
     ) -> Result<Option<Json>, ToolError> {
         let agent = self.agent_of(step).unwrap_or(step);
         let task = self.task(agent)?;
-        let approved = self.facts.approved.get(&step);
+        let approved = self.facts.calls.approved.get(&step);
         if let Some(Some(edited)) = approved {
             let edited = self.payload(edited).map(Json::to_value).unwrap_or_default();
             return Ok(Some(Json::from_value(&self.fixed(step).apply(edited))));
@@ -137,7 +137,12 @@ impl Run {
 
     /// Whether an agent's call was made with this input: by a person's edit, or else by the model.
     fn was_called_with(&self, agent: StepIndex, step: StepIndex, input: &Value) -> Option<bool> {
-        let edited = self.facts.approved.get(&step).and_then(Option::as_ref);
+        let edited = self
+            .facts
+            .calls
+            .approved
+            .get(&step)
+            .and_then(Option::as_ref);
         let fixed = self.fixed(step);
         let used = match edited.or(self.step(step)?.input.as_ref()) {
             // An edit need not repeat the fixed arguments.

@@ -2,7 +2,7 @@
 //! any other record: it gets the ends in their order, and the guard holds a changed call that must not be repeated.
 //!
 //! ```text
-//!   first batch           form_added ..., then call_remembered and run_remembered for each call
+//!   first batch           form_added ..., then call_remembered, run_remembered and any changes_remembered for each call
 //!   the workflow begins   record_inherited, then call_added and step_kept for each call, then the function
 //! ```
 
@@ -12,12 +12,13 @@ use std::sync::Arc;
 
 use serde_json::json;
 
+use super::Done;
 use crate::event::{
     CallKind, ErrorDetail, Event, Guard, RecordedCall, Remembered, RememberedCall, RequestTerms,
 };
 use crate::ids::{Attempt, Seq, StepIndex, ToolName};
 use crate::json::Json;
-use crate::run::state::workflows::{DrawnValue, Stage};
+use crate::run::state::workflows::{Changes, DrawnValue, Stage};
 use crate::run::{Decision, Run, StepStatus};
 
 /// A call or a value that a new fork takes over.
@@ -25,13 +26,13 @@ use crate::run::{Decision, Run, StepStatus};
 pub(super) struct Inherited {
     call: RememberedCall,
     /// Of a call: the text of its form, and its outcome.
-    outcome: Option<(Json, Remembered)>,
+    outcome: Option<(Json, Done)>,
 }
 
 impl Inherited {
     /// The outcome, unless it is a value.
     pub(super) fn outcome_mut(&mut self) -> Option<&mut Remembered> {
-        self.outcome.as_mut().map(|(_, outcome)| outcome)
+        self.outcome.as_mut().map(|(_, outcome)| &mut outcome.step)
     }
 }
 
@@ -49,7 +50,7 @@ pub(super) fn note_records(records: Vec<Inherited>, decision: &mut Decision) {
             next
         });
         decision.note(Event::CallRemembered(Box::new(call)));
-        decision.note(Event::RunRemembered(Box::new(outcome)));
+        outcome.note(decision);
     }
 }
 
@@ -142,6 +143,26 @@ impl Run {
         self.payload(value).cloned().unwrap_or_else(Json::null)
     }
 
+    /// The outcome of a call with its changes.
+    pub(super) fn with_changes(&self, call: StepIndex, step: Remembered) -> Done {
+        let changes = self.changes(call).map(|changes| Changes {
+            paths: changes.paths.clone(),
+            value: self.whole_value(&changes.value),
+        });
+        Done { step, changes }
+    }
+
+    /// Whether the step is a question that holds no call here, and would in a fork that knew only its outcome.
+    fn is_settled_question(&self, step: StepIndex, kept: &BTreeSet<StepIndex>) -> bool {
+        let question = self
+            .call_state(step)
+            .and_then(|call| call.question.as_ref());
+        question.is_some_and(|question| question.is_dismissed)
+            || self
+                .settled_by(step)
+                .is_some_and(|other| kept.contains(&other))
+    }
+
     fn inherited_call(&self, step: StepIndex, kept: &BTreeSet<StepIndex>) -> Option<Inherited> {
         let (recorded, state) = (self.recorded_call(step)?, self.step(step)?);
         let (form, _) = self.plan.as_ref()?.form(recorded.form)?;
@@ -173,7 +194,7 @@ impl Run {
             key: None,
             call: RecordedCall {
                 input,
-                replaces: None,
+                replaces: (self.is_settled_question(step, kept)).then(|| recorded.id.clone()),
                 after: Seq(0),
                 ..recorded.clone()
             },
@@ -183,7 +204,7 @@ impl Run {
         };
         Some(Inherited {
             call,
-            outcome: Some((form.clone(), outcome)),
+            outcome: Some((form.clone(), self.with_changes(step, outcome))),
         })
     }
 

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Inheritance;
 use super::from::Forgotten;
+use super::{Done, Inheritance};
 use crate::event::Remembered;
 use crate::ids::{Seq, StepIndex};
 use crate::json::Json;
@@ -101,7 +101,11 @@ impl Run {
                 workflows.push(step);
             } else if self.is_keepable(step) && !(changed.contains(&step) && inside.is_empty()) {
                 let remembered = self.remembered(step, inside, is_decided);
-                steps.extend(remembered.inspect(|_| _ = whole.insert(step)));
+                let remembered = remembered.inspect(|_| _ = whole.insert(step));
+                steps.extend(remembered.map(|step| Done {
+                    step,
+                    changes: None,
+                }));
                 missing.extend(self.take_missing());
             }
         }
@@ -187,6 +191,7 @@ impl Run {
             is_summary: self.is_summary(step),
             edited: self
                 .facts
+                .calls
                 .approved
                 .get(&step)
                 .and_then(Option::as_ref)

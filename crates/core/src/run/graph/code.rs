@@ -8,7 +8,7 @@
 
 use std::sync::Arc;
 
-use crate::event::{Divergence, Resolution, WaitKind};
+use crate::event::{Divergence, Resolution, Unmet, WaitKind};
 use crate::ids::{Address, PartIndex, StepIndex};
 use crate::run::{Hold, Run, StepStatus, StepWait};
 use crate::time::Timestamp;
@@ -94,6 +94,13 @@ impl Run {
                 if let Some(verdict) = record.verdict(*step) {
                     verdict.passes.extend(site.clone());
                 }
+            }
+            match &divergence.unmet {
+                Some(Unmet::Missed(id)) => _ = record.waived.insert(id.clone()),
+                Some(Unmet::Questions(steps)) => {
+                    steps.iter().for_each(|step| self.dismiss_question(*step))
+                }
+                None => {}
             }
         }
         self.resume_code(code);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::event::WaitKind;
 use crate::ids::{BodyIndex, Seq, StepIndex};
 use crate::plan::{BodyKind, Plan, Step};
-use crate::run::waits::signals::Given;
+use crate::run::waits::signals::{Given, PlannedWait};
 use crate::run::{LinkPlace, Run};
 
 /// No more steps than this are named where several have an id.
@@ -70,6 +70,14 @@ impl Run {
                 .is_none_or(|item| self.facts.graph.is_in_item(plan, step, item))
     }
 
+    /// Where the plan has the wait of this step.
+    pub(in crate::run) fn planned_wait(&self, step: StepIndex) -> PlannedWait {
+        let part = self.facts.graph.part(self.facts.graph.part_of(step));
+        part.map_or((BodyIndex(0), step.0), |part| {
+            (part.body, step.0 - part.first.0)
+        })
+    }
+
     /// The name under which the run keeps what this step takes next: its own, or that of a link to it, whichever has
     /// the oldest signal.
     pub(in crate::run) fn kept_for(&self, step: StepIndex) -> Option<Arc<str>> {
@@ -90,15 +98,17 @@ impl Run {
             .into_iter()
             .filter(is_here);
         let names = linked.cloned().chain([name.into()]);
+        let wait = self.planned_wait(step);
+        let next = |name: &str| self.facts.signals.oldest(name, wait);
         let oldest =
-            names.min_by_key(|name| self.facts.signals.oldest(name).unwrap_or(Seq(u64::MAX)))?;
+            names.min_by_key(|name| next(name).map_or(Seq(u64::MAX), |given| given.seq))?;
         // Nobody has checked whether the sender of a mere signal may answer a question, so it stays where it is.
         let is_question = || {
             self.wait(step)
                 .is_some_and(|wait| wait.kind() != WaitKind::Signal)
         };
         Some(
-            if self.facts.signals.is_mere_signal(&oldest) && is_question() {
+            if next(&oldest).is_some_and(|given| given.is_mere_signal) && is_question() {
                 "".into()
             } else {
                 oldest
@@ -108,7 +118,10 @@ impl Run {
 
     /// What was sent for this step, if it waits for that.
     pub(in crate::run) fn signal_for(&self, step: StepIndex) -> Option<&Given> {
-        self.facts.signals.for_step(step, &self.kept_for(step)?)
+        let name = self.kept_for(step)?;
+        self.facts
+            .signals
+            .for_step(step, &name, self.planned_wait(step))
     }
 }
 

@@ -10,14 +10,19 @@
 //! All of them are parts directly inside of the workflow. Here are the questions that the machine, its features and the
 //! views ask about them; `track.rs` and `code.rs` have their fold.
 
+use std::sync::Arc;
+
+use serde_json::Value;
+
 use super::Role;
 use crate::event::{Divergence, ErrorDetail, Event, Record, RecordedCall};
 use crate::ids::{Address, PartIndex, StepIndex};
 use crate::json::Json;
 use crate::limits::WORKFLOW_LEVELS;
 use crate::plan::{Action, Step};
-use crate::run::state::workflows::{CallState, Stage, Workflow};
+use crate::run::state::workflows::{CallState, Changes, Stage, Workflow};
 use crate::run::{Hold, Phase, Run, StepStatus};
+use crate::workflow::WorkflowSpec;
 
 impl Run {
     /// Whether the step carries out a function of a worker.
@@ -111,6 +116,28 @@ impl Run {
         records.flat_map(|record| &record.unmatched)
     }
 
+    /// The paths of what a local call has changed in its arguments.
+    pub fn changed_paths(&self, step: StepIndex) -> &[Arc<str>] {
+        self.changes(step).map_or(&[], |changes| &changes.paths)
+    }
+
+    pub(in crate::run) fn changes(&self, step: StepIndex) -> Option<&Changes> {
+        self.call_state(step)?.changes.as_deref()
+    }
+
+    /// The timeout of a function's wait as written. It is in the input, so that computed ones share a form.
+    pub(in crate::run) fn written_timeout(&self, step: StepIndex) -> Option<Value> {
+        let call = self.recorded_call(step).filter(|_| self.is_wait(step))?;
+        let mut input = self.payload(&call.input)?.to_value();
+        input.get_mut("timeout").map(Value::take)
+    }
+
+    /// What the worker of a workflow declares about it at the moment. Only decisions may ask.
+    pub(in crate::run) fn declaration(&self, workflow: StepIndex) -> Option<&WorkflowSpec> {
+        let (catalog, name) = (self.live.catalog.get()?, self.tool(workflow)?);
+        catalog.spec(name.as_str())?.workflow.as_ref()
+    }
+
     /// The record of a workflow that has begun.
     pub(in crate::run) fn record(&self, workflow: StepIndex) -> Option<&Workflow> {
         self.facts.workflows.all.get(&workflow).map(Box::as_ref)
@@ -135,6 +162,12 @@ impl Run {
 
     pub(in crate::run) fn call_state(&self, step: StepIndex) -> Option<&CallState> {
         self.record_around(step)?.calls.get(&step)
+    }
+
+    pub(super) fn call_state_mut(&mut self, step: StepIndex) -> Option<&mut CallState> {
+        // A run without workflows gets no state for them.
+        self.call_state(step)?;
+        self.record_mut(self.parent_of(step)?)?.calls.get_mut(&step)
     }
 
     /// The input of a call as it was recorded, or that of a function. Their starts do not store it again.

@@ -11,7 +11,7 @@ use super::Role;
 use crate::event::{CallKind, ErrorDetail, RecordedCall};
 use crate::ids::{Seq, StepIndex};
 use crate::json::Json;
-use crate::run::state::workflows::{CallState, DrawnValue, Slot, Stage};
+use crate::run::state::workflows::{CallState, Changes, DrawnValue, Slot, Stage};
 use crate::run::{Run, StepStatus, StepWait};
 use crate::time::Timestamp;
 use crate::tool::ErrorKind;
@@ -48,14 +48,7 @@ impl Run {
         {
             record.changes.remove(&(state.changed, Slot::Call(old)));
         }
-        let state = CallState {
-            stage: Stage::Dormant,
-            added: seq,
-            changed: seq,
-            ended: seq,
-            is_kept: record.code.is_none(),
-            verdict: None,
-        };
+        let state = CallState::new(call, seq, record.code.is_none());
         record.calls.insert(step, state);
         record.acted_on = record.acted_on.max(call.after);
         if let Some((words, Ok(number))) = call
@@ -77,15 +70,14 @@ impl Run {
         {
             record.touch(parent, seq);
         }
-        if let Some((replaced, _)) = call.replaces.as_ref().and_then(|id| record.find(id)) {
-            record
-                .verdict(replaced)
-                .into_iter()
-                .for_each(|verdict| verdict.is_lifted = true);
-            record.touch(replaced, seq);
+        let replaced = call.replaces.as_ref().and_then(|id| record.find(id));
+        let (code, replaced) = (record.code, replaced.map(|(step, _)| step));
+        match replaced {
+            Some(replaced) if replaced == step => self.dismiss_question(step),
+            Some(replaced) => self.replace_call(workflow, replaced, &call.id),
+            None => {}
         }
         // A function or a local call that gets further is not what kills its workers.
-        let code = record.code;
         let callers = call
             .parent
             .as_ref()
@@ -97,12 +89,36 @@ impl Run {
         self.restage(workflow, step, at);
     }
 
+    /// The call with the id `by` stands for an unreached one. A question counts until that call has its answer.
+    fn replace_call(&mut self, workflow: StepIndex, replaced: StepIndex, by: &Arc<str>) {
+        let (seq, is_question) = (self.seq, self.guarded_question(replaced).is_some());
+        let is_lifted = !is_question || self.is_kept(replaced);
+        let Some(record) = self.record_mut(workflow) else {
+            return;
+        };
+        if let Some(question) = record.question(replaced).filter(|_| is_question) {
+            question.successor = Some(by.clone());
+        }
+        if is_lifted && let Some(verdict) = record.verdict(replaced) {
+            verdict.is_lifted = true;
+            record.touch(replaced, seq);
+        }
+    }
+
+    /// The fold of `changes_recorded`, and of a call that is kept or starts over. Its function is told with its stage.
+    pub(in crate::run) fn set_changes(&mut self, step: StepIndex, changes: Option<Changes>) {
+        if let Some(call) = self.call_state_mut(step) {
+            call.changes = changes.map(Box::new);
+        }
+    }
+
     /// The fold of `call_repeated`, once the part of the call is open again.
     pub(in crate::run) fn repeat_call(&mut self, step: StepIndex, after: Seq, at: Timestamp) {
         let Some(workflow) = self.parent_of(step) else {
             return;
         };
         self.admit(self.facts.graph.part_of(step), at);
+        self.begin_question(step);
         if let Some(record) = self.record_mut(workflow) {
             record.acted_on = record.acted_on.max(after);
         }
@@ -231,6 +247,7 @@ impl Run {
         if stage == Stage::Ended || before == Stage::Ended {
             self.track_outcome(workflow, step);
         }
+        self.track_question(step, stage);
         self.announce(workflow, step, stage, at);
         if stage == Stage::Ended && self.is_replay() {
             self.show_ends(workflow, false, at);

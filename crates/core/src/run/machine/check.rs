@@ -126,9 +126,10 @@ impl Run {
             Event::FormAdded { .. } => {
                 self.plan.is_some() && matches!(self.phase, Phase::Pending | Phase::Running)
             }
-            Event::RunRemembered(_) | Event::CallRemembered(_) | Event::RunReplayed(_) => {
-                self.phase == Phase::Pending && self.facts.memory.is_some()
-            }
+            Event::RunRemembered(_)
+            | Event::CallRemembered(_)
+            | Event::ChangesRemembered { .. }
+            | Event::RunReplayed(_) => self.phase == Phase::Pending && self.facts.memory.is_some(),
             Event::ReplayDiverged(_) => self.is_replay() && (open || self.phase == Phase::Pending),
             Event::RunAdmitted { .. } => self.is_queued(),
             Event::RunStarted => {
@@ -196,6 +197,9 @@ impl Run {
             | Event::ErrorTraced(_)
             | Event::ApproversNamed(_)
             | Event::StepApproximated
+            | Event::WarningsGiven { .. }
+            | Event::ChangesRecorded { .. }
+            | Event::SignalPassed { .. }
             | Event::CallsReused { .. } => false,
         }
     }
@@ -283,6 +287,9 @@ impl Run {
             // A step waits while a child run does its work.
             Event::ErrorRaised(_) => open && (step.running || step.waiting && step.current),
             Event::ErrorTraced(_) => open && step.running,
+            Event::WarningsGiven { .. } => self.takes_warnings(),
+            Event::ChangesRecorded { .. } => open && self.is_local(step.index),
+            Event::SignalPassed { .. } => (open || self.phase == Phase::Cancelling) && step.waiting,
             Event::ApproversNamed(_) => open || self.phase == Phase::Cancelling,
             Event::CodeSuspended { .. }
             | Event::CodeDiverged(_)
@@ -312,6 +319,7 @@ impl Run {
             | Event::FormAdded { .. }
             | Event::CallRemembered(_)
             | Event::RunReplayed(_)
+            | Event::ChangesRemembered { .. }
             | Event::ReplayDiverged(_) => false,
         }
     }

@@ -100,6 +100,10 @@ impl Run {
             | Event::RunReplayed(_)
             | Event::StepApproximated
             | Event::CallsReused { .. }
+            | Event::WarningsGiven { .. }
+            | Event::ChangesRecorded { .. }
+            | Event::ChangesRemembered { .. }
+            | Event::SignalPassed { .. }
             | Event::ReplayDiverged(_) => Eager,
         }
     }

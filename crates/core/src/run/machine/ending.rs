@@ -4,7 +4,6 @@
 use std::sync::Arc;
 
 use super::messages::{Decision, Effect};
-use super::report::cancelled;
 use crate::cause::Cause;
 use crate::event::{Event, FailureReason};
 use crate::ids::{PartIndex, StepIndex};
@@ -105,8 +104,8 @@ impl Run {
         let (groups, leaves): (Vec<_>, Vec<_>) = active
             .filter(|(step, _)| is_meant(*step))
             .partition(|(step, _)| self.facts.groups.contains_key(step));
-        for (step, state) in leaves.into_iter().chain(groups.into_iter().rev()) {
-            decision.note(cancelled(step, state.attempt));
+        for (step, _) in leaves.into_iter().chain(groups.into_iter().rev()) {
+            decision.note(self.withdrawal(step));
         }
     }
 

@@ -19,6 +19,7 @@ use crate::ids::{PartIndex, RunId};
 use crate::json::Json;
 use crate::plan::Plan;
 use crate::run::graph::Graph;
+use crate::run::state::workflows::Changes;
 use crate::run::{Phase, Run};
 use crate::time::Timestamp;
 
@@ -95,9 +96,12 @@ impl Run {
     /// Changes the run by a record that was checked, or that was decided on this very state.
     pub(in crate::run) fn absorb(&mut self, record: &Record) {
         self.seq = record.seq;
-        let bytes = match matches!(record.event, Event::ErrorTraced(_)) {
-            true => &mut self.facts.calls.trace_bytes,
-            false => &mut self.facts.bytes,
+        let bytes = if matches!(record.event, Event::ErrorTraced(_)) {
+            &mut self.facts.calls.trace_bytes
+        } else if matches!(record.event, Event::WarningsGiven { .. }) {
+            &mut self.facts.warnings.bytes
+        } else {
+            &mut self.facts.bytes
         };
         *bytes += EVENT_BYTES + record.event.content_bytes();
         self.facts.payloads.absorb(record);
@@ -120,6 +124,9 @@ impl Run {
             Event::ReplayDiverged(miss) => self.note_miss(miss),
             Event::RunRemembered(step) => self.remember(record.seq, step),
             Event::CallRemembered(call) => self.remember_call(record.seq, call),
+            Event::ChangesRemembered { paths, changes } => {
+                self.remember_changes(record.seq, Changes::of(paths, changes))
+            }
             Event::FormAdded { form } => self.adopt_form(form),
             Event::RunPlanned { plan } => self.adopt_plan(plan),
             Event::RunAdmitted { .. } => {
@@ -210,6 +217,9 @@ impl Run {
             | Event::ErrorTraced(_)
             | Event::ApproversNamed(_)
             | Event::StepApproximated
+            | Event::WarningsGiven { .. }
+            | Event::ChangesRecorded { .. }
+            | Event::SignalPassed { .. }
             | Event::CallsReused { .. } => {}
         }
     }

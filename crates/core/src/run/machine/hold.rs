@@ -114,6 +114,7 @@ impl Run {
             || self.call_state(step).is_some() && self.facts.signals.sent_to(step).is_some();
         if self.facts.graph.call(step).is_some() || is_answered() {
             self.facts
+                .calls
                 .approved
                 .entry(step)
                 .or_insert_with(|| input.cloned());
@@ -128,7 +129,7 @@ impl Run {
 
     /// Whether a person has let this call of an agent or a workflow start.
     pub fn is_call_approved(&self, step: StepIndex) -> bool {
-        self.facts.approved.contains_key(&step)
+        self.facts.calls.approved.contains_key(&step)
     }
 
     /// Whether the step has failed because its approval was refused.

@@ -102,7 +102,7 @@ impl Run {
                     attempt: state.attempt,
                 });
             }
-            decision.note(cancelled(*step, state.attempt));
+            decision.note(self.withdrawal(*step));
         }
     }
 }

@@ -55,7 +55,8 @@ impl Run {
         let Some(outcome) = outcome else { return };
         if self.phase == Phase::Cancelling {
             let late = self.late(outcome, limits);
-            decision.note(Event::StepCancelled { late }.of(step, attempt));
+            let withdrawn = false;
+            decision.note(Event::StepCancelled { late, withdrawn }.of(step, attempt));
             return;
         }
         let failure =
@@ -396,7 +397,11 @@ pub(in crate::run) fn unanswered() -> ToolError {
 }
 
 pub(in crate::run) fn cancelled(step: StepIndex, attempt: Attempt) -> Fact {
-    Event::StepCancelled { late: None }.of(step, attempt)
+    let event = Event::StepCancelled {
+        late: None,
+        withdrawn: false,
+    };
+    event.of(step, attempt)
 }
 
 /// The error of a tool as it counts. A tool that reports an interruption would be tried for ever.

@@ -244,6 +244,7 @@ impl Run {
     /// A step starts over: features forget its earlier tries. One that `has_begun` its own steps continues with them.
     pub(in crate::run) fn forget_tries(&mut self, step: StepIndex, has_begun: bool) {
         self.facts.models.start_over(step);
+        self.set_changes(step, None);
         if !has_begun {
             self.facts.signals.ask_again(step);
         }
@@ -265,7 +266,7 @@ pub(in crate::run) fn starts_over(state: &StepState) -> bool {
 }
 
 /// Whether a recorded value, which may be stored apart, is this one.
-fn is_same(recorded: &Json, value: &Json) -> bool {
+pub(in crate::run) fn is_same(recorded: &Json, value: &Json) -> bool {
     match recorded.reference() {
         Some(payload) => payload.hash == PayloadHash::of(value.as_str().as_bytes()),
         None => recorded == value,

@@ -9,6 +9,7 @@ use super::part::{Group, Progress};
 use super::replay::Replay;
 use super::storage::Sparse;
 use super::undos::Undos;
+use super::warnings::Warnings;
 use super::workflows::Workflows;
 use crate::event::{ParentOrder, WaitKind};
 use crate::ids::StepIndex;
@@ -41,8 +42,6 @@ pub(in crate::run) struct RunFacts {
     pub(in crate::run) reopened_at: Option<Timestamp>,
     /// Since when the run is paused.
     pub(in crate::run) paused_at: Option<Timestamp>,
-    /// The added calls that a person has approved, with their input if the person has changed it.
-    pub(in crate::run) approved: BTreeMap<StepIndex, Option<Json>>,
     /// What a fork remembers of its source.
     pub(in crate::run) memory: Option<Box<Memory>>,
     /// What a replay knows beyond that.
@@ -54,6 +53,7 @@ pub(in crate::run) struct RunFacts {
     pub(in crate::run) models: Sparse<ModelCalls>,
     pub(in crate::run) signals: Sparse<Signals>,
     pub(in crate::run) workflows: Sparse<Workflows>,
+    pub(in crate::run) warnings: Sparse<Warnings>,
 }
 
 /// The steps by what happens to them next, so that no turn has to search for them.
@@ -90,6 +90,8 @@ pub(in crate::run) struct Calls {
     pub(in crate::run) is_suspect: bool,
     /// The steps that have ever ended without an answer. No other step can have an unknown outcome.
     pub(in crate::run) unanswered: BTreeSet<StepIndex>,
+    /// The added calls that a person has approved, with their input if the person has changed it.
+    pub(in crate::run) approved: BTreeMap<StepIndex, Option<Json>>,
     /// Bytes of the tracebacks and logs of failed attempts. They have a limit of their own.
     pub(in crate::run) trace_bytes: usize,
 }

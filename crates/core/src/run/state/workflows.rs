@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::proxy::Proxy;
 use super::storage::Unused;
-use crate::event::{CallSite, Divergence, ErrorDetail};
+use crate::event::{CallSite, Divergence, ErrorDetail, RecordedCall};
 use crate::ids::{Address, Attempt, Seq, StepIndex, ToolName};
 use crate::json::Json;
 use crate::workflow::{AnswerStatus, OverReason};
@@ -65,6 +65,8 @@ pub(in crate::run) struct Workflow {
     pub(in crate::run) ignored: HashSet<Arc<str>>,
     /// Why the function was held last.
     pub(in crate::run) divergence: Option<Arc<Divergence>>,
+    /// What its SDK has reported as missed, and a person has let it go on without.
+    pub(in crate::run) waived: BTreeSet<Arc<str>>,
     /// The guarded calls that the function has ended without.
     pub(in crate::run) unmatched: Vec<Address>,
     /// In a fork: the `call_remembered` event that it takes over next.
@@ -103,6 +105,38 @@ pub(in crate::run) struct CallState {
     /// Whether a fork has taken its outcome from the source.
     pub(in crate::run) is_kept: bool,
     pub(in crate::run) verdict: Option<Box<Verdict>>,
+    /// Set if it is a wait for a person, or has asked for its own approval.
+    pub(in crate::run) question: Option<Box<Question>>,
+    /// What its latest result has changed in its arguments.
+    pub(in crate::run) changes: Option<Box<Changes>>,
+}
+
+/// What has become of an approval or a question, beside its outcome.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(in crate::run) struct Question {
+    /// The guard ignores it: its function has cancelled it, or a person has let the function go on without it.
+    pub(in crate::run) is_dismissed: bool,
+    /// The id of the one that was asked in its place.
+    pub(in crate::run) successor: Option<Arc<str>>,
+}
+
+/// What a local call has changed in its arguments.
+#[derive(Clone, Debug, PartialEq)]
+pub(in crate::run) struct Changes {
+    /// All that people see of them.
+    pub(in crate::run) paths: Vec<Arc<str>>,
+    /// The list that its SDK has sent.
+    pub(in crate::run) value: Json,
+}
+
+impl Changes {
+    /// Those in an event; `None` if it has none.
+    pub(in crate::run) fn of(paths: &[Arc<str>], value: &Json) -> Option<Self> {
+        (!paths.is_empty()).then(|| Self {
+            paths: paths.to_vec(),
+            value: value.clone(),
+        })
+    }
 }
 
 /// Where a call stands, as far as its function has to know.
@@ -140,6 +174,20 @@ impl Stage {
 }
 
 impl CallState {
+    /// That of a call which this event adds, before it follows its step.
+    pub(in crate::run) fn new(call: &RecordedCall, seq: Seq, is_kept: bool) -> Self {
+        Self {
+            stage: Stage::Dormant,
+            added: seq,
+            changed: seq,
+            ended: seq,
+            is_kept,
+            verdict: None,
+            question: call.kind.asks(&call.target).then(Box::default),
+            changes: None,
+        }
+    }
+
     pub(in crate::run) fn is_lifted(&self) -> bool {
         self.verdict
             .as_ref()
@@ -169,6 +217,11 @@ impl Workflow {
             self.changes.insert((seq, Slot::Call(step)));
             call.changed = seq;
         }
+    }
+
+    /// The question of a call, to change it.
+    pub(in crate::run) fn question(&mut self, step: StepIndex) -> Option<&mut Question> {
+        self.calls.get_mut(&step)?.question.as_deref_mut()
     }
 
     /// What was decided about a call, to change it.

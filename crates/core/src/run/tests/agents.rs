@@ -73,19 +73,24 @@ pub(super) static SHOP: LazyLock<Arc<Shop>> = LazyLock::new(|| {
     ))
 });
 
-/// A plain workflow, one with a budget, and a strict one.
-fn workflow_specs() -> [ToolSpec; 3] {
+/// A plain workflow, one with a budget, a strict one, and one that is quiet about all but `misuse`.
+fn workflow_specs() -> [ToolSpec; 4] {
     let budget = Some(json!({"tool_calls": 50}));
     [
         ("order", None, false),
         ("child", budget, false),
         ("audit", None, true),
+        ("hushed", None, false),
     ]
     .map(|(name, budget, strict)| ToolSpec {
         workflow: Some(crate::workflow::WorkflowSpec {
             strict,
             budget,
             timeout: None,
+            quiet: (crate::warning::WarningKind::NAMES.iter())
+                .filter(|kind| name == "hushed" && **kind != "misuse")
+                .map(ToString::to_string)
+                .collect(),
         }),
         ..ToolSpec::new(name, "a workflow", json!({}))
     })

@@ -78,7 +78,11 @@ fn events_that_cannot_happen_are_refused() {
         refused(&mut bench, completed.of(step, attempt));
         refused(
             &mut bench,
-            Event::StepCancelled { late: None }.of(step, attempt),
+            Event::StepCancelled {
+                late: None,
+                withdrawn: false,
+            }
+            .of(step, attempt),
         );
     }
     refused(&mut bench, Event::StepSkipped.of(a, Attempt(0)));

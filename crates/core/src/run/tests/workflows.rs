@@ -1,17 +1,21 @@
 //! Workflows: a bench on which a test speaks for the function, and what must hold after every turn.
 
 mod approvers;
+mod arguments;
 mod calls;
 mod changes;
 mod client;
 mod faults;
 mod function;
 mod proxy;
+mod questions;
 mod random;
 mod replays;
 mod rounds;
+mod signals;
 mod traces;
 mod views;
+mod warnings;
 
 use super::*;
 use crate::Address;
@@ -284,6 +288,13 @@ impl Flow {
     #[track_caller]
     fn status(&self, step: &str) -> StepStatus {
         self.bench.run.status_of(self.bench.index(step)).unwrap()
+    }
+
+    /// One member of each of the run's warnings.
+    fn warned(&self, member: &str) -> Vec<Value> {
+        let view = self.view();
+        let warnings = view["warnings"].as_array().into_iter().flatten();
+        warnings.map(|warning| warning[member].clone()).collect()
     }
 
     /// The addresses of the attempts that the last turn has started.

@@ -162,6 +162,10 @@ pub(in crate::run) fn event(event: &Event) -> Cow<'_, Event> {
         | Event::RunReplayed(_)
         | Event::StepApproximated
         | Event::CallsReused { .. }
+        | Event::WarningsGiven { .. }
+        | Event::ChangesRecorded { .. }
+        | Event::ChangesRemembered { .. }
+        | Event::SignalPassed { .. }
         | Event::ReplayDiverged(_) => None,
     };
     hidden.map_or(Cow::Borrowed(event), Cow::Owned)

@@ -126,6 +126,10 @@ impl<'a> AttemptView<'a> {
             | Event::RunReplayed(_)
             | Event::StepApproximated
             | Event::CallsReused { .. }
+            | Event::WarningsGiven { .. }
+            | Event::ChangesRecorded { .. }
+            | Event::ChangesRemembered { .. }
+            | Event::SignalPassed { .. }
             | Event::ReplayDiverged(_)
             | Event::DivergenceResolved { .. }
             | Event::CallsUnmatched { .. }
@@ -240,10 +244,14 @@ pub fn step_detail_view<'a>(
         && run.recorded_call(step).is_none();
     let written = run.definition(part.parent.filter(|_| is_item).unwrap_or(step))?;
     let rounded = |millis: f64| (millis.max(0.0) * 1e3).round() / 1e3;
+    let mut options = hide::members(&written.written_options);
+    if let Some(timeout) = run.written_timeout(step) {
+        options.to_mut().insert("timeout".to_owned(), timeout);
+    }
     Some(DetailView {
         step: any_step_view(run, step)?,
         depends_on: dependencies(run, step)?,
-        options: hide::members(&written.written_options),
+        options,
         ran_ms: rounded(ran_ms),
         waited_ms: rounded(span.map_or(0.0, |(start, end)| between(start, end)) - ran_ms),
         history,

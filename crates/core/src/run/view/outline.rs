@@ -125,7 +125,7 @@ fn line(run: &Run, step: StepIndex) -> Option<StepLine<'_>> {
             .nth(1)
             .and_then(|parent| run.address(parent)),
         plan_name: called_plan(run, step),
-        edited: matches!(run.facts.approved.get(&step), Some(Some(_))).then_some(true),
+        edited: matches!(run.facts.calls.approved.get(&step), Some(Some(_))).then_some(true),
         error: error.map(|error| error.message.chars().take(OUTLINE_ERROR_CHARS).collect()),
         duration_ms: duration_ms(state),
         started_at: state.started_at,

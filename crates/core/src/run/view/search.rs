@@ -47,6 +47,9 @@ pub struct Search {
     /// The name of its plan, which the router checks in the same way.
     #[serde(skip)]
     pub plan: Option<String>,
+    /// Whether it has warnings, which the router checks in the same way.
+    #[serde(skip)]
+    pub warnings: Option<bool>,
 }
 
 /// Which runs are meant, by their parent.

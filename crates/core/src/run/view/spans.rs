@@ -252,6 +252,10 @@ impl Ends {
             | Event::RunReplayed(_)
             | Event::StepApproximated
             | Event::CallsReused { .. }
+            | Event::WarningsGiven { .. }
+            | Event::ChangesRecorded { .. }
+            | Event::ChangesRemembered { .. }
+            | Event::SignalPassed { .. }
             | Event::ReplayDiverged(_) => Self::Nothing,
         }
     }

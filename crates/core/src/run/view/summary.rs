@@ -13,6 +13,7 @@ use crate::ids::{RunId, Seq};
 use crate::run::{Run, RunStatus, Spent, StepState, StepStatus, UndoCounts};
 use crate::tenant::Priority;
 use crate::time::Timestamp;
+use crate::warning::Warning;
 
 /// Steps that are named for a plan without a goal and a name.
 const NAMED_STEPS: usize = 5;
@@ -45,9 +46,11 @@ pub struct SummaryView<'a> {
     footer: Footer<'a>,
 }
 
-/// The last members of a run and of its summary: how it has ended, what it has cost, and its times.
+/// The last members of a run and of its summary: its warnings, how it has ended, what it has cost, and its times.
 #[derive(Debug, Serialize)]
 pub(super) struct Footer<'a> {
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<&'a Warning>,
     error: Option<&'a str>,
     reason: Option<FailureReason>,
     budget: Option<Budget>,
@@ -66,6 +69,7 @@ pub(super) struct Footer<'a> {
 impl<'a> Footer<'a> {
     pub(super) fn of(run: &'a Run, node: &'a str) -> Self {
         Self {
+            warnings: run.warnings().collect(),
             error: run.error.as_deref(),
             reason: run.failure,
             budget: run.budget(None),

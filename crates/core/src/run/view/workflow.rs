@@ -1,5 +1,7 @@
 //! Workflows as users see them: their calls among the steps of a run, and why a function is held.
 
+use std::sync::Arc;
+
 use serde::Serialize;
 
 use crate::event::{CallKind, Divergence, ShownCall};
@@ -18,6 +20,8 @@ pub(super) struct FunctionView<'a> {
     name: Option<&'a str>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     local: bool,
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    changes: &'a [Arc<str>],
     #[serde(skip_serializing_if = "Option::is_none")]
     error_type: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -36,6 +40,7 @@ impl<'a> FunctionView<'a> {
                 target: call.map(|call| &call.target),
                 name: call.and_then(|call| call.name.as_deref()),
                 local: call.is_some_and(|call| call.kind == CallKind::Step),
+                changes: run.changed_paths(step),
                 error_type: detail.and_then(|detail| detail.r#type.as_deref()),
                 error_data: detail.and_then(|detail| detail.data.as_ref()),
                 divergence: run.divergence(step).map(DivergenceView::of),

@@ -48,7 +48,11 @@ impl Run {
         };
         let wrong =
             |problem: String| ToolError::new(ErrorKind::Expression, format!("wait: {problem}"));
-        let until = definition.timeout.map(|timeout| now.after(timeout));
+        let until = || {
+            let written = || parse_duration(self.written_timeout(step)?.as_str()?).ok();
+            let timeout = definition.timeout.or_else(written);
+            timeout.map(|timeout| now.after(timeout))
+        };
         let (kind, text, until) = match &wait.on {
             WaitFor::Duration(duration) => {
                 let duration = parse_duration(&text(duration)?).map_err(wrong)?;
@@ -66,11 +70,11 @@ impl Run {
                 }
                 (WaitKind::Time, None, Some(time))
             }
-            WaitFor::Signal(name) => (WaitKind::Signal, Some(name.clone()), until),
+            WaitFor::Signal(name) => (WaitKind::Signal, Some(name.clone()), until()),
             WaitFor::Approval(question) => {
-                (WaitKind::Approval, Some(text(question)?.into()), until)
+                (WaitKind::Approval, Some(text(question)?.into()), until())
             }
-            WaitFor::Answer(question) => (WaitKind::Ask, Some(text(question)?.into()), until),
+            WaitFor::Answer(question) => (WaitKind::Ask, Some(text(question)?.into()), until()),
         };
         Ok(Event::StepWaiting { kind, text, until })
     }
@@ -130,6 +134,7 @@ impl Run {
             by: record.by.clone(),
             at: record.at,
             seq: record.seq,
+            unfit_for: Vec::new(),
         };
         self.facts.signals.receive(name, step, given, key);
         if step.is_none() {
@@ -143,13 +148,14 @@ impl Run {
             return;
         };
         // Others may have waited for the same signal, and nobody for an answer to this step.
-        if self.facts.signals.take(step, &name) {
+        let wait = self.planned_wait(step);
+        if self.facts.signals.take(step, &name, wait) {
             self.note_waits(&name);
         }
     }
 
     /// Looks again at the waits that this name can end.
-    fn note_waits(&mut self, name: &str) {
+    pub(super) fn note_waits(&mut self, name: &str) {
         let place = LinkPlace::read(name).unwrap_or_else(|| LinkPlace::anywhere(name));
         for step in self.waits_at(&place) {
             self.note(step);
@@ -162,7 +168,7 @@ impl Run {
         asking.filter(|step| self.is_at(*step, place)).collect()
     }
 
-    /// Ends a wait for which something was sent.
+    /// Ends a wait for which something was sent, or passes over that.
     pub(in crate::run) fn answered(
         &self,
         step: StepIndex,
@@ -170,9 +176,13 @@ impl Run {
         state: &StepState,
         decision: &mut Decision,
     ) {
-        let Some(Given { data, by, at, .. }) = self.signal_for(step) else {
+        let Some(given) = self.signal_for(step) else {
             return;
         };
+        if self.pass_unfit(step, wait, given, decision) {
+            return;
+        }
+        let Given { data, by, at, .. } = given;
         let fact = match &wait.on {
             WaitFor::Approval(_) => {
                 let said = self.payload(data).unwrap_or(data).to_value();
@@ -228,7 +238,9 @@ impl Run {
                     .map(|()| output)
             }),
             (_, None) => {
-                let limit = definition.timeout.unwrap_or_default();
+                let limit = definition
+                    .timeout
+                    .unwrap_or(until.since(state.attempted_at));
                 let problem = format!("nobody answered within {limit:?}");
                 Err(ToolError::new(ErrorKind::Timeout, problem))
             }

@@ -7,11 +7,14 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use crate::approvers::Approvers;
-use crate::ids::{Seq, StepIndex};
+use crate::ids::{BodyIndex, Seq, StepIndex};
 use crate::json::Json;
 use crate::payload::PayloadHash;
 use crate::run::state::storage::Unused;
 use crate::time::Timestamp;
+
+/// A wait in the plan, by its list and its place there. All of its items, turns and calls have one schema.
+pub(in crate::run) type PlannedWait = (BodyIndex, u32);
 
 /// Something that was sent.
 #[derive(Clone, Debug, PartialEq)]
@@ -24,6 +27,8 @@ pub(in crate::run) struct Given {
     pub(in crate::run) seq: Seq,
     /// Whether a run with a workflow has taken it as a signal, which a question that is added later must not take.
     pub(in crate::run) is_mere_signal: bool,
+    /// The waits that have passed over it. Each looks at it once, however often it begins.
+    pub(in crate::run) unfit_for: Vec<PlannedWait>,
 }
 
 /// The answer that ended a wait.
@@ -108,17 +113,19 @@ impl Signals {
             .collect()
     }
 
-    /// The event of the oldest one that is kept under this name.
-    pub(in crate::run) fn oldest(&self, name: &str) -> Option<Seq> {
-        Some(self.kept.get(name)?.front()?.seq)
+    /// The oldest one that is kept under this name, and that this wait has not passed over.
+    pub(in crate::run) fn oldest(&self, name: &str, wait: PlannedWait) -> Option<&Given> {
+        let mut kept = self.kept.get(name)?.iter();
+        kept.find(|given| !given.unfit_for.contains(&wait))
     }
 
-    /// Whether the oldest one that is kept under this name was not sent as an answer.
-    pub(in crate::run) fn is_mere_signal(&self, name: &str) -> bool {
-        self.kept
-            .get(name)
-            .and_then(VecDeque::front)
-            .is_some_and(|given| given.is_mere_signal)
+    /// A wait passes over the one that this event has brought. Returns the name under which it is kept.
+    pub(in crate::run) fn pass(&mut self, signal: Seq, wait: PlannedWait) -> Option<Arc<str>> {
+        self.kept.iter_mut().find_map(|(name, kept)| {
+            let given = kept.iter_mut().find(|given| given.seq == signal)?;
+            given.unfit_for.push(wait);
+            Some(name.clone())
+        })
     }
 
     /// What the next wait of this name takes.
@@ -177,19 +184,26 @@ impl Signals {
     }
 
     /// What ends the wait of this step, which answers to `name`.
-    pub(in crate::run) fn for_step(&self, step: StepIndex, name: &str) -> Option<&Given> {
-        let kept = || self.kept.get(name)?.front();
-        self.direct.get(&step).or_else(kept)
+    pub(in crate::run) fn for_step(
+        &self,
+        step: StepIndex,
+        name: &str,
+        wait: PlannedWait,
+    ) -> Option<&Given> {
+        self.direct.get(&step).or_else(|| self.oldest(name, wait))
     }
 
     /// The wait of this step has ended by what was there for it, if anything was. Whether that was a signal which
     /// could have ended other waits as well.
-    pub(in crate::run) fn take(&mut self, step: StepIndex, name: &str) -> bool {
+    pub(in crate::run) fn take(&mut self, step: StepIndex, name: &str, wait: PlannedWait) -> bool {
         let direct = self.direct.remove(&step);
         let was_sent_to_it = direct.is_some();
         let given = direct.or_else(|| {
             let kept = self.kept.get_mut(name)?;
-            let given = kept.pop_front();
+            let position = kept
+                .iter()
+                .position(|given| !given.unfit_for.contains(&wait));
+            let given = kept.remove(position?);
             if kept.is_empty() {
                 self.kept.remove(name);
             }

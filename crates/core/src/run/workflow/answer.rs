@@ -74,6 +74,8 @@ impl Run {
                 (over, _) => Answer::over(over.unwrap_or(OverReason::Stale)),
             };
             answer.unrecorded_tools = self.unrecorded_tools().cloned().collect();
+            let last = if answer.more { answer.after } else { self.seq };
+            answer.warnings = self.warnings_between(entry.after, last);
             turn.answers.push(answer);
         }
         let running = changed.into_iter().filter_map(|workflow| {
@@ -166,10 +168,13 @@ impl Run {
             .as_ref()
             .filter(|_| state.status == StepStatus::Failed && !is_hidden);
         let detail = self.error_detail(step);
+        let changes = call.changes.as_ref().filter(|_| !is_hidden);
         Some(Item {
             // A replay has no guard, but wants to hear of every call that is unreached.
             guarded: self.is_replay()
                 || self.is_guarded(step, call)
+                // Also one that does not stand: it may do so again without a change, and a new one may take its place.
+                || self.guarded_question(step).is_some()
                 || record.parents.contains(&id),
             id,
             parent: recorded.parent.clone(),
@@ -184,6 +189,7 @@ impl Run {
                 r#type: detail.and_then(|detail| detail.r#type.clone()),
                 data: detail.and_then(|detail| detail.data.clone()),
             }),
+            changes: changes.map(|changes| changes.value.clone()),
             again: match call.stage {
                 Stage::Open | Stage::Ended => false,
                 Stage::Asking => self.is_local(step),
@@ -214,6 +220,7 @@ fn size(item: &Item) -> usize {
         .output
         .iter()
         .chain(&item.value)
+        .chain(&item.changes)
         .chain(error.and_then(|error| error.data.as_ref()));
     ITEM_BYTES
         + error.map_or(0, |error| error.message.len())

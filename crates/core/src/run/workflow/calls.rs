@@ -11,12 +11,13 @@ use std::sync::Arc;
 use super::entry::{Deciding, Dropped};
 use super::guard::shown_input;
 use super::request::{Reader, Request};
-use crate::event::{CallKind, Divergence, Event, RecordedCall, WaitKind};
+use crate::event::{CallKind, Divergence, Event, RecordedCall, SLEEP, WaitKind};
 use crate::ids::{Attempt, Seq, StepIndex};
 use crate::limits;
 use crate::plan::Plan;
 use crate::run::StepStatus;
 use crate::run::machine::advance::failed;
+use crate::run::machine::round;
 use crate::run::state::workflows::Stage;
 use crate::tool::{ErrorKind, ToolError};
 use crate::workflow::{AnswerStatus, Call, Entry, EntryInput};
@@ -42,11 +43,9 @@ impl Deciding<'_> {
             (!record.ids.contains_key(&call.id) || is_dormant()).then(|| reader.read(call))
         };
         let mut requests = Vec::from_iter(entry.calls.iter().map(read));
-        let new = requests.iter_mut().flatten();
-        let new = new.filter(|request| !record.ids.contains_key(&request.id));
         if !self.is_stopped()
             && !self.run.is_replay()
-            && let Some(divergence) = self.run.guard_calls(self.workflow, &entry.unreached, new)
+            && let Some(divergence) = self.run.guard(self.workflow, entry, &mut requests)
         {
             return self.hold(divergence, entry);
         }
@@ -145,7 +144,8 @@ impl Deciding<'_> {
     }
 
     /// Whether a dormant call continues as the step that it is. One that has had an attempt must, for the sake of its
-    /// idempotency key. Any other gives way to a new step if the function has other options for it by now.
+    /// idempotency key. Any other gives way to a new step if the function has other options for it by now, or if it
+    /// takes the place of another question.
     fn continues(&self, step: StepIndex, request: &Request) -> bool {
         let form = self
             .run
@@ -153,7 +153,15 @@ impl Deciding<'_> {
             .as_ref()
             .and_then(|plan| plan.form_number(&request.form));
         let is_same = |call: &RecordedCall| {
-            call.kind == request.kind && call.kind != CallKind::Invalid && Some(call.form) == form
+            // The timeout and the default of a wait are in its input. A sleep keeps its length.
+            let has_other_terms = call.kind == CallKind::Wait
+                && call.target.as_str() != SLEEP
+                && !round::is_same(&call.input, &request.input);
+            call.kind == request.kind
+                && call.kind != CallKind::Invalid
+                && Some(call.form) == form
+                && !has_other_terms
+                && request.replaces.is_none()
         };
         self.run.last_attempt(step).0 > 0 && !self.run.is_wait(step)
             || self.run.recorded_call(step).is_some_and(is_same)

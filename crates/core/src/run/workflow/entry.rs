@@ -18,6 +18,7 @@ use crate::run::state::workflows::{Slot, Stage, Unanswered, Workflow};
 use crate::run::{Decision, Outcome, Phase, Run, StepStatus, Turn};
 use crate::time::Timestamp;
 use crate::tool::ToolError;
+use crate::warning::WarningKind;
 use crate::workflow::{
     AnswerStatus, Call, CallResult, End, Entry, EntryInput, RaisedError, RecordedValue,
 };
@@ -108,6 +109,9 @@ impl Deciding<'_> {
             };
             self.apply(taken.of(code, input.attempt))?;
         }
+        if let Some(warnings) = self.run.warnings_of(code, &entry.warnings, Some(entry.n)) {
+            self.apply(warnings)?;
+        }
         if !is_cancelled && (entry.proxy.is_some() || !entry.unrecorded.is_empty()) {
             let mut serving = self.serving();
             entry.proxy.iter().for_each(|opening| serving.open(opening));
@@ -134,10 +138,11 @@ impl Deciding<'_> {
             .values
             .iter()
             .try_for_each(|value| self.take_value(value))?;
-        entry
-            .cancel
-            .iter()
-            .try_for_each(|id| self.withdraw(id, Run::has_not_started))?;
+        for id in &entry.cancel {
+            if let Some(step) = self.open_call(id, Run::has_not_started) {
+                self.apply(cancelled(step, self.run.last_attempt(step)))?;
+            }
+        }
         // Only these entries list what the function has not reached.
         if (entry.end.is_some() || !entry.calls.is_empty())
             && let Some(reused) = self.run.reused_calls(self.workflow, &entry.unreached)
@@ -213,6 +218,12 @@ impl Deciding<'_> {
         };
         if record.running.contains(&step) {
             self.report(step, outcome(result.output.as_ref(), result.error.as_ref()))?;
+            if result.changes.is_some() || self.run.changes(step).is_some() {
+                let changes = result.changes.as_ref();
+                let facts = self.run.record_changes(step, changes, self.limits);
+                self.decision.events.extend(facts);
+                self.commit()?;
+            }
         }
         let is_same = self.run.is_local(step)
             && self.run.status_of(step) == Some(StepStatus::Completed)
@@ -235,17 +246,11 @@ impl Deciding<'_> {
         )
     }
 
-    /// Ends an open call of which `may_end` holds.
-    fn withdraw(&mut self, id: &str, may_end: fn(&Run, StepIndex) -> bool) -> Result<(), Dropped> {
-        match self.record()?.find(id) {
-            Some((step, call))
-                if !matches!(call.stage, Stage::Dormant | Stage::Ended)
-                    && may_end(self.run, step) =>
-            {
-                self.apply(cancelled(step, self.run.last_attempt(step)))
-            }
-            _ => Ok(()),
-        }
+    /// The call with this id, if it is open and `may_end` holds of it.
+    fn open_call(&self, id: &str, may_end: fn(&Run, StepIndex) -> bool) -> Option<StepIndex> {
+        let (step, call) = self.run.record(self.workflow)?.find(id)?;
+        let is_open = !matches!(call.stage, Stage::Dormant | Stage::Ended);
+        (is_open && may_end(self.run, step)).then_some(step)
     }
 
     /// Ends the local calls of a stopped workflow that wait for a call which will not be made. One that is at most once
@@ -289,10 +294,11 @@ impl Deciding<'_> {
 
     /// Nobody is asked for what the function does not wait for any more.
     fn suspend(&mut self, entry: &Entry) -> Result<(), Dropped> {
-        entry
-            .unreached
-            .iter()
-            .try_for_each(|id| self.withdraw(id, Run::is_question_or_wait))?;
+        for id in &entry.unreached {
+            if let Some(step) = self.open_call(id, Run::is_question_or_wait) {
+                self.apply(self.run.withdrawal(step))?;
+            }
+        }
         let record = self.record()?;
         let is_idle_local = |id: &&Arc<str>| {
             record
@@ -342,7 +348,9 @@ impl Deciding<'_> {
                 self.decision.events.extend(traced);
                 return self.hold(divergence, entry);
             } else if !steps.is_empty() {
-                self.apply(Event::CallsUnmatched { steps }.of(code, self.reply.attempt))?;
+                let kind = WarningKind::UnmatchedCalls;
+                let quiet = self.run.is_quiet(code, kind.as_str());
+                self.apply(Event::CallsUnmatched { steps, quiet }.of(code, self.reply.attempt))?;
             }
         }
         self.report(code, outcome(end.output.as_ref(), end.error.as_ref()))

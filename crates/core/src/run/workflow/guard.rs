@@ -1,20 +1,26 @@
 //! The guard. Calls are matched by their content, so a call whose input has changed looks like a new one, and would have
 //! its effect a second time. The guard holds it while a recorded call that it may stand for is unreached.
+//!
+//! It also holds a new call while the function has not met something that the call may depend on: an approval or a
+//! question ([`questions`]), or what its SDK reports as missed.
+
+mod questions;
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 
 use super::request::Request;
-use crate::event::{CallSite, Divergence, Guard, RecordedCall, ShownCall};
+use crate::event::{CallSite, Divergence, Guard, RecordedCall, ShownCall, Unmet};
 use crate::ids::{Address, StepIndex};
 use crate::json::Json;
 use crate::limits;
 use crate::run::Run;
 use crate::run::machine::report::bounded;
-use crate::run::state::workflows::{CallState, Stage, Workflow};
+use crate::run::state::workflows::{CallState, Question, Stage, Workflow};
 use crate::run::values::hide;
 use crate::tool::ToolError;
-use crate::workflow::IfChanged;
+use crate::warning::shortened;
+use crate::workflow::{Entry, IfChanged, Missed};
 
 /// The local call that an unreached one belongs to in this attempt; `None` for the function itself.
 type Scope = Option<StepIndex>;
@@ -41,9 +47,7 @@ impl<'r> Unreached<'r> {
             else {
                 continue;
             };
-            let scope = run
-                .callers(*step)
-                .find(|caller| !listed.contains_key(caller));
+            let scope = run.scope_of(*step, &listed);
             unreached
                 .by_site
                 .insert((scope, call.target.as_str(), call.name.as_deref(), *step));
@@ -101,9 +105,52 @@ impl Run {
         !state.is_lifted() && self.may_have_effect(step, state)
     }
 
-    /// Why the first of these new calls must be held, if one must. It notes in a call with `if_changed: repeat` which
-    /// recorded one it stands for.
-    pub(super) fn guard_calls<'c>(
+    /// The scope of one of the `unreached` calls.
+    fn scope_of(&self, step: StepIndex, unreached: &BTreeMap<StepIndex, &CallState>) -> Scope {
+        let mut callers = self.callers(step);
+        callers.find(|caller| !unreached.contains_key(caller))
+    }
+
+    /// The scopes whose unreached calls count for a new one, from the inside out.
+    fn scopes_around(&self, record: &Workflow, request: &Request) -> Vec<Scope> {
+        let parent = request.parent.as_ref().and_then(|id| record.find(id));
+        let parent = parent.into_iter().map(|(step, _)| step);
+        let callers = parent.flat_map(|parent| std::iter::once(parent).chain(self.callers(parent)));
+        callers.map(Some).chain([None]).collect()
+    }
+
+    /// Why the calls of an entry must be held, if they must. `requests` has those that are new or dormant, and gets to
+    /// know which recorded calls they stand for.
+    pub(super) fn guard(
+        &self,
+        workflow: StepIndex,
+        entry: &Entry,
+        requests: &mut [Option<Request>],
+    ) -> Option<Divergence> {
+        let record = self.record(workflow)?;
+        let is_new = |request: &Request| !record.ids.contains_key(&request.id);
+        let missed = entry.missed.as_ref();
+        if let Some(missed) = missed.filter(|missed| !record.waived.contains(&missed.id))
+            && let Some(request) =
+                (requests.iter().flatten()).find(|request| is_new(request) && request.has_effect())
+        {
+            return Some(request.held_for(missed));
+        }
+        let all = requests.iter_mut().flatten();
+        if let Some(divergence) = self.guard_questions(record, &entry.unreached, all) {
+            return Some(divergence);
+        }
+        let new = requests.iter_mut().flatten();
+        self.guard_calls(
+            workflow,
+            &entry.unreached,
+            new.filter(|request| is_new(request)),
+        )
+    }
+
+    /// Why the first of these new calls must be held for a recorded one, if one must. It notes in a call with
+    /// `if_changed: repeat` which recorded one it stands for.
+    fn guard_calls<'c>(
         &self,
         workflow: StepIndex,
         unreached: &[Arc<str>],
@@ -115,19 +162,12 @@ impl Run {
         let mut unreached = Unreached::new(self, record, unreached);
         let mut passed = HashSet::new();
         for request in new.filter(|request| request.guard != Guard::Ignored) {
-            let parent = request
-                .parent
-                .as_ref()
-                .and_then(|id| record.find(id))
-                .map(|(step, _)| step);
-            let callers = parent
-                .into_iter()
-                .flat_map(|parent| self.callers(parent).chain([parent]));
-            let scopes = Vec::from_iter(callers.map(Some).chain([None]));
+            let scopes = self.scopes_around(record, request);
             if request.if_changed == Some(IfChanged::Repeat) {
-                request.replaces = self.take_oldest(&mut unreached, &scopes, &request.site);
+                let oldest = self.take_oldest(&mut unreached, &scopes, &request.site);
+                request.replaces = oldest.or(request.replaces.take());
             } else if passed.insert((
-                parent,
+                scopes.first().copied(),
                 request.site.clone(),
                 request.guard == Guard::AtMostOnce,
             )) && let Some(divergence) =
@@ -237,13 +277,12 @@ impl Run {
             replaced: replaced.into_iter().collect(),
             passed: others.into_iter().collect(),
             may_keep,
+            unmet: None,
         })
     }
 
     fn is_strict(&self, workflow: StepIndex) -> bool {
-        let spec = self.live.catalog.get().zip(self.tool(workflow));
-        let spec = spec.and_then(|(catalog, name)| catalog.spec(name.as_str())?.workflow.as_ref());
-        spec.is_some_and(|spec| spec.strict)
+        self.declaration(workflow).is_some_and(|spec| spec.strict)
     }
 
     /// Why a function must be held that returns, or raises this error. An error before the end of the record comes from
@@ -263,8 +302,13 @@ impl Run {
                 self.recorded_call(*step)
                     .is_some_and(|call| call.guard == Guard::AtMostOnce)
             };
+            // The error may well follow from the answer to the question that was asked instead.
+            let is_left =
+                |question: &Question| question.is_dismissed || question.successor.is_some();
             let counts = match error {
-                Some(_) => state.stage != Stage::Dormant,
+                Some(_) => {
+                    state.stage != Stage::Dormant && !state.question.as_deref().is_some_and(is_left)
+                }
                 None => is_once() && self.may_have_effect(*step, state),
             };
             counts && !is_settled && !state.is_kept
@@ -297,6 +341,7 @@ impl Run {
             replaced: replaced.into_iter().collect(),
             passed: Vec::new(),
             may_keep: error.is_none(),
+            unmet: None,
         })
     }
 
@@ -335,6 +380,25 @@ impl Run {
 }
 
 impl Request {
+    fn held_for(&self, missed: &Missed) -> Divergence {
+        let unmet = Unmet::Missed(missed.id.clone());
+        self.held_without(unmet, shortened(&missed.reason), Vec::new())
+    }
+
+    /// The hold of a call that stands for no recorded one, so that there is no result to keep.
+    fn held_without(&self, unmet: Unmet, reason: Arc<str>, recorded: Vec<ShownCall>) -> Divergence {
+        Divergence {
+            reason,
+            call: Some(self.shown()),
+            error: None,
+            recorded,
+            replaced: Vec::new(),
+            passed: Vec::new(),
+            may_keep: false,
+            unmet: Some(unmet),
+        }
+    }
+
     fn shown(&self) -> ShownCall {
         let CallSite { target, name } = self.site.clone();
         ShownCall {

@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 
 use super::form::{PURE, form, local, word};
 use crate::approvers::Approvers;
-use crate::event::{CallKind, CallSite, Guard};
+use crate::event::{APPROVAL, ASK, CallKind, CallSite, Guard, SLEEP};
 use crate::expr::depth;
 use crate::ids::ToolName;
 use crate::json::Json;
@@ -74,6 +74,12 @@ impl Request {
         self.refusal = Some(error);
     }
 
+    /// Whether it may do something that a person could have forbidden: it is not pure, a wait or a call of a model.
+    pub(super) fn has_effect(&self) -> bool {
+        let is_model = self.kind == CallKind::Tool && self.site.target.as_str() == LLM;
+        self.guard != Guard::Ignored && !is_model
+    }
+
     /// The word for it in its address.
     pub(super) fn word(&self) -> String {
         let target = self.site.target.as_str();
@@ -133,7 +139,7 @@ impl Reader<'_> {
         if let Some(refusal) = &call.refusal {
             return Err(refusal.to_string());
         }
-        let options = call.read_options()?;
+        let mut options = call.read_options()?;
         (request.if_changed, request.needs_approval) = (options.if_changed, options.approve);
         if let Some(written) = &options.approvers {
             let approvers = Approvers::read(written)
@@ -165,6 +171,9 @@ impl Reader<'_> {
             }
         }
         check_call(call, request)?;
+        if let Some(timeout) = options.timeout.take_if(|_| request.kind == CallKind::Wait) {
+            request.input = with_timeout(&request.input, &timeout)?;
+        }
         if !step.is_empty() {
             self.undo(&options, request, &mut step)?;
             request.form = form(step, options, request, call.plans.as_ref());
@@ -263,7 +272,7 @@ impl Reader<'_> {
         ) {
             (Some(time), None, None, None, None) => {
                 parse_duration(time).map_err(|problem| format!("wait: {problem}"))?;
-                ("sleep".to_owned(), json!("${input['for']}"))
+                (SLEEP.to_owned(), json!("${input['for']}"))
             }
             (None, Some(time), None, None, None) => {
                 let latest = self.now.after(limits::LONGEST_DURATION);
@@ -272,17 +281,17 @@ impl Reader<'_> {
                         "wait: \"{time:.64}\" is not a time such as 2027-01-31T09:00:00Z within the next 365 days"
                     ));
                 }
-                ("sleep".to_owned(), json!({ "until": "${input['until']}" }))
+                (SLEEP.to_owned(), json!({ "until": "${input['until']}" }))
             }
             (None, None, Some(name), None, None) => {
                 (format!("signal:{name:.64}"), json!({ "signal": name }))
             }
             (None, None, None, Some(_), None) => (
-                "approval".to_owned(),
+                APPROVAL.to_owned(),
                 json!({ "approval": "${input['approval']}" }),
             ),
             (None, None, None, None, Some(_)) => {
-                ("ask".to_owned(), json!({ "ask": "${input['ask']}" }))
+                (ASK.to_owned(), json!({ "ask": "${input['ask']}" }))
             }
             _ => {
                 return Err(
@@ -342,6 +351,18 @@ impl Reader<'_> {
         step.insert("undo".into(), json!({ "tool": undo.tool }));
         Ok(())
     }
+}
+
+/// The input of a wait with its timeout in it. In the form, each computed timeout would use up one of the run's forms.
+fn with_timeout(input: &Json, timeout: &Value) -> Result<Json, String> {
+    let text = timeout.as_str();
+    let text = text.ok_or("timeout: must be a duration such as \"5s\"")?;
+    parse_duration(text).map_err(|problem| format!("timeout: {problem}"))?;
+    let members = input.as_str().trim_ascii_start().strip_prefix('{');
+    let members = members.ok_or("wait: must be an object")?;
+    Ok(Json::from_string(format!(
+        r#"{{"timeout":{timeout},{members}"#
+    )))
 }
 
 /// Checks what is the same for all kinds of calls.

@@ -34,6 +34,7 @@ const FILTERS: &[&str] = &[
     "retrying",
     "paused",
     "unknown_outcomes",
+    "warnings",
     "waiting_for",
     "parent",
 ];

@@ -54,6 +54,7 @@ const REST: u32 = 4;
         ("retrying" = Option<bool>, Query, description = "As for the list of runs"),
         ("paused" = Option<bool>, Query, description = "As for the list of runs"),
         ("unknown_outcomes" = Option<bool>, Query, description = "As for the list of runs"),
+        ("warnings" = Option<bool>, Query, description = "As for the list of runs"),
         ("waiting_for" = Option<Vec<models::WaitingForFilter>>, Query, description = "As for the list of runs"),
         ("Last-Event-ID" = Option<String>, Header, description = "Resume after this event, at any node, within a minute"),
     ),

@@ -24,8 +24,9 @@ use crate::api::{answer, models, query};
 
 /// Lists runs, newest first.
 ///
-/// With `text`, `content`, `tool`, `retrying`, `paused`, `unknown_outcomes` or `waiting_for` a request reads a bounded number of runs.
-/// If it has not read all, the response has `x-next`, the page may be short or empty, and the total is a lower bound.
+/// With `text`, `content`, `tool`, `retrying`, `paused`, `unknown_outcomes`, `warnings` or `waiting_for` a request reads a
+/// bounded number of runs. If it has not read all, the response has `x-next`, the page may be short or empty, and the
+/// total is a lower bound.
 #[utoipa::path(
     get, path = "/runs", tag = "runs", operation_id = "list_runs",
     params(
@@ -67,6 +68,7 @@ use crate::api::{answer, models, query};
         ("paused" = Option<bool>, Query, description = "Only runs that are (or are not) paused"),
         ("unknown_outcomes" = Option<bool>, Query,
             description = "Only runs with (or without) a call whose outcome is unknown and not marked as checked"),
+        ("warnings" = Option<bool>, Query, description = "Only runs with (or without) warnings"),
         ("waiting_for" = Option<Vec<models::WaitingForFilter>>, Query,
             description = "Only runs whose `waiting_for` has this kind; if repeated, any of them. An empty value means any run"),
     ),
@@ -253,8 +255,8 @@ fn read(query: &str) -> Result<Asked, ApiError> {
 fn read_search(query: &str, waiting_for: Vec<WaitKind>) -> Result<Search, ApiError> {
     let texts = query::values(Some(query), ["text", "content", "tool"])?;
     let [text, content, tool] = texts.map(|text| text.filter(|text| !text.is_empty()));
-    let flags = ["retrying", "paused", "unknown_outcomes"];
-    let [retrying, paused, unknown] = query::values(Some(query), flags)?;
+    let flags = ["retrying", "paused", "unknown_outcomes", "warnings"];
+    let [retrying, paused, unknown, warnings] = query::values(Some(query), flags)?;
     Ok(Search {
         text,
         content,
@@ -262,6 +264,7 @@ fn read_search(query: &str, waiting_for: Vec<WaitKind>) -> Result<Search, ApiErr
         retrying: query::flag("retrying", retrying)?,
         paused: query::flag("paused", paused)?,
         unknown_outcomes: query::flag("unknown_outcomes", unknown)?,
+        warnings: query::flag("warnings", warnings)?,
         waiting_for,
         ..Search::default()
     })

@@ -7,6 +7,7 @@ mod leases;
 mod memory;
 mod tasks;
 mod waiting;
+mod warnings;
 mod workflows;
 
 use std::time::Duration;

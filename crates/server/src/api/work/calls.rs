@@ -11,6 +11,7 @@ use crane_actors::memory::is_large;
 use crane_actors::workers::messages::Entries;
 use crane_api_types::{EntriesRequest, EntriesResponse, ErrorType};
 use crane_core::model::LLM;
+use crane_core::warning::WarningKind;
 use crane_core::workflow::{Answer, Call, Callee, Entry};
 use crane_core::{Json, limits};
 use serde::{Deserialize, Serialize};
@@ -134,9 +135,13 @@ fn check(caller: &Caller, session: &str, entries: &[Entry]) -> Result<(), ApiErr
             .values
             .iter()
             .map(|value| ("values", &value.id, &value.parent));
+        let missed = entry
+            .missed
+            .iter()
+            .map(|missed| ("missed", &missed.id, &None));
         let is_id =
             |id: &Arc<str>| id.is_ascii() && (1..=limits::CALL_ID_BYTES).contains(&id.len());
-        for (member, id, parent) in calls.chain(values) {
+        for (member, id, parent) in calls.chain(values).chain(missed) {
             if let Some(wrong) = std::iter::once(id).chain(parent).find(|id| !is_id(id)) {
                 let (shown, most) = (shorten(wrong), limits::CALL_ID_BYTES);
                 refuse(
@@ -155,21 +160,33 @@ fn check(caller: &Caller, session: &str, entries: &[Entry]) -> Result<(), ApiErr
                 refuse(member, "has both output and error; leave one out");
             }
         }
-        if entry
-            .proxy
-            .as_ref()
-            .is_some_and(|opening| !is_sha256(&opening.key_sha256))
-        {
-            refuse(
-                "proxy.key_sha256",
-                "must be 64 hexadecimal digits in lower case",
-            );
-        }
+        check_forms(entry, &mut refuse);
         if entry.suspend && entry.end.is_some() {
             refuse("suspend", "cannot be combined with end; leave one out");
         }
     }
     check.finish()
+}
+
+/// Refuses the texts of an entry that do not have their form.
+fn check_forms(entry: &Entry, mut refuse: impl FnMut(&str, &str)) {
+    let mut keys = entry.proxy.iter().map(|opening| &opening.key_sha256);
+    if keys.any(|key| !is_sha256(key)) {
+        refuse(
+            "proxy.key_sha256",
+            "must be 64 hexadecimal digits in lower case",
+        );
+    }
+    let mut kinds = entry.warnings.iter().map(|warning| &warning.kind);
+    if let Some(wrong) = kinds.find(|kind| !WarningKind::is_name(kind)) {
+        let (shown, most) = (shorten(wrong), limits::WARNING_KIND_BYTES);
+        refuse(
+            "warnings",
+            &format!(
+                "has the kind \"{shown}\"; a kind must be written like changed_value, in at most {most} bytes"
+            ),
+        );
+    }
 }
 
 fn is_sha256(text: &str) -> bool {

@@ -10,6 +10,7 @@ use crane_actors::workers::declaration::Declaration;
 use crane_actors::workers::workflow::Workflow;
 use crane_api_types::{BreakerSettings, Tool, ToolDeclaration, WorkflowSettings};
 use crane_core::breaker::BreakerPolicy;
+use crane_core::warning::WarningKind;
 use crane_core::{ToolName, limits};
 use serde_json::{Value, json};
 use utoipa_axum::router::OpenApiRouter;
@@ -18,7 +19,7 @@ use utoipa_axum::routes;
 use super::permit_tool;
 use super::request::FieldCheck;
 use crate::api::audit::Auditor;
-use crate::api::error::ApiError;
+use crate::api::error::{ApiError, shorten};
 use crate::api::openapi::under_base;
 use crate::api::state::Api;
 use crate::api::tools::{Named, find};
@@ -156,7 +157,7 @@ fn read(name: &str, sent: ToolDeclaration) -> Result<(Declaration, Value), ApiEr
         max_parallel: check.within("max_parallel", sent.max_parallel, 1..=limits::HELD_TASKS),
         rate_limit: check.within("rate_limit", sent.rate_limit, 1..=u32::MAX),
         breaker: breaker(sent.breaker.unwrap_or_default(), &mut check),
-        workflow: sent.workflow.map(workflow),
+        workflow: sent.workflow.map(|settings| workflow(settings, &mut check)),
     };
     if declaration.description.chars().count() > limits::PLAN_TEXT_CHARS {
         check.refuse(
@@ -178,8 +179,21 @@ fn read(name: &str, sent: ToolDeclaration) -> Result<(Declaration, Value), ApiEr
     check.finish().map(|()| (declaration, schema))
 }
 
-/// The runtime checks the settings, as it checks those of a plan.
-fn workflow(sent: WorkflowSettings) -> Workflow {
+/// The runtime checks the settings that a plan has, too.
+fn workflow(sent: WorkflowSettings, check: &mut FieldCheck) -> Workflow {
+    let mut quiet = sent.quiet;
+    if let Some(unknown) = quiet
+        .iter()
+        .find(|kind| !WarningKind::NAMES.contains(&kind.as_str()))
+    {
+        let (shown, known) = (shorten(unknown), WarningKind::NAMES.join(", "));
+        check.refuse(
+            "workflow.quiet",
+            format!("unknown kind of warning \"{shown}\"; use {known}"),
+        );
+    }
+    quiet.sort_unstable();
+    quiet.dedup();
     Workflow {
         strict: sent.strict.unwrap_or(false),
         schedule: sent.schedule,
@@ -187,6 +201,7 @@ fn workflow(sent: WorkflowSettings) -> Workflow {
         concurrency: sent.concurrency,
         budget: sent.budget,
         timeout: sent.timeout.map(Value::from),
+        quiet,
     }
 }
 

@@ -48,6 +48,7 @@ pub(super) fn events() -> [Event; 5] {
         },
         Event::ToolsUnrecorded {
             names: vec!["refund".into()],
+            quiet: false,
         },
         Event::ErrorTraced(Box::new(trace)),
     ]

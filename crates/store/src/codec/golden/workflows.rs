@@ -43,6 +43,7 @@ pub(super) fn events() -> [Event; 11] {
         replaced: vec![StepIndex(2)],
         passed: vec![StepIndex(300)],
         may_keep: true,
+        unmet: None,
     };
     let remembered = RememberedCall {
         key: Some(7),
@@ -73,6 +74,7 @@ pub(super) fn events() -> [Event; 11] {
         },
         Event::CallsUnmatched {
             steps: vec![Address::new("order.charge.1")],
+            quiet: false,
         },
         Event::CallRemembered(Box::new(remembered)),
         Event::RecordInherited { source: Seq(3) },

@@ -9,8 +9,8 @@ use crate::ids::{PartIndex, RunId, StepIndex};
 use crate::json::Json;
 use crate::plan::{OnError, Step};
 use crate::replay::{Miss, Options, provider_tool};
-use crate::run::fork::Inheritance;
 use crate::run::fork::source::Selection;
+use crate::run::fork::{Done, Inheritance};
 use crate::run::{Run, StepStatus};
 use crate::tool::ErrorKind;
 
@@ -57,7 +57,8 @@ impl Run {
         }
         let records = inheritance.records.iter_mut();
         let outcomes = records.filter_map(|record| record.outcome_mut());
-        for done in inheritance.steps.iter_mut().flatten().chain(outcomes) {
+        let of_plan = inheritance.steps.iter_mut().flatten();
+        for done in of_plan.map(|done| &mut done.step).chain(outcomes) {
             done.call = calls.remove(&*done.source_step).map(|(_, call)| call);
         }
         // What a fork would make again: calls that have failed, or that lie within one that is kept as a whole.
@@ -158,12 +159,12 @@ impl Run {
         })
     }
 
-    fn outcome_of_call(&self, step: StepIndex, address: &str, call: Arc<SourceCall>) -> Remembered {
+    fn outcome_of_call(&self, step: StepIndex, address: &str, call: Arc<SourceCall>) -> Done {
         let failed = self
             .step(step)
             .filter(|state| state.status == StepStatus::Failed);
         let output = self.output(step).filter(|_| !call.has_models);
-        Remembered {
+        let outcome = Remembered {
             source_step: address.into(),
             key: None,
             output: output.map_or_else(Json::null, |output| self.whole_value(output)),
@@ -175,7 +176,8 @@ impl Run {
             items: None,
             from: Vec::new(),
             call: Some(call),
-        }
+        };
+        self.with_changes(step, outcome)
     }
 
     fn end_order(

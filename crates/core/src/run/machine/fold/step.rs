@@ -6,6 +6,7 @@ use crate::json::Json;
 use crate::plan::{Action, OnError, Step};
 use crate::run::machine::waiting::WaitingFor;
 use crate::run::state::facts::RunFacts;
+use crate::run::state::workflows::Changes;
 use crate::run::{Phase, Run, StepState, StepStatus, StepWait};
 use crate::time::Timestamp;
 
@@ -42,7 +43,8 @@ impl Run {
             Event::StepFailed { error, duration_us } => self.move_step(step, at, |run| {
                 run.finish(step, at, |state| state.fail(error, *duration_us, at))
             }),
-            Event::StepCancelled { late } => {
+            Event::StepCancelled { late, withdrawn } => {
+                self.cancel_question(step, *withdrawn);
                 let may_have_run = !self.is_in_tool_queue(step) || late.is_some();
                 self.move_step(step, at, |run| {
                     run.finish(step, at, |state| state.cancel(may_have_run, at));
@@ -119,11 +121,16 @@ impl Run {
             Event::ProxyOpened(session) => self.open_proxy(step, session),
             Event::ProxyClosed => self.close_proxy(step),
             Event::RequestReceived { id, terms } => self.receive_request(step, *id, terms.as_ref()),
-            Event::ToolsUnrecorded { names } => self
-                .facts
-                .workflows
-                .unrecorded
-                .extend(names.iter().cloned()),
+            Event::ToolsUnrecorded { names, .. } => {
+                let unrecorded = &mut self.facts.workflows.unrecorded;
+                unrecorded.extend(names.iter().cloned());
+                self.add_warnings(step, record);
+            }
+            Event::WarningsGiven { .. } => self.add_warnings(step, record),
+            Event::ChangesRecorded { paths, changes } => {
+                self.set_changes(step, Changes::of(paths, changes))
+            }
+            Event::SignalPassed { signal } => self.pass_signal(step, *signal),
             // Only views read it.
             Event::ErrorTraced(_) => {}
             Event::ApproversNamed(approvers) => self.name_approvers(step, approvers.clone()),
@@ -164,7 +171,10 @@ impl Run {
             }
             Event::RecordInherited { source } => self.inherit_record(step, *source),
             Event::ErrorRaised(detail) => self.describe_error(step, (**detail).clone()),
-            Event::CallsUnmatched { steps } => self.note_unmatched(step, steps),
+            Event::CallsUnmatched { steps, .. } => {
+                self.note_unmatched(step, steps);
+                self.add_warnings(step, record);
+            }
             Event::CodeSuspended { ignored, resumes } => {
                 self.move_step(step, at, |run| run.suspend(step, ignored, *resumes));
                 if let Some(workflow) = self.parent_of(step).filter(|_| self.is_replay()) {
@@ -212,6 +222,7 @@ impl Run {
             | Event::FormAdded { .. }
             | Event::CallRemembered(_)
             | Event::RunReplayed(_)
+            | Event::ChangesRemembered { .. }
             | Event::ReplayDiverged(_) => {}
         }
     }

@@ -17,14 +17,14 @@ fn replaying_in(plan: &Value, calls: &[Value]) -> Flow {
 impl Flow {
     /// Whether the guard would hold this call.
     #[track_caller]
-    fn holds(&mut self, unreached: &[&str], call: Value) -> bool {
+    pub(super) fn holds(&mut self, unreached: &[&str], call: Value) -> bool {
         let entry = json!({"tentative": true, "unreached": unreached, "calls": [call]});
         self.say(entry)["status"] == "diverges"
     }
 
     /// Sends a call that is held, and answers.
     #[track_caller]
-    fn decide(&mut self, unreached: &[&str], call: Value, data: &str) {
+    pub(super) fn decide(&mut self, unreached: &[&str], call: Value, data: &str) {
         assert_eq!(
             self.say(json!({"unreached": unreached, "calls": [call]}))["reason"],
             "diverged"

@@ -26,6 +26,8 @@ const CHILD: usize = 6;
 const KINDS: usize = 9;
 /// A request to a model, which comes before each other operation of a program with models.
 const MODEL: usize = KINDS;
+/// An approval, which only the second version of a program has. Its branch ends if it is rejected.
+const ASK: usize = KINDS + 1;
 
 #[derive(Debug)]
 struct Branch {
@@ -93,12 +95,18 @@ impl Function {
         let mut dice = Dice(rules.seed ^ xxhash_rust::xxh3::xxh3_64(label.as_bytes()));
         let (count, kinds) = if label == "w" { (3, KINDS) } else { (1, CHILD) };
         let branch = |number| {
-            let ops = ops(
-                &format!("{label}{number}"),
-                1 + dice.below(3),
-                kinds,
-                &mut dice,
-            );
+            let name = format!("{label}{number}");
+            let mut ops = ops(&name, 1 + dice.below(3), kinds, &mut dice);
+            if rules.has_versions {
+                // Another approval would take the place of the one that the first version lacks.
+                ops.retain(|op| op.kind != APPROVED && op.kind != NESTED);
+                if name == "w0" && !start.attempt.0.is_multiple_of(2) {
+                    ops.push(Op {
+                        label: name,
+                        kind: ASK,
+                    });
+                }
+            }
             Branch::new(ops, None, rules)
         };
         Self {
@@ -122,7 +130,8 @@ impl Function {
     fn call(&self, op: &Op, branch: &Branch) -> Call {
         let parent = branch.body_of.as_ref();
         // A finished local call is answered as a whole, so what happens inside of it must not show outside.
-        let before = self.ended.last().filter(|_| parent.is_none());
+        let is_plain = parent.is_some() || self.rules.has_versions;
+        let before = self.ended.last().filter(|_| !is_plain);
         // Answers of models have no recorded order.
         let before = branch.said.as_ref().or(before);
         let rank = before.and(self.rules.has_races.then_some(self.ended.len()));
@@ -135,6 +144,7 @@ impl Function {
             }
             TOOL => member(tool("", "mail.send"), "name", &op.label),
             SLEEP => json!({"wait": {"for": "1m"}}),
+            ASK => json!({"wait": {"approval": "Pay?"}}),
             APPROVED => option(once("", &op.label), "approve", json!(true)),
             UNDONE => option(
                 local("", &op.label),
@@ -197,6 +207,9 @@ impl Function {
             };
             let branch = &mut self.branches[position];
             let (op, _) = (branch.ops.pop().unwrap(), branch.awaits.take());
+            if op.kind == ASK {
+                branch.ops.clear();
+            }
             if branch.body_of.is_none() {
                 self.has_raised |= error.is_some_and(|error| &*error.message == "fatal");
                 self.ended.push(op.label);
@@ -253,6 +266,7 @@ impl Function {
                 message: Some(message.into()),
                 ..RaisedError::default()
             }),
+            changes: None,
             ahead: false,
             is_changed: false,
         });

@@ -29,6 +29,8 @@ pub(super) struct Rules {
     pub(super) has_nonces: bool,
     /// Whether inputs depend on how many calls of other branches have ended before.
     pub(super) has_races: bool,
+    /// Whether every other attempt runs a second version, whose first branch begins with an approval. It is always rejected.
+    pub(super) has_versions: bool,
     /// Whether the run is told what is unreached.
     pub(super) has_guard: bool,
     /// Whether ends are handed over in their recorded order.
@@ -44,6 +46,7 @@ pub(super) enum Wrong {
     Held,
     PaidTwice,
     Overshoot,
+    Unapproved,
 }
 
 pub(super) struct World {
@@ -261,6 +264,8 @@ impl World {
             retry(json!({"repeat": unknown, "budget": budget}))
         } else if let Some((step, _)) = asking {
             answer(&run.name_of(step), json!({"approved": true}))
+        } else if let Some((step, _)) = run.open_waits().find(|(step, _)| run.is_wait(*step)) {
+            answer(&run.name_of(step), json!({"approved": false}))
         } else if let Some(at) = run.wake_at() {
             self.flow.bench.now = at;
             Input::TimerFired
@@ -269,6 +274,21 @@ impl World {
         };
         self.turn([input]);
         true
+    }
+
+    /// Whether the first branch has made a new call with an effect once its approval was asked for.
+    fn has_passed_approval(&self) -> bool {
+        let calls = self
+            .flow
+            .bench
+            .records
+            .iter()
+            .filter_map(|record| match &record.event {
+                Event::CallAdded(call) => Some(call),
+                _ => None,
+            });
+        let mut later = calls.skip_while(|call| call.target.as_str() != "approval");
+        later.any(|call| call.step.starts_with("w0_"))
     }
 
     /// Goes on until the run has completed or is held.
@@ -285,10 +305,9 @@ impl World {
                     .records
                     .iter()
                     .any(|record| record.event == Event::StepUndoing);
-                self.wrong = self
-                    .wrong
-                    .or((!self.rules.has_nonces && !has_undone && !is_for_unknown)
-                        .then_some(Wrong::Held));
+                let may_differ = self.rules.has_nonces || self.rules.has_versions;
+                let is_needless = !may_differ && !has_undone && !is_for_unknown;
+                self.wrong = self.wrong.or(is_needless.then_some(Wrong::Held));
                 return;
             } else if run.status() == RunStatus::Completed
                 || run.is_replay() && run.status().is_ended()
@@ -404,6 +423,11 @@ fn run(rules: Rules) -> Option<Wrong> {
     }
     let mut world = World::new(Flow::of(&plan, limits), rules, 6);
     world.finish();
+    if rules.has_versions {
+        return world
+            .wrong
+            .or(world.has_passed_approval().then_some(Wrong::Unapproved));
+    }
     let run = &world.flow.bench.run;
     if let Some(result) = run
         .result
@@ -439,6 +463,7 @@ fn rules(seed: u64) -> Rules {
         seed,
         has_nonces: seed.is_multiple_of(5),
         has_races: false,
+        has_versions: false,
         has_guard: true,
         keeps_order: true,
         models: None,
@@ -468,6 +493,27 @@ fn without_the_guard_an_effect_happens_twice() {
         ..rules(seed)
     });
     assert!(all.any(|rules| run(rules) == Some(Wrong::Twice)));
+}
+
+fn with_versions(seed: u64, has_guard: bool) -> Rules {
+    Rules {
+        has_nonces: false,
+        has_versions: true,
+        has_guard,
+        ..rules(seed)
+    }
+}
+
+#[test]
+fn a_version_without_the_approval_makes_no_call_behind_it() {
+    for rules in (0..100).map(|seed| with_versions(seed, true)) {
+        assert_eq!(run(rules), None, "{rules:?}");
+    }
+}
+
+#[test]
+fn without_the_guard_a_version_passes_the_approval() {
+    assert!((0..100).any(|seed| run(with_versions(seed, false)) == Some(Wrong::Unapproved)));
 }
 
 fn with_races(seed: u64) -> Rules {

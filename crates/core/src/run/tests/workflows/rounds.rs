@@ -14,7 +14,7 @@ impl Flow {
     }
 
     #[track_caller]
-    fn raise(&mut self) {
+    pub(super) fn raise(&mut self) {
         self.say(json!({"end": {"error": {"kind": "permanent", "message": "boom"}}}));
     }
 

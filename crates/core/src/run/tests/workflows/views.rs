@@ -117,14 +117,8 @@ fn ten_thousand_calls_complete_and_are_read_in_pages() {
             (answer.start.len(), answer.record.len()),
             (1, number.min(1))
         );
-        let result = CallResult {
-            id,
-            attempt: Attempt(1),
-            output: None,
-            error: None,
-            ahead: true,
-            is_changed: false,
-        };
+        let result = json!({"id": id, "attempt": 1, "ahead": true});
+        let result: CallResult = serde_json::from_value(result).unwrap();
         entry = Entry {
             after: answer.after,
             results: vec![result],

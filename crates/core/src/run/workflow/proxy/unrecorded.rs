@@ -21,6 +21,7 @@ use crate::json::Json;
 use crate::limits::{PROXY_TOOL_WINDOW, TARGET_BYTES, UNRECORDED_TOOLS};
 use crate::proxy::RequestDigest;
 use crate::run::state::proxy::{Proxy, plain_name};
+use crate::warning::WarningKind;
 
 /// How the plain names begin of the tools with which frameworks hand over, or take a final answer.
 const OF_FRAMEWORKS: [&str; 5] = [
@@ -190,7 +191,12 @@ impl Serving<'_> {
                 .take(UNRECORDED_TOOLS.saturating_sub(listed.len())),
         );
         if !names.is_empty() {
-            self.apply(self.run.about(self.code, Event::ToolsUnrecorded { names }));
+            let kind = WarningKind::UnrecordedTools;
+            let quiet = self.run.is_quiet(self.code, kind.as_str());
+            self.apply(
+                self.run
+                    .about(self.code, Event::ToolsUnrecorded { names, quiet }),
+            );
             if let Some(problem) = self
                 .run
                 .unrecorded_problem()

@@ -5,8 +5,20 @@ use crate::token::{Caller, TokenHash};
 
 impl Shop {
     /// A node on which `t` is a workflow.
-    async fn of_workflow(settings: Value) -> Self {
+    pub(super) async fn of_workflow(settings: Value) -> Self {
         Self::open(json!({ "workflow": settings })).await
+    }
+
+    /// The same with the secret `s3cret`.
+    pub(super) async fn with_secret() -> Self {
+        let mut config = Config::default();
+        let source = crane_actors::secrets::Source::Value(Ok("s3cret".to_owned()));
+        let secret = crane_actors::secrets::Secret {
+            source,
+            tools: Vec::new(),
+        };
+        config.secrets.insert("KEY".to_owned(), secret);
+        Self::configured(config, json!({ "workflow": {} })).await
     }
 
     /// Starts a run of `t`, and returns it with the task of its function, which the session `s` holds.
@@ -15,7 +27,7 @@ impl Shop {
         (run, self.take_function("s").await["task"].take())
     }
 
-    async fn take_function(&self, session: &str) -> Value {
+    pub(super) async fn take_function(&self, session: &str) -> Value {
         let question = json!({ "session": session, "slots": 0, "workflow_slots": 1 });
         let mut answer = self.question(question).await;
         assert_eq!(count(&answer), 1, "{answer}");
@@ -35,7 +47,7 @@ impl Shop {
     }
 }
 
-fn pay() -> Value {
+pub(super) fn pay() -> Value {
     json!({ "n": 1, "calls": [{ "id": "a", "step": "pay", "options": { "idempotent": false } }] })
 }
 
@@ -132,14 +144,7 @@ async fn the_tasks_of_a_dismissed_session_are_lost_at_once() {
 
 #[tokio::test(start_paused = true)]
 async fn an_output_that_is_not_stored_as_sent_makes_the_function_replay() {
-    let mut config = Config::default();
-    let source = crane_actors::secrets::Source::Value(Ok("s3cret".to_owned()));
-    let secret = crane_actors::secrets::Secret {
-        source,
-        tools: Vec::new(),
-    };
-    config.secrets.insert("KEY".to_owned(), secret);
-    let shop = Shop::configured(config, json!({ "workflow": {} })).await;
+    let shop = Shop::with_secret().await;
     let (_, task) = shop.begin().await;
     shop.entry(&task, pay()).await;
     let padding = "x".repeat(100_000);

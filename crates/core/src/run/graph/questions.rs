@@ -1,0 +1,109 @@
+//! The approvals and questions in a record: which of them still stand against new calls, and the fold of that.
+//!
+//! A *question* here is a wait for a person, or a call that has asked for its own approval. `workflow/guard/questions.rs`
+//! decides with them.
+
+use crate::event::{ASK, Event, Fact, RecordedCall};
+use crate::ids::StepIndex;
+use crate::run::Run;
+use crate::run::state::workflows::{Question, Stage};
+use crate::tool::ErrorKind;
+
+impl Run {
+    /// The question of a call, unless the guard has no use for it: it is dismissed, or it has let its own call start.
+    pub(in crate::run) fn guarded_question(&self, step: StepIndex) -> Option<&Question> {
+        let question = self.call_state(step)?.question.as_deref()?;
+        (!question.is_dismissed && !self.is_call_approved(step)).then_some(question)
+    }
+
+    /// Whether the step is a function's wait for an answer, as opposed to an approval.
+    pub(in crate::run) fn is_ask(&self, step: StepIndex) -> bool {
+        let is_ask = |call: &RecordedCall| call.target.as_str() == ASK;
+        self.is_wait(step) && self.recorded_call(step).is_some_and(is_ask)
+    }
+
+    /// Whether a function that has not reached this question may do what a person has not allowed.
+    pub(in crate::run) fn stands(&self, step: StepIndex) -> bool {
+        self.guarded_question(step).is_some()
+            && !self.is_granted(step)
+            && self.settled_by(step).is_none()
+    }
+
+    fn is_granted(&self, step: StepIndex) -> bool {
+        let output = self.output(step);
+        let output = output.filter(|_| self.is_wait(step) && !self.is_ask(step));
+        output.is_some_and(|output| match output.reference() {
+            None => output.to_value()["approved"] == true,
+            // A rejection would have failed it, so only a default can say no, and that is short.
+            Some(_) => self.answered_at(step).is_some() || self.is_kept(step),
+        })
+    }
+
+    /// The question that was asked in place of this one, the one in place of that, and so on.
+    pub(in crate::run) fn successors(&self, step: StepIndex) -> impl Iterator<Item = StepIndex> {
+        let record = self.record_around(step);
+        let next = move |step: &StepIndex| {
+            let question = record?.calls.get(step)?.question.as_ref()?;
+            Some(record?.find(question.successor.as_ref()?)?.0)
+        };
+        std::iter::successors(next(&step), next).take(self.steps.len())
+    }
+
+    /// The first of those that has ended, with any outcome.
+    pub(in crate::run) fn settled_by(&self, step: StepIndex) -> Option<StepIndex> {
+        let has_ended = |step: &StepIndex| {
+            let stage = self.call_state(*step).map(|call| call.stage);
+            stage == Some(Stage::Ended) || self.guarded_question(*step).is_none()
+        };
+        self.successors(step).find(has_ended)
+    }
+
+    /// The cancellation of a step that no function has asked for.
+    pub(in crate::run) fn withdrawal(&self, step: StepIndex) -> Fact {
+        let withdrawn = self.guarded_question(step).is_some();
+        self.about(
+            step,
+            Event::StepCancelled {
+                late: None,
+                withdrawn,
+            },
+        )
+    }
+
+    /// The fold of `step_cancelled`, before the step moves. Earlier releases have not marked a withdrawal, so only one
+    /// that follows from the stop of its workflow is known in their runs.
+    pub(in crate::run) fn cancel_question(&mut self, step: StepIndex, is_withdrawn: bool) {
+        if self.guarded_question(step).is_some() && !is_withdrawn && !self.part_of(step).is_stopped
+        {
+            self.dismiss_question(step);
+        }
+    }
+
+    pub(super) fn dismiss_question(&mut self, step: StepIndex) {
+        if let Some(call) = self.call_state_mut(step) {
+            call.question.get_or_insert_default().is_dismissed = true;
+        }
+    }
+
+    /// The fold of a call that is sent again: nothing that was said about it before counts.
+    pub(super) fn begin_question(&mut self, step: StepIndex) {
+        let call = self.recorded_call(step);
+        let asks = call.is_some_and(|call| call.kind.asks(&call.target));
+        if let Some(call) = self.call_state_mut(step) {
+            call.question = asks.then(Box::default);
+        }
+    }
+
+    /// The fold of a call that has come to this stage. Of one that a fork keeps, only its error shows that it has asked.
+    pub(super) fn track_question(&mut self, step: StepIndex, stage: Stage) {
+        let is_kept_rejection = || {
+            let error = self.step(step).and_then(|state| state.error.as_ref());
+            error.is_some_and(|error| error.kind == ErrorKind::Rejected) && self.is_kept(step)
+        };
+        if (stage == Stage::Asking || stage == Stage::Ended && is_kept_rejection())
+            && let Some(call) = self.call_state_mut(step)
+        {
+            call.question.get_or_insert_default();
+        }
+    }
+}

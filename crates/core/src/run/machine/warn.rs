@@ -1,0 +1,99 @@
+//! How decisions give a run warnings, and their fold. A warning never fails a run: one without room is left out.
+
+use crate::event::{Event, Fact, Record};
+use crate::ids::{Seq, StepIndex};
+use crate::limits::RUN_WARNING_BYTES;
+use crate::run::{Phase, Run};
+use crate::warning::{Warning, WarningKind, shortened};
+
+impl Run {
+    /// The warnings of the run, oldest first.
+    pub fn warnings(&self) -> impl Iterator<Item = &Warning> {
+        self.facts.warnings.list.iter().map(|(_, warning)| warning)
+    }
+
+    /// Those that the events behind `after` have added, up to `last`.
+    pub(in crate::run) fn warnings_between(&self, after: Seq, last: Seq) -> Vec<Warning> {
+        let listed = self.facts.warnings.list.iter();
+        let added = listed.filter(|(seq, _)| after < *seq && *seq <= last);
+        added.map(|(_, warning)| warning.clone()).collect()
+    }
+
+    /// The fact that warns about a step; `None` if its workflow is quiet about this kind, or the run has no room.
+    pub(in crate::run) fn warning(
+        &self,
+        step: StepIndex,
+        kind: WarningKind,
+        message: &str,
+    ) -> Option<Fact> {
+        self.warnings_of(step, &[Warning::new(kind, message)], None)
+    }
+
+    /// The same for several. `entry` is the number of the entry that has brought them, if the step is a function.
+    pub(in crate::run) fn warnings_of(
+        &self,
+        step: StepIndex,
+        given: &[Warning],
+        entry: Option<u64>,
+    ) -> Option<Fact> {
+        if given.is_empty() || !self.takes_warnings() {
+            return None;
+        }
+        let known = &*self.facts.warnings;
+        let last = known.entries.get(&step).zip(entry);
+        let is_repeat = last.is_some_and(|(last, entry)| (self.last_attempt(step), entry) <= *last);
+        let may_count = !is_repeat && known.bytes < RUN_WARNING_BYTES;
+        let (mut trial, mut warnings) = (known.clone(), Vec::<Warning>::new());
+        for warning in given.iter().filter(|one| !self.is_quiet(step, &one.kind)) {
+            let named = warning.step.as_ref();
+            let about = named.and_then(|address| self.find(address.as_str()));
+            let warning = Warning {
+                kind: warning.kind.clone(),
+                step: self.address(about.unwrap_or(step)),
+                message: shortened(&warning.message),
+                count: warning.count.max(1),
+            };
+            if !may_count && known.has(&warning) || !trial.add(warning.clone(), self.seq) {
+                continue;
+            }
+            match warnings.iter_mut().find(|other| other.is_like(&warning)) {
+                Some(other) => other.count = other.count.saturating_add(warning.count),
+                None => warnings.push(warning),
+            }
+        }
+        (!warnings.is_empty()).then(|| self.about(step, Event::WarningsGiven { warnings, entry }))
+    }
+
+    pub(super) fn takes_warnings(&self) -> bool {
+        matches!(
+            self.phase,
+            Phase::Running | Phase::Failing | Phase::Cancelling
+        )
+    }
+
+    /// Whether the nearest workflow around a step has switched this kind off.
+    pub(in crate::run) fn is_quiet(&self, step: StepIndex, kind: &str) -> bool {
+        let mut around = self.outward_steps(step);
+        let workflow = around.find(|step| self.is_workflow(*step));
+        let declared = workflow.and_then(|workflow| self.declaration(workflow));
+        declared.is_some_and(|declared| declared.quiet.iter().any(|quiet| quiet == kind))
+    }
+
+    /// The fold of an event of this step that gives warnings.
+    pub(super) fn add_warnings(&mut self, step: StepIndex, record: &Record) {
+        for warning in record.event.warnings().iter() {
+            let warning = Warning {
+                step: warning.step.clone().or_else(|| self.address(step)),
+                ..warning.clone()
+            };
+            self.facts.warnings.add(warning, record.seq);
+        }
+        if let Event::WarningsGiven {
+            entry: Some(entry), ..
+        } = record.event
+        {
+            let attempt = self.last_attempt(step);
+            self.facts.warnings.entries.insert(step, (attempt, entry));
+        }
+    }
+}

@@ -1,0 +1,70 @@
+//! The warnings of a run.
+
+use std::collections::BTreeMap;
+
+use super::storage::Unused;
+use crate::ids::{Attempt, Seq, StepIndex};
+use crate::limits::WARNINGS;
+use crate::warning::Warning;
+
+/// The warnings of a run, over all of its rounds.
+#[derive(Clone, Debug, PartialEq)]
+pub(in crate::run) struct Warnings {
+    /// Each with the event that has added it, oldest first.
+    pub(in crate::run) list: Vec<(Seq, Warning)>,
+    /// The attempt and the number of the last entry of each function that has brought any.
+    pub(in crate::run) entries: BTreeMap<StepIndex, (Attempt, u64)>,
+    /// Bytes of their events. They have a limit of their own.
+    pub(in crate::run) bytes: usize,
+}
+
+impl Unused for Warnings {
+    fn unused() -> &'static Self {
+        static UNUSED: Warnings = Warnings {
+            list: Vec::new(),
+            entries: BTreeMap::new(),
+            bytes: 0,
+        };
+        &UNUSED
+    }
+}
+
+impl Warnings {
+    /// Whether one like this is listed.
+    pub(in crate::run) fn has(&self, warning: &Warning) -> bool {
+        self.list.iter().any(|(_, known)| known.is_like(warning))
+    }
+
+    /// Lists a warning or counts it again. Returns false if there is no room for it.
+    pub(in crate::run) fn add(&mut self, warning: Warning, seq: Seq) -> bool {
+        let mut listed = self.list.iter_mut();
+        if let Some((_, known)) = listed.find(|(_, known)| known.is_like(&warning)) {
+            known.count = known.count.saturating_add(warning.count);
+            return true;
+        }
+        if self.list.len() >= WARNINGS {
+            let Some(position) = self.giving_way_to(&warning) else {
+                return false;
+            };
+            self.list.remove(position);
+        }
+        self.list.push((seq, warning));
+        true
+    }
+
+    /// The first of a kind takes the place of the latest of the most frequent kind, so that no kind can hide another.
+    fn giving_way_to(&self, warning: &Warning) -> Option<usize> {
+        let count = |warning: &Warning| {
+            let listed = self.list.iter();
+            listed
+                .filter(|(_, known)| known.kind == warning.kind)
+                .count()
+        };
+        if count(warning) > 0 {
+            return None;
+        }
+        let counts = self.list.iter().map(|(_, known)| count(known));
+        let (most, position) = counts.zip(0..).max()?;
+        (most > 1).then_some(position)
+    }
+}

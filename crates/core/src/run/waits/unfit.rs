@@ -1,0 +1,56 @@
+//! Signals that a wait cannot take. Nobody could check one that came before its wait was known, so the wait does that
+//! itself, and leaves it to a later one.
+
+use super::signals::Given;
+use crate::event::Event;
+use crate::ids::{Seq, StepIndex};
+use crate::plan::{Step, Wait};
+use crate::run::{Decision, Run};
+use crate::warning::WarningKind;
+
+impl Run {
+    /// Passes over what is next for a wait, if that does not fit its schema. Returns whether it did.
+    pub(super) fn pass_unfit(
+        &self,
+        step: StepIndex,
+        wait: &Wait,
+        given: &Given,
+        decision: &mut Decision,
+    ) -> bool {
+        let Some((pointer, problem)) = self.misfit(step, wait, given) else {
+            return false;
+        };
+        let name = self.definition(step).and_then(Step::answers_to);
+        let place = match pointer.trim_start_matches('/') {
+            "" => String::new(),
+            path => format!("{:.100}: ", path.replace('/', ".")),
+        };
+        let message = format!(
+            "a signal \"{}\" does not fit the schema of its wait ({place}{problem:.300}), so it stays for a later \
+             wait; send it again with data that fits",
+            name.unwrap_or_default()
+        );
+        decision.note(self.about(step, Event::SignalPassed { signal: given.seq }));
+        let warning = self.warning(step, WarningKind::UnfitSignal, &message);
+        decision.events.extend(warning);
+        true
+    }
+
+    /// The first finding about the data. What was sent to this very step was checked when it came.
+    fn misfit(&self, step: StepIndex, wait: &Wait, given: &Given) -> Option<(String, String)> {
+        let is_kept = self.facts.signals.sent_to(step).is_none();
+        let schema = wait.schema.as_ref().filter(|_| is_kept)?;
+        let (catalog, data) = (self.live.catalog.get()?, self.payload(&given.data)?);
+        let findings = catalog.check_data(schema, &data.to_value());
+        findings.into_iter().next()
+    }
+
+    /// The fold of `signal_passed`.
+    pub(in crate::run) fn pass_signal(&mut self, step: StepIndex, signal: Seq) {
+        let wait = self.planned_wait(step);
+        if let Some(name) = self.facts.signals.pass(signal, wait) {
+            self.note_waits(&name);
+        }
+        self.note(step);
+    }
+}

@@ -1,0 +1,80 @@
+//! What a local call has changed in its arguments. The run stores that beside the result, and reads only the paths.
+
+use std::sync::Arc;
+
+use serde::Deserialize;
+
+use super::request::check_depth;
+use crate::event::{Event, Fact};
+use crate::ids::StepIndex;
+use crate::json::Json;
+use crate::limits::{Limits, SHOWN_CHANGES, TARGET_BYTES};
+use crate::run::values::payloads::over_payload;
+use crate::run::{Phase, Run};
+use crate::warning::WarningKind;
+
+#[derive(Deserialize)]
+struct Change {
+    path: String,
+}
+
+/// The first different paths in a list of changes.
+fn read_paths(changes: &Json) -> Result<Vec<Arc<str>>, String> {
+    check_depth("list", changes)?;
+    let list: Vec<Change> = serde_json::from_str(changes.as_str()).map_err(
+        |_| "they are not a list of objects with a path, or have a number that cannot be stored",
+    )?;
+    let mut paths: Vec<Arc<str>> = Vec::new();
+    for Change { path } in list {
+        let path = &path[..path.floor_char_boundary(TARGET_BYTES)];
+        if paths.len() < SHOWN_CHANGES && !paths.iter().any(|known| &**known == path) {
+            paths.push(path.into());
+        }
+    }
+    Ok(paths)
+}
+
+impl Run {
+    /// The facts for the changes in the result that a call has just got. They follow the result, which so has the first
+    /// claim on the run's room: the call has had its effect, and must not fail for its changes.
+    pub(super) fn record_changes(
+        &self,
+        step: StepIndex,
+        sent: Option<&Json>,
+        limits: &Limits,
+    ) -> Vec<Fact> {
+        if !matches!(self.phase, Phase::Running | Phase::Failing) {
+            return Vec::new();
+        }
+        let recorded = |paths, changes| self.about(step, Event::ChangesRecorded { paths, changes });
+        let cleared = || {
+            let earlier = self.changes(step);
+            earlier.map(|_| recorded(Vec::new(), Json::null()))
+        };
+        let Some(sent) = sent else {
+            return Vec::from_iter(cleared());
+        };
+        let problem = match read_paths(sent) {
+            Ok(paths) if paths.is_empty() => return Vec::from_iter(cleared()),
+            Ok(paths) => match self.lack_of_room(sent, limits) {
+                None => return vec![recorded(paths, sent.clone())],
+                Some(limit) => format!("those of {:.200} exceed {limit}", paths.join(", ")),
+            },
+            Err(problem) => problem,
+        };
+        let target = self.tool(step).map_or("", |target| target.as_str());
+        let message = format!(
+            "the changes that the step {target} has made to its arguments are not recorded, so a replay lacks them: \
+             {problem}; let the step return the new values instead"
+        );
+        let warning = self.warning(step, WarningKind::UnrecordedChange, &message);
+        cleared().into_iter().chain(warning).collect()
+    }
+
+    /// The limit that these changes exceed. It names no size, so that the warnings of a loop count as one.
+    fn lack_of_room(&self, changes: &Json, limits: &Limits) -> Option<&'static str> {
+        let own = over_payload("changes", changes, limits).map(|_| "limits.payload_bytes");
+        let of_run = || self.over_run(changes, limits);
+        own.or_else(|| of_run().map(|_| "limits.run_bytes or limits.run_payload_bytes"))
+    }
+}

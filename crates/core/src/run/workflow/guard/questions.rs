@@ -1,0 +1,124 @@
+//! The guard for approvals and questions. Code that lacks one would do what a person has refused, or has not allowed yet.
+//!
+//! ```text
+//!   a new call ─┬─ asks a person ───> takes the place of an unreached question, once it has ended
+//!               ├─ has an effect ───> is held while an unreached question stands
+//!               └─ else ────────────> passes
+//! ```
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::Scope;
+use crate::event::{ASK, CallKind, Divergence, Unmet};
+use crate::ids::StepIndex;
+use crate::run::Run;
+use crate::run::state::workflows::{Stage, Workflow};
+use crate::run::workflow::request::Request;
+use crate::tool::ErrorKind;
+
+/// Unreached questions with their scopes, oldest first.
+type Questions = BTreeMap<StepIndex, Scope>;
+
+/// Those of them that count for a call in these scopes.
+fn within(questions: &Questions, scopes: &[Scope]) -> Vec<StepIndex> {
+    let found = questions.iter().filter(|(_, scope)| scopes.contains(scope));
+    found.map(|(step, _)| *step).collect()
+}
+
+impl Run {
+    /// Why the first of these new or dormant calls must be held for a question, if one must. It notes in each new
+    /// question whose place it takes.
+    pub(super) fn guard_questions<'c>(
+        &self,
+        record: &Workflow,
+        unreached: &[Arc<str>],
+        requests: impl Iterator<Item = &'c mut Request>,
+    ) -> Option<Divergence> {
+        let listed = BTreeMap::from_iter(unreached.iter().filter_map(|id| record.find(id)));
+        let (mut standing, mut vacant) = (Questions::new(), Questions::new());
+        for step in listed.keys().copied() {
+            if let Some(question) = self.guarded_question(step) {
+                let entry = (step, self.scope_of(step, &listed));
+                standing.extend(self.stands(step).then_some(entry));
+                vacant.extend(question.successor.is_none().then_some(entry));
+            }
+        }
+        for request in requests {
+            let dormant = record.find(&request.id).map(|(step, _)| step);
+            if dormant.is_none() && standing.is_empty() && vacant.is_empty() {
+                continue;
+            }
+            let scopes = self.scopes_around(record, request);
+            if request.needs_approval || request.kind.asks(&request.site.target) {
+                let place = self.place_for(request, dormant, &within(&vacant, &scopes));
+                vacant.retain(|step, _| Some(*step) != place);
+                request.replaces =
+                    place.and_then(|step| Some(self.recorded_call(step)?.id.clone()));
+            } else if request.has_effect() {
+                let against = match dormant {
+                    // Earlier code has made it, so it lacks at most its own approval.
+                    Some(step) => Vec::from_iter(Some(step).filter(|step| self.stands(*step))),
+                    None => within(&standing, &scopes),
+                };
+                if let Some(first) = against.first() {
+                    let reason = self.reason_against(request, *first, dormant.is_some());
+                    let recorded = self.shown_calls(against.iter());
+                    let unmet = Unmet::Questions(against);
+                    return Some(request.held_without(unmet, reason.into(), recorded));
+                }
+            }
+        }
+        None
+    }
+
+    /// The one of the `vacant` questions whose place a request takes: the oldest of its kind, and preferably one with its
+    /// target and label. A `dormant` one only takes its own place back.
+    fn place_for(
+        &self,
+        request: &Request,
+        dormant: Option<StepIndex>,
+        vacant: &[StepIndex],
+    ) -> Option<StepIndex> {
+        if let Some(step) = dormant {
+            return self
+                .successors(step)
+                .last()
+                .filter(|last| vacant.contains(last));
+        }
+        let is_ask = request.kind == CallKind::Wait && request.site.target.as_str() == ASK;
+        let has_other_site = |step: &StepIndex| {
+            self.recorded_call(*step).is_none_or(|call| {
+                (&call.target, &call.name) != (&request.site.target, &request.site.name)
+            })
+        };
+        let of_kind = vacant
+            .iter()
+            .copied()
+            .filter(|step| self.is_ask(*step) == is_ask);
+        of_kind.min_by_key(has_other_site)
+    }
+
+    fn reason_against(&self, request: &Request, step: StepIndex, is_own: bool) -> String {
+        let (target, name) = (&request.site.target, self.name_of(step));
+        let error = self.step(step).and_then(|state| state.error.as_ref());
+        let stage = self.call_state(step).map(|call| call.stage);
+        let fate = match (stage, error.map(|error| error.kind)) {
+            (Some(Stage::Open | Stage::Asking), _) => "is still open",
+            (_, Some(ErrorKind::Rejected)) => "was rejected",
+            (_, Some(ErrorKind::Timeout)) => "has timed out",
+            _ => "was not granted",
+        };
+        let lacks = match (is_own, self.is_ask(step), self.is_wait(step)) {
+            (true, ..) => {
+                return format!(
+                    "the function calls {target} without an approval, but the recorded call {name} has asked for one, which {fate}"
+                );
+            }
+            (_, true, _) => format!("the question {name}, whose answer may forbid that call"),
+            (.., true) => format!("the approval {name}, which {fate}"),
+            _ => format!("the recorded call {name}, whose approval {fate}"),
+        };
+        format!("the function makes a new call of {target}, but has not reached {lacks}")
+    }
+}
