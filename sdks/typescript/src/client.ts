@@ -17,6 +17,7 @@ import type { FollowLink, Priority, Score } from './values.js'
 import { declarationsFor } from './workers.js'
 
 const ENDED = ['completed', 'failed', 'cancelled']
+const LOOK_MS = { first: 2_000, longest: 30_000 }
 
 /** A run's id, or anything that has one. */
 export type RunRef = string | { run_id: string }
@@ -143,6 +144,8 @@ export interface RunFilter {
   plan?: string
   /** A condition such as `helpful<0.5`. */
   score?: string
+  /** Only the runs that have warnings. */
+  warnings?: boolean
 }
 
 /** Which question of a step is approved, rejected or answered. */
@@ -210,9 +213,7 @@ export class Client extends Administration {
     for (;;) {
       const now = await this.#json<Run>('GET', runPath(run), { signal })
       if (ENDED.includes(now.status)) return isPayload(now.result) ? { ...now, result: await this.result(run) } : now
-      for await (const frame of this.#transport.follow(runPath(run, 'events'), now.seq, signal)) {
-        if (ENDED.some((status) => frame.event === `run_${status}`)) break
-      }
+      await this.#untilEnd(now, signal)
     }
   }
 
@@ -249,6 +250,7 @@ export class Client extends Administration {
       score,
       parent: parent && runId(parent),
       paused: paused?.toString(),
+      warnings: options.warnings ? 'true' : undefined,
       id_prefix: idPrefix,
       forked_from: forkedFrom && runId(forkedFrom),
     }
@@ -454,6 +456,34 @@ export class Client extends Administration {
   /** Closes the client's connections. Idle ones do not keep the process alive, so this is optional. */
   close(): void {
     for (const node of this.#transport.nodes) node.close()
+  }
+
+  /** Follows the events, and looks at the summary now and then: a stream that was cut off may never bring the last. */
+  async #untilEnd(run: Run, signal?: AbortSignal): Promise<void> {
+    const over = new AbortController()
+    const stop = () => over.abort()
+    let timer: NodeJS.Timeout
+    const look = async (ms: number) => {
+      const target = `${runPath(run)}?view=summary`
+      const now = await this.#json<RunSummary>('GET', target, { signal: over.signal }).catch(() => undefined)
+      if (now && ENDED.includes(now.status)) stop()
+      if (!over.signal.aborted) timer = setTimeout(look, ms, Math.min(2 * ms, LOOK_MS.longest))
+    }
+    signal?.throwIfAborted()
+    signal?.addEventListener('abort', stop)
+    timer = setTimeout(look, LOOK_MS.first, 2 * LOOK_MS.first)
+    try {
+      for await (const frame of this.#transport.follow(runPath(run, 'events'), run.seq, over.signal)) {
+        if (ENDED.some((status) => frame.event === `run_${status}`)) break
+      }
+    } catch (error) {
+      signal?.throwIfAborted()
+      if (!over.signal.aborted) throw error
+    } finally {
+      clearTimeout(timer)
+      signal?.removeEventListener('abort', stop)
+      stop()
+    }
   }
 
   /** Reads a page of runs, and spares the server the count of all matches. An older node refuses that option. */

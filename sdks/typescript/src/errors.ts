@@ -68,7 +68,10 @@ export class RunFailed extends CraneError {
 export type ErrorClass = abstract new (...args: never[]) => Error
 
 /** Where each error that was built from a record comes from. `classes` names the thrown class and its ancestors. */
-export const recorded = new WeakMap<object, { classes: string[]; step: string; message: string; data: unknown }>()
+export const recorded = new WeakMap<
+  object,
+  { kind: string; classes: string[]; step: string; message: string; data: unknown }
+>()
 
 // A replay may run in a process that has never thrown the class, and no class registers itself. So `instanceof`
 // compares names, and thereby learns the class whose methods the error lacks.

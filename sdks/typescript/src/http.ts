@@ -10,6 +10,9 @@ const CONNECT_MS = 3_000
 // Proxies close idle connections; a request that meets such a close has an unknown outcome.
 const IDLE_MS = 4_000
 
+/** The agents of the SDK's own requests. */
+export const ownAgents = new WeakSet<object>()
+
 /** How to reach Crane. */
 export interface Connection {
   /** One URL, or those of several nodes separated by commas. Default: CRANE_SERVER, or http://127.0.0.1:8080. */
@@ -27,6 +30,8 @@ export interface Request {
   /** With the header `expect`, a stream is sent only when the server wants it. */
   body?: string | Uint8Array | AsyncIterable<Uint8Array>
   headers?: Record<string, string>
+  /** Whether it goes without the token. */
+  isAnonymous?: boolean
   /** The longest silence. */
   timeoutMs: number
   signal?: AbortSignal
@@ -78,6 +83,7 @@ export class Endpoint {
     this.#place = proxy ? `${this.url} through the proxy ${proxy.origin}` : this.url
     const options = { keepAlive: true, timeout: IDLE_MS }
     this.#agent = proxy?.agent(new URL(this.url), options) ?? new (this.isTls ? https : http).Agent(options)
+    ownAgents.add(this.#agent)
   }
 
   /** Returns the whole response. */
@@ -107,9 +113,9 @@ export class Endpoint {
   }
 
   /** Returns the response as soon as it has begun, with any status. */
-  open({ method, path, body, headers, timeoutMs, signal }: Request): Promise<http.IncomingMessage> {
+  open({ method, path, body, headers, timeoutMs, signal, isAnonymous }: Request): Promise<http.IncomingMessage> {
     headers = { 'content-type': 'application/json', ...headers }
-    if (this.token) headers.authorization = `Bearer ${this.token}`
+    if (this.token && !isAnonymous) headers.authorization = `Bearer ${this.token}`
     return new Promise((resolve, reject) => {
       const options = { method, headers, signal, agent: this.#agent, timeout: Math.min(timeoutMs, CONNECT_MS) }
       const target = new URL(`${this.url}/api/v1${path}`)

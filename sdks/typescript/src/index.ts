@@ -12,6 +12,7 @@ export { instrument, type InstrumentOptions, modelEnv, modelUrl } from './instru
 export type { Handle } from './link/handle.js'
 export type { YamlPlan } from './plans.js'
 export { step, type StepFunction, type StepSettings } from './step.js'
+export { recorded, type StoreMethods } from './stores.js'
 export type {
   Context,
   StepInput,
@@ -34,3 +35,4 @@ export type { AgentInput, AgentOptions, AgentTool, LlmInput, LlmOptions } from '
 export type { Recorded } from './workflow/outputs.js'
 export type { Budget, CallOptions, CommonOptions, Retry, Undo } from './workflow/requests.js'
 export type { Approval, ApprovalOptions, SleepOptions, WaitOptions } from './workflow/waits.js'
+export { ReplayWarning, type WarningKind } from './workflow/warnings.js'

@@ -2,6 +2,7 @@
 //
 //   instrument/fetch    the hooks in `fetch`; `routes` tells which of its requests are for a model
 //   instrument/relay    carries one request to the node and its answer back, across failures of the node
+//   instrument/escapes  warns of the requests outside of steps that go elsewhere, also without `instrument`
 //   instrument/mcp      each `callTool` of the MCP client as a step
 //   workflow/traffic    the state that the requests of one pass share
 

@@ -25,8 +25,10 @@ import type { Task } from './worker/protocol.js'
 import { isVerdict } from './worker/verdict.js'
 import { register, workers } from './workers.js'
 import type { Definition, RunOptions, Starter } from './workflow.js'
+import { type Errand, recording, recordRequest } from './workflow/others.js'
 import { rebuild } from './workflow/outputs.js'
 import { currentScope, inTool, isInTask, outside, serving } from './workflow/scope.js'
+import { Shown, warningsOf } from './workflow/warnings.js'
 
 // Each request names all held tasks, and must have room for a result beside them.
 const MAX_SLOTS = 1_000
@@ -46,6 +48,8 @@ interface Server {
   embedded?: Embedded
   /** Whether it is that of a test. */
   isTest?: boolean
+  /** In a test: takes the warnings of each run that has been awaited. */
+  raise?: (run: Run) => void
 }
 
 /** A worker that serves only because runs are awaited. */
@@ -69,6 +73,7 @@ export class Link implements Starter {
   #own: Serving | undefined
   #borrowed: Borrowed | undefined
   #workOnly: Promise<never> | undefined
+  readonly #shown = new Shown((line) => this.log(line))
   readonly #declared = new Set<Definition>()
   /** What the functions of the latest failed runs have thrown. */
   readonly #thrown = new Map<string, unknown>()
@@ -125,8 +130,8 @@ export class Link implements Starter {
   }
 
   /** Serves for the server of a test, which gets the runs of the workflows meanwhile. */
-  serveTest(url: string, replays: boolean): Serving {
-    const server = this.#at({ server: url, token: this.options.token, proxy: '' }, undefined, true)
+  serveTest(url: string, replays: boolean, raise: (run: Run) => void): Serving {
+    const server = { ...this.#at({ server: url, token: this.options.token, proxy: '' }, undefined, true), raise }
     const serving = this.#serve(async () => server, { ...this.options, graceMs: 0, onReady: undefined }, { replays })
     const test = (this.#test = { server, serving })
     this.#count(serving)
@@ -145,24 +150,41 @@ export class Link implements Starter {
     const isNoted = isScript && !this.#own && options.key === undefined
     const server = await this.#connect()
     const { embedded } = server
-    const key = headerKey(options) ?? (embedded && isNoted ? note(embedded, definition, input, options) : randomUUID())
+    const notes = isNoted ? embedded : undefined
+    const nextKey = () => headerKey(options) ?? (notes ? note(notes, definition, input, options) : randomUUID())
+    const firstKey = nextKey()
     return this.#whileServing(definition, async () => {
-      const mayJoin = embedded?.resumed && isNoted
-      const more = { key, workerGroup: embedded?.group, wait: mayJoin ? undefined : FIRST_WAIT_MS }
-      const run = await server.client
-        .submit({ ...submission(definition, input, options), ...more })
-        .catch((error: unknown) => {
+      const mayJoin = notes?.resumed
+      const more = { workerGroup: embedded?.group, wait: mayJoin ? undefined : FIRST_WAIT_MS }
+      const submit = (key: string) =>
+        server.client.submit({ ...submission(definition, input, options), ...more, key }).catch((error: unknown) => {
           const earlier = mayJoin ? runWithSameFiles(error, input) : undefined
           return earlier ? server.client.get(earlier) : explainKey(error, options)
         })
-      if (mayJoin && Date.parse(run.created_at) < embedded.attachedAt) {
+      let run = await submit(firstKey)
+      // A person has given up a run with an unknown outcome.
+      while (mayJoin && run.status === 'failed' && (await server.client.get(run)).outcomes_checked) {
+        run = await submit(nextKey())
+      }
+      if (mayJoin && Date.parse(run.created_at) < notes.attachedAt) {
         this.log(`joining run ${run.run_id} of ${definition.name}, which this script had started before it was stopped`)
       }
-      return this.#result(server, definition, run, true)
+      return readResult(definition, await this.#result(server, definition, run, { shows: true, notes }))
     })
   }
 
-  async start(definition: Definition, input: unknown, options: RunOptions): Promise<Handle<unknown>> {
+  start(definition: Definition, input: unknown, options: RunOptions): Promise<Handle<unknown>> {
+    const scope = recording()
+    if (!scope) return this.#start(definition, input, options)
+    const { tenant, workflow: { tenant_label: label } = {} } = scope.pass.task
+    const labels = label && tenant ? { [label]: tenant, ...options.labels } : options.labels
+    const start = async ({ key }: Errand) =>
+      (await this.#start(definition, input, { ...options, key: options.key ?? key, labels })).runId
+    const read = async (runId: unknown) => this.#handle(await this.#connect(), definition, runId as string)
+    return recordRequest(scope, 'start', { workflow: definition.name, input, key: options.key }, start, { read })
+  }
+
+  async #start(definition: Definition, input: unknown, options: RunOptions): Promise<Handle<unknown>> {
     if (isReplayWorker()) return this.#serveReplays(definition)
     const server = await this.#connect()
     const { client, connection, embedded } = server
@@ -186,12 +208,14 @@ export class Link implements Starter {
       await declare().catch(() => Promise.reject(error))
       return submit()
     })
-    return this.#handle(server, definition, run)
+    return this.#handle(server, definition, run.run_id, run)
   }
 
   async handle(definition: Definition, run: RunRef): Promise<Handle<unknown>> {
     const server = await this.#connect()
-    return this.#handle(server, definition, await server.client.get(run))
+    const runId = typeof run === 'string' ? run : run.run_id
+    const found = await this.#handle(server, definition, runId).get()
+    return this.#handle(server, definition, found.run_id, currentScope() ? undefined : found)
   }
 
   /** Takes the place of `run` and `start` in a replay worker. The code behind them expects a run, so it must not go on. */
@@ -203,12 +227,13 @@ export class Link implements Starter {
     return new Promise(() => {})
   }
 
-  #handle(server: Server, definition: Definition, run: Run): Handle<unknown> {
-    return new Handle(run.run_id, server.client, (signal) => {
-      const result = () => this.#result(server, definition, run, false, signal)
+  #handle(server: Server, definition: Definition, runId: string, known?: Run): Handle<unknown> {
+    const wait = (signal?: AbortSignal) => {
+      const result = async () => this.#result(server, definition, known ?? (await server.client.get(runId)), { signal })
       // An embedded node may have no other worker.
       return server.embedded ? this.#whileServing(definition, result) : result()
-    })
+    }
+    return new Handle(runId, server.client, { wait, read: (json) => readResult(definition, json) })
   }
 
   #connect(): Promise<Server> {
@@ -295,7 +320,7 @@ export class Link implements Starter {
           options.onReady?.()
         },
         workflows: {
-          ...{ slots: workflowSlots, errors, logger, replays, log },
+          ...{ slots: workflowSlots, errors, logger, replays, log, shown: this.#shown },
           code: (pass) => workflows.get(pass.task.tool)!.code(pass),
           onHeld: (task) => this.#onHeld(task),
           onThrow: (task, error) => this.#onThrow(task, error),
@@ -359,12 +384,12 @@ export class Link implements Starter {
     borrowed.serving.stop()
   }
 
+  /** Returns the JSON of a run's result. `notes` is set if the script's next process would join the run. */
   async #result(
     server: Server,
-    { name, output }: Definition,
+    { name }: Definition,
     started: Run,
-    shows: boolean,
-    signal?: AbortSignal,
+    { shows, signal, notes }: { shows?: boolean; signal?: AbortSignal; notes?: Embedded },
   ): Promise<unknown> {
     let run = started
     if (run.status !== 'completed' || isPayload(run.result)) {
@@ -381,13 +406,13 @@ export class Link implements Starter {
         unwatch?.()
       }
     }
-    if (run.status !== 'completed') {
-      const advice = server.embedded && !this.#own ? retryAdvice(run, server.questions.place.flag) : ''
-      throw new RunFailed(name, run, this.#thrown.get(run.run_id), advice)
-    }
-    return output
-      ? rebuild(output, run.result, `the result of run ${run.run_id} does not fit its schema: `)
-      : withFiles(run.result)
+    if (server.raise) server.raise(run)
+    else for (const warning of warningsOf(run)) this.#shown.log(run.run_id, warning)
+    if (run.status === 'completed') return run.result
+    if (notes && run.status === 'failed' && run.unknown_outcomes?.length) notes.hasUnknownOutcome = true
+    const isKept = !!notes && run.status === 'failed'
+    const advice = server.embedded && !this.#own ? retryAdvice(run, server.questions.place.flag, isKept) : ''
+    throw new RunFailed(name, run, this.#thrown.get(run.run_id), advice)
   }
 
   #onHeld({ run_id, tool }: Task): void {
@@ -409,6 +434,11 @@ export class Link implements Starter {
     if (this.#borrowed || isVerdict(error) || recorded.has(error as object)) return
     this.log(`workflow ${tool} of run ${run_id} has thrown ${inspect(error)}`)
   }
+}
+
+/** A result that does not fit its schema comes as JSON. Its run has the warning. */
+async function readResult({ output }: Definition, json: unknown): Promise<unknown> {
+  return output ? rebuild(output, json, '').catch(() => withFiles(json)) : withFiles(json)
 }
 
 /** Whether Crane has started this process with `--work`. */

@@ -6,7 +6,9 @@ import { decode } from './json/decode.js'
 import { isReplayWorker, refuseUnrecorded } from './replay-worker.js'
 import { milliseconds } from './values.js'
 import type { Request } from './workflow/call.js'
-import { canonical, hasFrameworkContext, type Ignored, inputOf, refuseInstance } from './workflow/identity.js'
+import { Watch } from './workflow/changes.js'
+import { canonical, type Ignored, inputOf, refuseInstance, sortArguments } from './workflow/identity.js'
+import { Origin } from './workflow/origins.js'
 import { reader, type Recorded, writeOutput } from './workflow/outputs.js'
 import {
   checkApprovers,
@@ -18,7 +20,8 @@ import {
   members,
   undoOf,
 } from './workflow/requests.js'
-import { currentScope, serving } from './workflow/scope.js'
+import { keepOutput, lenientReader } from './workflow/results.js'
+import { currentScope, type Scope, serving } from './workflow/scope.js'
 
 /** The settings of a step. `A` are its arguments. */
 export interface StepSettings<A extends unknown[]> extends Omit<CommonOptions<A>, 'name' | 'signal'> {
@@ -26,7 +29,7 @@ export interface StepSettings<A extends unknown[]> extends Omit<CommonOptions<A>
   idempotent?: boolean
   /** Whether a repeat changes nothing and costs nothing. Default: false. */
   pure?: boolean
-  /** The arguments that are not recorded, such as a client: positions from 0, or names of their fields. */
+  /** The arguments that are not recorded, such as a client: positions from 0, or names or paths of their fields. */
   ignore?: Ignored[]
   /** Lets an evaluation run the body, which should only call models and other steps. Default: it never does. */
   replay?: 'enter'
@@ -71,7 +74,7 @@ export function step<A extends unknown[], S extends z.ZodType, This = unknown>(
 /**
  * Makes a function a step. Once a call has ended, every replay of the workflow gets its result from the record.
  *
- * The arguments and the result must be plain JSON; for other results, pass the option `output`.
+ * The arguments and the result must have a JSON form. To get an instance of a class back, pass the option `output`.
  */
 export function step<A extends unknown[], R, This = unknown>(
   name: string,
@@ -89,18 +92,20 @@ export function step(name: string, fn: AnyFunction, settings: Settings = {}): St
   if (settings.replay !== undefined && settings.replay !== 'enter') {
     throw new TypeError(`invalid replay "${settings.replay}" of step "${name}"; use 'enter', or leave it out`)
   }
-  return define(name, fn, settings)
+  return define(name, fn, settings, currentScope() ? undefined : new Origin(name, fn))
 }
 
-function define(name: string, fn: AnyFunction, settings: Settings): StepFunction<unknown[], unknown> {
+function define(name: string, fn: AnyFunction, settings: Settings, origin?: Origin): StepFunction<unknown[], unknown> {
   const { output, ignore, undo } = settings
   const place = `step "${name}"`
   checkApprovers(settings, place)
   const needsApproval = settings.approve || !!settings.approvers
   const timeoutMs = milliseconds(settings.timeout, `timeout of ${place}`)
   const isIdempotent = settings.idempotent !== false
-  const read = reader(output, place)
-  const write = (value: unknown) => writeOutput(value, output)
+  const source = { what: origin ? `${place} at ${origin.place}` : place, schema: output, mayPack: true }
+  const read = lenientReader(source)
+  // An undo is a tool, which gets plain JSON.
+  const write = (value: unknown) => keepOutput(value, undo ? { ...source, mayPack: false } : source)
   const isReplayed = isReplayWorker()
   // A node of an earlier release refuses the option `replay`.
   const options = { ...settings, idempotent: isIdempotent, replay: isReplayed ? settings.replay : undefined }
@@ -108,13 +113,14 @@ function define(name: string, fn: AnyFunction, settings: Settings): StepFunction
   const fixed = members('step', name, undefined, options)
   let usesThis: boolean | undefined
 
-  function request(self: unknown, args: unknown[]): Request {
-    const input = inputOf(fn, args, ignore, isStable)
+  function request({ pass }: Scope, self: unknown, args: unknown[]): Request {
+    const sorted = sortArguments(fn, args, ignore, pass.record.isOnOldGround)
+    const input = inputOf(sorted, ignore, isStable)
     // To the person who approves a call, the id from a framework's context would look like an argument.
-    const json = encodeArguments(needsApproval ? inputOf(fn, args, ignore, () => false) : input, place)
+    const json = encodeArguments(needsApproval ? inputOf(sorted, ignore, () => false) : input, place)
     if (self !== undefined) usesThis ??= /\bthis\b/.test(String(fn))
     // A model that is asked anew gives its call another id.
-    const hasCallId = isReplayed && !needsApproval && hasFrameworkContext(args)
+    const hasCallId = isReplayed && !needsApproval && sorted.toolCallId !== undefined
     const callIdIn = hasCallId ? 'tool_call_id' : undefined
     return {
       kind: 'step',
@@ -129,7 +135,16 @@ function define(name: string, fn: AnyFunction, settings: Settings): StepFunction
       isGuarded: !settings.pure,
       signal: settings.signal,
       read,
-      body: { run: () => fn.apply(self, args), write, isIdempotent, timeoutMs, fn, self: usesThis ? self : undefined },
+      origin,
+      body: {
+        run: () => fn.apply(self, args),
+        write,
+        isIdempotent,
+        timeoutMs,
+        fn,
+        self: usesThis ? self : undefined,
+        watch: Watch.of(sorted, ignore),
+      },
     }
   }
 
@@ -142,12 +157,12 @@ function define(name: string, fn: AnyFunction, settings: Settings): StepFunction
       )
     }
     const value = await fn.apply(self, args)
-    return output ? read(decode(await write(value))) : (value ?? null)
+    return output ? reader(output, place)(decode(await writeOutput(value, output))) : (value ?? null)
   }
 
   function call(this: unknown, ...args: unknown[]): Promise<unknown> {
     const scope = currentScope()
-    return scope ? make(scope, () => request(this, args)) : plain(this, args)
+    return scope ? make(scope, () => request(scope, this, args)) : plain(this, args)
   }
 
   Object.defineProperties(call, { name: { value: name }, length: { value: fn.length } })
@@ -155,7 +170,7 @@ function define(name: string, fn: AnyFunction, settings: Settings): StepFunction
     function: fn,
     options(more: CommonOptions<unknown[]>) {
       checkOptions(more, COMMON_OPTIONS, `a call of ${place}`)
-      return define(name, fn, { ...settings, ...more })
+      return define(name, fn, { ...settings, ...more }, origin)
     },
   })
 }

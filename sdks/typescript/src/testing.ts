@@ -12,7 +12,11 @@ import { links } from './link.js'
 import type { Serving } from './link/serving.js'
 import { program } from './program.js'
 import { testContext, type Tool, type ToolContext } from './tool.js'
+import type { Run } from './values.js'
 import type { Worker } from './worker.js'
+import { ReplayWarning, warningsOf } from './workflow/warnings.js'
+
+export { ReplayWarning }
 
 const START_MS = 60_000
 const SKIP_MS = 10_000
@@ -28,6 +32,7 @@ export function call<I, O>(tool: Tool<I, O>, input: I, context: Partial<ToolCont
  * The program `crane` is found by CRANE_BIN, in this package, or on the PATH. `config` is the content of its
  * crane.toml. Until `close`, `run` and `start` of the workers' workflows use this server, and a run that is held throws.
  * With `replay`, each workflow runs again from the top whenever one of its calls has ended, as it would after a crash.
+ * Each warning of a run is passed to `process.emitWarning` as a `ReplayWarning`.
  */
 export async function server({
   workers = [],
@@ -52,6 +57,9 @@ export class Server {
   #process: ChildProcess | undefined
   #ended: Promise<unknown> | undefined
   readonly #workers: Serving[] = []
+  readonly #raised = new Set<string>()
+  /** The token of a worker with workflows, if there is one. */
+  #flows: { token?: string } | undefined
 
   constructor(readonly directory: string) {}
 
@@ -85,7 +93,9 @@ export class Server {
 
   /** Serves a worker's tools and workflows for this server, and resolves when runs can name them. */
   async attach(worker: Worker, { replay = false }: { replay?: boolean } = {}): Promise<void> {
-    const serving = links.get(worker)!.serveTest(this.url, replay)
+    const link = links.get(worker)!
+    const serving = link.serveTest(this.url, replay, (run) => this.#raise(run))
+    if (link.workflows.size) this.#flows ??= { token: link.options.token }
     this.#workers.push(serving)
     await serving.ready
   }
@@ -119,7 +129,23 @@ export class Server {
   async close(): Promise<void> {
     for (const worker of this.#workers) worker.stop()
     await Promise.allSettled(this.#workers.map(({ done }) => done))
+    await this.#raiseRest()
     await this.kill()
     await rm(this.directory, { recursive: true, force: true })
+  }
+
+  /** Raises the warnings of the runs that the test has not waited for. It may have killed the server. */
+  async #raiseRest(): Promise<void> {
+    if (!this.#flows || this.#process?.killed) return
+    const client = new Client({ ...this.#flows, server: this.url, proxy: '', retryForMs: 0 })
+    for (const run of await client.list({ warnings: true, limit: 100 }).catch(() => [])) this.#raise(run)
+  }
+
+  #raise(run: Run): void {
+    for (const { kind, message, step } of warningsOf(run)) {
+      const key = `${run.run_id} ${kind} ${message}`
+      if (!this.#raised.has(key)) process.emitWarning(new ReplayWarning(message, kind, step ?? undefined))
+      this.#raised.add(key)
+    }
   }
 }

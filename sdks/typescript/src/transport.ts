@@ -3,6 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ApiError, isRetryable, Unreachable } from './errors.js'
 import { backoff, type Endpoint, type Response } from './http.js'
+import { reportClient } from './instrument/escapes.js'
 import { encode } from './json/encode.js'
 
 // The server may take 60 s for a request, and 60 s more for its `wait`.
@@ -37,6 +38,7 @@ export class Transport {
 
   /** Returns a successful response. Repeats only what cannot take effect twice. */
   async request(method: string, path: string, { data, yaml, key, repeat, signal }: Call = {}): Promise<Response> {
+    reportClient()
     const headers: Record<string, string> = {}
     if (key !== undefined) headers['idempotency-key'] = key
     if (yaml !== undefined) headers['content-type'] = 'application/yaml'

@@ -7,11 +7,18 @@ import type { Handle } from './link/handle.js'
 import { type Duration, duration, type Priority } from './values.js'
 import type { Code } from './workflow/call.js'
 import { Flow } from './workflow/context.js'
-import { rebuild, writeOutput } from './workflow/outputs.js'
+import { adoptCaller } from './workflow/frames.js'
+import { recording } from './workflow/others.js'
+import { rebuild } from './workflow/outputs.js'
 import type { Pass } from './workflow/pass.js'
 import { type Budget, budgetOf, CALL_OPTIONS, type CallOptions, checkOptions } from './workflow/requests.js'
 import { make, register, remote, type Target } from './workflow/requests.js'
+import { keepOutput } from './workflow/results.js'
 import { currentScope, outside, preparation } from './workflow/scope.js'
+import { watchTimers } from './workflow/timers.js'
+import { KINDS, type WarningKind } from './workflow/warnings.js'
+
+watchTimers()
 
 /** When the runs of a workflow start, with the fields that stored plans have. */
 export interface WorkflowSchedule {
@@ -53,6 +60,8 @@ export interface WorkflowOptions<S extends z.ZodType, R> {
    * default), or only if it is the same.
    */
   match?: 'clock' | 'exact'
+  /** The kinds of warnings that its runs do not get. */
+  quiet?: readonly WarningKind[]
   schedule?: WorkflowSchedule
   /** Lets a signed webhook start runs. */
   hook?: WorkflowHook
@@ -85,7 +94,7 @@ export interface Workflow<I, O> {
   (...input: Arguments<I>): Promise<O>
   /** Starts a run and returns its result, or throws `RunFailed`. Meanwhile this process serves its workflows. */
   run(...input: Arguments<I>): Promise<O>
-  /** Starts a run, which is on disk when the promise resolves. */
+  /** Starts a run, which is on disk when the promise resolves. In a workflow's own code, that is recorded. */
   start(...input: Arguments<I>): Promise<Handle<O>>
   /** Returns the handle of an earlier run of this workflow. */
   handle(run: RunRef): Promise<Handle<O>>
@@ -113,7 +122,9 @@ export interface Starter {
 
 type Settings = WorkflowOptions<z.ZodType, unknown> & { output?: z.ZodType }
 
-const SETTINGS = 'run input output description strict match schedule hook concurrency budget timeout lease'.split(' ')
+const SETTINGS = 'run input output description strict match quiet schedule hook concurrency budget timeout lease'.split(
+  ' ',
+)
 const RUN_OPTIONS = ['key', 'labels', 'priority', 'budget', 'timeout']
 
 /** Checks the settings of a workflow. */
@@ -128,7 +139,10 @@ export function defineWorkflow(name: string, settings: Settings): Definition {
   }
   checkOptions(settings, SETTINGS, `workflow "${name}"`)
   const { input = z.object({}), output, run, description = name, strict, schedule, concurrency } = settings
-  const { match = 'clock' } = settings
+  const { match = 'clock', quiet = [] } = settings
+  if (!Array.isArray(quiet) || !quiet.every((kind: WarningKind) => KINDS.includes(kind))) {
+    throw new TypeError(`invalid quiet "${quiet}" of workflow "${name}"; use an array of ${KINDS.join(', ')}`)
+  }
   if (match !== 'clock' && match !== 'exact') {
     throw new TypeError(`invalid match "${match}" of workflow "${name}"; use 'clock' or 'exact'`)
   }
@@ -138,9 +152,12 @@ export function defineWorkflow(name: string, settings: Settings): Definition {
   }
   const parse = (json: unknown) =>
     rebuild(input, json ?? {}, 'invalid input: ').catch((error: Error) => Promise.reject(new Permanent(error.message)))
-  const write = (value: unknown) => writeOutput(value, output)
+  const write = (value: unknown) => keepOutput(value, { what: `workflow "${name}"`, schema: output, isLast: true })
+  adoptCaller()
   const begin = async (pass: Pass) => {
     pass.matchesExactly = match === 'exact'
+    pass.isStrict = !!strict
+    pass.quiet = quiet
     if (preparation.run) await (preparation.done ??= outside(preparation.run))
     return run(await parse(pass.input), Flow.of(pass))
   }
@@ -155,6 +172,7 @@ export function defineWorkflow(name: string, settings: Settings): Definition {
       lease: duration(settings.lease),
       workflow: {
         strict,
+        quiet: quiet.length ? quiet : undefined,
         schedule: schedule && {
           ...schedule,
           every: duration(schedule.every),
@@ -191,7 +209,7 @@ export function callable(
   const check = (method: string) => {
     checkOptions(options, RUN_OPTIONS, `a run of ${place}`)
     const scope = currentScope()
-    if (!scope || scope.start) return
+    if (!scope || scope.start || (method === 'start' && recording())) return
     throw new CraneError(
       `.${method}() of ${place} inside a workflow would start another run at each replay; ` +
         'call the workflow itself, with .options({ child: true }) for a run of its own, or start it in a step',

@@ -10,6 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { current, instrument, modelEnv, modelUrl, step, Transient, Worker } from 'crane-runtime'
 import { caught, prepare } from './flows.js'
 import { startModel } from './model.js'
+import './warned.js'
 
 class McpClient {
   static calls: string[] = []

@@ -61,17 +61,22 @@ describe('the record', () => {
       [1, 1, 1, 1],
     )
     const ids = entries.flatMap(({ calls = [], values = [] }) => [...values, ...calls].map(({ id }) => id))
-    assert.deepEqual(ids, [
-      'MnSG2ZbZSKFsTy4IqtRPJI.1',
-      'MnSG2ZbZSKFsTy4IqtRPJI.2',
-      'R5jLTh0O_klQxUKrIrNeP6.1',
-      'i-3RJbFTzPde4GmrIiGFMt.1',
-      'fI-TdaWSLeTuHXFiqGY8Cg.1',
-      '4gjjSs3LUfRzap4tnLBK-W.1',
-      '_iKbNSySB58qlu429I7-et.1',
-      '_iKbNSySB58qlu429I7-et.2',
-      'qeA7GOJWcITGLj_z2HaHg8.1',
-    ])
+    const isOwn = (id: string) => /^(rules$|origin:)/.test(id)
+    assert.deepEqual(ids.filter(isOwn), ['rules', 'origin:echo'])
+    assert.deepEqual(
+      ids.filter((id) => !isOwn(id)),
+      [
+        'MnSG2ZbZSKFsTy4IqtRPJI.1',
+        'MnSG2ZbZSKFsTy4IqtRPJI.2',
+        'R5jLTh0O_klQxUKrIrNeP6.1',
+        'i-3RJbFTzPde4GmrIiGFMt.1',
+        'fI-TdaWSLeTuHXFiqGY8Cg.1',
+        '4gjjSs3LUfRzap4tnLBK-W.1',
+        '_iKbNSySB58qlu429I7-et.1',
+        '_iKbNSySB58qlu429I7-et.2',
+        'qeA7GOJWcITGLj_z2HaHg8.1',
+      ],
+    )
   })
 
   it('gives the function an output without its secret, although the function has run ahead', async () => {

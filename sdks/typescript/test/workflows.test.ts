@@ -20,6 +20,7 @@ import {
 } from 'crane-runtime'
 import { z } from 'zod'
 import { caught, prepare } from './flows.js'
+import './warned.js'
 
 class Declined extends Permanent {
   constructor(readonly bank: { code: number }) {
@@ -265,7 +266,11 @@ describe('a mistake in a workflow', { concurrency: true }, () => {
       () => echo(new EventEmitter()),
       /step "echo": input\.args\.0 is an EventEmitter.*`ignore`/,
     ],
-    ['a date as a result', (ctx) => ctx.run('a', () => ({ at: new Date() })), /output\.at is a Date.*option `output`/],
+    [
+      'a client as a result',
+      (ctx) => ctx.run('a', () => ({ db: new EventEmitter() })),
+      /output\.db is an EventEmitter.*option `output`/,
+    ],
     ['equal closures at once', (ctx) => Promise.all([1, 2].map((n) => ctx.run('a', () => n))), /another closure/],
     ['an undo without its field', () => due.options({ undo: refund })({}), /undo "refund" needs "cents"/],
     ['a run inside of it', () => double.run({ n: 1 }), /another run at each replay/],
@@ -285,20 +290,6 @@ describe('a mistake in a workflow', { concurrency: true }, () => {
       run(async () => [await id.call({ n: 1 }), await id.call({ n: 2 })]),
       /on another object/,
     )
-  })
-
-  it('is explained: a failed call that nothing awaits', async () => {
-    const fail = step('fail', (text: string) => Promise.reject(new Permanent(text)))
-    await run(async () => {
-      void fail('ignored')
-      const late = fail('awaited late')
-      await caught(fail('awaited'))
-      await caught(late)
-    })
-    const warnings = new Set(
-      log.flatMap((line) => /has not awaited any\.fail\.\d, which failed: (.*)/.exec(line)?.[1] ?? []),
-    )
-    assert.deepEqual([...warnings], ['ignored'])
   })
 
   it('is explained: a schedule that the server refuses', async () => {

@@ -5,7 +5,9 @@
 
 import { STATUS_CODES } from 'node:http'
 import { buffer } from 'node:stream/consumers'
+import { callers } from '../workflow/frames.js'
 import { currentScope, outside, type Scope } from '../workflow/scope.js'
+import { FRAMES } from './escapes.js'
 import { Relay } from './relay.js'
 import { mayBeForModel } from './routes.js'
 
@@ -71,10 +73,10 @@ async function fetched(
   plain: typeof fetch,
   ...[input, init]: Parameters<typeof fetch>
 ): Promise<Response> {
+  const relay = new Relay(scope, callers(fetched, FRAMES))
   const request = new Request(input, init)
   const signal = init?.signal ?? request.signal
   const body = Buffer.from(await request.arrayBuffer())
-  const relay = new Relay(scope)
   const abort = () => relay.abort(signal.reason)
   const release = () => signal.removeEventListener('abort', abort)
   signal.throwIfAborted()
@@ -108,9 +110,9 @@ async function fetched(
 }
 
 async function dispatched(scope: Scope, url: URL, dispatch: Dispatch, request: Dispatched, handler: Handler) {
+  const relay = new Relay(scope, callers(dispatched, FRAMES))
   const given = request.body ?? ''
   const body = typeof given === 'string' || given instanceof Uint8Array ? Buffer.from(given) : await buffer(given)
-  const relay = new Relay(scope)
   let resume = () => {}
   let failure: { reason: unknown } | undefined
   handler.onConnect((reason) => {
@@ -118,7 +120,8 @@ async function dispatched(scope: Scope, url: URL, dispatch: Dispatch, request: D
     relay.abort(reason)
     resume()
   })
-  if (!(await relay.send(url, pairs(request.headers), body))) return void dispatch({ ...request, body }, handler)
+  if (!(await relay.send(url, pairs(request.headers), body)))
+    return void outside(() => dispatch({ ...request, body }, handler))
   const headers = relay.headers.flat().map((text) => Buffer.from(text, 'latin1'))
   handler.onHeaders(relay.status, headers, () => resume(), STATUS_CODES[relay.status] ?? '')
   for (let piece = await relay.read(); piece.length && !failure; piece = await relay.read()) {

@@ -14,9 +14,11 @@ import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promi
 import { ApiError, CraneError, Unreachable } from '../errors.js'
 import { backoff, type Request } from '../http.js'
 import type { Nodes } from '../worker/nodes.js'
-import { forgotten, lateError } from '../workflow/pass.js'
+import { type Arrival, Arrivals } from '../workflow/arrivals.js'
+import { forgotten, lateError, type Pass } from '../workflow/pass.js'
 import { outside, type Scope } from '../workflow/scope.js'
 import { type Exit, Traffic } from '../workflow/traffic.js'
+import { reportRequest } from './escapes.js'
 import { configuredRoute, looksLikeModelCall, ownRoute, type Provider, type Route } from './routes.js'
 
 const PROVIDERS_MS = 60_000
@@ -25,11 +27,17 @@ const SILENCE_MS = 75_000
 const CONNECTION_HEADERS = ['connection', 'content-length', 'keep-alive', 'te', 'transfer-encoding', 'upgrade']
 const UNSENT_HEADERS = [...CONNECTION_HEADERS, 'accept-encoding', 'content-type', 'expect', 'host']
 const CREDENTIALS = /authorization|api-?key|cookie|token$|^x-crane-/
+const KEYS = ['authorization', 'api-key', 'x-api-key', 'x-goog-api-key']
+// The events after which a client takes a stream for complete.
+const LAST_EVENT =
+  /^data: ?\[DONE\]|^(?:event: ?|data: ?\{"type": ?")(?:response\.(?:completed|incomplete|failed)|message_stop)/m
 const IDS = /"(?:id|call_id)"\s*:\s*"([^"\\]{0,200})"/g
 const ID_CHARACTERS = 240
 const NOTHING = Buffer.alloc(0)
 
 const providers = new WeakMap<Nodes, { until: number; list: Provider[] }>()
+// The requests of a pass share one look at the list, and so keep their order.
+const looks = new WeakMap<Pass, Promise<string>>()
 
 /** Ends the work on a request whose function is abandoned, or has to leave. */
 class Stuck extends Error {
@@ -49,12 +57,23 @@ export class Relay {
   #response: IncomingMessage | undefined
   #pieces: AsyncIterator<Buffer> | undefined
   #call = ''
+  #step = ''
+  #isStream = false
+  /** Set while the request has a place in that order. */
+  #arrivals: Arrivals | undefined
+  #number = 0
+  /** What it has in common with equal requests. */
+  #twin = ''
   #pending: Buffer = NOTHING
   #tail = ''
   #delivered = 0
   #isStuck = false
 
-  constructor(readonly scope: Scope) {
+  constructor(
+    readonly scope: Scope,
+    /** The callers of the client. */
+    readonly frames: NodeJS.CallSite[],
+  ) {
     this.#nodes = scope.pass.surroundings.nodes
   }
 
@@ -63,15 +82,22 @@ export class Relay {
    * not for a configured provider.
    */
   async send(url: URL, headers: Iterable<[string, string]>, body: Buffer): Promise<boolean> {
+    const { scope } = this
+    if (!scope.isOver && !scope.pass.isClosed) this.#number = (this.#arrivals = Arrivals.of(scope)).beginRequest()
     try {
-      const route = ownRoute(url) ?? configuredRoute(url, await this.#providers())
+      const listed = await this.#providers()
+      const route = ownRoute(url, listed) ?? configuredRoute(url, listed)
       if (!route) {
-        if (looksLikeModelCall(url, body)) this.scope.pass.reportUnrecorded(url.host + url.pathname)
+        this.#leaveOrder()
+        if (looksLikeModelCall(url, body)) scope.pass.reportUnrecorded(url.host + url.pathname)
+        else reportRequest(scope, url.href, this.frames)
         return false
       }
       await this.#checkAwaited()
       const traffic = this.#open(route, headers, body)
       this.#pending = await traffic.during(Promise.resolve(traffic.durable()).then(() => this.#receive()))
+      this.#begin()
+      if (!this.#isStream) await this.#takeTurn()
     } catch (error) {
       this.#stop(error)
     }
@@ -84,12 +110,11 @@ export class Relay {
     this.#pending = NOTHING
     try {
       if (!data.length && this.#pieces) data = await Traffic.of(this.scope.pass).during(this.#receive())
+      if (this.#arrivals) data = await this.#untilLastEvent(data)
     } catch (error) {
       this.#stop(error)
     }
     if (this.#isStuck) return new Promise(() => {})
-    this.#delivered += data.length
-    this.#digest.update(data)
     this.#noteIds(data)
     return data
   }
@@ -97,7 +122,49 @@ export class Relay {
   /** Stops waiting, with this error. The call goes on at the node. */
   abort(reason: unknown): void {
     this.#aborted.abort(reason)
+    this.#leaveOrder()
     this.#disconnect()
+  }
+
+  /** Returns what comes before the last event of a stream. That event follows with all the rest, in its turn. */
+  async #untilLastEvent(data: Buffer): Promise<Buffer> {
+    const at = data.length ? data.toString('latin1').search(LAST_EVENT) : 0
+    if (at > 0) this.#pending = data.subarray(at)
+    if (at) return at < 0 ? data : data.subarray(0, at)
+    // A client may read on to the end, which must not depend on the network any more.
+    const pieces = [data]
+    while (this.#pieces) pieces.push(await Traffic.of(this.scope.pass).during(this.#receive()))
+    await this.#takeTurn()
+    return Buffer.concat(pieces)
+  }
+
+  /** Waits until the end of the answer may reach the client. */
+  async #takeTurn(): Promise<void> {
+    const [arrivals, { signal }] = [this.scope.arrivals, this.#aborted]
+    if (this.#arrivals && arrivals) {
+      await new Promise<void>((deliver) => {
+        const name = this.#step || `request ${this.#number}`
+        const arrival: Arrival = { name, number: 0, request: this.#number, deliver, isCancelled: () => signal.aborted }
+        if (signal.aborted || arrivals.arrive(arrival)) deliver()
+        else signal.addEventListener('abort', () => deliver())
+      })
+      Traffic.of(this.scope.pass).activeAt = performance.now()
+    }
+    this.#leaveOrder()
+    this.#checkScope()
+  }
+
+  /** The node has the request, or will not get it. */
+  #begin(): void {
+    const asking = this.scope.pass.traffic?.asking
+    if (asking?.get(this.#twin) === this.#request?.headers?.['x-crane-request']) asking?.delete(this.#twin)
+    this.#arrivals?.answerBegins(this.#number)
+  }
+
+  #leaveOrder(): void {
+    this.#begin()
+    this.#arrivals?.endRequest(this.#number)
+    this.#arrivals = undefined
   }
 
   async #providers(): Promise<Provider[]> {
@@ -106,7 +173,10 @@ export class Relay {
     if (known && performance.now() < known.until) return known.list
     try {
       const request = { method: 'GET', path: '/proxy', timeoutMs: SILENCE_MS }
-      const body = await outside(() => this.#nodes.request(request, () => pass.isClosed))
+      const look = () => this.#nodes.request(request, () => pass.isClosed)
+      if (!looks.has(pass)) looks.set(pass, outside(look))
+      const body = await looks.get(pass)!
+      looks.delete(pass)
       const list = (JSON.parse(body) as { providers: Provider[] }).providers
       providers.set(this.#nodes, { until: performance.now() + PROVIDERS_MS, list })
       return list
@@ -127,7 +197,7 @@ export class Relay {
     throw new Stuck()
   }
 
-  #open({ path, origin }: Route, given: Iterable<[string, string]>, body: Buffer): Traffic {
+  #open(route: Route, given: Iterable<[string, string]>, body: Buffer): Traffic {
     const { pass, id } = this.scope
     const traffic = Traffic.of(pass)
     // A worker that stops begins nothing new, but lets its steps end.
@@ -136,15 +206,16 @@ export class Relay {
       pass.wake()
       throw new Stuck()
     }
-    // The node has the key, and passes on only the headers that it knows.
-    const headers = Object.fromEntries(
-      [...given].filter(([name]) => !UNSENT_HEADERS.includes(name) && !CREDENTIALS.test(name)),
-    )
-    headers['x-crane-request'] = randomUUID()
-    if (origin) headers['x-crane-origin'] = origin
-    traffic.lacksIds ||= path.startsWith('gemini/')
-    const target = `${traffic.address(this.scope)}/${path}`
-    this.#request = { method: 'POST', path: target, headers, body, timeoutMs: SILENCE_MS }
+    const headers = sentHeaders(route, new Map(given))
+    // Equal requests get their answers in the order in which the node has them.
+    this.#twin = `${id} ${createHash('sha1').update(body).digest('base64')}`
+    const earlier = traffic.asking.get(this.#twin)
+    if (earlier) headers['x-crane-after'] = earlier
+    traffic.asking.set(this.#twin, (headers['x-crane-request'] = randomUUID()))
+    traffic.lacksIds ||= route.path.startsWith('gemini/')
+    const path = `${traffic.address(this.scope)}/${route.path}`
+    // The address has its own token. That of the worker must not be passed on as the client's key.
+    this.#request = { method: 'POST', path, headers, body, timeoutMs: SILENCE_MS, isAnonymous: true }
     return traffic
   }
 
@@ -155,7 +226,7 @@ export class Relay {
       try {
         const data = await (this.#pieces ? this.#next() : this.#connect())
         this.#checkScope()
-        if (data) return data
+        if (data) return this.#count(data)
       } catch (error) {
         if (!(error instanceof Unreachable || error instanceof ApiError)) throw error
         const isSilent = error instanceof Unreachable && error.sent && error.code === 'ETIMEDOUT'
@@ -182,7 +253,7 @@ export class Relay {
     if (refusal === 'unavailable' || (status >= 500 && !(refusal || step || data.includes('"error"')))) return undefined
     const call = `${status} ${step} ${attempt}`
     if (this.#delivered) return this.#skip(call, data)
-    ;[this.status, this.#call] = [status, call]
+    ;[this.status, this.#call, this.#step, this.#isStream] = [status, call, String(step ?? ''), !!isStream]
     this.headers = Object.entries(headers).flatMap(([name, value]): [string, string][] =>
       CONNECTION_HEADERS.includes(name) ? [] : [[name, String(value)]],
     )
@@ -212,6 +283,13 @@ export class Relay {
     return NOTHING
   }
 
+  /** The client will get these bytes, so an answer that is asked for again goes on behind them. */
+  #count(data: Buffer): Buffer {
+    this.#delivered += data.length
+    this.#digest.update(data)
+    return data
+  }
+
   #noteIds(data: Buffer): void {
     const traffic = Traffic.of(this.scope.pass)
     const text = this.#tail + data.toString('latin1')
@@ -230,6 +308,7 @@ export class Relay {
   }
 
   #stop(error: unknown): void {
+    this.#leaveOrder()
     this.#disconnect()
     if (!(error instanceof Stuck)) throw error
     this.#isStuck = true
@@ -242,4 +321,15 @@ export class Relay {
     else this.#response?.destroy()
     this.#response = this.#pieces = undefined
   }
+}
+
+/** The node gets the client's credentials only if an entry forwards them. Of a key it gets a fingerprint. */
+function sentHeaders({ origin, forwarded }: Route, given: Map<string, string>): Record<string, string> {
+  const isSent = (name: string) =>
+    !UNSENT_HEADERS.includes(name) && (forwarded.includes(name) || !CREDENTIALS.test(name))
+  const headers = Object.fromEntries([...given].filter(([name]) => isSent(name)))
+  const key = KEYS.map((name) => given.get(name)).find(Boolean)
+  if (key) headers['x-crane-key'] = createHash('sha256').update(key).digest('hex').slice(0, 16)
+  if (origin) headers['x-crane-origin'] = origin
+  return headers
 }

@@ -19,6 +19,7 @@ const ROUTES: Record<string, RegExp | undefined> = {
 }
 const ANY = new RegExp(`/(?:${OPENAI}|${ANTHROPIC}|${GEMINI}|${OTHERS})$`)
 const OWN = /^(.*)\/api\/v1\/proxy\/[0-9a-f]{32}\.[\w-]+\/[\w-]+\/(.+)$/
+const AZURE = new RegExp(`^(.*/openai)(?:/deployments/[^/]+)?/(${OPENAI})$`)
 const LAST_VERSION = new RegExp(`/${VERSION}$`)
 const FIRST_VERSION = new RegExp(`^(${VERSION})/(.+)$`)
 const MODEL_MEMBERS = /"(?:model|contents|anthropic_version)"\s*:|"(?:messages|prompt)"\s*:\s*\[.*?"role"/s
@@ -27,6 +28,8 @@ const MODEL_MEMBERS = /"(?:model|contents|anthropic_version)"\s*:|"(?:messages|p
 export interface Provider {
   wire: string
   base_url: string
+  /** The headers whose values the provider gets from the client. */
+  forward_headers?: string[]
 }
 
 /** Where a request goes. */
@@ -35,6 +38,8 @@ export interface Route {
   path: string
   /** The configured base URL that the client has aimed at. */
   origin?: string
+  /** The credentials that the node passes on, in lower case. */
+  forwarded: string[]
 }
 
 /** Whether a POST to this URL is worth a closer look. */
@@ -48,25 +53,35 @@ export function looksLikeModelCall(url: URL, body: Buffer): boolean {
 }
 
 /** The route for an address from `modelUrl`, even if a client has kept it from an earlier attempt. */
-export function ownRoute(url: URL): Route | undefined {
+export function ownRoute(url: URL, providers: Provider[] = []): Route | undefined {
   const [, server, path] = OWN.exec(normal(url)) ?? []
-  return [...givenOut].some((one) => normal(new URL(one)) === server) ? { path: path + query(url) } : undefined
+  const isOwn = [...givenOut].some((one) => normal(new URL(one)) === server)
+  return isOwn ? { path: path + query(url), forwarded: providers.flatMap(forwardedOf) } : undefined
 }
 
 /** The route for a URL below that of a provider. */
 export function configuredRoute(url: URL, providers: Provider[]): Route | undefined {
   const target = normal(url)
-  for (const { wire, base_url: origin } of providers) {
-    if (!URL.canParse(origin)) continue
+  const valid = providers.filter(({ base_url }) => URL.canParse(base_url))
+  for (const provider of valid) {
+    const { wire, base_url: origin } = provider
     // A client of Gemini chooses the version itself.
     const root = normal(new URL(origin)).replace(LAST_VERSION, wire === 'gemini' ? '' : '$&')
     if (!target.startsWith(`${root}/`)) continue
     const below = target.slice(root.length + 1)
     const found = wire === 'openai' ? null : FIRST_VERSION.exec(below)
     const [, version = wire === 'gemini' ? 'v1beta' : 'v1', rest = below] = found ?? []
-    if (ROUTES[wire]?.test(rest)) return { path: `${wire}/${version}/${rest}${query(url)}`, origin }
+    if (ROUTES[wire]?.test(rest))
+      return { path: `${wire}/${version}/${rest}${query(url)}`, origin, forwarded: forwardedOf(provider) }
   }
-  return undefined
+  // The client `AzureOpenAI` takes the older way to a resource whose entry has the newer one.
+  const [, resource, rest] = AZURE.exec(target) ?? []
+  const azure = valid.find(({ wire, base_url }) => wire === 'openai' && normal(new URL(base_url)) === `${resource}/v1`)
+  return azure && { path: `openai/v1/${rest}`, origin: azure.base_url, forwarded: forwardedOf(azure) }
+}
+
+function forwardedOf({ forward_headers: names = [] }: Provider): string[] {
+  return names.map((name) => name.toLowerCase())
 }
 
 function normal({ origin, pathname }: URL): string {

@@ -44,6 +44,11 @@ export function hidesContent(value: object): boolean {
   return Reflect.ownKeys(value).length > 0 || inheritsData(value)
 }
 
+/** Whether the class of an instance has private fields, which only its constructor can make. */
+export function hasPrivateState(value: object): boolean {
+  return traits(Object.getPrototypeOf(value) as object).hasPrivateState
+}
+
 /** Whether the object is of a kind whose content is not in its fields, however many it has. */
 function isOpaque(value: object): boolean {
   const kinds = [Error, Promise, Map, Set, WeakMap, WeakSet, RegExp, ArrayBuffer, DataView, Blob]

@@ -37,6 +37,8 @@ export interface Embedded extends Greeting {
   sessions: number
   /** How often each workflow has been run with each input. */
   occurrences: Map<string, number>
+  /** Whether a `run` has thrown because of one, so that the next process must not make that call again. */
+  hasUnknownOutcome?: boolean
 }
 
 const attached = new Map<string, Promise<Embedded>>()
@@ -79,10 +81,13 @@ async function keep(directory: string, log: (message: string) => void): Promise<
     return greeting
   }
   const greeting = await connect()
-  process.on('exit', (code) => detach(child, !isInterrupted && !SIGNAL_CODES.includes(code)))
+  const embedded: Embedded = { ...greeting, attachedAt: Date.now(), sessions: 0, occurrences: new Map() }
+  process.on('exit', (code) =>
+    detach(child, !(isInterrupted || embedded.hasUnknownOutcome || SIGNAL_CODES.includes(code))),
+  )
   embeddedUrls.add(greeting.server)
   log(`the console is at ${greeting.console}`)
-  return { ...greeting, attachedAt: Date.now(), sessions: 0, occurrences: new Map() }
+  return embedded
 }
 
 async function greet(child: Child): Promise<Greeting> {

@@ -1,25 +1,41 @@
 // A run of a workflow, as the program that has started it sees it.
 
 import type { Client, FollowOptions, StreamOptions } from '../client.js'
+import { ApiError } from '../errors.js'
 import type { Event, FollowLink, Run, RunSummary, TextEvent } from '../values.js'
+import { brief, type Errand, recording, recordRequest } from '../workflow/others.js'
+import { outside } from '../workflow/scope.js'
 
-/** A run that has been started. Every method of `Client` takes it in place of an id. */
+/** The two halves of waiting for a result. A workflow's record stands between them. */
+export interface Ending<O> {
+  /** Returns the JSON of the run's result, or throws `RunFailed`. */
+  wait(signal?: AbortSignal): Promise<unknown>
+  read(json: unknown): Promise<O>
+}
+
+/**
+ * A run that has been started. Every method of `Client` takes it in place of an id.
+ *
+ * In a workflow's own code, `result`, `get`, `signal` and `cancel` are recorded, and return runs without their steps.
+ */
 export class Handle<O> {
   readonly runId: string
   /** The id under the name that runs have in the API. */
   readonly run_id: string
   readonly #client: Client
-  readonly #result: (signal?: AbortSignal) => Promise<O>
+  readonly #ending: Ending<O>
 
-  constructor(runId: string, client: Client, result: (signal?: AbortSignal) => Promise<O>) {
+  constructor(runId: string, client: Client, ending: Ending<O>) {
     this.runId = this.run_id = runId
     this.#client = client
-    this.#result = result
+    this.#ending = ending
   }
 
   /** Waits for the run's end, and returns its result or throws `RunFailed`. `signal` ends the wait, not the run. */
   result({ signal }: { signal?: AbortSignal } = {}): Promise<O> {
-    return this.#result(signal)
+    const [scope, { wait, read }] = [recording(), this.#ending]
+    if (!scope) return outside(() => wait(signal)).then(read)
+    return recordRequest(scope, 'result', { run: this.runId }, (errand) => wait(errand.signal), { read, signal })
   }
 
   /** Yields the run's events and the text of its models, in one order, until the run ends. */
@@ -29,12 +45,14 @@ export class Handle<O> {
 
   /** Returns the run as it is now. */
   get(): Promise<Run> {
-    return this.#client.get(this)
+    return this.#request('get', {}, () => this.#client.get(this))
   }
 
   /** Sends the signal that `ctx.signal(name)` waits for. Signals with the same `key` count once. */
   signal(name: string, data?: unknown, options?: { key?: string }): Promise<RunSummary> {
-    return this.#client.signal(this, name, data, options)
+    const key = options?.key
+    const send = (errand?: Errand) => this.#client.signal(this, name, data, { key: key ?? errand?.key })
+    return this.#request('signal', { name, data, key }, send)
   }
 
   /** Returns a link by which a browser follows the run without a token. */
@@ -44,6 +62,22 @@ export class Handle<O> {
 
   /** Cancels the run, whose undos then run. */
   cancel(): Promise<Run> {
-    return this.#client.cancel(this)
+    return this.#request('cancel', {}, (errand) =>
+      this.#client.cancel(this).catch((error: unknown) => {
+        // If the worker was lost after it had cancelled the run, the step's next attempt finds that run ended.
+        if (error instanceof ApiError && error.status === 409 && (errand?.attempt ?? 1) > 1) return this.get()
+        throw error
+      }),
+    )
+  }
+
+  #request<R extends Run | RunSummary>(
+    verb: 'get' | 'signal' | 'cancel',
+    input: object,
+    send: (errand?: Errand) => Promise<R>,
+  ): Promise<R> {
+    const scope = recording()
+    if (!scope) return outside(send)
+    return recordRequest(scope, verb, { run: this.runId, ...input }, (errand) => send(errand).then(brief))
   }
 }

@@ -48,8 +48,12 @@ export function explainKey(error: unknown, { key }: RunOptions): never {
   throw error
 }
 
-/** How to continue a script's failed run. */
-export function retryAdvice({ run_id, reason, unknown_outcomes: unknown = [] }: Run, flag: string): string {
+/** How to continue a script's failed run. If it `isNoted`, an unknown outcome keeps the script from a new one. */
+export function retryAdvice(
+  { run_id, reason, unknown_outcomes: unknown = [] }: Run,
+  flag: string,
+  isNoted: boolean,
+): string {
   const script = relative('.', process.argv[1] ?? '')
   const work = ['node', ...process.execArgv, script, ...process.argv.slice(2)].map(word).join(' ')
   const budget = reason === 'budget_exhausted' ? ' --budget NAME=AMOUNT' : ''
@@ -59,7 +63,10 @@ export function retryAdvice({ run_id, reason, unknown_outcomes: unknown = [] }: 
   return (
     `\ncheck whether ${unknown.join(' and ')} had an effect, since a call with \`idempotent: false\` is not repeated` +
     `\nif so, give its result: ${command} ${each((step) => `--assume ${step}=JSON`)}` +
-    `\nif not: ${command} ${each((step) => `--repeat ${step}`)}`
+    `\nif not: ${command} ${each((step) => `--repeat ${step}`)}` +
+    (isNoted
+      ? `\nto give the run up, and let the program make a new one: crane runs mark-checked ${run_id}${flag}`
+      : '')
   )
 }
 

@@ -21,7 +21,15 @@ export interface Task {
   trace_id?: string
   traceparent?: string
   /** Set if the task is the function of a workflow. */
-  workflow?: { recorded?: boolean; labels?: Record<string, string>; replay_of?: string }
+  workflow?: {
+    recorded?: boolean
+    labels?: Record<string, string>
+    replay_of?: string
+    /** Set by a node that takes warnings and changes. */
+    rules?: number
+    /** The name of the label that has the run's tenant. */
+    tenant_label?: string
+  }
   /** The address of the workflow that has called the tool. */
   called_by?: string
   labels?: Record<string, string>

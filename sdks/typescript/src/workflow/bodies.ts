@@ -8,10 +8,12 @@ import { type Failure, invalid, shortened } from '../worker/protocol.js'
 import { trace } from '../worker/traces.js'
 import { isVerdict, verdict } from '../worker/verdict.js'
 import { LONGEST_TIMER_MS } from '../worker/wakeup.js'
+import { Arrivals } from './arrivals.js'
 import type { Call, Code } from './call.js'
 import { details, passedOn } from './failures.js'
 import { forgotten, type Pass } from './pass.js'
 import type { Start } from './protocol.js'
+import { checkLateFailure, warnOfDropped } from './remnants.js'
 import { Scope } from './scope.js'
 
 /** How code has ended: with the JSON of its output, or with a failure. */
@@ -24,6 +26,8 @@ interface Attempt {
   scope: Scope
   timer?: NodeJS.Timeout
   outcome?: Outcome
+  /** The JSON of what it has changed in its arguments. */
+  changes?: string
   returned?: Promise<void>
 }
 
@@ -40,7 +44,8 @@ export class Bodies {
 
   /** Whether a step must not be left now: it does work of its own, or is not idempotent. */
   get isWorking(): boolean {
-    for (const { scope } of this.#attempts.values()) {
+    for (const { scope, call } of this.#attempts.values()) {
+      if (call.request.body?.onlyWaits && this.pass.surroundings.isDraining) continue
       if (scope.isAtMostOnce || !(scope.open.size || scope.bodies)) return true
     }
     return false
@@ -52,6 +57,11 @@ export class Bodies {
       if (scope.isAtMostOnce && !scope.bodies && ![...scope.open].some((call) => call.isRefused)) return true
     }
     return false
+  }
+
+  /** Whether a step waits for something that would not end a suspension. */
+  get hasWaiter(): boolean {
+    return [...this.#attempts.values()].some(({ call }) => call.request.body?.onlyWaits)
   }
 
   /** Resolves when the steps that do work of their own have returned. */
@@ -78,6 +88,10 @@ export class Bodies {
     const attempt: Attempt = { call, start, scope: new Scope(this.pass, call, start) }
     this.#attempts.set(start.id, attempt)
     call.scope.bodies++
+    call.step = start.step
+    if (body.onlyWaits && !call.scope.open.has(call)) return this.stop(call)
+    Arrivals.load(attempt.scope)
+    body.watch?.begin(call)
     const { timeoutMs } = body
     if (timeoutMs !== undefined && timeoutMs <= LONGEST_TIMER_MS) {
       attempt.timer = setTimeout(() => {
@@ -94,15 +108,24 @@ export class Bodies {
     attempt.returned = this.#run(attempt.scope, body)
   }
 
+  /** Ends the body of a step that only waits, for which nothing waits any more. */
+  stop({ id }: Call): void {
+    const scope = this.#attempts.get(id)?.scope
+    if (!scope || scope.isOver) return
+    this.#finish(scope, { failure: { kind: 'permanent', message: 'the workflow has stopped waiting for it' } })
+    scope.abort('cancelled')
+  }
+
   /** Ends a scope as if its code had thrown. */
   fail(scope: Scope, error: unknown): void {
     if (scope.isOver || this.pass.isClosed) return
+    scope.thrown = error ?? true
     const failure = shortened(scope.start ? this.#stepFailure(scope, error) : this.#failure(error))
     this.#finish(scope, { failure: { ...failure, ...trace(this.pass.task, error, scope.logged) } })
   }
 
   /** Removes the steps that have ended. One waits for the steps inside it, whose results must come first. */
-  takeFinished(): Required<Pick<Attempt, 'call' | 'start' | 'outcome'>>[] {
+  takeFinished(): (Attempt & { outcome: Outcome })[] {
     const taken: Attempt[] = []
     // The loop also visits the parents that are added meanwhile.
     for (const attempt of this.#finished) {
@@ -117,10 +140,10 @@ export class Bodies {
 
   /** Tells all code that nothing it does will be recorded. */
   abandon(reason: string): void {
-    for (const { scope, timer } of this.#attempts.values()) {
+    for (const { scope, timer, call } of this.#attempts.values()) {
       clearTimeout(timer)
       // Aborting a step that only waits would run its `catch` and `finally` at a suspension.
-      if (reason !== 'suspended') scope.abort(reason)
+      if (reason !== 'suspended' || call.request.body?.onlyWaits) scope.abort(reason)
     }
     if (reason !== 'suspended') this.pass.root.abort(reason)
   }
@@ -128,6 +151,7 @@ export class Bodies {
   async #run(scope: Scope, code: Code): Promise<void> {
     try {
       const value = await scope.run(code.run)
+      if (scope.errands) await scope.errands
       const ignored = scope.waits.find((call) => call.isForgotten)
       if (ignored) throw forgotten(ignored)
       const written = scope.run(() => code.write(value))
@@ -139,6 +163,7 @@ export class Bodies {
         this.#log(scope, 'has succeeded, but its result no longer counts', 'warning: ')
       }
     } catch (error) {
+      if (scope.errands) await scope.errands
       if (scope.text?.sent) await scope.text.sent
       this.fail(scope, error)
     }
@@ -149,15 +174,12 @@ export class Bodies {
     if (attempt) {
       clearTimeout(attempt.timer)
       attempt.outcome = outcome
+      attempt.changes = attempt.call.request.body?.watch?.end(attempt.call, this.#attempts.values())
       this.#finished.push(attempt)
     } else this.pass.outcome = outcome
-    const dropped =
-      'output' in outcome && [...scope.open].find((call) => call.isNew && !call.isSent && call.request.kind !== 'wait')
-    if (dropped)
-      this.#log(scope, `has returned before its call of ${dropped.request.target} started; await it`, 'warning: ')
-    for (const { isForgotten, end } of scope.failed) {
-      if (isForgotten)
-        this.#log(scope, `has not awaited ${end?.step}, which failed: ${end?.error?.message}`, 'warning: ')
+    for (const call of scope.open) {
+      if (call.end ? call.end.error : call.hasFailed) checkLateFailure(call)
+      else if ('output' in outcome && call.isNew && !call.isSent && call.request.kind !== 'wait') warnOfDropped(call)
     }
     this.pass.leave(scope)
   }

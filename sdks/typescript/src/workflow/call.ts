@@ -1,5 +1,8 @@
 // One call of a workflow's function, from the moment it is made until its promise is settled.
 
+import type { Watch } from './changes.js'
+import type { Change } from './changes/apply.js'
+import type { Origin } from './origins.js'
 import type { Item } from './protocol.js'
 import type { Equals, Scope } from './scope.js'
 
@@ -19,6 +22,10 @@ export interface Body extends Code {
   /** What the record cannot tell apart: the closure, and `this` if the function uses it. */
   fn: unknown
   self: unknown
+  /** Its arguments, if it can change any. */
+  watch?: Watch
+  /** Whether it does nothing but wait, and so is stopped when nothing waits for it. */
+  onlyWaits?: boolean
 }
 
 /** What the function asks for. */
@@ -41,6 +48,12 @@ export interface Request {
   /** Turns the recorded output into what the function gets. */
   read(output: unknown): unknown
   body?: Body
+  origin?: Origin
+}
+
+/** What messages call it, such as `step "charge" at shop.ts:7`. */
+export function nameOf({ kind, target, origin }: Request): string {
+  return `${kind} "${target}"${origin ? ` at ${origin.place}` : ''}`
 }
 
 /** A promise that knows whether anybody waits for it. `await` calls `then` only for a subclass. */
@@ -77,6 +90,14 @@ export class Call {
   isRefused = false
   /** Its item, once it has ended. */
   end: Item | undefined
+  /** Its address, once the node has told it. */
+  step: string | undefined
+  /** The recorded changes of its arguments, until they are made. */
+  changes: Change[] | undefined
+  /** Whether the latest attempt of its body has failed. */
+  hasFailed = false
+  /** The wait that goes on in its place, after a signal that it could not take. */
+  successor: Call | undefined
   #resolve!: (value: unknown) => void
   #reject!: (error: unknown) => void
 

@@ -15,7 +15,8 @@ import type { Recorded } from './outputs.js'
 import type { Pass } from './pass.js'
 import { type CallOptions, make, remote, type Target, targetOf } from './requests.js'
 import { currentScope, type Scope } from './scope.js'
-import { type Approval, type ApprovalOptions, question, sleep, type SleepOptions, type WaitOptions } from './waits.js'
+import { type Approval, type ApprovalOptions, question, sleep, type SleepOptions, untilFit } from './waits.js'
+import type { WaitOptions } from './waits.js'
 
 /** The options of a call by name. `output` parses the result, and gives it a type. */
 export interface NamedCallOptions<O> extends CallOptions<object> {
@@ -66,11 +67,15 @@ export class Flow {
     return this.#scope.signal
   }
 
+  /** Whether a replay is repeating code that an earlier attempt has run. The body of a step never is. */
+  get replaying(): boolean {
+    return this.#scope === this.#pass.root && this.#pass.isReplaying
+  }
+
   /** Logs like `console`, but is silent while the function is replayed. */
   get logger(): Logger {
-    const pass = this.#pass
-    const lines = () => (this.#scope === pass.root && pass.isReplaying ? undefined : (this.#scope.logged ??= []))
-    return (this.#logger ??= keeping(pass.surroundings.logger, lines))
+    const lines = () => (this.replaying ? undefined : (this.#scope.logged ??= []))
+    return (this.#logger ??= keeping(this.#pass.surroundings.logger, lines))
   }
 
   /** Streams text to the run's followers, as a model does. The pieces arrive in order, before the step ends. */
@@ -163,7 +168,9 @@ export class Flow {
       return await Promise.race(calls)
     } finally {
       const reason = Object.assign(new Error('the call has lost a race'), { name: 'AbortError' })
-      for (const call of calls.map(Call.of)) call?.scope.pass.cancel(call, reason)
+      for (const promise of calls) {
+        for (let call = Call.of(promise); call; call = call.successor) call.scope.pass.cancel(call, reason)
+      }
     }
   }
 
@@ -183,7 +190,7 @@ export class Flow {
     { output, ...options }: NamedCallOptions<unknown> = {},
   ): Promise<O> {
     return this.#make(() => {
-      if (target) return remote(output ? { ...target, output } : target, input, options)
+      if (target) return remote(output ? { ...target, output, isChecked: true } : target, input, options)
       throw new TypeError(
         'invalid first argument of ctx.call; use a tool, a workflow or a name, and call a step directly',
       )
@@ -193,7 +200,8 @@ export class Flow {
   #question(kind: 'ask' | 'signal', text: string, second?: object, third?: object): Promise<unknown> {
     const [schema, options] =
       second instanceof z.core.$ZodType ? [second as z.ZodType, third] : [undefined, second ?? third]
-    return this.#make(() => question(kind, text, schema, options ?? {}))
+    const build = () => question(kind, text, schema, options ?? {})
+    return kind === 'signal' && schema ? untilFit(this.#scope, build) : this.#make(build)
   }
 }
 

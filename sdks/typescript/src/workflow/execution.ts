@@ -1,25 +1,31 @@
 // The task of one workflow's function: its entries, the wait for the guard, and suspension.
 //
 // Whenever the function is idle, the first of these that applies happens:
-//   1. the awaited call that ended first is handed over
+//   1. the awaited call that ended first is handed over, or else an answer of a model or a timer
 //   2. the results of steps are collected, and a step that is alone is handed over ahead of the record
 //   3. changed calls take the place of recorded ones, where they may
 //   4. an entry is sent, if none is on its way
-//   5. a timer is set, for the guard or for suspension
+//   5. a timer is set, for a note of the order, for the guard or for suspension
 
 import { ApiError, Permanent } from '../errors.js'
 import { encode } from '../json/encode.js'
 import { invalid, type Task } from '../worker/protocol.js'
 import type { Call, Code } from './call.js'
 import type { Channel, Sender } from './channel.js'
+import { withoutNamesakes } from './origins.js'
 import { Entry, type Piece, type Result } from './outbox.js'
 import { type Holder, Pass, type Surroundings } from './pass.js'
 import type { Answer } from './protocol.js'
+import { outside } from './scope.js'
+import { dropTimers, hasNearTimer } from './timers.js'
+import { Unsent, warn } from './warnings.js'
 
 // Branches that do I/O of their own get this long to reach their recorded calls.
 const GUARD_MS = 1_000
 // A task that cannot go on is released, but not so soon that workers would pass it around in a busy loop.
 const REFUSED_MS = 5_000
+// When slots are short, functions without timers get this long to leave first.
+const CROWDED_MS = 1_000
 const IDLE_MS = { waits: 5_000, calls: 600_000 }
 
 /** What an execution needs from its worker. */
@@ -37,6 +43,7 @@ export class Execution implements Sender {
   isOver = false
   #pass!: Pass
   readonly #taskJson: string
+  readonly #warnings = new Unsent()
   #n = 0
   #after = 0
   #entry: Entry | undefined
@@ -47,6 +54,8 @@ export class Execution implements Sender {
   #isScheduled = false
   #timer: NodeJS.Timeout | undefined
   #idleSince: number | undefined
+  /** Since when only its timers keep it in a worker whose slots are all taken. */
+  #crowdedSince: number | undefined
   /** While the guard refuses what the function wants: how many calls were claimed when it did. */
   #refusedAt: number | undefined
   #mostPieces = Infinity
@@ -95,7 +104,8 @@ export class Execution implements Sender {
   answered(answer: Answer): void {
     const entry = this.#entry!
     this.#entry = undefined
-    if (answer.unrecorded_tools) this.host.logUnrecorded(this.task, answer.unrecorded_tools)
+    if (answer.unrecorded_tools) this.host.logUnrecorded(this.#pass, answer.unrecorded_tools)
+    for (const warning of answer.warnings ?? []) this.host.shown.log(this.task.run_id, warning)
     if (this.isOver) return
     if (answer.status === 'over') return this.#end(answer.reason ?? 'ended')
     if (answer.status === 'replay') return this.#restart(true)
@@ -131,7 +141,7 @@ export class Execution implements Sender {
 
   #restart(isRecorded: boolean): void {
     if (this.#hasBegun) this.#pass.close('suspended')
-    this.#pass = new Pass(this.task, this.host, this.wake)
+    this.#pass = new Pass(this.task, this.host, this.wake, this.#warnings)
     this.#after = 0
     this.#isReading = isRecorded
     this.#hasBegun = this.#wantsReplay = false
@@ -175,6 +185,8 @@ export class Execution implements Sender {
   #fill(): Entry {
     const pass = this.#pass
     const entry = new Entry(this.#mostPieces, pass.record.claims)
+    this.#addWarnings(entry)
+    if (pass.arrivals.size) pass.flushNotes()
     let count = 0
     while (count < pass.outbox.length && entry.add(pass.outbox[count]!)) count++
     pass.outbox.splice(0, count)
@@ -202,13 +214,29 @@ export class Execution implements Sender {
         'output' in outcome ? `{"output":${outcome.output}}` : `{"error":${encode(outcome.failure, 'error')}}`
       if (entry.add({ list: 'end', json })) entry.unreached = pass.record.unreached
     }
+    this.#addCalls(entry, calls)
+    return entry
+  }
+
+  #addCalls(entry: Entry, calls: Call[]): void {
+    const pass = this.#pass
+    const added: Call[] = []
     for (const call of calls) {
+      if (call.scope.arrivals?.holdsCalls) continue
       if (!entry.add({ list: 'calls', json: call.json, call })) break
       call.isSent = true
       pass.unsent.delete(call)
-      entry.unreached = pass.record.guarded
+      added.push(call)
+      for (let at: Call | undefined = call; at; at = at.scope.call) entry.missed ??= at.scope.arrivals?.missed
     }
-    return entry
+    if (!added.length) return
+    entry.unreached = withoutNamesakes(pass, added)
+    this.#crowdedSince = undefined
+  }
+
+  #addWarnings(entry: Entry): void {
+    const json = this.#warnings.take()
+    if (json) entry.add({ list: 'warnings', json })
   }
 
   /** How long the unreached calls may still be claimed. */
@@ -228,13 +256,18 @@ export class Execution implements Sender {
       if (bodies.hasAtMostOnce(exit.stuck)) return
       return exit.how === 'suspend' ? this.#suspend() : this.stop('suspended', true)
     }
+    const heldMs = this.#pass.tend()
+    if (heldMs !== undefined) return this.#wakeIn(heldMs)
     if (this.host.isDraining && activity !== 'steps') {
       const onlyWaits = activity !== 'none' && !unsent.size && !record.unreached.size && !traffic?.hasWithheld
-      return onlyWaits ? this.#suspend() : this.stop('suspended', true)
+      // Another worker sets its timers again.
+      return onlyWaits && !bodies.hasWaiter && !hasNearTimer(this.#pass)
+        ? this.#suspend()
+        : this.stop('suspended', true)
     }
     if (this.#refusedAt !== undefined) {
       // The time may have run out since `#fill` looked.
-      if (!this.#pass.bodies.isAtMostOnceWorking) this.#timer = setTimeout(this.wake, Math.max(this.#guardMs(), 0) + 1)
+      if (!this.#pass.bodies.isAtMostOnceWorking) this.#wakeIn(this.#guardMs())
       return
     }
     if (activity === 'steps' || activity === 'none') return
@@ -242,12 +275,29 @@ export class Execution implements Sender {
     // In an evaluation, the node may hold an end back behind a call that the new code never makes, until it leaves.
     const idleMs = IDLE_MS[this.#pass.task.workflow?.replay_of ? 'waits' : activity]
     const left = this.host.isFull ? this.#guardMs() : since + idleMs - performance.now()
-    if (left > 0) this.#timer = setTimeout(this.wake, left + 1)
+    const keptMs = left > 0 ? left : this.#keptMs()
+    if (keptMs > 0) this.#wakeIn(keptMs)
     else this.#suspend()
   }
 
+  /** How long its timers keep an idle function in memory, before it is looked at again. */
+  #keptMs(): number {
+    if (!hasNearTimer(this.#pass)) return 0
+    const now = performance.now()
+    this.#crowdedSince = this.host.isFull ? (this.#crowdedSince ?? now) : undefined
+    return (this.#crowdedSince ?? now) + CROWDED_MS - now
+  }
+
+  #wakeIn(ms: number): void {
+    this.#timer = outside(() => setTimeout(this.wake, Math.max(ms, 0) + 1))
+  }
+
   #suspend(): void {
-    const entry = new Entry()
+    const entry = new Entry(Infinity)
+    dropTimers(this.#pass)
+    this.#addWarnings(entry)
+    for (const arrivals of this.#pass.arrivals) arrivals.flush()
+    entry.pieces.push(...this.#pass.outbox.splice(0))
     entry.suspends = true
     entry.unreached = this.#pass.record.unreached
     this.#idleSince = undefined
@@ -281,9 +331,8 @@ export class Execution implements Sender {
       for (const call of calls.values()) pass.added(call)
       if (calls.size && !entry.isTentative) this.#refusedAt = undefined
     }
-    const sentOutput = (id: string) => results.get(id)?.output ?? 'null'
     for (const item of record) {
-      if (pass.update(item, sentOutput) && this.host.replays) this.#wantsReplay = true
+      if (pass.update(item, results) && this.host.replays) this.#wantsReplay = true
     }
     for (const one of start) {
       const call = calls.get(one.id)
@@ -302,7 +351,14 @@ export class Execution implements Sender {
   #replace(piece: Piece, reason: string): boolean {
     const pass = this.#pass
     if (piece.list === 'calls') pass.refuse(piece.call, `cannot send the call: ${reason}`)
-    else if (piece.list === 'end' && 'output' in pass.outcome!) {
+    else if (piece.list === 'warnings') return true
+    else if (piece.list === 'results' && piece.changes) {
+      // The step has had its effect, and must not fail for its changes.
+      const json = piece.json.replace(`,"changes":${piece.changes}`, '')
+      pass.outbox.unshift({ ...piece, json, changes: undefined })
+      const problem = `a step makes changes to its arguments that a replay will lack, since they cannot be sent (${reason})`
+      warn(pass.root, 'unrecorded_change', `${problem}; let it return the new values`)
+    } else if (piece.list === 'end' && 'output' in pass.outcome!) {
       pass.outcome = { failure: invalid(`cannot send it: ${reason}`, false) }
     } else if (piece.list === 'results' && piece.output !== undefined) {
       const { id, attempt, isUnique } = piece

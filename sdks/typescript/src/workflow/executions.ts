@@ -1,7 +1,7 @@
 // The workflows that one start of a worker runs.
 
-import { inspect } from 'node:util'
 import type { ErrorClass } from '../errors.js'
+import { watchRequests } from '../instrument/escapes.js'
 import type { Nodes } from '../worker/nodes.js'
 import type { Command, Task } from '../worker/protocol.js'
 import type { Texts } from '../worker/texts.js'
@@ -10,7 +10,8 @@ import type { Channel } from './channel.js'
 import { Execution, type Host } from './execution.js'
 import type { Logger } from './logger.js'
 import type { Pass, Surroundings } from './pass.js'
-import { currentScope } from './scope.js'
+import { watchRejections } from './remnants.js'
+import type { Shown } from './warnings.js'
 
 /** What the workflows of a worker are, and how they run. */
 export interface Workflows extends Surroundings {
@@ -20,8 +21,6 @@ export interface Workflows extends Surroundings {
 
 const MOST_UNRECORDED = 1_000
 
-let isWatchingRejections = false
-
 /** Runs the tasks of workflows. */
 export class Executions implements Host {
   isDraining = false
@@ -29,6 +28,7 @@ export class Executions implements Host {
   readonly logger: Logger
   readonly replays: boolean
   readonly log: Surroundings['log']
+  readonly shown: Shown
   readonly onThrow: Surroundings['onThrow']
   readonly onHeld: Surroundings['onHeld']
   readonly code: Workflows['code']
@@ -50,12 +50,13 @@ export class Executions implements Host {
     this.logger = workflows.logger
     this.replays = workflows.replays
     this.log = workflows.log
+    this.shown = workflows.shown
     this.onThrow = workflows.onThrow
     this.onHeld = workflows.onHeld
     this.code = workflows.code
     this.#slots = workflows.slots
-    if (!isWatchingRejections) process.on('unhandledRejection', onUnhandledRejection)
-    isWatchingRejections = true
+    watchRejections()
+    watchRequests()
   }
 
   /** Whether no code of a workflow runs. */
@@ -71,7 +72,8 @@ export class Executions implements Host {
     return this.channel.nodes
   }
 
-  logUnrecorded({ tool, run_id }: Task, names: string[]): void {
+  logUnrecorded({ task: { tool, run_id }, quiet }: Pass, names: string[]): void {
+    if (quiet.includes('unrecorded_tools')) return
     for (const name of names) {
       const key = `${tool} ${name}`
       if (this.#unrecorded.has(key) || this.#unrecorded.size >= MOST_UNRECORDED) continue
@@ -124,21 +126,5 @@ export class Executions implements Host {
     this.#all.delete(task.task)
     this.send({ type: 'leave', task: task.task, isReleased })
     if (this.isIdle) this.onIdle()
-  }
-}
-
-/**
- * A branch of a workflow can fail while the function awaits another one. Node would end the process for that, and
- * with it all other workflows, again at each replay. The rejections of other code have their usual effect.
- */
-function onUnhandledRejection(error: unknown): void {
-  const pass = currentScope()?.pass
-  if (!pass) {
-    if (process.listenerCount('unhandledRejection') === 1) throw error
-  } else if (!pass.isClosed && !pass.isReplaying) {
-    const { tool, run_id } = pass.task
-    pass.surroundings.log(
-      `warning: nothing awaits a failed promise in workflow ${tool} of run ${run_id}: ${inspect(error)}`,
-    )
   }
 }

@@ -1,6 +1,7 @@
 // Errors on their way into the record and back. The function gets what the record has, in the first pass as well.
 
-import { CallFailed, type ErrorClass, OutcomeUnknown, Permanent, recorded, Rejected, Transient } from '../errors.js'
+import { ApiError, CallFailed, CraneError, type ErrorClass, OutcomeUnknown, Permanent } from '../errors.js'
+import { recorded, Rejected, RunFailed, Transient, Unreachable } from '../errors.js'
 import { encode } from '../json/encode.js'
 import { hidden } from '../tokens.js'
 import { InvalidOutput } from '../tool/output.js'
@@ -11,20 +12,34 @@ import type { RecordedError } from './protocol.js'
 const MESSAGE_BYTES = 1_000
 const DATA_BYTES = 3_900
 const ATTRIBUTES_END = 3_000
+const MEMBER_BYTES = 200
+const MOST_MEMBERS = 100
 
 const STANDARD: ErrorClass[] = [
-  ...[Permanent, Transient, OutcomeUnknown, Rejected],
-  ...[TypeError, RangeError, SyntaxError, ReferenceError, EvalError, URIError],
+  ...[Permanent, Transient, OutcomeUnknown, Rejected, ApiError, Unreachable, RunFailed, CraneError],
+  ...[TypeError, RangeError, SyntaxError, ReferenceError, EvalError, URIError, AggregateError, DOMException],
 ]
+// `instanceof` recognizes their subclasses by name.
+const NAMED = ['Permanent', 'Transient', 'OutcomeUnknown', 'CallFailed']
+
+const losses = new WeakMap<object, string>()
 
 /** What this SDK keeps of an error. Other SDKs have other members. */
 interface Data {
   /** The names of its class and of the ancestors. */
   classes?: string[]
   message?: string
+  /** Its `name`, unless that is the name of one of these. */
+  name?: string
+  /** The `errors` of an `AggregateError`, and how many of them did not fit. */
+  members?: Member[]
+  omitted?: number
   attributes?: Record<string, unknown>
   traceback?: string
 }
+
+/** An error inside another, or any other value that was thrown. */
+type Member = (RecordedError & { step?: string }) | { value?: unknown }
 
 /** The members of a failure that let a workflow get the error as its own class. */
 export function details(error: unknown, known: ErrorClass[]): Pick<Failure, 'type' | 'data'> {
@@ -32,6 +47,17 @@ export function details(error: unknown, known: ErrorClass[]): Pick<Failure, 'typ
   const origin = recorded.get(error)
   if (origin) return { type: origin.classes[0], data: origin.data }
   if (error instanceof InvalidOutput) return { type: 'TypeError' }
+  const data = dataOf(error, known, ATTRIBUTES_END)
+  data.traceback = cut(String(error.stack ?? ''), DATA_BYTES - size(data))
+  return { type: data.classes![0], data }
+}
+
+/** What is wrong with an error from `rebuildError`, if it is less than the one that was thrown. */
+export function lostClass(error: Error): string | undefined {
+  return losses.get(error)
+}
+
+function dataOf(error: Error, known: ErrorClass[], room: number): Data {
   const classes: string[] = []
   for (
     let level = Object.getPrototypeOf(error);
@@ -41,20 +67,55 @@ export function details(error: unknown, known: ErrorClass[]): Pick<Failure, 'typ
     classes.push(String(level.constructor.name))
   }
   if (!classes.length) classes.push('Error')
-  const data: Data = { classes, message: cut(String(error.message), MESSAGE_BYTES), attributes: {} }
+  const message = cut(String(error.message), Math.min(MESSAGE_BYTES, room / 2))
+  const data: Data = { classes, message, attributes: {} }
+  if (![...classes, 'Error'].includes(error.name)) data.name = cut(String(error.name), MEMBER_BYTES)
+  if (error instanceof AggregateError && Array.isArray(error.errors)) addMembers(data, error.errors, known, room)
   // The objects inside a library's error, such as its request, may hold credentials.
-  const isOwn = [Permanent, Transient, OutcomeUnknown, ...known].some((kind) => error instanceof kind)
+  const isOwn = [Permanent, Transient, OutcomeUnknown, CraneError, ...known].some((kind) => error instanceof kind)
+  const fields = Object.entries(error)
+  if (error instanceof RunFailed && error.run) {
+    const { run_id, status, reason, error: text } = error.run
+    fields.push(['run', { run_id, status, reason, error: text && cut(text, MESSAGE_BYTES) }])
+  }
   let bytes = size(data)
-  for (const [name, value] of Object.entries(error)) {
+  for (const [name, value] of fields) {
     if (['name', 'message', 'stack'].includes(name) || (!isOwn && typeof value === 'object')) continue
     const json = plain(value)
     const more = json === undefined ? Infinity : size({ [name]: json })
-    if (bytes + more > ATTRIBUTES_END) continue
+    if (bytes + more > room) continue
     data.attributes![name] = json
     bytes += more
   }
-  data.traceback = cut(String(error.stack ?? ''), DATA_BYTES - bytes)
-  return { type: classes[0], data }
+  return data
+}
+
+/** The members share the room. If not all fit, one of each class comes first. */
+function addMembers(data: Data, errors: unknown[], known: ErrorClass[], room: number): void {
+  let left = room - size(data)
+  // The room shrinks with each level, also in a group that contains itself.
+  const share = Math.max(left / (errors.length + 1), MEMBER_BYTES)
+  const firsts = new Map(errors.map((one, at): [unknown, number] => [Object(one).constructor, at]).reverse())
+  const written = new Map<number, Member>()
+  for (const at of new Set([...firsts.values(), ...errors.slice(0, MOST_MEMBERS).keys()])) {
+    if (left <= MEMBER_BYTES) break
+    const member = memberOf(errors[at], known, share)
+    if ((left -= size(member) + 1) >= 0) written.set(at, member)
+  }
+  data.members = [...written].sort(([a], [b]) => a - b).map(([, member]) => member)
+  data.omitted = errors.length - written.size || undefined
+}
+
+function memberOf(error: unknown, known: ErrorClass[], room: number): Member {
+  if (!(error instanceof Error)) return { value: plain(error) }
+  const origin = recorded.get(error)
+  if (!origin) return { kind: 'permanent', message: '', data: dataOf(error, known, room) }
+  // The error of a call, as in `Promise.any`.
+  const data = { ...(origin.data as Data), classes: origin.classes, traceback: undefined }
+  const message = cut(origin.message, room / 4)
+  const short =
+    size(data) > room ? { classes: data.classes, message: data.message && cut(data.message, room / 4) } : data
+  return { kind: origin.kind, step: origin.step, message, data: short }
 }
 
 /** If the error is that of a call, returns the failure of the code that it has left. Repeating that would not help. */
@@ -74,10 +135,11 @@ export function rebuildError(step: string, { kind, message, type, data }: Record
   if (!isAsThrown) classes = [verdict]
   const candidates = [...known, ...STANDARD, ...(classes[0] === 'Error' ? [Error] : [])]
   const own = classes.map((name) => candidates.find((one) => one.name === name)).find(Boolean)
-  const error = new Error(own && isAsThrown && typeof kept.message === 'string' ? kept.message : message)
-  // No constructor is called: its parameters are unknown.
+  const text = own && isAsThrown && typeof kept.message === 'string' ? kept.message : message
+  const error = own === DOMException ? new DOMException(text, kept.name) : new Error(text)
+  // No other constructor is called: its parameters are unknown.
   Object.setPrototypeOf(error, (own ?? CallFailed).prototype)
-  const name = own ? classes[0] : 'CallFailed'
+  const name = own ? (isAsThrown && kept.name) || classes[0] : 'CallFailed'
   const traceback = typeof kept.traceback === 'string' && kept.traceback
   const head = `${name}: ${error.message}\n    at the call ${step}`
   error.stack = traceback ? `${head}, which threw ${traceback}` : head
@@ -89,8 +151,27 @@ export function rebuildError(step: string, { kind, message, type, data }: Record
       Object.defineProperty(error, key, { value, writable: true, configurable: true, enumerable: true })
     }
   }
-  recorded.set(error, { classes, step, message, data: isAsThrown ? data : undefined })
+  recorded.set(error, { kind, classes, step, message, data: isAsThrown ? data : undefined })
+  if (isAsThrown && Array.isArray(kept.members)) rebuildMembers(error, step, kept, known)
+  if (isAsThrown && kept.classes && own?.name !== classes[0] && !classes.some((one) => NAMED.includes(one))) {
+    const problem = `throws a ${classes[0]}, which its caller gets as ${own?.name ?? 'CallFailed'}`
+    if (classes.length)
+      losses.set(error, `${problem}; list the class in the worker's \`errors\`, or catch it in the step`)
+  }
   return error
+}
+
+function rebuildMembers(error: Error, step: string, { members, omitted }: Data, known: ErrorClass[]): void {
+  const value = members!.map((member) => {
+    if (!('kind' in member)) return member.value
+    const { classes: [type] = [], message = '' } = member.data as Data
+    return rebuildError(member.step ?? step, { ...member, type, message: member.message || message }, known)
+  })
+  Object.defineProperty(error, 'errors', { value, writable: true, configurable: true })
+  const loss = omitted
+    ? 'throws an AggregateError with more members than the record keeps; catch it in the step'
+    : value.map((one) => losses.get(one as object)).find(Boolean)
+  if (loss) losses.set(error, loss)
 }
 
 function plain(value: unknown): unknown {

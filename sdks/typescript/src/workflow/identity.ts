@@ -3,8 +3,9 @@
 import crypto from 'node:crypto'
 import { isPlain, typeName } from '../json/content.js'
 import { encode } from '../json/encode.js'
+import { hasToolCallId, idOfToolCall, isSupplied } from './frameworks.js'
 
-/** A position among the arguments, from 0, or the name of a field of an argument. */
+/** A position among the arguments, from 0, or the name of a field of an argument, or a path such as 'user.token'. */
 export type Ignored = number | string
 
 /** 132 bits of SHA-256. */
@@ -29,32 +30,55 @@ export function identityOf(input: unknown, defaults: Map<string, string>): strin
   return canonical(Object.fromEntries(given))
 }
 
-/** The recorded input of a step: a single plain object as it is, like the input of a tool, or else `{ args }`. */
-export function inputOf(
+/** The arguments of a step, by what they are to the record. */
+export interface Arguments {
+  /** Those that are recorded, with their positions. */
+  own: [index: number, value: unknown][]
+  /** Those that a framework has supplied. */
+  contexts: unknown[]
+  /** The id of the model's call, if one of those has it. */
+  toolCallId?: string
+}
+
+/** Sorts the arguments of a step. Under the first rules, Mastra's context and LangChain's config were like any other. */
+export function sortArguments(
   fn: { length: number },
   all: unknown[],
   ignore: Ignored[] = [],
-  isStable: (callId: string) => boolean = () => true,
-): Record<string, unknown> {
+  isOld = false,
+): Arguments {
+  const sorted: Arguments = { own: [], contexts: [] }
   // Other frameworks pass the model's call as `toolCall`, in their last argument, and may have a context before that.
   const callId = all.length > 1 ? idOfToolCall(all.at(-1)) : undefined
-  if (callId !== undefined) all = [all[0], { toolCallId: callId }]
-  const args: unknown[] = []
-  let toolCallId: string | undefined
+  if (callId !== undefined) {
+    sorted.contexts = all.filter((_, index) => index && !ignore.includes(index))
+    all = [all[0], { toolCallId: callId }]
+  }
   for (const [index, value] of (isFromMap(fn, all) ? all.slice(0, fn.length || 1) : all).entries()) {
     if (ignore.includes(index)) continue
-    if (index && isFrameworkContext(value)) toolCallId = value.toolCallId
-    else args.push(ignore.length && isLiteral(value) ? without(value, ignore) : value)
+    const context = index && (hasToolCallId(value) || (!isOld && isSupplied(value) && !hasJson(value)))
+    if (!context) {
+      sorted.own.push([index, value])
+      continue
+    }
+    sorted.contexts.push(value)
+    const holder = [value, (value as { agent?: unknown }).agent].find(hasToolCallId)
+    if (holder) sorted.toolCallId = holder.toolCallId
   }
+  return sorted
+}
+
+/** The recorded input of a step: a single plain object as it is, like the input of a tool, or else `{ args }`. */
+export function inputOf(
+  { own, toolCallId }: Arguments,
+  ignore: Ignored[] | undefined,
+  isStable: (callId: string) => boolean,
+): Record<string, unknown> {
+  const args = own.map(([, value]) => (ignore?.length && isLiteral(value) ? without(value, ignore) : value))
   while (args.length && args.at(-1) === undefined) args.pop()
   const [first] = args
   const input = args.length === 1 && isLiteral(first) ? first : args.length ? { args } : {}
   return toolCallId === undefined || !isStable(toolCallId) ? input : { ...input, tool_call_id: toolCallId }
-}
-
-/** Whether a framework has passed its context, for which the input has the member `tool_call_id`. */
-export function hasFrameworkContext(args: unknown[]): boolean {
-  return args.slice(1).some((value) => isFrameworkContext(value) || idOfToolCall(value) !== undefined)
 }
 
 /** Refuses the instance of a class as an argument: the fields of a client or a pool say nothing about the call. */
@@ -70,21 +94,25 @@ function isFromMap(fn: { length: number }, args: unknown[]): boolean {
   return typeof index === 'number' && Array.isArray(items) && index in items && Object.is(items[index], item)
 }
 
-function isFrameworkContext(value: unknown): value is { toolCallId: string } {
-  return typeof value === 'object' && value !== null && 'toolCallId' in value && typeof value.toolCallId === 'string'
-}
-
-function idOfToolCall(value: unknown): string | undefined {
-  type Details = { toolCall?: { type?: unknown; id?: unknown; callId?: unknown } } | null | undefined
-  const call = (value as Details)?.toolCall
-  const id = call?.type === 'function_call' ? call.callId : call?.type === 'tool_call' ? call.id : undefined
-  return typeof id === 'string' ? id : undefined
+function hasJson(value: unknown): boolean {
+  try {
+    return !!encode(value, 'input', { refuse: refuseInstance })
+  } catch {
+    return false
+  }
 }
 
 function isLiteral(value: unknown): value is Record<string, unknown> {
   return typeof value === 'object' && value !== null && isPlain(value)
 }
 
-function without(value: Record<string, unknown>, ignore: Ignored[]): Record<string, unknown> {
-  return Object.fromEntries(Object.entries(value).filter(([name]) => !ignore.includes(name)))
+function without(value: unknown, ignore: Ignored[], prefix = ''): unknown {
+  if (Array.isArray(value)) return value.map((item) => without(item, ignore, prefix))
+  if (!isLiteral(value)) return value
+  const kept = Object.entries(value).filter(([name]) => !ignore.includes(prefix + name))
+  const inside = ([name, field]: [string, unknown]) => {
+    const below = `${prefix}${name}.`
+    return [name, ignore.some((path) => String(path).startsWith(below)) ? without(field, ignore, below) : field]
+  }
+  return Object.fromEntries(kept.map(inside))
 }

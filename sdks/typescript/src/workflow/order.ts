@@ -10,6 +10,11 @@ export class Order {
     return this.#calls.length
   }
 
+  /** The call that ended first. */
+  get first(): Call | undefined {
+    return this.#calls[0]
+  }
+
   push(call: Call): void {
     const calls = this.#calls
     let at = calls.length

@@ -3,7 +3,7 @@
 import type { Call } from './call.js'
 
 const ENTRY_BYTES = 900_000
-const LISTS = ['results', 'values', 'cancel', 'calls', 'unrecorded'] as const
+const LISTS = ['warnings', 'results', 'values', 'cancel', 'calls', 'unrecorded'] as const
 
 /** A result of a step. */
 export interface Result {
@@ -13,6 +13,8 @@ export interface Result {
   attempt: number
   /** The JSON of the output, if the step has succeeded. */
   output?: string
+  /** The JSON of what it has changed in its arguments. */
+  changes?: string
   isAhead?: boolean
   /** Whether the step must not be repeated for lack of this result. */
   isUnique: boolean
@@ -21,7 +23,7 @@ export interface Result {
 /** A part of an entry. */
 export type Piece =
   | Result
-  | { list: 'values' | 'cancel' | 'proxy' | 'unrecorded'; json: string }
+  | { list: 'values' | 'cancel' | 'proxy' | 'unrecorded' | 'warnings'; json: string }
   | { list: 'calls'; json: string; call: Call }
   | { list: 'end'; json: string }
 
@@ -29,6 +31,8 @@ export type Piece =
 export class Entry {
   readonly pieces: Piece[] = []
   unreached: Iterable<string> | undefined
+  /** The JSON of the member `missed`. */
+  missed: string | undefined
   isTentative = false
   suspends = false
   #bytes = 0
@@ -60,6 +64,7 @@ export class Entry {
     if (lists.proxy) json += `,"proxy":{${lists.proxy},"now_ms":${Date.now() + 1}}`
     const unreached = this.unreached && [...this.unreached]
     if (unreached?.length) json += `,"unreached":${JSON.stringify(unreached)}`
+    if (this.missed) json += `,"missed":${this.missed}`
     if (this.isTentative) json += ',"tentative":true'
     if (this.suspends) json += ',"suspend":true'
     if (lists.end) json += `,"end":${lists.end}`

@@ -23,7 +23,8 @@ const REVIVERS: Record<string, { fits(json: unknown): boolean; revive(json: neve
   map: { fits: (json) => json?.constructor === Object, revive: (json: object) => new Map(Object.entries(json)) },
 }
 
-const PLAIN = {
+/** The rules of `encode` for a value that must come back as it is. */
+export const PLAIN = {
   refuse: (value: object) =>
     value.constructor === files.File
       ? undefined

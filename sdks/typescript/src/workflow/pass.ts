@@ -7,16 +7,20 @@ import { encode } from '../json/encode.js'
 import type { Nodes } from '../worker/nodes.js'
 import type { Task } from '../worker/protocol.js'
 import type { Texts } from '../worker/texts.js'
+import { Arrivals } from './arrivals.js'
 import { Bodies, type Outcome } from './bodies.js'
 import { Call, type Code, type Request } from './call.js'
 import { rebuildError } from './failures.js'
 import type { Logger } from './logger.js'
 import { Order } from './order.js'
+import { checkNamesake, freeId, noteOrigin } from './origins.js'
 import type { Piece, Result } from './outbox.js'
 import type { Item, Start } from './protocol.js'
 import { Recording } from './record.js'
+import { checkLateFailure, noteFailure, review } from './remnants.js'
 import { type Equals, Scope } from './scope.js'
 import type { Traffic } from './traffic.js'
+import { misused, type Shown, type Unsent } from './warnings.js'
 
 // A larger output is more likely to be refused, and gains little from sharing a request.
 const AHEAD_CHARACTERS = 100_000
@@ -30,6 +34,8 @@ export interface Surroundings {
   /** Whether the function runs again from the top after each end, as a test of its code. */
   replays: boolean
   log(message: string): void
+  /** Logs the warnings of runs. */
+  shown: Shown
   /** Gets what the function of a run has thrown. */
   onThrow(task: Task, error: unknown): void
   onHeld(task: Task): void
@@ -42,7 +48,7 @@ export interface Holder {
   /** Whether the worker stops. */
   readonly isDraining: boolean
   /** Warns of tools that no step records, and of providers that are called past the node. */
-  logUnrecorded(task: Task, names: string[]): void
+  logUnrecorded(pass: Pass, names: string[]): void
 }
 
 /** What keeps a function from ending: its own steps, calls elsewhere, only waits, or nothing that Crane knows of. */
@@ -60,7 +66,12 @@ export class Pass {
   /** What the entry on its way has. */
   sending: readonly Piece[] = []
   readonly startedAt = Date.now()
+  /** The settings of its workflow. */
   matchesExactly = false
+  isStrict = false
+  quiet: readonly string[] = []
+  /** Those of its open scopes that have any. */
+  readonly arrivals = new Set<Arrivals>()
   /** Its requests to the model proxy, if it has any. */
   traffic: Traffic | undefined
   /** How the function has ended. */
@@ -72,6 +83,10 @@ export class Pass {
   readonly #ended = new Order()
   /** Waits that were followed by another call. */
   #passed: Call[] = []
+  /** The scopes that have ended in this turn, and may have left errors behind. */
+  #left: Scope[] = []
+  /** The value `rules`, which is stored with the first new call. */
+  #rules: object | undefined
   /** How many awaited calls are neither steps nor waits. */
   #elsewhere = 0
   /** Whether a call has been added or has ended during this pass. */
@@ -83,7 +98,13 @@ export class Pass {
     readonly surroundings: Surroundings & Holder,
     /** Asks to be driven when the function is idle. */
     readonly wake: () => void,
+    readonly warnings: Unsent,
   ) {}
+
+  /** Whether the node takes warnings and changes. */
+  get hasRules(): boolean {
+    return !!this.task.workflow?.rules
+  }
 
   /** The workflow's input. An earlier pass of the same task may have changed the objects that it got. */
   get input(): unknown {
@@ -102,6 +123,8 @@ export class Pass {
 
   /** Starts the function. */
   begin(code: Code): void {
+    this.#rules = this.record.readRules()
+    Arrivals.load(this.root)
     this.bodies.runFunction(code)
   }
 
@@ -111,11 +134,16 @@ export class Pass {
     if (scope.isOver && scope.start) throw lateError(scope, request.target)
     request.signal?.throwIfAborted()
     const equals = scope.equals(request.target, request.name, request.identity)
-    if (request.body && request.name === undefined) checkDistinct(equals, request)
-    const call = new Call(scope, request, equals, scope.next(equals))
-    const item = this.record.claim(call.id)
+    const { body, origin } = request
+    if (body) checkTwins(scope, equals, request)
+    const id = origin && origin.namesakes.size > 1 ? freeId(scope, equals, origin) : scope.next(equals)
+    const call = new Call(scope, request, equals, id)
+    const item = this.record.claim(id)
+    if (!scope.start) this.record.made++
     this.wake()
     if (scope.isOver) return call.promise
+    if (!item && this.#rules) this.remember('rules', this.#rules)
+    if (!item && origin) noteOrigin(this, id, origin)
     if (request.mustBeAwaited) scope.waits.push(call)
     else if (request.kind !== 'wait' && scope.waits.length) this.#passed = this.#passed.concat(scope.waits.splice(0))
     equals.open++
@@ -139,13 +167,21 @@ export class Pass {
     return item.value
   }
 
+  /** Has a value of the SDK's own stored, unless the record has one with this id. */
+  remember(id: string, value: unknown, parent?: string): void {
+    if (this.record.get(id)) return
+    const item = { id, parent, value }
+    this.record.add(item)
+    this.outbox.push({ list: 'values', json: JSON.stringify(item) })
+  }
+
   /** Tells the node of a model call that does not go through it. */
   reportUnrecorded(place: string): void {
     const reported = (this.#unrecorded ??= new Set())
     if (reported.has(place) || reported.size >= MOST_UNRECORDED) return
     reported.add(place)
     this.outbox.push({ list: 'unrecorded', json: JSON.stringify(place) })
-    this.surroundings.logUnrecorded(this.task, [place])
+    this.surroundings.logUnrecorded(this, [place])
     this.wake()
   }
 
@@ -163,38 +199,69 @@ export class Pass {
     scope.isOver = true
     for (const call of scope.open) this.#withdraw(call)
     if (scope.id) this.record.leave(scope.id)
+    if (!scope.id || scope.failed.length || scope.unhandled) this.#left.push(scope)
+    scope.arrivals?.close()
     this.wake()
   }
 
-  /** Hands over the awaited call that ended first. Returns whether the function has something to do. */
+  /** Hands over the awaited call that ended first, or else an arrival. Returns whether the function has work. */
   handOver(): boolean {
     if (this.#passed.length) {
       for (const call of this.#passed.splice(0)) {
         if (call.isForgotten) this.bodies.fail(call.scope, forgotten(call))
       }
     }
-    for (let call = this.#ended.pop(); call; call = this.#ended.pop()) {
-      if (!call.scope.open.has(call)) continue
-      const { error, step = call.request.target, output = null } = call.end!
-      this.#close(call)
-      if (error && call.isForgotten) call.scope.failed.push(call)
-      if (error) call.fail(rebuildError(step, error, this.surroundings.errors))
-      // The next attempt of a step gets the outputs of its calls again, and this one may change them.
-      else call.succeed(call.scope.id && typeof output === 'object' ? structuredClone(output) : output)
+    if (this.#left.length) this.#left.splice(0).forEach(review)
+    for (let call = this.#ended.first; call; call = this.#ended.first) {
+      const { scope, request } = call
+      const isOpen = scope.open.has(call)
+      if ((isOpen || call.changes) && scope.arrivals?.letsPass(call) === false) break
+      this.#ended.pop()
+      // A call that nothing awaits any more still has its changes made.
+      if (!scope.isOver) request.body?.watch?.settle(call)
+      if (!isOpen) continue
+      this.#settle(call)
       return true
+    }
+    for (const arrivals of this.arrivals) {
+      const arrival = arrivals.take()
+      arrival?.deliver()
+      if (arrival) return true
     }
     return false
   }
 
+  /** Gives up a note that has held a replay up for too long. Returns when to look again, if one holds it up. */
+  tend(): number | undefined {
+    let soonest: number | undefined
+    for (const arrivals of this.arrivals) {
+      const left = arrivals.patienceMs(this.#ended.first?.scope === arrivals.scope)
+      if (left === undefined) continue
+      if (left <= 0) arrivals.giveUp()?.deliver()
+      soonest = Math.min(soonest ?? left, left)
+    }
+    return soonest
+  }
+
+  /** Puts the notes of arrivals into the outbox, ahead of the calls that may depend on them. */
+  flushNotes(): void {
+    const sendable = [...this.unsent].filter(({ scope }) => !scope.arrivals?.holdsCalls)
+    for (const call of sendable) if (call.isNew) call.scope.arrivals?.sends(call)
+    const isNeeded = sendable.length > 0 || this.outbox.length > 0
+    for (const arrivals of this.arrivals) arrivals.flush(isNeeded)
+  }
+
   /** Moves the results of steps to the outbox. Returns whether the function has got one ahead of the record. */
   collect(): boolean {
-    for (const { call, start, outcome } of this.bodies.takeFinished()) {
+    for (const { call, start, outcome, changes } of this.bodies.takeFinished()) {
       const { id, attempt } = start
       const isUnique = call.request.body?.isIdempotent === false
-      const head = `{"id":"${id}","attempt":${attempt}`
-      const result: Result = { list: 'results', id, attempt, isUnique, json: '' }
+      const head = `{"id":"${id}","attempt":${attempt}${changes ? `,"changes":${changes}` : ''}`
+      const result: Result = { list: 'results', id, attempt, isUnique, changes, json: '' }
       this.outbox.push(result)
+      call.hasFailed = 'failure' in outcome
       if ('failure' in outcome) {
+        if (call.scope.isOver) checkLateFailure(call)
         result.json = `${head},"error":${encode(outcome.failure, 'error')}}`
         continue
       }
@@ -203,6 +270,7 @@ export class Pass {
       result.json = `${head},"output":${outcome.output}${result.isAhead ? ',"ahead":true' : ''}}`
       if (!result.isAhead) continue
       this.#close(call)
+      this.root.last = call
       call.succeed(decode(outcome.output))
       return true
     }
@@ -214,7 +282,8 @@ export class Pass {
     let hasTaken = false
     for (const call of this.record.unreached.size ? [...this.unsent] : []) {
       const { target, name, keeps } = call.request
-      const id = call.isNew && this.record.substitute(call.scope.id, target, name, keeps)
+      const id =
+        call.isNew && !call.scope.arrivals?.holdsCalls && this.record.substitute(call.scope.id, target, name, keeps)
       if (!id) continue
       this.unsent.delete(call)
       this.#awaited.delete(call.id)
@@ -249,9 +318,13 @@ export class Pass {
   }
 
   /** Applies a change of the record. Returns whether an awaited call has ended. */
-  update(change: Item, sentOutput: (id: string) => string): boolean {
+  update(change: Item, results: Map<string, Result>): boolean {
     const call = this.#awaited.get(change.id)
-    if (change.same && (call || this.record.get(change.id))) change.output = decode(sentOutput(change.id))
+    if (change.same && (call || this.record.get(change.id))) {
+      const { output = 'null', changes } = results.get(change.id) ?? {}
+      change.output = decode(output)
+      change.changes = changes ? (decode(changes) as Item['changes']) : undefined
+    }
     const item = this.record.update(change)
     if (!call || call.end) return false
     if (item.seq !== undefined) this.#end(call, item)
@@ -277,12 +350,27 @@ export class Pass {
   close(reason: string): void {
     this.isClosed = true
     this.bodies.abandon(reason)
+    for (const arrivals of this.arrivals) arrivals.close()
     this.traffic?.release()
+  }
+
+  #settle(call: Call): void {
+    const { scope, request } = call
+    const { error, step = request.target, output = null, seq = 0 } = call.end!
+    this.#close(call)
+    if ((scope.last?.end?.seq ?? 0) <= seq && !scope.arrivals?.isAside(call)) scope.last = call
+    // The next attempt of a step gets the outputs of its calls again, and this one may change them.
+    if (!error) return call.succeed(scope.id && typeof output === 'object' ? structuredClone(output) : output)
+    const rebuilt = rebuildError(step, error, this.surroundings.errors)
+    noteFailure(call, rebuilt)
+    call.fail(rebuilt)
   }
 
   #match(call: Call, item: Item | undefined): void {
     this.#awaited.set(call.id, call)
     call.isNew = !item
+    call.step = item?.step
+    call.changes = item?.changes
     call.isSent = !!item && (!item.again || !!call.request.body)
     if (item?.seq !== undefined) this.#end(call, item)
     else if (!item || item.again || call.request.body) this.unsent.add(call)
@@ -290,6 +378,8 @@ export class Pass {
 
   #end(call: Call, item: Item): void {
     call.end = item
+    call.step ??= item.step
+    call.changes = item.changes
     this.unsent.delete(call)
     this.#ended.push(call)
   }
@@ -297,7 +387,7 @@ export class Pass {
   /** Whether no other end can come before that of this step, and no other body would outlive a replay. */
   #isAlone(call: Call): boolean {
     if (this.surroundings.replays || this.#awaited.size > 1 || this.bodies.size) return false
-    if (this.traffic?.isExposed) return false
+    if (this.traffic?.isExposed || this.root.arrivals?.isReplaying) return false
     return !call.end && this.root.open.has(call)
   }
 
@@ -305,6 +395,7 @@ export class Pass {
     if (call.isSent && !call.end && !this.bodies.has(call.id))
       this.outbox.push({ list: 'cancel', json: `"${call.id}"` })
     this.#close(call)
+    if (call.request.body?.onlyWaits) this.bodies.stop(call)
   }
 
   #close(call: Call): void {
@@ -329,17 +420,22 @@ function isElsewhere({ request }: Call): boolean {
 }
 
 /** Refuses a step that a replay could confuse with an earlier one. */
-function checkDistinct(equals: Equals, { target, body, remedy }: Request): void {
-  const differs = equals.count && equals.self !== body?.self ? 'on another object' : ''
-  const overlaps = equals.open && equals.fn !== body?.fn ? 'at the same time with another closure' : ''
-  if (differs || overlaps) {
-    throw new TypeError(
-      `step "${target}" is called with equal arguments ${differs || overlaps}, so a replay could swap the results; ` +
-        (remedy ?? 'pass what differs as an argument, or give each call a name with .options({ name })'),
-    )
+function checkTwins(scope: Scope, equals: Equals, request: Request): void {
+  const { target, name, body, origin, remedy } = request
+  if (equals.count) {
+    const isToldApart = origin && equals.origin && origin.hash !== equals.origin.hash
+    const differs = equals.self !== body?.self ? 'on another object' : ''
+    const overlaps = equals.open && equals.fn !== body?.fn ? 'at the same time with another closure' : ''
+    if ((differs || overlaps) && name === undefined && !isToldApart) {
+      const problem = `is called with equal arguments ${differs || overlaps}, so a replay could swap the results`
+      const advice = remedy ?? 'pass what differs as an argument, or give each call a name with .options({ name })'
+      throw misused(new TypeError(`step "${target}" ${problem}; ${advice}`), scope)
+    }
+    checkNamesake(scope, equals, request)
   }
   equals.fn = body?.fn
   equals.self = body?.self
+  equals.origin = origin
 }
 
 /** The error of code that has gone on without its wait. */

@@ -1,5 +1,8 @@
 // The JSON of `POST /work/calls`, as far as the SDK reads it.
 
+import type { Change } from './changes/apply.js'
+import type { Warning } from './warnings.js'
+
 /** Why a recorded call has failed. */
 export interface RecordedError {
   kind: string
@@ -23,6 +26,8 @@ export interface Item {
   /** The output is the one that the answered entry has sent. */
   same?: boolean
   error?: RecordedError
+  /** What its latest attempt has changed in its arguments. */
+  changes?: Change[]
   /** It is not in progress, and must be sent if the function awaits it. */
   again?: boolean
   guarded?: boolean
@@ -48,4 +53,5 @@ export interface Answer {
   start?: Start[]
   ready?: string[]
   unrecorded_tools?: string[]
+  warnings?: Warning[]
 }

@@ -2,6 +2,9 @@
 
 import type { Item } from './protocol.js'
 
+/** The version of the rules for what is recorded. Releases that knew none have recorded under the first. */
+const RULES = 2
+
 /** Unreached items that a changed call may take, the oldest last. */
 interface Candidates {
   ids: string[]
@@ -20,9 +23,28 @@ export class Recording {
   /** How many unreached calls have been claimed, and when the latest was. */
   claims = 0
   claimedAt = performance.now()
+  /** Whether any scope has noted the order of its arrivals. */
+  hasNotes = false
+  /** The calls that were running when another one recorded changes of the same objects. */
+  overlapped: Set<string> | undefined
+  /** How many calls of the function itself were recorded under the first rules, and how many it has made in this pass. */
+  older = 0
+  made = 0
   readonly #items = new Map<string, Item>()
   readonly #children = new Map<string, string[]>()
   #candidates: Map<string, Candidates> | undefined
+
+  /** Whether the function repeats what it has done under the first rules, and so must behave as it did then. */
+  get isOnOldGround(): boolean {
+    return this.made < this.older
+  }
+
+  /** Reads the value `rules` of a complete record. If there is none, returns the one that it should get. */
+  readRules(): object | undefined {
+    const noted = this.get('rules')?.value as { older: number } | undefined
+    this.older = noted?.older ?? [...this.unreached].filter((id) => !this.get(id)!.parent).length
+    return noted ? undefined : { version: RULES, older: this.older }
+  }
 
   get(id: string): Item | undefined {
     return this.#items.get(id)
@@ -32,6 +54,8 @@ export class Recording {
   load(item: Item): void {
     this.add(item)
     this.#unreach(item)
+    this.hasNotes ||= item.id.startsWith('order.')
+    for (const id of item.changes?.[0]?.beside ?? []) (this.overlapped ??= new Set()).add(id)
   }
 
   /** Adds an item that this pass has made inside a step, whose next attempt will ask for it. */

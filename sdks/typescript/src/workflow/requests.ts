@@ -6,7 +6,9 @@ import { type Approvers, type Duration, duration } from '../values.js'
 import type { Request } from './call.js'
 import { canonical, identityOf } from './identity.js'
 import { reader } from './outputs.js'
+import { lenientReader } from './results.js'
 import type { Scope } from './scope.js'
+import { misused } from './warnings.js'
 
 /** How often a call is tried, with the fields that plans have. */
 export interface Retry {
@@ -83,6 +85,8 @@ export interface Target {
   kind: 'tool' | 'workflow' | 'plan'
   name: string
   output?: z.ZodType
+  /** Whether the caller has given `output` to check the result, so that one which does not fit is an error. */
+  isChecked?: boolean
   isPure?: boolean
   /** The JSON Schema of its input. */
   schema?: { properties?: Record<string, unknown>; required?: string[] }
@@ -152,7 +156,7 @@ export function remote(target: Target, input: unknown = {}, options: CallOptions
     keeps: options.ifChanged === 'keep',
     isGuarded: !target.isPure,
     signal: options.signal,
-    read: reader(target.output, place),
+    read: target.isChecked ? reader(target.output, place) : lenientReader({ what: place, schema: target.output }),
   }
 }
 
@@ -243,5 +247,5 @@ export function encodeInput(
     problem = (error as Error).message
   }
   // The stack of the first error ends inside the encoder. This one reaches the user's call.
-  throw new TypeError(`cannot call ${place}: ${problem}${advice?.(problem) ?? ''}`)
+  throw misused(new TypeError(`cannot call ${place}: ${problem}${advice?.(problem) ?? ''}`))
 }

@@ -4,7 +4,9 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import type { Way } from '../files/transfers.js'
 import { hash } from './identity.js'
 import type { Text } from '../worker/texts.js'
+import type { Arrivals } from './arrivals.js'
 import type { Call } from './call.js'
+import type { Origin } from './origins.js'
 import type { Pass } from './pass.js'
 import type { Start } from './protocol.js'
 
@@ -16,9 +18,12 @@ export interface Equals {
   count: number
   /** How many of them are open. */
   open: number
-  /** The function and the `this` of the latest one, if it is a step. */
+  /** The function, the `this` and the origin of the latest one, if it is a step. */
   fn?: unknown
   self?: unknown
+  origin?: Origin
+  /** The ids that were left for other functions of the same name. */
+  skipped?: string[]
 }
 
 /** The function of a workflow, or one attempt of a step. Occurrences count within it. */
@@ -27,8 +32,17 @@ export class Scope {
   readonly open = new Set<Call>()
   /** Its waits since its last other call, which somebody must await. */
   waits: Call[] = []
-  /** Its calls that have failed while nothing awaited them. */
-  readonly failed: Call[] = []
+  /** Its calls that have failed while nothing awaited them, or with an error that has lost its class. */
+  readonly failed: [Call, Error][] = []
+  /** The promises that have failed with the error of a call, and that nothing has handled. */
+  unhandled: Map<object, Call> | undefined
+  /** What its code has ended with, if it has thrown. */
+  thrown: unknown
+  /** Its requests about other runs, which end before it does. */
+  errands: Promise<unknown> | undefined
+  /** The latest call whose end it has got. */
+  last: Call | undefined
+  arrivals: Arrivals | undefined
   /** How many of its steps have a body that runs. */
   bodies = 0
   isOver = false

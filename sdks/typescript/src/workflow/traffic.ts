@@ -1,4 +1,4 @@
-// What a pass knows about its requests to the model proxy. They do not travel in entries, and have no order.
+// What a pass knows about its requests to the model proxy. They do not travel in entries.
 
 import { createHash, randomBytes } from 'node:crypto'
 import type { Piece } from './outbox.js'
@@ -18,6 +18,8 @@ export class Traffic {
   hasWithheld = false
   /** The ids in the answers so far. */
   readonly callIds = new Set<string>()
+  /** By scope and body: the id of the latest request, until its answer begins. */
+  readonly asking = new Map<string, string>()
   /** Whether an answer may have had a call without an id. */
   lacksIds = false
   readonly #token: string
@@ -65,6 +67,7 @@ export class Traffic {
 
   /** Resolves when the node has all that a request could depend on, or when the pass is abandoned. */
   durable(): Promise<void> | undefined {
+    for (const arrivals of this.pass.arrivals) arrivals.flush()
     return this.#isAhead() ? new Promise((resolve) => this.#waiters.push(resolve)) : undefined
   }
 

@@ -4,10 +4,12 @@ import { z } from 'zod'
 import type { FileValue } from '../files/value.js'
 import { encode } from '../json/encode.js'
 import { type Approvers, type Duration, duration, milliseconds } from '../values.js'
-import type { Request } from './call.js'
+import { Call, type Request } from './call.js'
 import { canonical } from './identity.js'
 import { reader } from './outputs.js'
-import { checkApprovers, checkOptions, members } from './requests.js'
+import { checkApprovers, checkOptions, make, members } from './requests.js'
+import type { Scope } from './scope.js'
+import { warn } from './warnings.js'
 
 /** The options of `ctx.sleep`. */
 export interface SleepOptions {
@@ -21,7 +23,7 @@ export interface SleepOptions {
 
 /** The options of a wait for a person or a signal. */
 export interface WaitOptions<D = never> extends SleepOptions {
-  /** How long to wait. Default: for ever. */
+  /** How long to wait. With zero or less, it takes only what is there already. Default: for ever. */
   timeout?: Duration
   /** The result when the timeout has passed. Without it, the wait throws `CallFailed` with the kind 'timeout'. */
   default?: D
@@ -73,7 +75,12 @@ export function question(
   if (typeof text !== 'string') throw new TypeError(`invalid first argument of ${method}; use a string`)
   // The console and the page of a link show the files whose values stand in a question.
   for (const file of options.files ?? []) text += ` ${encode(file, 'files')}`
-  if (typeof options.timeout === 'string') milliseconds(options.timeout, `timeout of ${method}`)
+  if (typeof options.timeout === 'string') {
+    // A deadline may have passed.
+    const isOver =
+      !milliseconds(options.timeout.replace(/^-/, ''), `timeout of ${method}`) || options.timeout[0] === '-'
+    if (isOver) options = { ...options, timeout: 0 }
+  }
   const fallback = 'default' in options ? canonical(options.default) : undefined
   if (fallback && options.timeout === undefined) {
     throw new TypeError(`${method} has a default but no timeout, so it would never be used; add timeout`)
@@ -90,6 +97,28 @@ export function question(
     // The default need not fit the schema.
     read: (output) => (fallback && canonical(output) === fallback ? options.default : read(output)),
   }
+}
+
+/** Waits for a signal, and again after one that fails a check which only zod knows, such as `refine`. */
+export function untilFit(scope: Scope, build: () => Request): Promise<unknown> {
+  const promise: Promise<unknown> = make(scope, () => {
+    const request = build()
+    const passOver = (error: Error) => {
+      const call = Call.of(promise)!
+      if (call.isCancelled || scope.pass.record.isOnOldGround) throw error
+      const problem = `has dropped a signal that fails a check of its schema, and waits anew (${error?.message})`
+      warn(scope, 'unfit_signal', `the wait for ${request.target.slice('signal:'.length)} ${problem}`, call.step)
+      const next = untilFit(scope, build)
+      call.successor = Call.of(next)
+      return next
+    }
+    const read = (output: unknown) => {
+      const value = request.read(output)
+      return value instanceof Promise ? value.catch(passOver) : value
+    }
+    return { ...request, read }
+  })
+  return promise
 }
 
 /** What a person, a service or a model must send for a schema. */

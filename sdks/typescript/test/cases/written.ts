@@ -65,7 +65,7 @@ worker.workflow('written_refusals', {
       argument: await refusal(async () => echo(() => {})),
       self: await refusal(async () => [await new Shop().sell('tea', null), await new Shop().sell('tea', null)]),
       closures: await refusal(async () => Promise.all([closure('one')(), closure('two')()])),
-      result: await refusal(step('untyped', () => new Date())),
+      result: await refusal(step('untyped', () => new Response())),
     }
   },
 })

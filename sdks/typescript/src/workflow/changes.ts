@@ -1,0 +1,157 @@
+// What a step changes outside of its result: in its arguments, and in the user's state inside a framework's context.
+// That is stored beside its outcome, and made again wherever the record answers the call.
+
+import { isDeepStrictEqual } from 'node:util'
+import { encode } from '../json/encode.js'
+import { type Call, nameOf } from './call.js'
+import { apply, type Change, isMade } from './changes/apply.js'
+import { Comparison, Snapshot } from './changes/shots.js'
+import { stateOf } from './frameworks.js'
+import type { Arguments, Ignored } from './identity.js'
+import { dotted, type Path, unpack } from './packing.js'
+import type { Scope } from './scope.js'
+import { warn } from './warnings.js'
+
+const MOST_REASONS = 4
+const MOST_BESIDE = 16
+const MOST_COMPARED = 1_000
+const IN_TURN = 'let steps return what they add, or call them in turn'
+
+/** The arguments of one call that its body can change. */
+export class Watch {
+  #snapshot: Snapshot | undefined
+  #last: Comparison | undefined
+  /** What the calls have changed that have ended while this one ran, with some of the same objects. */
+  #rivals: { call: Call; comparison: Comparison }[] | undefined
+  #hasOverlapped = false
+
+  private constructor(
+    readonly roots: Map<string, object>,
+    readonly ignore: Ignored[],
+  ) {}
+
+  /** Nothing if no argument can change. */
+  static of({ own, contexts }: Arguments, ignore: Ignored[] = []): Watch | undefined {
+    let roots: Map<string, object> | undefined
+    for (const [index, value] of own) {
+      if (typeof value === 'object' && value !== null) (roots ??= new Map()).set(`args[${index}]`, value)
+    }
+    for (const [name, state] of contexts.flatMap(stateOf)) {
+      if (!ignore.includes(name) && !roots?.has(name)) (roots ??= new Map()).set(name, state)
+    }
+    return roots && new Watch(roots, ignore)
+  }
+
+  /** Takes the snapshot before the body first runs here, and goes on from where a failed attempt has ended. */
+  begin(call: Call): void {
+    if (call.scope.pass.record.overlapped?.delete(call.id)) {
+      const problem = 'runs again after a step has recorded changes of the same objects, which may include its own'
+      this.#warn(call, `${problem}; give each its own object, or let it return what it adds`)
+    }
+    if (this.#snapshot) return
+    try {
+      this.#snapshot = new Snapshot(this.roots)
+    } catch (error) {
+      this.#snapshot = new Snapshot(new Map())
+      this.#warn(call, `has arguments whose changes cannot be seen (${String(error)})`)
+    }
+    this.#make(call, this.#snapshot)
+  }
+
+  /** Returns the JSON of the changes since `begin`, if there are any. `running` has the steps that have not ended. */
+  end(call: Call, running: Iterable<{ scope: Scope }>): string | undefined {
+    try {
+      this.#last = this.#comparison(this.#snapshot!).compare()
+    } catch (error) {
+      return void this.#warn(call, `has arguments whose changes cannot be read (${String(error)})`)
+    }
+    const { changes, lost } = this.#last
+    for (const reason of lost.length ? [...new Set(lost)].slice(0, MOST_REASONS) : lost) {
+      this.#warn(call, `makes a change that a replay will lack: ${reason}; return it, or list it in \`ignore\``)
+    }
+    if (!changes.length) return undefined
+    if (!call.scope.pass.hasRules) {
+      return void this.#warn(call, `changes ${general(changes[0]!)}, which this node cannot record; upgrade the node`)
+    }
+    this.#checkRivals(call, this.#last)
+    const beside = this.#tellOthers(call, this.#last, running)
+    return encode(beside.length ? changes.with(0, { ...changes[0]!, beside }) : changes, 'changes')
+  }
+
+  /** The call's end is handed over. Makes its recorded changes, unless its body has made them here. */
+  settle(call: Call): void {
+    if (!this.#snapshot) return call.changes && this.#make(call)
+    const last = this.#last
+    const overwritten = last?.changes.find((change) => !isMade(change, this.roots, last))
+    if (!overwritten || this.#hasOverlapped || !call.scope.pass.hasRules) return
+    const problem = `runs while other code changes ${general(overwritten)}, so a replay may see an older value there`
+    this.#warn(call, `${problem}; ${IN_TURN}`)
+  }
+
+  #make(call: Call, snapshot?: Snapshot): void {
+    const changes = call.changes ?? []
+    call.changes = undefined
+    for (const change of changes) {
+      try {
+        snapshot ??= new Snapshot(this.roots)
+        // The function may have made it itself, and may know the objects there.
+        if (!isMade(change, this.roots, this.#comparison(snapshot))) apply(change, this.roots, snapshot.classes)
+      } catch (error) {
+        this.#warn(call, `has changed ${general(change)}, which the replay cannot do again (${String(error)})`)
+      }
+    }
+  }
+
+  #comparison(snapshot: Snapshot): Comparison {
+    return new Comparison(snapshot, (path) => this.#isIgnored(path))
+  }
+
+  #isIgnored([root, ...keys]: Path): boolean {
+    if (!this.ignore.length) return false
+    const names = keys.filter((key) => typeof key === 'string')
+    return this.ignore.includes((String(root).startsWith('args[') ? names : [root, ...names]).join('.'))
+  }
+
+  /** Returns the ids of the running calls that have one of the changed objects. */
+  #tellOthers(call: Call, comparison: Comparison, running: Iterable<{ scope: Scope }>): string[] {
+    const beside: string[] = []
+    let compared = 0
+    for (const { scope } of running) {
+      if (beside.length === MOST_BESIDE || ++compared > MOST_COMPARED) break
+      const [other, watch] = [scope.call!, scope.call!.request.body?.watch]
+      if (!watch || watch === this || scope.isOver || isInside(call, other) || isInside(other, call)) continue
+      if (!comparison.places.some(([holder]) => watch.#snapshot?.seen.has(holder))) continue
+      beside.push(other.id)
+      if ((watch.#rivals ??= []).length < MOST_BESIDE) watch.#rivals.push({ call, comparison })
+    }
+    return beside
+  }
+
+  /** Each sees the changes of the other too, so only a different end shows that both have made some. */
+  #checkRivals(call: Call, { changes, places }: Comparison): void {
+    for (const { call: other, comparison } of this.#rivals?.splice(0) ?? []) {
+      const shared = changes.find((change, index) => {
+        const [holder, key] = places[index]!
+        const theirs = comparison.changes[comparison.places.findIndex((one) => one[0] === holder && one[1] === key)]
+        return theirs && !(isDeepStrictEqual(change.set, theirs.set) && isDeepStrictEqual(change.items, theirs.items))
+      })
+      if (!shared) continue
+      this.#hasOverlapped = other.request.body!.watch!.#hasOverlapped = true
+      const problem = `both change ${general(shared)} at the same time, so a replay may see other values between their ends`
+      this.#warn(call, `and step "${other.request.target}" ${problem}; ${IN_TURN}`)
+    }
+  }
+
+  #warn(call: Call, text: string): void {
+    warn(call.scope, 'unrecorded_change', `${nameOf(call.request)} ${text}`, call.step)
+  }
+}
+
+function general({ at }: Change): string {
+  return dotted(unpack(at) as Path, true)
+}
+
+function isInside(inner: Call, outer: Call): boolean {
+  for (let call = inner.scope.call; call; call = call.scope.call) if (call === outer) return true
+  return false
+}

@@ -1,0 +1,67 @@
+// What a workflow's own code does with other runs, as calls. Inside a step, these stay plain requests.
+
+import { encode } from '../json/encode.js'
+import type { Run, RunSummary } from '../values.js'
+import { canonical, hash } from './identity.js'
+import { encodeInput, make, members } from './requests.js'
+import { currentScope, type Scope } from './scope.js'
+
+type Verb = 'start' | 'signal' | 'cancel' | 'get' | 'result'
+
+// What a run has beyond its summary and its result. Steps may be many.
+const DETAILS = ['plan', 'prompt', 'replay', 'outcome_checks', 'unmatched_calls', 'unrecorded_tools', 'unused_signals']
+
+/** The attempt of the step that makes a request. */
+export interface Errand {
+  /** The same in each attempt, in the characters of a header. */
+  key: string
+  attempt: number
+  /** Aborted when nothing waits for the request any more. */
+  signal: AbortSignal
+}
+
+/** The scope of the calling code, if its requests about runs are recorded. */
+export function recording(): Scope | undefined {
+  const scope = currentScope()
+  return scope && !scope.start && !scope.isOver && !scope.pass.record.isOnOldGround ? scope : undefined
+}
+
+/** Makes a request once for the run. `read` gets the recorded JSON of what it has returned. */
+export function recordRequest<T>(
+  scope: Scope,
+  verb: Verb,
+  input: object,
+  request: (errand: Errand) => Promise<unknown>,
+  { read = (output) => output, signal }: { read?: (output: unknown) => unknown; signal?: AbortSignal } = {},
+): Promise<T> {
+  const [target, pure] = [`${verb}_run`, verb === 'get' || verb === 'result']
+  const run = () => {
+    const own = currentScope()!
+    return request({ key: hash(own.start!.key), attempt: own.start!.attempt, signal: own.signal })
+  }
+  const write = (value: unknown) => encode(value, 'output') ?? 'null'
+  const promise = make<T>(scope, () => ({
+    kind: 'step',
+    target,
+    name: undefined,
+    // The request has its own repeats, and the caller may count on its error.
+    members: members('step', target, encodeInput(input, `${verb} of a run`), { retry: 1, pure: pure || undefined }),
+    identity: canonical(['run', input]),
+    keeps: false,
+    isGuarded: !pure,
+    signal,
+    read,
+    body: { run, write, isIdempotent: true, timeoutMs: undefined, fn: undefined, self: undefined, onlyWaits: pure },
+  }))
+  // Like a plain request, it has its effect even if the function returns without awaiting it.
+  if (!pure) scope.errands = Promise.all([scope.errands, Promise.prototype.then.call(promise, ignore, ignore)])
+  return promise
+}
+
+/** A run with only its summary and its result. */
+export function brief<R extends Run | RunSummary>(run: R): R {
+  const kept = Object.entries(run).filter(([name]) => !DETAILS.includes(name))
+  return { ...Object.fromEntries(kept), ...('execution_log' in run && { execution_log: [], input: {} }) } as R
+}
+
+function ignore(): void {}

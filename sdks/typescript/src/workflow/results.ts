@@ -1,0 +1,134 @@
+// Outputs of the program's own functions in a run. One that has a JSON form, but would not come back as it is, gives a
+// warning in place of an error, since its function has had its effect.
+
+import type { z } from 'zod'
+import { withFiles } from '../files/value.js'
+import { decode } from '../json/decode.js'
+import { encode } from '../json/encode.js'
+import { encodeOutput, InvalidOutput } from '../tool/output.js'
+import { PLAIN, reader, rebuild } from './outputs.js'
+import { dotted, isRecord, pack, type Path, Unpackable, unpack } from './packing.js'
+import { currentScope } from './scope.js'
+import { warn } from './warnings.js'
+
+const PACKED = '{"$packed":'
+const DEEPEST = 100
+const WITH_JSON_FORM = {
+  ...PLAIN,
+  refuse: (value: object) =>
+    value instanceof Map || value instanceof Set || 'toJSON' in value || isRecord(value)
+      ? undefined
+      : PLAIN.refuse(value),
+}
+
+/** Whose output it is. */
+export interface Source {
+  /** Such as `step "charge"`. */
+  what: string
+  schema: z.ZodType | undefined
+  /** Whether only this SDK reads it, so that dates, sets and maps can be packed. */
+  mayPack?: boolean
+  /** Whether no caller in the run may read it, and so notice that it does not fit. */
+  isLast?: boolean
+}
+
+/** Returns the JSON of a result. Throws only `InvalidOutput`. */
+export function keepOutput(value: unknown, source: Source): string | Promise<string> {
+  let json: string
+  try {
+    json = encode(value, 'output', PLAIN) ?? 'null'
+  } catch (problem) {
+    return source.schema ? compared(value, encodeOutput(value), source) : keepUnplain(value, problem as Error, source)
+  }
+  if (source.schema) return source.isLast ? readOrWarn(decode(json), source).then(() => json) : json
+  return (json.startsWith(PACKED) && source.mayPack && packed(value)) || json
+}
+
+/** Returns a function that reads a recorded output. One that does not fit its schema comes as JSON. */
+export function lenientReader(source: Source): (json: unknown) => unknown {
+  if (!source.schema)
+    return source.mayPack ? (json) => (isPacked(json) ? unpack(json.$packed) : withFiles(json)) : withFiles
+  const strict = reader(source.schema, source.what)
+  return (json) => (currentScope()?.pass.record.isOnOldGround ? strict(json) : readOrWarn(json, source))
+}
+
+function readOrWarn(json: unknown, source: Source): Promise<unknown> {
+  return rebuild(source.schema!, json, '').catch((error: Error) => {
+    const problem = general(String(error?.message))
+    changed(source, `does not fit its schema (${problem}), and so comes back as plain JSON; correct one of the two`)
+    return withFiles(json)
+  })
+}
+
+function keepUnplain(value: unknown, problem: Error, source: Source): string {
+  let json: string
+  try {
+    json = encode(value, 'output', WITH_JSON_FORM) ?? 'null'
+  } catch (error) {
+    throw new InvalidOutput(error)
+  }
+  const whole = source.mayPack && packed(value)
+  if (!whole) changed(source, `comes back as plain JSON: ${general(problem.message)}`)
+  return whole || json
+}
+
+/** Nothing for an instance of the user's class, which a replay in another process could not find. */
+function packed(value: unknown): string | undefined {
+  const knows = () => {
+    throw new Unpackable()
+  }
+  try {
+    return encode({ $packed: pack(value, ['output'], { knows }) }, 'output')
+  } catch {
+    return undefined
+  }
+}
+
+function isPacked(json: unknown): json is { $packed: unknown } {
+  return typeof json === 'object' && json !== null && '$packed' in json && Object.keys(json).length === 1
+}
+
+/** Warns if a schema gets less from the JSON than from the value itself, as `z.any()` does of a date. */
+async function compared(value: unknown, json: string, source: Source): Promise<string> {
+  const schema = source.schema!
+  try {
+    const back = await rebuild(schema, decode(json), '')
+    if (!difference(value, back, ['output'])) return json
+    const direct = await schema.safeParseAsync(value)
+    const place = difference(direct.success ? direct.data : value, back, ['output'])
+    if (place) changed(source, `comes back changed at ${dotted(place, true)}; give a schema that describes it exactly`)
+  } catch {
+    if (source.isLast) await readOrWarn(decode(json), source)
+  }
+  return json
+}
+
+/** The first place at which two values differ, apart from `undefined` and `null`, and private fields. */
+function difference(value: unknown, back: unknown, path: Path): Path | undefined {
+  if (Object.is(value ?? null, back ?? null) || value === back || path.length > DEEPEST) return undefined
+  if (typeof value !== 'object' || typeof back !== 'object' || !value || !back) return path
+  if ((value.constructor ?? Object) !== (back.constructor ?? Object)) return path
+  if (value instanceof Date) return Number(value) === Number(back) ? undefined : path
+  const [ours, theirs] = [value, back].map((one: object) =>
+    one instanceof Map ? one : new Map(Array.isArray(one) || one instanceof Set ? [...one].entries() : entriesOf(one)),
+  ) as [Map<unknown, unknown>, Map<unknown, unknown>]
+  for (const key of new Set([...ours.keys(), ...theirs.keys()])) {
+    const place = difference(ours.get(key), theirs.get(key), [...path, key])
+    if (place) return place
+  }
+  return undefined
+}
+
+function entriesOf(value: object): Iterable<[unknown, unknown]> {
+  return Object.entries(value).filter(([name, field]) => !name.startsWith('_') && typeof field !== 'function')
+}
+
+/** The same for all items, so that a loop gives one warning. */
+function general(message: string): string {
+  return message.replace(/(?<=^|[. ])\d+(?=[.:]| is )/g, '*')
+}
+
+function changed({ what }: Source, text: string): void {
+  const scope = currentScope()
+  if (scope) warn(scope, 'changed_value', `the output of ${what} ${text}`)
+}

@@ -1,0 +1,34 @@
+// A server in front of a node, which sees and may rewrite what an SDK and the node say.
+
+import { once } from 'node:events'
+import { createServer, type IncomingMessage, request } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { text } from 'node:stream/consumers'
+import { after } from 'node:test'
+
+interface Hooks {
+  /** Returns another body for a request. */
+  onRequest?(incoming: IncomingMessage, body: string): string | void
+  /** Returns the answer in place of the node's; `null` is a stream on which nothing comes. */
+  answer?(path: string): object | null | void
+}
+
+/** Returns its address. */
+export async function startSpy(node: { url: string }, hooks: Hooks): Promise<string> {
+  const spy = createServer(async (incoming, outgoing) => {
+    const { method, url = '' } = incoming
+    const given = await text(incoming).catch(() => '')
+    const [body, own] = [hooks.onRequest?.(incoming, given) ?? given, hooks.answer?.(url)]
+    if (own === null) return outgoing.flushHeaders()
+    if (own) return outgoing.end(JSON.stringify(own))
+    const headers = { ...incoming.headers, 'content-length': Buffer.byteLength(body) }
+    request(node.url + url, { method, headers }, (answer) =>
+      answer.pipe(outgoing.writeHead(answer.statusCode!, answer.headers)),
+    )
+      .on('error', () => outgoing.destroy())
+      .end(body)
+  })
+  await once(spy.listen(0, '127.0.0.1').unref(), 'listening')
+  after(() => spy.close().closeAllConnections())
+  return `http://127.0.0.1:${(spy.address() as AddressInfo).port}`
+}
