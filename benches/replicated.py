@@ -66,7 +66,7 @@ def wait_until_ready(process, number):
 def bench(program):
     """The figures of five seconds of full load on the first node."""
     command = [program, "bench", "--server", f"http://127.0.0.1:{API}", "--concurrency", "192"]
-    command += ["--duration", f"{scaled(5000)}ms"]
+    command += ["--duration", f"{max(scaled(5000), 1500)}ms"]
     figures = json.loads(subprocess.run([*command, "-o", "json"], capture_output=True, check=False).stdout)
     assert not figures["errors"], figures
     return figures

@@ -72,7 +72,7 @@ class Node:
         out = subprocess.run(
             [self.generator, "bench", "--server", f"http://127.0.0.1:{self.port}", "--shape", shape,
              "--concurrency", str(concurrency), "--runs", str(scaled(runs)), "-o", "json"],
-            check=True, capture_output=True, text=True).stdout
+            check=True, stdout=subprocess.PIPE, text=True).stdout
         return json.loads(out)
 
     def memory(self):
