@@ -4,12 +4,13 @@ import asyncio
 import contextvars
 import json
 from collections import deque
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import date
 from decimal import Decimal
 from enum import Enum
 from types import SimpleNamespace
-from typing import Any
+from typing import Any, cast
 
 import pytest
 from pydantic import BaseModel, SecretStr
@@ -17,6 +18,7 @@ from replays import Way, effects, pause
 
 import crane
 from crane._workflows import shots
+from crane._workflows.assignments import Assignments
 from crane._workflows.packing import pack, unpack
 
 
@@ -32,9 +34,9 @@ class Line(BaseModel):
 @dataclass
 class Case:
     account: str = "DEFAULT"
-    lines: list[Line] = field(default_factory=list)
-    tags: set[str] = field(default_factory=set)
-    notes: dict[Any, Any] = field(default_factory=dict)
+    lines: list[Line] = field(default_factory=list[Line])
+    tags: set[str] = field(default_factory=set[str])
+    notes: dict[Any, Any] = field(default_factory=dict[Any, Any])
 
 
 @crane.step
@@ -99,7 +101,10 @@ def test_inner_step_changes_the_list_of_each_attempt_of_the_outer(way: Way):
             raise KeyError("once")
         return history
 
-    way.check(lambda _: outer(), ["inner"])
+    def program(_: object):
+        return outer()
+
+    way.check(program, ["inner"])
 
 
 class Deps:
@@ -177,10 +182,22 @@ def test_context_variable_that_stays_changed_gives_a_warning(way: Way, resets: b
     way.check(program, None, warns="" if resets else "unrecorded_change")
 
 
-def changes_of(value: Any, change: Any) -> list[dict[str, Any]]:
-    shot, comparison = shots.shoot(value, {}), shots.Comparison(())
+def snapshot(value: object) -> shots.Comparison:
+    seen: dict[int, object] = {}
+    return shots.Comparison({("value",): shots.shoot(value, seen)}, seen, ())
+
+
+def make_twice(changes: list[dict[str, Any]], value: object) -> None:
+    for _ in range(2):
+        assignments = Assignments(changes, {"value": value}, lambda: snapshot(value))
+        for change in changes:
+            assignments.make(change)
+
+
+def changes_of(value: Any, change: Callable[[Any], object]) -> list[dict[str, Any]]:
+    comparison = snapshot(value)
     change(value)
-    comparison.look(shot, ("value",))
+    comparison.compare()
     assert not comparison.lost
     return json.loads(json.dumps(comparison.changes))
 
@@ -200,13 +217,38 @@ def sample() -> dict[str, Any]:
         "v['queue'].append(3)",
         "v['pair'][0].append({'$class': 1, (1, 2): {3}})",
         "v['case'].lines = [v['list'][3]]; v['case'].tags.add('a'); v.pop('pair')",
+        "v['list'] = v.pop('list')",
+        "v['case'].notes = {'a': 1}; v['queue'] = v.pop('queue'); v['new'] = 1",
     ],
 )
 def test_applying_changes_twice_gives_the_changed_value(code: str):
-    changed, replayed = sample(), {"value": sample()}
-    for change in 2 * changes_of(changed, lambda v: exec(code, {"v": v})):
-        shots.apply(change, replayed, unpack(change["at"]))
-    assert repr(replayed["value"]) == repr(changed) != repr(sample())
+    changed, replayed = sample(), sample()
+    make_twice(changes_of(changed, lambda v: exec(code, {"v": v})), replayed)
+    assert repr(replayed) == repr(changed) != repr(sample())
+
+
+@pytest.mark.parametrize(
+    "code",
+    [
+        "v['jobs'].reverse()",
+        "v['chosen'] = v['jobs'][1]",
+        "v['chosen'] = {'n': 9}; v['jobs'].append(v['chosen'])",
+        "v['done'] = [v['jobs'].pop(0)]; v['done'][0]['n'] = 7",
+        "v['jobs'].pop()['n'] = 7",
+        "v['jobs'].pop(0); v['chosen']['n'] = 7",
+    ],
+)
+def test_objects_that_a_step_moves_keep_their_identity(code: str):
+    def afterward(change: Callable[[Any], object]) -> str:
+        jobs = [{"n": 1}, {"n": 2}, {"n": 3}]
+        change(value := {"jobs": [*jobs], "chosen": jobs[0]})
+        for job in [*jobs, cast(Any, value["chosen"])]:
+            job["n"] *= 10
+        return repr([value, jobs])
+
+    changes: list[dict[str, Any]] = []
+    first = afterward(lambda value: changes.extend(changes_of(value, lambda v: exec(code, {"v": v}))))
+    assert afterward(lambda value: make_twice(changes, value)) == first
 
 
 @pytest.mark.parametrize("code", ["v['messages'].append(new)", "v['messages'] = [*v['messages'], new]"])

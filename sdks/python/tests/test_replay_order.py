@@ -72,6 +72,56 @@ def test_timer_fires_behind_the_ends_that_came_before_it(way: Way):
     way.check(program, "ab", "a", "b", "ab")
 
 
+def test_pause_before_a_timeout_has_no_place_and_holds_nothing_up(way: Way):
+    async def program(ctx: crane.Flow):
+        await asyncio.sleep(0.01)
+        with pytest.raises(asyncio.TimeoutError):
+            await asyncio.wait_for(ctx.signal("accepted"), 0.05)
+        return [await effect("expired"), await effect("told")]
+
+    way.check(program, ["expired", "told"], "expired", "told")
+
+
+@pytest.mark.parametrize("is_in_step", [False, True])
+def test_timer_that_fires_beside_a_call_stays_behind_the_timer_before_that_call(way: Way, is_in_step: bool):
+    async def both() -> list[str]:
+        ctx, fired = crane.current(), list[str]()
+
+        async def first() -> None:
+            await asyncio.sleep(0.01)
+            fired.append("first")
+            await ctx.signal("go")
+
+        task = asyncio.create_task(first())
+        await asyncio.sleep(0.3)
+        fired.append("second")
+        await effect(" ".join(fired))
+        await task
+        return fired
+
+    async def program(_: object):
+        return await (crane.step(both) if is_in_step else both)()
+
+    handle = way.start(program)
+    next(event for event in way.server.client().events(handle) if event.type == "code_suspended")
+    handle.signal("go")
+    seen = way.end(handle)
+    assert (seen.result, seen.effects) == (["first", "second"], ["first second"])
+
+
+def test_timers_that_race_only_each_other_keep_their_order(way: Way):
+    async def program(_: object):
+        # As if a call before one of them had taken its time.
+        slow, fast = (asyncio.create_task(asyncio.sleep(one)) for one in ((0.01, 3000) if effects else (3000, 0.01)))
+        await asyncio.wait([slow, fast], return_when=asyncio.FIRST_COMPLETED)
+        winner = "slow" if slow.done() else "fast"
+        slow.cancel()
+        fast.cancel()
+        return await effect(winner)
+
+    way.check(program, "fast", "fast")
+
+
 def test_replay_without_the_timer_is_held(way: Way):
     async def program(ctx: crane.Flow):
         if len(attempts) == 1:
@@ -121,6 +171,18 @@ async def by_aiohttp(url: str, body: object) -> str:
 
     async with aiohttp.ClientSession() as session, session.post(url, json=body, raise_for_status=True) as response:
         return "".join([line.decode() async for line in response.content])
+
+
+def test_answer_that_has_beaten_a_timer_beats_it_again(way: Way, model: Model):
+    model.before_end = lambda _: None
+
+    async def program(_: object):
+        body = {"model": "m", "stream": True, "messages": [{"role": "user", "content": "a"}]}
+        # The replay is slower than its timer.
+        await asyncio.wait_for(by_httpx(f"{model.url}/chat/completions", body), 0.001 if effects else 3000)
+        return await effect("in time")
+
+    way.check(program, "in time", "in time")
 
 
 @pytest.mark.parametrize("post", [by_httpx, by_aiohttp])

@@ -31,6 +31,27 @@ const add = step('add', (list: unknown[], item: unknown) => void list.push(item)
 const thrower = (error: unknown) => step('throws', () => Promise.reject(error), { retry: 1 })
 
 describe('a replay sees what a step has changed', { concurrency: true }, () => {
+  it('with the identity of the objects that it has moved, and the order of keys', async () => {
+    const make = () => ({ jobs: [{ n: 1 }, { n: 2 }, { n: 3 }], done: [] as { n: number }[], chosen: { n: 0 } })
+    function edit(state: ReturnType<typeof make>) {
+      state.done.push(state.jobs.shift()!)
+      state.done[0]!.n = 7
+      state.jobs.pop()!.n = 8
+      state.chosen = state.jobs[0]!
+      const { jobs } = state
+      delete (state as { jobs?: unknown }).jobs
+      state.jobs = jobs
+    }
+    const seen = await watch(async (ctx) => {
+      const state = make()
+      const jobs = [...state.jobs]
+      await step('edit', edit)(state)
+      await ctx.sleep(1)
+      return [jobs, state.done[0] === jobs[0], state.chosen === jobs[1], state.jobs[0] === jobs[1], Object.keys(state)]
+    })
+    assert.deepEqual(seen, [[[{ n: 7 }, { n: 2 }, { n: 8 }], true, true, true, ['done', 'chosen', 'jobs']]])
+  })
+
   it('in arrays, objects, maps, sets and dates, in place', async () => {
     const make = () => ({
       list: [{ n: 1 }, { n: 2 }],

@@ -4,7 +4,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { encode } from '../json/encode.js'
 import { type Call, nameOf } from './call.js'
-import { apply, type Change, isMade } from './changes/apply.js'
+import { Assignments, type Change, isMade } from './changes/apply.js'
 import { Comparison, Snapshot } from './changes/shots.js'
 import { stateOf } from './frameworks.js'
 import type { Arguments, Ignored } from './identity.js'
@@ -82,7 +82,7 @@ export class Watch {
   settle(call: Call): void {
     if (!this.#snapshot) return call.changes && this.#make(call)
     const last = this.#last
-    const overwritten = last?.changes.find((change) => !isMade(change, this.roots, last))
+    const overwritten = last?.changes.find((change) => !change.if && !change.last && !isMade(change, this.roots, last))
     if (!overwritten || this.#hasOverlapped || !call.scope.pass.hasRules) return
     const problem = `runs while other code changes ${general(overwritten)}, so a replay may see an older value there`
     this.#warn(call, `${problem}; ${IN_TURN}`)
@@ -91,11 +91,11 @@ export class Watch {
   #make(call: Call, snapshot?: Snapshot): void {
     const changes = call.changes ?? []
     call.changes = undefined
+    let assignments: Assignments | undefined
     for (const change of changes) {
       try {
-        snapshot ??= new Snapshot(this.roots)
-        // The function may have made it itself, and may know the objects there.
-        if (!isMade(change, this.roots, this.#comparison(snapshot))) apply(change, this.roots, snapshot.classes)
+        assignments ??= new Assignments(this.roots, this.#comparison(snapshot ?? new Snapshot(this.roots)))
+        assignments.make(change)
       } catch (error) {
         this.#warn(call, `has changed ${general(change)}, which the replay cannot do again (${String(error)})`)
       }
@@ -137,7 +137,8 @@ export class Watch {
       })
       if (!shared) continue
       this.#hasOverlapped = other.request.body!.watch!.#hasOverlapped = true
-      const problem = `both change ${general(shared)} at the same time, so a replay may see other values between their ends`
+      const outcome = 'so a replay may see other values between their ends'
+      const problem = `both change ${general(shared)} at the same time, ${outcome}`
       this.#warn(call, `and step "${other.request.target}" ${problem}; ${IN_TURN}`)
     }
   }

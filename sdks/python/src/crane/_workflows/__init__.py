@@ -18,7 +18,7 @@ How a call travels:
 
 What makes a replay the first attempt again, or gives `warnings`:
 
-    changes              what a step changes in its arguments, by `shots`, with values in the form of `packing`
+    changes              what a step changes in its arguments, by `shots`, as `assignments` with `packing`
     order, arrivals      the place of `timers` and of the answers of models among the ends of calls
     origins              two functions with one step name
     others, stores       requests about other runs, and the methods of a framework's store, as calls

@@ -40,7 +40,9 @@ def close(attempt: "Attempt", order: Order) -> None:
 
 def tend(attempt: "Attempt", now: float) -> None:
     """Gives up a note that holds a replay up, as after a change of the code."""
-    progress = (attempt.record.claims, attempt.traffic and attempt.traffic.activity)
+    # A function that has not become idle may only be waiting for a loop that other code blocks.
+    is_busy = attempt in attempt.host.turns.watched
+    progress = (attempt.record.claims, attempt.traffic and attempt.traffic.activity, is_busy and now)
     for order in attempt.orders:
         is_holding = bool(attempt.fresh) and order.holds_calls(_is_asking(attempt))
         is_holding = is_holding or bool(attempt.ended and attempt.ended[0][-1].scope is order.scope)
@@ -49,7 +51,7 @@ def tend(attempt: "Attempt", now: float) -> None:
         passed = order.give_up()
         if isinstance(passed, Arrival):
             attempt.host.defer(passed.deliver)
-        elif passed.number and attempt.has_rules and not attempt.outbox.missed:
+        elif passed.number and passed.rival and attempt.has_rules and not attempt.outbox.missed:
             reason = (
                 f"a timer that {passed.name} had set has fired in an earlier attempt, but this one sets no such timer, "
                 "and so may take a branch that the run has not taken"

@@ -11,8 +11,8 @@ from typing import Any
 
 from .._values import encode_plain
 from . import frames, frameworks, shots
+from .assignments import Assignments
 from .identity import Parameters, Unlisted
-from .packing import unpack
 from .scope import Call, Scope
 from .shots import LEAVES, Change, Comparison
 from .warnings import warn
@@ -68,13 +68,12 @@ class Watch:
         """Puts the changes since `begin` into the scope of a body that has ended."""
         call = scope.call
         assert call
-        comparison = Comparison(self._ignored)
+        comparison = Comparison(self._shots or {}, self._seen, self._ignored)
         try:
-            for at, shot in (self._shots or {}).items():
-                comparison.look(shot, at)
+            comparison.compare()
         except Exception as error:
             comparison.lost.append(f"its changes cannot be read ({type(error).__name__})")
-        for reason in comparison.lost[:4]:
+        for reason in list(dict.fromkeys(comparison.lost))[:4]:
             self._warn(call, f"makes a change that a replay will lack: {reason}; return it, or list it in `ignore`")
         self._last = changes = comparison.changes
         if changes and not scope.attempt.has_rules:
@@ -91,15 +90,21 @@ class Watch:
 
     def _make(self, call: Call) -> None:
         changes, call.changes = call.changes, None
+        assignments = None
         for change in changes or ():
             try:
-                name, *keys = unpack(change["at"])
-                if frameworks.is_context(value := self._arguments[name]):
-                    shots.apply(change, dict(frameworks.state_of(value)), keys)
-                else:
-                    shots.apply(change, self._arguments, [name, *keys])
+                assignments = assignments or Assignments(changes or [], self._holders(), self._present)
+                assignments.make(change)
             except Exception as error:
                 self._warn(call, f"has changed {change['path']}, which the replay cannot do again ({error!r})")
+
+    def _holders(self) -> dict[str, Any]:
+        given = self._arguments.items()
+        return {name: dict(frameworks.state_of(one)) if frameworks.is_context(one) else one for name, one in given}
+
+    def _present(self) -> Comparison:
+        seen: dict[int, object] = {}
+        return Comparison({at: shots.shoot(value, seen) for at, value in self._roots(seen)}, seen, self._ignored)
 
     def _roots(self, seen: dict[int, object]) -> Iterator[tuple[tuple[str, ...], object]]:
         for name, value in self._arguments.items():
@@ -141,7 +146,7 @@ class Watch:
 
 def _place(change: Change) -> bytes:
     """Two steps may have different names for one parameter."""
-    return encode_plain(change["at"][1:])
+    return encode_plain([change["at"][1:], "if" in change, "last" in change])
 
 
 def check_variables(call: Call, before: contextvars.Context) -> None:

@@ -8,7 +8,7 @@ Callers hold the host's lock.
 import math
 from collections import deque
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from pydantic_core import to_json
@@ -53,6 +53,8 @@ class Note:
     """The oldest request that was open, or else the next one. Those before it have not raced with this arrival."""
     begun: int
     """How many requests the scope had begun."""
+    rival: str | bool
+    """The id of a call that was open, or else whether a request was. Otherwise it has raced only with timers."""
     seq: float = 0
 
 
@@ -67,9 +69,11 @@ class Order:
     def __init__(self, scope: Scope, record: Record) -> None:
         self.scope = scope
         self.begun = 0
-        self.requests: set[int] = set()
+        self.requests = set[int]()
         """The requests whose answers the scope has not got."""
-        self.timers: dict[str, int] = {}
+        self._counts: dict[str, int] = {}
+        self._timers: list[Arrival] = []
+        self._most_timers = 16
         self.unsent: list[Note] = []
         self._noted = deque[Note]()
         self._numbers: dict[str, int] = {}
@@ -83,14 +87,21 @@ class Order:
             self._values += 1
             self._load(stored, record)
 
-    @property
-    def is_contended(self) -> bool:
-        """Whether something else that is recorded could reach the scope now."""
-        return bool(self.requests) or self._has_others()
+    def is_contended(self, timer: Arrival) -> bool:
+        """Whether a timer has to wait for its turn."""
+        return self._races(timer) or self._has_others()
 
     def is_alone(self, request: int) -> bool:
         """Whether the answer to a request has nothing to race with."""
-        return self.requests <= {request} and not self._has_others()
+        return self.requests <= {request} and not self._has_others() and not self._has_timers(None)
+
+    def count(self, timer: Arrival) -> None:
+        """Gives a timer its number."""
+        self._counts[timer.name] = timer.number = self._counts.get(timer.name, 0) + 1
+        self._timers.append(timer)
+        if len(self._timers) > self._most_timers:
+            self._timers = [one for one in self._timers if not one.is_cancelled()]
+            self._most_timers = 16 + 2 * len(self._timers)
 
     @property
     def is_replaying(self) -> bool:
@@ -105,7 +116,7 @@ class Order:
     @property
     def is_eager(self) -> bool:
         """Whether its notes should be sent although nothing depends on them yet."""
-        return bool(self.unsent) and self._written <= _EAGER_NOTES
+        return self._written <= _EAGER_NOTES and any(note.rival for note in self.unsent)
 
     @property
     def has_ripe(self) -> bool:
@@ -143,13 +154,15 @@ class Order:
             return arrival
         head = self._noted[0]
         arrival = self._waiting.get((head.name, head.number))
+        is_due = self._is_due(head) and head.rival not in self.scope.attempt.record.unreached
         # A request that a timer has cut off has to reach the node first, or a later one would get its answer.
-        if arrival and (is_overtaken or self._is_due(head)) and not (arrival.number and is_asking):
+        if arrival and (is_overtaken or is_due) and not (arrival.number and is_asking):
             self._pass_head()
             return self._remove(arrival)
         for arrival in self._waiting.values():
-            is_earlier = (arrival.request or self.begun + 1) < head.oldest
-            if arrival.is_ripe and is_earlier and not self.expects(arrival.name, arrival.number):
+            is_earlier = 0 < arrival.request < head.oldest and not self.expects(arrival.name, 0)
+            # What races with nothing has no note.
+            if arrival.is_ripe and (is_earlier or (arrival.number and not self._races(arrival))):
                 return self._remove(arrival)
         return None
 
@@ -183,7 +196,7 @@ class Order:
             notes, self.unsent = self.unsent[:_NOTES_PER_VALUE], self.unsent[_NOTES_PER_VALUE:]
             self._values += 1
             id = value_id(self.scope.id, self._values)
-            rows = [[one.after, one.name, one.number, one.count, one.oldest, one.begun] for one in notes]
+            rows = [[one.after, one.name, one.number, one.count, one.oldest, one.begun, one.rival] for one in notes]
             record.update(value := {"id": id, "value": rows})
             values.append(to_json(value | {"parent": self.scope.id} if self.scope.id else value))
         return values
@@ -192,6 +205,15 @@ class Order:
         """A function that is watched may still be running on what it has got last."""
         attempt = self.scope.attempt
         return bool(self.scope.open or self._noted or self._waiting) or attempt in attempt.host.turns.watched
+
+    def _races(self, arrival: Arrival) -> bool:
+        """Timers alone race only in the function itself. The next attempt of a step is meant to wait anew."""
+        if self.scope.open or self.requests - {arrival.request}:
+            return True
+        return not (self.scope.id and arrival.number) and self._has_timers(arrival)
+
+    def _has_timers(self, beside: Arrival | None) -> bool:
+        return any(one is not beside and not one.is_cancelled() for one in reversed(self._timers))
 
     def _load(self, rows: list[list[Any]], record: Record) -> None:
         for row in rows:
@@ -220,12 +242,13 @@ class Order:
         return arrival
 
     def _note(self, arrival: Arrival) -> None:
-        if not (self.scope.open or self.requests) or (arrival.number and self.is_full):
+        if not self._races(arrival) or (arrival.number and self.is_full):
             return
         oldest = min([*self.requests, arrival.request or self.begun + 1])
-        note = Note(self.scope.last and self.scope.last.id, arrival.name, arrival.number, 1, oldest, self.begun)
+        rival = next((call.id for call in self.scope.open), bool(self.requests))
+        note = Note(self.scope.last and self.scope.last.id, arrival.name, arrival.number, 1, oldest, self.begun, rival)
         last = self.unsent[-1] if self.unsent else None
-        if last and note == Note(last.after, last.name, last.number + last.count, 1, last.oldest, last.begun):
+        if last and note == replace(last, number=last.number + last.count, count=1):
             last.count += 1
         else:
             self.unsent.append(note)

@@ -57,10 +57,10 @@ class Timer:
             if self._loop is not attempt.host.loop:
                 return
             order = attempt.order_of(self.scope)
-            order.timers[self._name] = number = order.timers.get(self._name, 0) + 1
             deliver = functools.partial(context.run, self._deliver)
-            self._arrival = Arrival(self._name, number, 0, deliver, handle.cancelled, is_ripe=False)
-            if not order.expects(self._name, number):
+            self._arrival = Arrival(self._name, 0, 0, deliver, handle.cancelled, is_ripe=False)
+            order.count(self._arrival)
+            if not order.expects(self._name, self._arrival.number):
                 return
             order.add(self._arrival)
         attempt.host.turns.watch(attempt)
@@ -70,7 +70,7 @@ class Timer:
         scope, attempt = self.scope, self.scope.attempt
         with attempt.host.lock:
             order = None if scope.is_closed else scope.order
-            if waits := bool(order and self._arrival and order.is_contended):
+            if waits := bool(order and self._arrival and order.is_contended(self._arrival)):
                 assert order and self._arrival
                 self._arrival.is_ripe = True
                 order.add(self._arrival)

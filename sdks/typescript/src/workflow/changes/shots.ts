@@ -1,15 +1,16 @@
 // Snapshots of mutable values, and the changes that lead from one to the value's present state.
 
+import { createHash } from 'node:crypto'
 import { isPlain } from '../../json/content.js'
 import { dotted, fieldsOf, isRecord, pack, type Packing, type Path, Unpackable } from '../packing.js'
-import type { Change } from './apply.js'
+import type { Change, Origin } from './apply.js'
 
 // The endings by which the node recognizes credentials.
 const CREDENTIAL =
   /(accesskey|apikey|authorization|cookie|credentials?|passphrase|passwd|password|privatekey|secret|secretkey|token)$/
 
 /** A container with what it held at one moment. Any other value stands for itself in a snapshot. */
-class Shot {
+export class Shot {
   /** The JSON of an instance with `toJSON`, which may show more than its fields do. */
   json: string | undefined
 
@@ -21,8 +22,8 @@ class Shot {
 
 /** The state of some values at one moment. Each has a name, which begins the paths within it. */
 export class Snapshot {
-  /** The containers in it, each of which is looked into only once. */
-  readonly seen = new Set<object>()
+  /** The containers in it with their shots. Each is looked into only once. */
+  readonly seen = new Map<object, unknown>()
   /** The prototypes of its instances, by the names of their classes. */
   readonly classes = new Map<string, object>()
   readonly shots: [string, unknown][]
@@ -32,8 +33,12 @@ export class Snapshot {
   }
 
   #shoot(value: unknown, isRoot = false): unknown {
-    if (typeof value !== 'object' || value === null || this.seen.has(value) || ArrayBuffer.isView(value)) return value
-    this.seen.add(value)
+    if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return value
+    if (!this.seen.has(value)) this.seen.set(value, value).set(value, this.#open(value, isRoot))
+    return this.seen.get(value)
+  }
+
+  #open(value: object, isRoot: boolean): unknown {
     if (value instanceof Date) return new Shot(value, value.getTime())
     if (Array.isArray(value) || value instanceof Set) {
       return new Shot(
@@ -63,6 +68,13 @@ export class Comparison implements Packing {
   readonly lost: string[] = []
   /** How many differences it has met, stored or not. */
   #met = 0
+  #hasDisplaced = false
+  #origins: Map<Shot, Path> | undefined
+  readonly #looked = new Set<Shot>()
+  readonly #unchanged = new Map<Shot, boolean>()
+  /** Where each container was first met that the snapshot does not have. */
+  #new: Map<object, Path> | undefined
+  #marks: Map<Shot, string> | undefined
 
   constructor(
     readonly snapshot: Snapshot,
@@ -72,16 +84,47 @@ export class Comparison implements Packing {
   /** Collects them. */
   compare(): this {
     for (const [name, shot] of this.snapshot.shots) this.#look(shot, [name])
+    // What has left its place is changed there first, the innermost before the others.
+    for (const [shot, at] of this.#hasDisplaced ? this.origins : []) {
+      const count = this.changes.length
+      this.#new = undefined
+      this.#look(shot, at)
+      if (this.changes.length === count) continue
+      this.changes.unshift(...this.changes.splice(count).map((change) => ({ ...change, if: this.#origin(shot) })))
+      this.places.unshift(...this.places.splice(count))
+    }
     return this
   }
 
+  /** Where each container of the snapshot was, unless it is never stored. */
+  get origins(): Map<Shot, Path> {
+    if (this.#origins) return this.#origins
+    const origins = new Map<Shot, Path>()
+    const visit = (shot: unknown, at: Path) => {
+      if (!(shot instanceof Shot) || origins.has(shot)) return
+      origins.set(shot, at)
+      for (const [key, item] of this.#stored(shot, at)) visit(item, [...at, key])
+    }
+    for (const [name, shot] of this.snapshot.shots) visit(shot, [name])
+    return (this.#origins = origins)
+  }
+
+  /** A checksum of what a shot holds, by which a replay recognizes the object. */
+  mark(shot: unknown, at: Path): string {
+    if (!(shot instanceof Shot)) return Object(shot) === shot ? typeof shot : String(shot)
+    const marks = (this.#marks ??= new Map())
+    if (!marks.has(shot)) {
+      const inside = this.#stored(shot, at).map(([key, item]) => [String(key), this.mark(item, [...at, key])])
+      const text = JSON.stringify(typeof shot.inside === 'number' ? shot.inside : inside)
+      marks.set(shot, createHash('sha256').update(text).digest('base64url').slice(0, 6))
+    }
+    return marks.get(shot)!
+  }
+
   keeps(holder: object, path: Path, value: unknown): boolean {
-    const name = String(path.at(-1))
-    if ((name.startsWith('_') && !isPlain(holder) && !(holder instanceof Map)) || this.isIgnored(path)) return false
-    const mayHoldText = value !== null && (typeof value === 'string' || typeof value === 'object')
-    if (!mayHoldText || !CREDENTIAL.test(name.toLowerCase().replace(/[^a-z]/g, ''))) return true
-    this.lost.push(`${dotted(path, true)} may be a credential, which is never stored`)
-    return false
+    const hiding = this.#hiding(holder, path, value)
+    if (hiding === 'credential') this.lost.push(`${dotted(path, true)} may be a credential, which is never stored`)
+    return !hiding
   }
 
   knows(instance: object, path: Path): boolean {
@@ -91,12 +134,27 @@ export class Comparison implements Packing {
     return false
   }
 
+  #hiding(holder: object, path: Path, value: unknown): 'wanted' | 'credential' | undefined {
+    const name = String(path.at(-1))
+    if ((name.startsWith('_') && !isPlain(holder) && !(holder instanceof Map)) || this.isIgnored(path)) return 'wanted'
+    const mayHoldText = value !== null && (typeof value === 'string' || typeof value === 'object')
+    return mayHoldText && CREDENTIAL.test(name.toLowerCase().replace(/[^a-z]/g, '')) ? 'credential' : undefined
+  }
+
+  #stored({ value, inside }: Shot, at: Path): [unknown, unknown][] {
+    if (!(inside instanceof Map)) return Array.isArray(inside) ? [...inside.entries()] : []
+    return [...inside].filter(([key, item]) => Object(key) !== key && !this.#hiding(value, [...at, key], item))
+  }
+
   #look(shot: unknown, at: Path): void {
     if (!(shot instanceof Shot)) return
+    if (this.#looked.has(shot)) return void (this.#met += Number(!this.#isEqual(shot, shot.value)))
+    this.#looked.add(shot)
     const [{ value, inside, json }, met] = [shot, this.#met]
     if (inside instanceof Map) this.#lookAtMembers(value, inside, at)
     else if (Array.isArray(inside)) this.#lookAtItems(value as Iterable<unknown>, inside, at)
-    else if (!isEqual(shot, value)) this.#add(at, value, undefined, () => ({ time: this.#pack(Number(value), at) }))
+    else if (!this.#isEqual(shot, value))
+      this.#add(at, value, undefined, () => ({ time: this.#pack(Number(value), at) }))
     if (json !== undefined && met === this.#met && json !== jsonOf(value)) {
       this.lost.push(`${dotted(at, true)} has changed in a way that its fields do not show`)
     }
@@ -106,17 +164,24 @@ export class Comparison implements Packing {
     const now = membersOf(holder)
     for (const key of before.keys()) {
       if (now.has(key)) continue
+      this.#hasDisplaced ||= before.get(key) instanceof Shot
       this.#met++
       if (this.keeps(holder, [...at, key], null)) this.#add([...at, key], holder, key, () => ({ remove: true }))
     }
     for (const [key, value] of now) {
       const old = before.get(key)
-      if (before.has(key) && isEqual(old, value)) continue
+      this.#hasDisplaced ||= old instanceof Shot && old.value !== value
+      if (before.has(key) && this.#isEqual(old, value)) continue
       this.#met++
       if (!this.keeps(holder, [...at, key], value)) continue
       if (old instanceof Shot && old.value === value) this.#look(old, [...at, key])
       else this.#assign(holder, old, value, [...at, key])
     }
+    if (haveSameKeys(before, now) || !(isPlain(holder) || holder instanceof Map)) return
+    const keys = [...now.keys()]
+    const assigned = [...before.keys(), ...keys.filter((key) => !before.has(key))].filter((key) => now.has(key))
+    const kept = assigned.reduce<number>((count, key) => count + Number(key === keys[count]), 0)
+    if (kept < keys.length) this.#add(at, holder, undefined, () => ({ last: this.#pack(keys.slice(kept), at) }))
   }
 
   #lookAtItems(holder: Iterable<unknown>, before: unknown[], at: Path): void {
@@ -125,22 +190,28 @@ export class Comparison implements Packing {
     for (; from < Math.min(before.length, now.length); from++) {
       const [old, item] = [before[from], now[from]]
       if (Object.is(old, item)) continue
-      if (old instanceof Shot && old.value === item) this.#look(old, [...at, from])
+      const isKept = old instanceof Shot && old.value === item
+      this.#hasDisplaced ||= !isKept
+      if (isKept) this.#look(old, [...at, from])
       else if (now.length === before.length && Array.isArray(holder)) this.#assign(holder, null, item, [...at, from])
       else break
     }
     if (from === now.length && from === before.length) return
     const cut = from < before.length || undefined
-    this.#add(at, holder, undefined, () => ({ from, items: this.#packItems(now, from, at), cut }))
+    this.#hasDisplaced ||= !!cut
+    this.#add(at, holder, undefined, () => ({ ...this.#items(now, from, at, Array.isArray(holder)), cut }))
   }
 
   #assign(holder: object, old: unknown, value: unknown, at: Path): void {
     const before = old instanceof Shot && Array.isArray(old.value) ? (old.inside as unknown[]) : []
     const from = before.length
     // A new array that begins like the old one, as from `[...old, item]`, costs only what it adds.
-    const isLonger = from && Array.isArray(value) && isEqual(old, value.slice(0, from))
+    const isLonger =
+      from && Array.isArray(value) && !this.snapshot.seen.has(value) && this.#isEqual(old, value.slice(0, from))
     this.#add(at, holder, at.at(-1), () =>
-      isLonger ? { from, items: this.#packItems(value, from, at), copy: true } : { set: this.#pack(value, at) },
+      isLonger
+        ? { ...this.#items(value, from, at, true), copy: true }
+        : { set: this.#pack(value, at), same: some(this.#same(value, at, [])) },
     )
   }
 
@@ -158,8 +229,48 @@ export class Comparison implements Packing {
     }
   }
 
-  #packItems(items: unknown[], from: number, at: Path): unknown[] {
-    return items.slice(from).map((item, index) => this.#pack(item, [...at, from + index]))
+  #items(all: unknown[], from: number, at: Path, isArray: boolean): Partial<Change> {
+    const added = all.slice(from)
+    const items = added.map((item, index) => this.#pack(item, [...at, from + index]))
+    const same = isArray ? added.flatMap((item, index) => this.#same(item, at, [from + index])) : []
+    return { from, items, same: some(same) }
+  }
+
+  /** The containers in a new value that exist elsewhere too. `keys` lead to the value from the place of its change. */
+  #same(value: unknown, at: Path, keys: Path): [unknown, ...Origin][] {
+    if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return []
+    const [old, first, place] = [this.snapshot.seen.get(value), this.#new?.get(value), [...at, ...keys]]
+    if (old instanceof Shot && this.origins.has(old)) return [[pack(keys, at), ...this.#origin(old)]]
+    if (first) return [[pack(keys, at), pack(first, at)]]
+    ;(this.#new ??= new Map()).set(value, place)
+    const inside = this.#stored(new Shot(value, Array.isArray(value) ? value : membersOf(value)), place)
+    return inside.flatMap(([key, item]) => this.#same(item, at, [...keys, key]))
+  }
+
+  #origin(shot: Shot): Origin {
+    const at = this.origins.get(shot)!
+    return [pack(at, at), this.mark(shot, at)]
+  }
+
+  /** Whether a value has the content of a shot, and nothing in it that has come from another place. */
+  #isEqual(old: unknown, value: unknown): boolean {
+    if (!(old instanceof Shot)) return Object.is(old, value)
+    if (typeof value !== 'object' || value === null) return false
+    if (old.value !== value) return !this.snapshot.seen.has(value) && this.#hasContent(old, value)
+    if (!this.#unchanged.has(old)) this.#unchanged.set(old, this.#hasContent(old, value))
+    return this.#unchanged.get(old)!
+  }
+
+  #hasContent({ value: original, inside, json }: Shot, value: object): boolean {
+    if (Object.getPrototypeOf(value) !== Object.getPrototypeOf(original)) return false
+    if (typeof inside === 'number') return Object.is(inside, Number(value))
+    if (Array.isArray(inside)) {
+      const now = [...(value as Iterable<unknown>)]
+      return now.length === inside.length && inside.every((item, at) => this.#isEqual(item, now[at]))
+    }
+    const now = membersOf(value)
+    if (!haveSameKeys(inside, now) || (json !== undefined && json !== jsonOf(value))) return false
+    return [...inside].every(([key, item]) => this.#isEqual(item, now.get(key)))
   }
 
   #pack(value: unknown, at: Path): unknown {
@@ -171,26 +282,22 @@ function membersOf(value: object): Map<unknown, unknown> {
   return value instanceof Map ? new Map(value) : fieldsOf(value)
 }
 
+/** Also in the same order. */
+function haveSameKeys(one: Map<unknown, unknown>, other: Map<unknown, unknown>): boolean {
+  if (one.size !== other.size) return false
+  const others = other.keys()
+  for (const key of one.keys()) if (!Object.is(key, others.next().value)) return false
+  return true
+}
+
+function some<T>(items: T[]): T[] | undefined {
+  return items.length ? items : undefined
+}
+
 function jsonOf(value: object): string | undefined {
   try {
     return 'toJSON' in value ? JSON.stringify(value) : undefined
   } catch {
     return undefined
   }
-}
-
-/** Whether a value has the content of a snapshot. */
-function isEqual(old: unknown, value: unknown): boolean {
-  if (!(old instanceof Shot)) return Object.is(old, value)
-  if (typeof value !== 'object' || value === null) return false
-  if (Object.getPrototypeOf(value) !== Object.getPrototypeOf(old.value)) return false
-  const { inside, json } = old
-  if (typeof inside === 'number') return Object.is(inside, Number(value))
-  if (Array.isArray(inside)) {
-    const now = [...(value as Iterable<unknown>)]
-    return now.length === inside.length && inside.every((item, at) => isEqual(item, now[at]))
-  }
-  const now = membersOf(value)
-  if (now.size !== inside.size || (json !== undefined && json !== jsonOf(value))) return false
-  return [...inside].every(([key, item]) => now.has(key) && isEqual(item, now.get(key)))
 }
