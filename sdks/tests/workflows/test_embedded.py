@@ -156,6 +156,29 @@ def test_continues_when_same_command_follows_signal(folder: Folder, end: signal.
         assert folder.charges() == [*items, "tea"]
 
 
+def test_pays_once_when_supervisor_restarts_script_after_unknown_outcome(folder: Folder):
+    first = folder.run("tea", "stuck")
+    first.read_until("charging")
+    first.kill()
+    first.wait()
+    (folder.path / "stuck").touch()
+
+    commands = set[str]()
+    for _ in range(3):
+        output = folder.run("tea", "stuck").rest(1)
+        assert folder.charges() == ["tea", "stuck"]
+        for option in ("--assume", "--repeat"):
+            assert re.search(rf"runs retry \S+ .*{option} order\.charge\.1", output)
+        commands.update(re.findall(r"runs mark-checked [0-9a-f-]+", output) or [""])
+    (giving_up,) = commands
+    folder.start(crane.testing.binary(), *giving_up.split()).rest()
+
+    assert "packed stuck" in folder.run("tea", "stuck").rest()
+    assert folder.charges() == ["tea", "stuck", "stuck"]
+    folder.run("tea").rest()
+    assert folder.charges() == ["tea", "stuck", "stuck", "tea"]
+
+
 def test_shares_node_but_no_run_when_processes_live_side_by_side(folder: Folder):
     first, second = folder.run("slow"), folder.run("slow", "slower")
     addresses = {script.read_until(r"http://\S+")[0] for script in (first, second)}

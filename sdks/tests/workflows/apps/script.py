@@ -1,7 +1,7 @@
 """A user's script, which needs no server: `script.py ITEM...` runs a workflow for each item and prints its result.
 
 The items "bug" and "ask" fail and wait for an approval, and those that begin with "slow" wait for a file of their name.
-"count" asks for a number, and "web" serves as a web application does.
+"count" asks for a number, "web" serves as a web application does, and without its file, "stuck" hangs in its charge.
 """
 
 import asyncio
@@ -25,6 +25,9 @@ async def charge(item: str) -> None:
     share_loop()
     with open("charges", "a") as file:
         file.write(f"{item}\n")
+    if item == "stuck" and not os.path.exists(item):
+        print("charging", flush=True)
+        await asyncio.Event().wait()
 
 
 @worker.tool(lease=300, timeout=300)

@@ -7,7 +7,16 @@ import { z } from 'zod'
 
 const worker = new Worker()
 const input = z.object({ item: z.string() })
-const charge = step('charge', (item: string) => appendFileSync('charges', `${item}\n`), { idempotent: false })
+const charge = step(
+  'charge',
+  async (item: string) => {
+    appendFileSync('charges', `${item}\n`)
+    if (item !== 'stuck' || existsSync(item)) return
+    console.log('charging')
+    await sleep(1_000_000)
+  },
+  { idempotent: false },
+)
 
 const pack = worker.tool('pack', {
   input,

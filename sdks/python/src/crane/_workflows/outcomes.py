@@ -75,7 +75,8 @@ class Outcome:
         if self._service:
             self._service.show_warnings(run)
         if run["status"] == "failed" and self._service and self._service.is_implicit:
-            if run.get("unknown_outcome_count"):
+            # A summary has their number, and a run that had ended when it was joined has their list.
+            if run.get("unknown_outcome_count") or run.get("unknown_outcomes"):
                 if self._place.node and self.is_noted:
                     self._place.node.has_unknown_outcome = True
                 run = from_json((await self._transport.request("GET", path("runs", run["run_id"])))[0])
