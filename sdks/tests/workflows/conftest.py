@@ -1,5 +1,6 @@
 """The tests of one process share a node for each language, and its workers."""
 
+import os
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from functools import cache
@@ -17,6 +18,15 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item in items:
         if item.path.parent == Path(__file__).parent:
             item.add_marker(pytest.mark.timeout(2 * PATIENCE_SECONDS))
+
+
+@pytest.fixture
+def earlier() -> Path:
+    """A folder with `crane` and `sdks` of the release 40949179, in which today's twins of the apps are built."""
+    if not (folder := os.environ.get("CRANE_EARLIER")):
+        stop = pytest.fail if os.environ.get("CRANE_REQUIRE_ALL") == "1" else pytest.skip
+        stop("CRANE_EARLIER is not set; run `.ci/sdks` with CRANE_OLD_BIN, which prepares that release")
+    return Path(folder or "")
 
 
 @pytest.fixture(scope="session")

@@ -31,11 +31,12 @@ SETTINGS: dict[str, dict[str, Any]] = {
 """The shared workers, by the name of their workflow. With a single slot, each wait suspends a function at once."""
 
 
-def command(language: str, app: str) -> list[str]:
-    """The command that runs one of the programs in apps/, or its twin."""
+def command(language: str, app: str, sdks: Path = SDKS) -> list[str]:
+    """The command that runs one of the programs in apps/, or its twin, perhaps with the `sdks` of a release."""
     if language == "python":
-        return [sys.executable, str(SDKS / f"tests/workflows/apps/{app}.py")]
-    return ["node", str(SDKS / f"typescript/build/cases/{app}.js")]
+        path = [] if sdks == SDKS else ["env", f"PYTHONPATH={sdks / 'python/src'}"]
+        return [*path, sys.executable, str(SDKS / f"tests/workflows/apps/{app}.py")]
+    return ["node", str(sdks / f"typescript/build/cases/{app}.js")]
 
 
 def until(find: Callable[[], T | None], what: Callable[[], object] = lambda: "") -> T:
@@ -67,6 +68,7 @@ class Site:
         self.folder = folder
         self.server = server
         self.token = token
+        self.sdks = SDKS
         self.workers: dict[str, subprocess.Popen[bytes]] = {}
         self.cases: list[Case] = []
         self.sessions: dict[str, list[str]] = defaultdict(list)
@@ -98,7 +100,7 @@ class Site:
         argument = {"flow": flow, "ready": ready.name, "lease": 300, "slots": 64, "workflow_slots": 1000, **settings}
         environment = {**os.environ, "CRANE_SERVER": url or self.server.url, "CRANE_TOKEN": self.token}
         with (self.folder / "log").open("ab") as log:
-            words = [*command(self.language, app), json.dumps(argument)]
+            words = [*command(self.language, app, self.sdks), json.dumps(argument)]
             process = subprocess.Popen(words, cwd=self.folder, env=environment, stdout=log, stderr=log)
         self.workers[flow] = process
         until(lambda: ready.exists() or process.poll() is not None)

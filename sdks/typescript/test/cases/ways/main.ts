@@ -1,0 +1,48 @@
+// Carries out the programs of sdks/tests/workflows/habits.py: the twin of apps/ways there.
+
+import { writeFileSync } from 'node:fs'
+import { createInterface } from 'node:readline'
+import type { Pass } from '../../../dist/workflow/pass.js'
+import { data } from './data.js'
+import { settings, way, worker, workflow, write } from './kit.js'
+import { outside } from './outside.js'
+import { Here, ops, perform } from './parts.js'
+import { timing } from './timing.js'
+import { versions } from './versions.js'
+
+Object.assign(ops, data, outside, timing, versions)
+const faults = worker && (await import('./faults.js'))
+
+const program = workflow('', ({ run, body, fault = '' }) => {
+  write(run, { note: 'attempt' })
+  faults?.select(fault)
+  return perform(new Here(run), body)
+})
+
+/** The worker counts as full, and so suspends a function that waits, unless it would have to drop a timer for that. */
+async function suspendSoon(): Promise<void> {
+  const { Arrivals } = await import('../../../dist/workflow/arrivals.js')
+  const { Executions } = await import('../../../dist/workflow/executions.js')
+  const { hasNearTimer } = await import('../../../dist/workflow/timers.js')
+  const [passes, { set }] = [new Set<Pass>(), Arrivals.prototype]
+  Arrivals.prototype.set = function (timer) {
+    passes.add(this.scope.pass)
+    set.call(this, timer)
+  }
+  Object.defineProperty(Executions.prototype, 'isFull', {
+    get() {
+      for (const pass of passes) if (pass.isClosed || !hasNearTimer(pass)) passes.delete(pass)
+      return !passes.size
+    },
+  })
+}
+
+if (!worker) {
+  for await (const line of createInterface(process.stdin)) console.log(JSON.stringify(await program(JSON.parse(line))))
+} else if (way === 'replayed') {
+  const { Server } = await import('crane-runtime/testing')
+  await suspendSoon()
+  await Object.assign(new Server(''), { url: process.env.CRANE_SERVER }).attach(worker, { replay: true })
+  writeFileSync(settings.ready, '')
+  setInterval(() => {}, 1_000_000)
+} else await worker.run()
