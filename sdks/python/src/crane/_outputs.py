@@ -2,6 +2,7 @@
 
 import copy
 import dataclasses
+import functools
 import inspect
 from collections import abc
 from contextlib import suppress
@@ -9,7 +10,7 @@ from types import UnionType
 from typing import Annotated, Any, Union, cast, get_args, get_origin
 
 from pydantic import BaseModel, ConfigDict, PydanticUndefinedAnnotation, PydanticUserError, SecretStr, TypeAdapter
-from pydantic_core import from_json
+from pydantic_core import SchemaValidator, from_json
 
 from ._shapes import Choice, Hidden, Items, Layout, Member, Path, Record, Shape, Values, dotted, is_instance
 from ._values import encode, is_secret, parts
@@ -32,6 +33,12 @@ class Output:
     def __init__(self, hint: Any) -> None:
         self.adapter = _adapter(_with_lists(_delivered(hint)))
         self.layout = Layout(self.adapter.core_schema, is_output=True)
+
+    @functools.cached_property
+    def reader(self) -> Any:
+        """The validator. An `Iterable` is read at once, or a union would choose a member without seeing the items."""
+        schema = self.adapter.core_schema
+        return SchemaValidator(_eager(schema)) if self.layout.has_iterables else self.adapter.validator
 
     def schema(self) -> dict[str, Any] | None:
         """The JSON Schema. It is optional, and the values of a type that has none may still be valid JSON."""
@@ -75,6 +82,18 @@ def _with_lists(hint: Any) -> Any:
         return hint
     generic: Any = Union if origin is UnionType else origin
     return generic[inside]
+
+
+def _eager(schema: Any) -> Any:
+    """A copy of a core schema with lists in place of iterators."""
+    if type(schema) in (list, tuple):
+        return schema.__class__(map(_eager, schema))
+    if type(schema) is not dict:
+        return schema
+    members = cast(dict[Any, Any], schema)
+    data = ("default", "expected", "metadata") if isinstance(members.get("type"), str) else ()
+    copied = {name: one if name in data else _eager(one) for name, one in members.items()}
+    return copied | {"type": "list"} if members.get("type") == "generator" else copied
 
 
 def _adapter(hint: Any) -> TypeAdapter[Any]:

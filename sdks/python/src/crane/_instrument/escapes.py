@@ -49,8 +49,11 @@ def report_request(url: str) -> None:
     """Like `report_io`, for a request of an HTTP client."""
     if outside_of_steps() and not routes.own(url):
         host = routes.place(url).partition("/")[0]
-        if routes.may_be_for_model(urlsplit(url).path):
-            advice = "call crane.instrument() and add the provider to [models], or make the call in a step"
+        if routes.is_spoken(path := urlsplit(url).path):
+            advice = "call crane.instrument(), or give the client crane.model_url(...), or make the call in a step"
+            report_io(f"a model's client to {host}", advice)
+        elif routes.may_be_for_model(path):
+            advice = "the model proxy does not speak its protocol, so make the call in a step"
             report_io(f"a model's client to {host}", advice)
         else:
             report_io(f"an HTTP client to {host}")

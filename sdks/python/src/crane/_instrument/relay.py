@@ -78,6 +78,8 @@ class Relay:
             return None
         listed = await self._providers()
         route = routes.own(url, listed) or routes.configured(url, listed)
+        if route and route.deployment is not None and self._scope.attempt.record.is_on_old_ground:
+            route = None
         if not route and routes.looks_like_model_call(url, body):
             self._host.report_unrecorded(self._scope.attempt, routes.place(url))
         return route
@@ -86,7 +88,7 @@ class Relay:
         """Sends the request once all before it is durable, and waits for the beginning of the answer."""
         await self._check_scope()
         calls.check_awaited(self._scope)
-        sent = _sent(route, headers)
+        sent, body = _sent(route, headers), route.body(body)
         sent["x-crane-request"] = id = uuid.uuid4().hex
         # Equal requests get their answers in the order in which the node has them.
         if earlier := self._begin(body, id):

@@ -1,10 +1,12 @@
 """Which requests are for a model, and which route of the model proxy serves them. No network."""
 
+import json
 import re
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
-from urllib.parse import urlsplit
+from urllib.parse import unquote, urlsplit
 
 given_out: set[str] = set()
 """The nodes whose addresses `model_url` has returned."""
@@ -15,13 +17,14 @@ _GEMINI = "models/[^:]+(?::|%3A)(?:generateContent|streamGenerateContent|countTo
 _VERSION = r"v\d+(?:(?:alpha|beta)\d*)?"
 _ROUTES = {"openai": re.compile(_OPENAI), "anthropic": re.compile(_ANTHROPIC), "gemini": re.compile(_GEMINI)}
 _OWN = re.compile(r"(.*)/api/v1/proxy/[0-9a-f]{32}\.[\w-]+/[\w-]+/(.+)")
-_AZURE = re.compile(f"(.*/openai)(?:/deployments/[^/]+)?/({_OPENAI})")
+_AZURE = re.compile(f"(.*/openai)(?:/deployments/([^/]+))?/({_OPENAI})")
 # Besides the routes of the proxy, those of Bedrock, Vertex and Ollama, and the old completions.
 _OTHERS = (
     "completions|api/chat|api/generate|[^/]+:(?:rawPredict|streamRawPredict|generateContent|streamGenerateContent)"
     "|model/.+/(?:converse|converse-stream|invoke|invoke-with-response-stream)"
 )
 _ANY = re.compile(f"/(?:{_OPENAI}|{_ANTHROPIC}|{_GEMINI}|{_OTHERS})$")
+_SPOKEN = re.compile(f"/(?:{_OPENAI}|{_ANTHROPIC}|{_GEMINI})$")
 _MODEL_MEMBERS = re.compile(rb'"(?:model|contents|anthropic_version)"\s*:|"messages"\s*:\s*\[.*?"role"', re.DOTALL)
 
 
@@ -35,11 +38,25 @@ class Route:
     """The configured base URL that the client has aimed at."""
     forwarded: frozenset[str] = frozenset()
     """The headers whose values the provider gets from the client."""
+    deployment: str | None = None
+    """Set for a request to one of Azure's older addresses: the model that its path names, if any."""
+
+    def body(self, given: bytes) -> bytes:
+        """At Azure's older addresses the path chooses the model, and at the newer ones the body."""
+        if self.deployment:
+            with suppress(ValueError, TypeError):
+                return json.dumps(json.loads(given) | {"model": self.deployment}).encode()
+        return given
 
 
 def may_be_for_model(path: str) -> bool:
     """Whether a POST to this path is worth a closer look."""
     return bool(_ANY.search(path))
+
+
+def is_spoken(path: str) -> bool:
+    """Whether this path is of a protocol that the proxy speaks."""
+    return bool(_SPOKEN.search(path))
 
 
 def looks_like_model_call(url: str, body: bytes) -> bool:
@@ -81,7 +98,9 @@ def configured(url: str, providers: Iterable[Mapping[str, Any]]) -> Route | None
     if found := _AZURE.fullmatch(target):
         for provider in providers:
             if provider["wire"] == "openai" and _normal(provider["base_url"]) == f"{found[1]}/v1":
-                return Route(f"openai/v1/{found[2]}", provider["base_url"], _forwarded(provider))
+                return Route(
+                    f"openai/v1/{found[3]}", provider["base_url"], _forwarded(provider), unquote(found[2] or "")
+                )
     return None
 
 

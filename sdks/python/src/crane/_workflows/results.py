@@ -47,12 +47,12 @@ class OfStep(Lenient):
             if kind is not str or data.isascii():
                 call.read_back = (data, value)
             return data
-        if self.output is None:
+        if self._output is None:
             return self._keep_untyped(call, value)
         try:
             data = self.write(value)
         except Unwritable:
-            if self.output.layout.has_secrets or not (data := _framework_form(call, value) or _json_form(value)):
+            if self._output.layout.has_secrets or not (data := _framework_form(call, value) or _json_form(value)):
                 raise
             return data
         try:

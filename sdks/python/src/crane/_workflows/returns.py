@@ -34,7 +34,7 @@ class Returns:
 
     def __init__(self, what: str, output: Output | None, advice: str = _DECLARE) -> None:
         self.what = what
-        self.output = output
+        self._output = output
         self._advice = advice
         schema = output.adapter.core_schema if output else None
         # Pydantic has nothing to add to a value of exactly such a type, unless the type has constraints.
@@ -53,7 +53,7 @@ class Returns:
         if type(value) in self.exact:
             return encode_plain(value)
         refuse_coroutine(value, "the output", Unwritable)
-        if output := self.output:
+        if output := self._output:
             return output.write(output.fitted(value) if output.layout.shape else value)
         if found := not_plain(value, ("output",)):
             path, kind = found
@@ -62,13 +62,13 @@ class Returns:
 
     def read(self, data: bytes) -> Any:
         """Builds the value from a recorded output. Raises `TypeError` if it does not fit the type."""
-        if not (output := self.output):
+        if not (output := self._output):
             return from_json(data)
         layout = output.layout
         try:
             if layout.has_renamed:
                 data = encode(with_accepted_names(layout, from_json(data)))
-            value = output.adapter.validator.validate_json(data)
+            value = output.reader.validate_json(data)
             value = with_lists(value) if layout.has_iterables else value
         except ValidationError as error:
             problems = [f"{dotted(('output', *one['loc']))}: {one['msg']}" for one in error.errors()[:5]]
