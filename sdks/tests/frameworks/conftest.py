@@ -11,6 +11,7 @@ import pytest
 import crane
 from frameworks.lab import TRIES_ALL_POINTS, Lab, tally
 from frameworks.provider import KEY, Provider
+from frameworks.ways import Way
 from frameworks.workers import APPS, Launcher, environment
 from workflows.sites import PATIENCE_SECONDS
 
@@ -74,3 +75,11 @@ def mcp(provider: Provider, tmp_path_factory: pytest.TempPathFactory) -> Iterato
 def lab(provider: Provider, launcher: Launcher, node: crane.testing.Server) -> Iterator[Lab]:
     with closing(Lab(provider, launcher, node)) as lab:
         yield lab
+
+
+@pytest.fixture(scope="module", params=["undisturbed", "replayed"])
+def way(
+    request: pytest.FixtureRequest, provider: Provider, config: str, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[Way]:
+    with ExitStack() as stack:
+        yield Way(stack, provider, config, tmp_path_factory.mktemp("home"), request.param == "replayed")

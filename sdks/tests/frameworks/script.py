@@ -9,6 +9,12 @@ import secrets
 from dataclasses import dataclass, field
 from typing import Any
 
+_ARGUMENTS: dict[str, dict[str, Any]] = {
+    "get_order": {"order": "A-17"},
+    "refund": {"order": "A-17", "cents": 4200},
+    "submit": {"answer": "done"},
+}
+
 
 @dataclass
 class Reply:
@@ -31,6 +37,8 @@ def reply(model: str, ticket: str, said: str, offered: list[str]) -> Reply:
         return Reply(f"about {about[1]}", f"ANSWER<{about[1]}> {words}")
     if use := re.search(r"USE<(\w+)>", said):
         return Reply("use", calls=[(tool(use[1]), {"ticket": ticket})])
+    if turns := re.search(r"TURNS<(.*?)>", said):
+        return _follow(turns[1].split(), said, offered, words)
     if pages := re.search(r"PAGES<(\d+)>", said):
         read = said.count("PAGE-TEXT")
         calls = [("read_page", {"url": words})] if read < int(pages[1]) else []
@@ -60,3 +68,12 @@ def reply(model: str, ticket: str, said: str, offered: list[str]) -> Reply:
     if name := tool("final_result") or tool("Outcome"):
         return Reply("report", calls=[(name, outcome)])
     return Reply("report", json.dumps(outcome))
+
+
+def _follow(turns: list[str], said: str, offered: list[str], words: str) -> Reply:
+    """Takes the first turn whose tools are on offer and have not been called. `+` joins the tools of one turn."""
+    for turn in turns:
+        names = turn.split("+")
+        if set(names) <= set(offered) and f'"name": "{names[0]}"' not in said:
+            return Reply(turn, calls=[(name, _ARGUMENTS.get(name, {})) for name in names])
+    return Reply("report", words)

@@ -1,5 +1,6 @@
 """The examples run with the commands of their pages, on the embedded node, and are the code that the pages show."""
 
+import json
 import os
 import re
 import shutil
@@ -74,6 +75,8 @@ def test_asks_and_refunds_with_fake_model(folder: Folder, example: str):
         assert script.read_until(question)[1] == approval
     subprocess.run([crane.testing.binary(), *approval.split()], cwd=folder.path, env=folder.variables, check=True)
     assert script.rest().endswith("Result: refunded 4200 cents for A-17\n")
+    command = [crane.testing.binary(), "runs", "show", "last", "--output", "json"]
+    assert not json.loads(subprocess.check_output(command, cwd=folder.path, env=folder.variables)).get("warnings")
     model.kill()
     assert model.rest(-signal.SIGKILL).count("POST") == 3
 

@@ -2,8 +2,8 @@
 
 import base64
 import os
+import threading
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import anthropic
@@ -109,8 +109,9 @@ def past_proxy(ticket: str) -> None:
     """Three requests that go directly: to an unknown provider, to another route, and from a thread without context."""
     asker("openai", f"{os.environ['PROVIDER']}/unknown/v1")(ticket)
     error_of(lambda: openai.OpenAI().files.retrieve(ticket))
-    with ThreadPoolExecutor() as pool:
-        pool.submit(asker("openai"), ticket).result()
+    thread = threading.Thread(target=asker("openai"), args=[ticket])
+    thread.start()
+    thread.join()
 
 
 @crane.step

@@ -1,0 +1,86 @@
+"""LangChain and LangGraph."""
+
+import operator
+from typing import Annotated, TypedDict
+
+from langchain.agents import create_agent
+from langchain.tools import InjectedState, ToolRuntime, tool
+from langchain_core.messages import ToolMessage
+from langchain_core.runnables import RunnableConfig
+from langchain_openai import ChatOpenAI
+from langgraph.checkpoint.memory import InMemorySaver
+from langgraph.graph import START, StateGraph
+from langgraph.types import Command, Send, interrupt
+
+import crane
+from frameworks.apps.styles import desk
+from frameworks.apps.styles.desk import effect, question
+
+THREAD = {"configurable": {"thread_id": "chat"}}
+
+
+def converse(ticket: str, refund: object) -> list[str]:
+    graph = create_agent("openai:desk", [tool(desk.get_order), tool(refund)], checkpointer=InMemorySaver())
+    state = graph.invoke({"messages": [("user", question(ticket))]}, THREAD)
+    while "__interrupt__" in state:
+        state = graph.invoke(Command(resume=confirm(state["__interrupt__"][0].value)), THREAD)
+    return [message.text for message in state["messages"]]
+
+
+@crane.step(approve=True)
+def confirm(text: str) -> bool:
+    return bool(effect(f"confirm {text}"))
+
+
+def command(ticket: str) -> list[str]:
+    @crane.step(idempotent=False)
+    def refund(order: str, cents: int, runtime: ToolRuntime) -> Command:
+        """Pays money back."""
+        return Command(update={"messages": [ToolMessage(effect("refund"), tool_call_id=runtime.tool_call_id)]})
+
+    return converse(ticket, refund)
+
+
+def interrupted(ticket: str) -> list[str]:
+    @crane.step(idempotent=False)
+    def refund(order: str, cents: int) -> str:
+        """Pays money back."""
+        return effect("refund") if interrupt(order) else "refused"
+
+    return converse(ticket, refund)
+
+
+def injected(ticket: str) -> list[str]:
+    @crane.step(idempotent=False, approve=True)
+    def refund(order: str, cents: int, config: RunnableConfig, state: Annotated[dict, InjectedState]) -> str:
+        """Pays money back."""
+        return effect(f"refund in {config['configurable']['thread_id']} after {len(state['messages'])}")
+
+    return converse(ticket, refund)
+
+
+class Report(TypedDict):
+    parts: Annotated[list[str], operator.add]
+
+
+async def fan_out(ticket: str) -> list[str]:
+    """Branches side by side, and a node that waits for a person."""
+    model = ChatOpenAI(model="desk")
+
+    @crane.step(pure=True)
+    async def plan() -> list[Send]:
+        return [Send("write", topic) for topic in ("tea", "cups")]
+
+    async def route(_: Report) -> list[Send]:
+        return await plan()
+
+    async def write(topic: str) -> Report:
+        return {"parts": [(await model.ainvoke(f"{ticket} ABOUT<{topic}>")).text]}
+
+    async def review(report: Report) -> Report:
+        return {"parts": [await desk.publish(interrupt(" ".join(report["parts"])))]}
+
+    builder = StateGraph(Report).add_node(write).add_node(review).add_edge("write", "review")
+    graph = builder.add_conditional_edges(START, route).compile(InMemorySaver())
+    state = await graph.ainvoke({"parts": []}, THREAD)
+    return (await graph.ainvoke(Command(resume=state["__interrupt__"][0].value), THREAD))["parts"]

@@ -1,0 +1,47 @@
+"""The usual styles of the frameworks do the same without Crane, undisturbed, and replayed, and get no warning."""
+
+import pytest
+
+from frameworks.ways import Way
+
+EFFECTS = {
+    "clients.history": ["publish"],
+    "clients.as_completed": ["draft", "publish"],
+    "clients.pool": ["refund"],
+    "clients.azure": ["refund"],
+    "clients.with_requests": ["refund"],
+    "clients.with_aiohttp": ["read", "refund", "publish"],
+    "openai_agents.context": ["read", "refund to ada"],
+    "openai_agents.streamed": ["read", "refund to ada"],
+    "openai_agents.handoff": ["read", "hand off", "refund to ada"],
+    "openai_agents.session": ["read", "refund", "publish"],
+    "openai_agents.parallel": ["read", "read", "publish"],
+    "openai_agents.history": ["refund"],
+    "openai_agents.values": ["refund"],
+    "pydantic_agent.dependencies": ["read", "refund of 4200"],
+    "pydantic_agent.model_retry": ["read", "refund"],
+    "pydantic_agent.history": ["read", "refund", "publish"],
+    "langgraph_agent.command": ["read", "refund"],
+    "langgraph_agent.interrupted": ["read", "confirm A-17", "refund"],
+    "langgraph_agent.injected": ["read", "refund in chat after 4"],
+    "langgraph_agent.fan_out": ["publish"],
+}
+
+
+@pytest.mark.parametrize("name", EFFECTS)
+def test_does_same_as_without_crane(way: Way, name: str):
+    way.check(name, EFFECTS[name])
+
+
+def test_result_that_does_not_fit_its_annotation_reaches_model(way: Way):
+    way.check("openai_agents.wrong_annotation", ["refund"], warns="changed_value")
+
+
+def test_run_has_one_trace_with_each_span_once(way: Way):
+    turns = ["response", "read", "function", "", "response", "refund", "function", "", "response", ""]
+    way.check("openai_agents.traced", ["begin", *turns, "agent", "", "end"])
+
+
+@pytest.mark.parametrize("name", ["clients.pool", "clients.azure", "clients.with_requests", "clients.with_aiohttp"])
+def test_budget_stops_first_request(way: Way, name: str):
+    way.check_budget(name)
