@@ -174,7 +174,7 @@ export class Arrivals {
     return undefined
   }
 
-  /** How much longer the next note may hold the scope up. Nothing if it does not. `holdsEnd` is whether an end waits. */
+  /** How much longer the next note may hold the scope up, if it does. `holdsEnd` is whether an end waits. */
   patienceMs(holdsEnd: boolean): number | undefined {
     const { record, traffic, unsent } = this.scope.pass
     const next = this.#noted.at(-1)

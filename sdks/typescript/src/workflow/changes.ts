@@ -32,14 +32,15 @@ export class Watch {
 
   /** Nothing if no argument can change. */
   static of({ own, contexts }: Arguments, ignore: Ignored[] = []): Watch | undefined {
-    let roots: Map<string, object> | undefined
-    for (const [index, value] of own) {
-      if (typeof value === 'object' && value !== null) (roots ??= new Map()).set(`args[${index}]`, value)
+    if (!contexts.length && !own.some(isMutable)) return undefined
+    const roots = new Map<string, object>()
+    for (const argument of own) {
+      if (isMutable(argument)) roots.set(`args[${argument.index}]`, argument.value as object)
     }
     for (const [name, state] of contexts.flatMap(stateOf)) {
-      if (!ignore.includes(name) && !roots?.has(name)) (roots ??= new Map()).set(name, state)
+      if (!ignore.includes(name) && !roots.has(name)) roots.set(name, state)
     }
-    return roots && new Watch(roots, ignore)
+    return new Watch(roots, ignore)
   }
 
   /** Takes the snapshot before the body first runs here, and goes on from where a failed attempt has ended. */
@@ -146,6 +147,10 @@ export class Watch {
   #warn(call: Call, text: string): void {
     warn(call.scope, 'unrecorded_change', `${nameOf(call.request)} ${text}`, call.step)
   }
+}
+
+function isMutable({ value }: { value: unknown }): boolean {
+  return typeof value === 'object' && value !== null
 }
 
 function general({ at }: Change): string {

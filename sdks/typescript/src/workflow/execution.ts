@@ -105,7 +105,7 @@ export class Execution implements Sender {
     const entry = this.#entry!
     this.#entry = undefined
     if (answer.unrecorded_tools) this.host.logUnrecorded(this.#pass, answer.unrecorded_tools)
-    for (const warning of answer.warnings ?? []) this.host.shown.log(this.task.run_id, warning)
+    answer.warnings?.forEach((warning) => this.host.shown.log(this.task.run_id, warning))
     if (this.isOver) return
     if (answer.status === 'over') return this.#end(answer.reason ?? 'ended')
     if (answer.status === 'replay') return this.#restart(true)
@@ -256,7 +256,7 @@ export class Execution implements Sender {
       if (bodies.hasAtMostOnce(exit.stuck)) return
       return exit.how === 'suspend' ? this.#suspend() : this.stop('suspended', true)
     }
-    const heldMs = this.#pass.tend()
+    const heldMs = this.#pass.arrivals.size ? this.#pass.tend() : undefined
     if (heldMs !== undefined) return this.#wakeIn(heldMs)
     if (this.host.isDraining && activity !== 'steps') {
       const onlyWaits = activity !== 'none' && !unsent.size && !record.unreached.size && !traffic?.hasWithheld
@@ -356,7 +356,7 @@ export class Execution implements Sender {
       // The step has had its effect, and must not fail for its changes.
       const json = piece.json.replace(`,"changes":${piece.changes}`, '')
       pass.outbox.unshift({ ...piece, json, changes: undefined })
-      const problem = `a step makes changes to its arguments that a replay will lack, since they cannot be sent (${reason})`
+      const problem = `a step makes changes that a replay will lack, since they cannot be sent (${reason})`
       warn(pass.root, 'unrecorded_change', `${problem}; let it return the new values`)
     } else if (piece.list === 'end' && 'output' in pass.outcome!) {
       pass.outcome = { failure: invalid(`cannot send it: ${reason}`, false) }

@@ -33,7 +33,7 @@ export function identityOf(input: unknown, defaults: Map<string, string>): strin
 /** The arguments of a step, by what they are to the record. */
 export interface Arguments {
   /** Those that are recorded, with their positions. */
-  own: [index: number, value: unknown][]
+  own: { index: number; value: unknown }[]
   /** Those that a framework has supplied. */
   contexts: unknown[]
   /** The id of the model's call, if one of those has it. */
@@ -54,11 +54,13 @@ export function sortArguments(
     sorted.contexts = all.filter((_, index) => index && !ignore.includes(index))
     all = [all[0], { toolCallId: callId }]
   }
-  for (const [index, value] of (isFromMap(fn, all) ? all.slice(0, fn.length || 1) : all).entries()) {
+  const count = isFromMap(fn, all) ? fn.length || 1 : all.length
+  for (let index = 0; index < count; index++) {
     if (ignore.includes(index)) continue
+    const value = all[index]
     const context = index && (hasToolCallId(value) || (!isOld && isSupplied(value) && !hasJson(value)))
     if (!context) {
-      sorted.own.push([index, value])
+      sorted.own.push({ index, value })
       continue
     }
     sorted.contexts.push(value)
@@ -74,7 +76,7 @@ export function inputOf(
   ignore: Ignored[] | undefined,
   isStable: (callId: string) => boolean,
 ): Record<string, unknown> {
-  const args = own.map(([, value]) => (ignore?.length && isLiteral(value) ? without(value, ignore) : value))
+  const args = own.map(({ value }) => (ignore?.length && isLiteral(value) ? without(value, ignore) : value))
   while (args.length && args.at(-1) === undefined) args.pop()
   const [first] = args
   const input = args.length === 1 && isLiteral(first) ? first : args.length ? { args } : {}

@@ -223,6 +223,10 @@ export class Pass {
       this.#settle(call)
       return true
     }
+    return this.arrivals.size > 0 && this.#deliver()
+  }
+
+  #deliver(): boolean {
     for (const arrivals of this.arrivals) {
       const arrival = arrivals.take()
       arrival?.deliver()

@@ -27,8 +27,9 @@ export class Recording {
   hasNotes = false
   /** The calls that were running when another one recorded changes of the same objects. */
   overlapped: Set<string> | undefined
-  /** How many calls of the function itself were recorded under the first rules, and how many it has made in this pass. */
+  /** How many calls of the function itself were recorded under the first rules. */
   older = 0
+  /** How many calls the function itself has made in this pass. */
   made = 0
   readonly #items = new Map<string, Item>()
   readonly #children = new Map<string, string[]>()

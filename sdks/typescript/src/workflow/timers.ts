@@ -119,7 +119,7 @@ export function dropTimers(pass: Pass): void {
   }
 }
 
-/** Sets the hooks. That cannot wait for a worker, since programs keep these functions, as in `promisify(setTimeout)`. */
+/** Sets the hooks. That cannot wait for a worker, since programs keep the functions, as `promisify` does. */
 export function watchTimers(): void {
   for (const [name, repeats] of [
     ['setTimeout', false],
