@@ -46,10 +46,8 @@ class Endpoint:
         self.host = parts.hostname
         self.port = parts.port or (443 if self.tls else 80)
         self._base = parts.path + "/api/v1"
-        headers = {"Host": parts.netloc, "User-Agent": "crane-python"}
-        if self.token:
-            headers["Authorization"] = f"Bearer {self.token}"
-        self._headers = _header_lines(headers)
+        self._headers = _header_lines({"Host": parts.netloc, "User-Agent": "crane-python"})
+        self._authorization = _header_lines({"Authorization": f"Bearer {self.token}"} if self.token else {})
         self.proxy = proxy
         self.first_hop = (proxy.host, proxy.port) if proxy else (self.host, self.port)
         self.route = f"{self.url} through the proxy {proxy.address}" if proxy else self.url
@@ -66,7 +64,9 @@ class Endpoint:
     def head(self, method: str, path: str, length: int, headers: Mapping[str, str]) -> bytes:
         """Returns the bytes before a body of this length."""
         headers = {"Content-Type": "application/json", **headers}
-        lines = f"{self._headers}{_header_lines(headers)}Content-Length: {length}\r\n"
+        # The model proxy needs no token, and may pass that header on to a provider.
+        own = "" if path.startswith("/proxy/") else self._authorization
+        lines = f"{self._headers}{own}{_header_lines(headers)}Content-Length: {length}\r\n"
         return f"{method} {self._base}{path} HTTP/1.1\r\n{lines}\r\n".encode()
 
     def refusal(self, status: int, body: bytes, retry_after: str = "") -> ApiError:

@@ -200,7 +200,7 @@ class Host:
     def log_unrecorded(self, attempt: Attempt, names: list[str]) -> None:
         """Warns of each tool and each provider once for a workflow."""
         workflow = attempt.task["tool"]
-        for name in names:
+        for name in () if "unrecorded_tools" in attempt.definition.quiet else names:
             if (workflow, name) not in self._unrecorded and len(self._unrecorded) < _MOST_UNRECORDED:
                 self._unrecorded.add((workflow, name))
                 problem = (
