@@ -165,6 +165,24 @@ def test_overlapping_steps_warn_only_if_both_change_a_list(way: Way, writers: st
     way.check(program, list(writers), warns=warns)
 
 
+def test_overlapping_steps_may_each_change_their_own_copy(way: Way):
+    async def program(_: object):
+        both, shared = asyncio.Event(), ["file"]
+
+        @crane.step
+        async def delegate(state: dict[str, object], text: str) -> None:
+            state["task"] = text
+            if text == "b":
+                both.set()
+            await both.wait()
+
+        states: list[dict[str, object]] = [{"files": shared}, {"files": shared}]
+        await asyncio.gather(*map(delegate, states, "ab"))
+        return [state["task"] for state in states]
+
+    way.check(program, ["a", "b"])
+
+
 customer = contextvars.ContextVar("customer", default="nobody")
 
 

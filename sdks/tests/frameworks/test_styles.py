@@ -15,12 +15,15 @@ EFFECTS = {
     "openai_agents.streamed": ["read", "refund to ada"],
     "openai_agents.handoff": ["read", "hand off", "refund to ada"],
     "openai_agents.session": ["read", "refund", "publish"],
+    "openai_agents.session_in_memory": ["publish"],
     "openai_agents.parallel": ["read", "read", "publish"],
     "openai_agents.history": ["refund"],
     "openai_agents.values": ["refund"],
     "pydantic_agent.dependencies": ["read", "refund of 4200"],
     "pydantic_agent.model_retry": ["read", "refund"],
     "pydantic_agent.history": ["read", "refund", "publish"],
+    "pydantic_agent.delegation": ["read", "refund"],
+    "langgraph_agent.store": ["publish"],
     "langgraph_agent.command": ["read", "refund"],
     "langgraph_agent.interrupted": ["read", "confirm A-17", "refund"],
     "langgraph_agent.injected": ["read", "refund in chat after 4"],
@@ -35,6 +38,14 @@ def test_does_same_as_without_crane(way: Way, name: str):
 
 def test_result_that_does_not_fit_its_annotation_reaches_model(way: Way):
     way.check("openai_agents.wrong_annotation", ["refund"], warns="changed_value")
+
+
+def test_step_that_writes_to_a_store_of_its_attempt_gives_a_warning(way: Way):
+    way.check("langgraph_agent.own_store", ["publish"], warns="unrecorded_change")
+
+
+def test_checkpointer_that_outlives_the_workflow_gives_a_warning(way: Way):
+    way.check("langgraph_agent.lasting_saver", ["publish"], warns="unrecorded_io")
 
 
 def test_run_has_one_trace_with_each_span_once(way: Way):

@@ -85,5 +85,7 @@ def test_sends_files_and_settings_in_types_of_official_sdk(sent: Bodies, wire: s
     ],
 )
 def test_check_finds_wrong_part_or_setting(sent: Bodies, wire: str, right: str, wrong: str, member: str):
-    text = next(text for text in map(json.dumps, sent[wire]) if right in text)
+    # The requests arrive in any order, and one with a temperature may have that as a further fault.
+    texts = [text for text in map(json.dumps, sent[wire]) if right in text]
+    text = min(texts, key=lambda text: '"temperature"' in text)
     assert faults(wire, json.loads(text.replace(right, wrong))) == [member]

@@ -5,6 +5,7 @@
     escapes     warns of requests that nothing records
     relay       carries one request to the node and its answer back, across failures of the node
     mcp         each `call_tool` of the MCP client as a step
+    memories    warns of LangGraph's stores that a replay finds in another state
     traces      keeps replays out of a framework's traces
 
 `_workflows.traffic` has the state that the requests of one attempt share.
@@ -18,7 +19,7 @@ from .._workflows import threads
 from .._workflows.context import running_scope
 from .._workflows.scope import Abandoned
 from .._workflows.traffic import Traffic
-from . import aiohttp_client, clients, escapes, imports, mcp, routes, traces
+from . import aiohttp_client, clients, escapes, imports, mcp, memories, routes, traces
 
 _ROOTS = {"openai": "/openai/v1", "openai-responses": "/openai/v1", "anthropic": "/anthropic", "gemini": "/gemini"}
 _PLACEHOLDER = "crane-adds-the-key"
@@ -48,6 +49,9 @@ def watch() -> None:
             "httpx": clients.patch_httpx,
             "httpx2": clients.patch_httpx,
             "aiohttp": aiohttp_client.patch,
+            "langgraph.store.memory": memories.patch_store,
+            "langgraph.checkpoint.memory": memories.patch_saver,
+            "langgraph.pregel": memories.patch_graph,
             "requests": clients.patch_requests,
             "dspy._vendor.lm15.transports._sync": clients.patch_dspy,
             "dspy._vendor.lm15.transports._async": clients.patch_dspy,

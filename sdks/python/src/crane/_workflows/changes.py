@@ -33,7 +33,8 @@ class Watch:
         self._seen: dict[int, object] = {}
         self._beside: dict[Call, None] = {}
         """The calls that have run at the same time, with some of the same objects."""
-        self._last: list[Change] = []
+        self._last: dict[tuple[int, bytes], Change] = {}
+        """Its latest changes, by the container and the place."""
 
     @staticmethod
     def of(call: Call, given: Mapping[str, Any], parameters: Parameters) -> "Watch | None":
@@ -75,7 +76,10 @@ class Watch:
             comparison.lost.append(f"its changes cannot be read ({type(error).__name__})")
         for reason in list(dict.fromkeys(comparison.lost))[:4]:
             self._warn(call, f"makes a change that a replay will lack: {reason}; return it, or list it in `ignore`")
-        self._last = changes = comparison.changes
+        changes = comparison.changes
+        # The counts of a framework's usage only add up.
+        own = [one for one in changes if one["at"][1:2] != ["usage"]] if self._beside else ()
+        self._last = {(comparison.holders[one["path"]], _place(one)): one for one in own}
         if changes and not scope.attempt.has_rules:
             self._warn(call, f"changes {changes[0]['path']}, which this node cannot record; upgrade the node")
         elif changes:
@@ -129,10 +133,9 @@ class Watch:
 
     def _check_overlaps(self, call: Call) -> None:
         """Each sees the changes of the other too, so only a different end shows that both have made some."""
-        own = {_place(change): change for change in self._last}
         for other in self._beside:
-            for theirs in other.watch._last if other.watch else ():
-                mine = own.get(_place(theirs))
+            for place, theirs in other.watch._last.items() if other.watch else ():
+                mine = self._last.get(place)
                 if mine and any(mine.get(part) != theirs.get(part) for part in ("set", "items", "add", "remove")):
                     self._warn(
                         call,

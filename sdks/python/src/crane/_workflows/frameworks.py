@@ -29,10 +29,11 @@ _PACKAGES = (
 )
 _STATE = ("context", "deps", "state", "actions")
 _CONTEXTS = {"agents.run_context.RunContextWrapper", "langgraph.runtime.Runtime"}
+_PYDANTIC_CONTEXT = "pydantic_ai._run_context.RunContext"
 _LLAMA_CONTEXT = "workflows.context.context.Context"
 # The agents of LlamaIndex keep these beside the user's state.
 _LLAMA_KEYS = {"memory", "scratchpad", "current_reasoning"}
-_VALUE_CLASSES = {"langgraph.types.Send"}
+_VALUE_CLASSES = {"langgraph.types.Send", "langgraph.store.base.Item", "langgraph.store.base.SearchItem"}
 _SIGNALS = {"langgraph.errors.GraphBubbleUp"} | {
     f"pydantic_ai.exceptions.{name}" for name in ("ModelRetry", "ApprovalRequired", "CallDeferred")
 }
@@ -145,7 +146,8 @@ def state_of(context: Any) -> Iterator[tuple[str, object]]:
     if _LLAMA_CONTEXT in _classes(context):
         yield "store", _LlamaStore(context.store)
         return
-    for name in _STATE:
+    # Pydantic AI holds this against its limits, and a tool may lend it to another agent.
+    for name in (*_STATE, "usage") if _PYDANTIC_CONTEXT in _classes(context) else _STATE:
         state: Any = getattr(context, name, None)
         if hasattr(state, "has_delta"):
             yield name, _AdkState(state)

@@ -59,6 +59,9 @@ class Comparison:
     def __init__(self, roots: Mapping[Keys, Any], seen: Mapping[int, object], ignored: Collection[str]) -> None:
         self.changes: list[Change] = []
         self.lost: list[str] = []
+        self.holders: dict[str, int] = {}
+        """For the path of each change, the id of the container that has changed."""
+        self._holder = 0
         self._roots = roots
         self._seen = seen
         self._ignored = ignored
@@ -109,6 +112,7 @@ class Comparison:
         if not isinstance(shot, Shot) or id(shot) in self._looked:
             return
         self._looked.add(id(shot))
+        outer, self._holder = self._holder, id(shot.value.holder if isinstance(shot.value, Keyed) else shot.value)
         try:
             if isinstance(shot.inside, dict):
                 self._look_at_members(shot.value, shot.inside, at)
@@ -119,6 +123,7 @@ class Comparison:
                 self._add(at, {"add": self.pack(gained, at), "discard": self.pack(dropped, at)})
         except Unpackable as error:
             self.lost.append(f"{error}, which cannot be stored")
+        self._holder = outer
 
     def _look_at_members(self, holder: object, before: dict[Any, Any], at: Keys) -> None:
         now = _members(holder) or {}
@@ -178,6 +183,7 @@ class Comparison:
     def _add(self, at: Keys, change: Change, values: Iterable[tuple[Keys, object]] = ()) -> None:
         same = [[pack(list(place[len(at) :]), ()), *origin] for one in values for place, origin in self._same(*one)]
         self.changes.append({"path": dotted(_path(at)), "at": pack(list(at), _path(at)), **change})
+        self.holders[self.changes[-1]["path"]] = self._holder
         if same:
             self.changes[-1]["same"] = same
 

@@ -30,11 +30,22 @@ def recorded(store: T, *, reads: Collection[str] = (), writes: Collection[str] =
         raise TypeError(f'invalid methods of the {kind}; pass lists of names, such as reads=["get"]')
     if missing := [name for name in (*reads, *writes) if not callable(getattr(store, name, None))]:
         raise TypeError(f'the {kind} has no method "{missing[0]}" to record; check the lists `reads` and `writes`')
-    if not hasattr(store, "__dict__"):
-        raise TypeError(f"the methods of a {kind} cannot be replaced; call them in a function with @crane.step")
-    for name in (*reads, *writes):
-        if not hasattr(method := getattr(store, name), _MARK):
-            vars(store)[name] = _as_step(store, name, method, is_pure=name not in writes)
+    # Such a session ends with the attempt, so a replay has to fill it again.
+    if current.get() and getattr(store, "db_path", None) == ":memory:":
+        return store
+    plain = {name: method for name in (*reads, *writes) if not hasattr(method := getattr(store, name), _MARK)}
+    steps = {name: _as_step(store, name, method, is_pure=name not in writes) for name, method in plain.items()}
+    if hasattr(store, "__dict__"):
+        vars(store).update(steps)
+    elif steps:
+        # An object with slots takes new methods only from a class of its own.
+        members = {"__slots__": (), "__module__": type(store).__module__}
+        try:
+            store.__class__ = type(
+                kind, (type(store),), members | {name: staticmethod(one) for name, one in steps.items()}
+            )  # pyright: ignore
+        except TypeError:
+            raise TypeError(f"the methods of a {kind} cannot be replaced; call them in a step") from None
     return store
 
 

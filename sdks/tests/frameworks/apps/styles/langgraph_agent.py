@@ -10,6 +10,8 @@ from langchain_core.runnables import RunnableConfig
 from langchain_openai import ChatOpenAI
 from langgraph.checkpoint.memory import InMemorySaver
 from langgraph.graph import START, StateGraph
+from langgraph.store.base import BaseStore
+from langgraph.store.memory import InMemoryStore
 from langgraph.types import Command, Send, interrupt
 
 import crane
@@ -84,3 +86,32 @@ async def fan_out(ticket: str) -> list[str]:
     graph = builder.add_conditional_edges(START, route).compile(InMemorySaver())
     state = await graph.ainvoke({"parts": []}, THREAD)
     return (await graph.ainvoke(Command(resume=state["__interrupt__"][0].value), THREAD))["parts"]
+
+
+@crane.step
+async def remember(store: BaseStore, ticket: str) -> None:
+    await store.aput((ticket,), "name", {"text": "Ada"})
+
+
+MEMORY = crane.recorded(InMemoryStore(), reads=["asearch"])
+
+
+async def store(ticket: str) -> list[object]:
+    before = await MEMORY.asearch((ticket,))
+    await remember(MEMORY, ticket)
+    await desk.publish("memory")
+    return [len(before), [item.value for item in await MEMORY.asearch((ticket,))]]
+
+
+async def own_store(ticket: str) -> None:
+    await remember(InMemoryStore(), ticket)
+    await desk.publish("memory")
+
+
+SAVER = InMemorySaver()
+
+
+async def lasting_saver(ticket: str) -> None:
+    graph = StateGraph(Report).add_node("note", lambda _: {"parts": ["noted"]}).add_edge(START, "note").compile(SAVER)
+    await graph.ainvoke({"parts": []}, {"configurable": {"thread_id": ticket}})
+    await desk.publish("graph")

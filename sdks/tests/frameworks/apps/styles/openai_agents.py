@@ -136,3 +136,10 @@ async def traced(ticket: str) -> str:
     answer = await ask(ticket, get_order, refund)
     agents.set_tracing_disabled(True)
     return answer
+
+
+async def session_in_memory(ticket: str) -> int:
+    chat = crane.recorded(agents.SQLiteSession(ticket))
+    await chat.add_items([{"role": "user", "content": "Hello"}])
+    await publish("chat")
+    return len(await chat.get_items())

@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass, field
 
-from pydantic_ai import Agent, ModelRetry, RunContext, ToolReturn
+from pydantic_ai import Agent, ModelRetry, RunContext, RunUsage, ToolReturn
 from pydantic_ai.messages import ModelMessage
 
 import crane
@@ -53,3 +53,18 @@ async def history(ticket: str) -> str:
 
     result = await Agent(MODEL, tools=[desk.refund]).run("Go on.", message_history=await first_chat())
     return await publish(result.output)
+
+
+async def delegation(ticket: str) -> int:
+    """A tool lends its usage to another agent, which the limits of the first one count."""
+    agent = Agent(MODEL, tools=[desk.refund])
+
+    @agent.tool
+    @crane.step(pure=True)
+    async def get_order(context: RunContext[None], order: str) -> str:
+        await Agent(MODEL).run(f"{ticket} ABOUT<{order}>", usage=context.usage)
+        return effect("read")
+
+    usage = RunUsage()
+    await agent.run(question(ticket), usage=usage)
+    return usage.requests
