@@ -27,7 +27,7 @@ use crane_core::Limits;
 use crane_core::event::{Accepted, Labels};
 use crane_core::tenant::{Priority, Share, Tenant};
 
-use crate::caps::{CapBlocked, CapPermit, CapWaker, Caps};
+use crate::caps::{CapBlocked, CapPermit, CapWaker, Caps, Place};
 use crate::clock::Clock;
 use crate::tenants::Tenants;
 pub(crate) use load::Loads;
@@ -96,6 +96,34 @@ impl Admission {
     /// Counts a call that is in progress already against its caps.
     pub(crate) fn adopt_caps(&self, request: Request<'_>) -> Option<CapPermit> {
         self.caps.adopt(request.resource(), &request.share.tenant)
+    }
+
+    /// Takes the places of a step of a workflow, which it may lend to its own calls.
+    pub(crate) fn take_place(
+        &self,
+        request: Request<'_>,
+        waker: &CapWaker,
+    ) -> Result<Option<Arc<Place>>, CapBlocked> {
+        (self.caps).take_place(request.resource(), request.share, waker)
+    }
+
+    /// Lets such a call start in the places of the steps around it, if they can spare any.
+    pub(crate) fn borrow_place(
+        &self,
+        request: Request<'_>,
+        lenders: &[Arc<Place>],
+        waker: &CapWaker,
+    ) -> Option<Arc<Place>> {
+        (self.caps).borrow_place(request.resource(), request.share, lenders, waker)
+    }
+
+    /// Counts a step that is in progress already.
+    pub(crate) fn adopt_place(
+        &self,
+        request: Request<'_>,
+        lenders: &[Arc<Place>],
+    ) -> Option<Arc<Place>> {
+        (self.caps).adopt_place(request.resource(), &request.share.tenant, lenders)
     }
 
     /// The cap for which such calls wait at the moment, if any.

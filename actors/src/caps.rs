@@ -9,6 +9,7 @@
 //! Nothing is called while the lock is held, so permits may be taken and dropped under any other lock.
 
 mod link;
+mod loan;
 mod permit;
 mod state;
 #[cfg(test)]
@@ -30,6 +31,7 @@ use crate::background::background;
 use crate::clock::Clock;
 use crate::shared_rows::SharedRows;
 use crate::term::ShardTerm;
+pub(crate) use loan::Place;
 pub(crate) use permit::CapPermit;
 pub(crate) use state::CapWaker;
 use state::State;
@@ -170,16 +172,18 @@ impl Caps {
         waker: &CapWaker,
     ) -> Result<Option<CapPermit>, CapBlocked> {
         match self.applies(resource) {
-            true => self.take_or_ask(resource, share, tokens, waker),
+            true => self.take_or_ask(resource, share, tokens, &[], waker),
             false => Ok(None),
         }
     }
 
+    /// `lent` are the caps under which the call needs no place.
     fn take_or_ask(
         &self,
         resource: Resource<'_>,
         share: &Share,
         tokens: u64,
+        lent: &[Arc<str>],
         waker: &CapWaker,
     ) -> Result<Option<CapPermit>, CapBlocked> {
         let weight = (self.0.weights.get()).map_or(1, |weights| weights(&share.tenant));
@@ -187,6 +191,7 @@ impl Caps {
         let Some(subject) = state.subject(resource, &share.tenant) else {
             return Ok(None);
         };
+        let subject = state.holder.borrowing(subject, lent);
         let counts_tokens = state.limits_tokens(&subject);
         let demand = Demand {
             tokens: if counts_tokens { tokens } else { 0 },
@@ -229,11 +234,21 @@ impl Caps {
 
     /// Counts the place of a call that runs already, even above a limit. It uses no rate.
     pub(crate) fn adopt(&self, resource: Resource<'_>, tenant: &Tenant) -> Option<CapPermit> {
+        self.count_running(resource, tenant, &[])
+    }
+
+    fn count_running(
+        &self,
+        resource: Resource<'_>,
+        tenant: &Tenant,
+        lent: &[Arc<str>],
+    ) -> Option<CapPermit> {
         if !self.applies(resource) {
             return None;
         }
         let (mut state, _) = self.lock();
         let subject = state.subject(resource, tenant)?;
+        let subject = state.holder.borrowing(subject, lent);
         let taken = state.holder.adopt(&subject);
         self.0.has_work.notify_one();
         Some(CapPermit::new(self.0.clone(), taken, 0))

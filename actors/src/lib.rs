@@ -83,6 +83,7 @@ mod step;
 mod supervisor;
 pub mod tenants;
 mod term;
+mod viewer;
 mod waiting;
 
 pub use runtime::{Leased, Options, Owning, Restore, Runtime};

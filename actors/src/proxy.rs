@@ -11,11 +11,13 @@
 //!
 //! Architecture Invariant: no reader gets the end of a response before the end of its step is durable.
 
+pub(crate) mod caller;
 pub(crate) mod calls;
 mod choice;
 mod hiding;
 mod live;
 mod messages;
+mod order;
 mod port;
 mod readers;
 pub(crate) mod relay;
@@ -33,6 +35,8 @@ pub use port::{Fragment, Headers, ParsedRequest, Piece, ProxyRequest, ProxyRespo
 pub(crate) struct Proxy {
     pub(crate) wires: Option<Arc<dyn Wires>>,
     readers: Arc<readers::RemoteReaders>,
+    arrivals: Arc<order::Arrivals>,
+    replaced_keys: caller::ReplacedKeys,
     /// Counts the requests that were sent to runs.
     tickets: AtomicU64,
     /// Each request that is at its provider holds a clone.
@@ -44,6 +48,8 @@ impl Proxy {
         Self {
             wires,
             readers: readers::RemoteReaders::new(),
+            arrivals: Arc::default(),
+            replaced_keys: caller::ReplacedKeys::default(),
             tickets: AtomicU64::new(0),
             relays: Arc::default(),
         }

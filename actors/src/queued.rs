@@ -10,6 +10,7 @@ use tokio::sync::oneshot;
 use crate::error::ChangeError;
 use crate::proxy::calls::{Asking, Decided};
 use crate::submit::SubmitError;
+use crate::viewer::Viewer;
 use crate::workers::queues::text::TextPlace;
 use crate::workers::token::TaskId;
 
@@ -43,7 +44,7 @@ pub(crate) enum Reply {
     /// Nobody.
     None,
     /// Somebody who asked for a change.
-    Verdict(oneshot::Sender<Result<Run, ChangeError>>),
+    Verdict(Viewer),
     /// The task queues, which need no copy of the run.
     Durable(oneshot::Sender<Result<(), ChangeError>>),
     /// Somebody who submitted the run.
@@ -64,7 +65,7 @@ impl Reply {
     /// Answers a caller that wants a change why it is not made. The caller may have gone.
     pub(crate) fn refuse(self, error: ChangeError) {
         match self {
-            Self::Verdict(sender) => drop(sender.send(Err(error))),
+            Self::Verdict(viewer) => viewer.show(Err(error)),
             Self::Durable(sender) => drop(sender.send(Err(error))),
             Self::Entry(_, sender) | Self::Answer(_, sender, _) => {
                 drop(sender.send(Answer::later()))

@@ -57,6 +57,7 @@ use crate::step::{self, StepWorker};
 use crate::term::ShardTerm;
 use crate::tool::Audience;
 use crate::tools::registry::KnownTools;
+use crate::viewer::{Listing, Viewer};
 use pending_ack::PendingAck;
 
 /// The actor that carries out one run.
@@ -97,7 +98,7 @@ pub(crate) enum RunMsg {
     /// The run has had its large values in memory for another while.
     MemoryTurn,
     /// Tell how the run stands, once that is durable.
-    Describe(oneshot::Sender<Run>),
+    Describe(Viewer),
     /// Panic, for tests of supervision.
     #[cfg(test)]
     Panic,
@@ -174,7 +175,9 @@ pub(crate) struct RunState {
     planning: Option<oneshot::Sender<()>>,
     /// A step actor without an attempt, for the next one.
     spare: Option<StepWorker>,
-    describers: Vec<oneshot::Sender<Run>>,
+    describers: Vec<Viewer>,
+    /// Set once the run is so long that readers come here.
+    listing: Option<Box<Listing>>,
     watcher: Option<oneshot::Sender<Run>>,
     /// Set once the actor was asked to stop or its run has ended.
     stopping: bool,
@@ -296,6 +299,7 @@ impl Actor for RunActor {
             steps: BTreeMap::new(),
             spare: None,
             describers: Vec::new(),
+            listing: None,
             watcher: args.watcher,
             stopping: false,
             ending: Ending::default(),

@@ -206,11 +206,20 @@ impl Runtime {
     /// # Errors
     /// When the store fails.
     pub async fn load(&self, id: RunId) -> Result<Option<Run>, ReadError> {
-        let Some(run) = self.services.load(id).await? else {
+        let Some(run) = self.folded(id).await? else {
             return Ok(None);
         };
         let run = Box::pin(self.with_check(run)).await;
         Ok(Some(self.with_waiting_calls(run)))
+    }
+
+    /// What `show` makes of a long run that has an actor here, without a copy of it.
+    async fn view_long_run<T: Send + 'static>(
+        &self,
+        id: RunId,
+        show: impl FnOnce(&Run) -> T + Send + Sync + 'static,
+    ) -> Option<T> {
+        Box::pin(self.services.long_runs.find(id)?.view(show)).await
     }
 
     /// Reads the inputs and outputs of runs that are stored apart; a loaded run has references in their places.

@@ -43,6 +43,7 @@ use crate::tenants::Tenants;
 use crate::term::{ShardTerm, ShardTerms};
 use crate::texts::Texts;
 use crate::tools::{Registry, ToolSet};
+use crate::viewer::LongRuns;
 use crate::workers::queues::SharedQueues;
 
 /// Everything that the actors of a node share.
@@ -85,6 +86,7 @@ pub(crate) struct Services {
     /// Tasks for workers, and their sessions.
     pub(crate) tasks: SharedQueues,
     pub(crate) proxy: Proxy,
+    pub(crate) long_runs: Arc<LongRuns>,
     /// Decides whether runs and calls may start.
     pub(crate) admission: Admission,
     /// Runs that wait for concurrency keys.
@@ -159,6 +161,7 @@ impl Services {
             metrics: RuntimeMetrics::new(),
             sleeping: SleepingCalls::default(),
             proxy: Proxy::new(options.models.wires),
+            long_runs: Arc::default(),
             queues: LocalQueues::default(),
             schedules_changed: Notify::new(),
             terms: ShardTerms::default(),

@@ -15,6 +15,7 @@ use crate::mailbox::Mailbox;
 use crate::queued::Queued;
 use crate::submit::Submit;
 use crate::supervision::ShardCounts;
+use crate::viewer::Viewer;
 
 /// The shards of a node; a restarted one takes the place of the old.
 #[derive(Debug)]
@@ -100,7 +101,7 @@ pub(crate) enum ShardMsg {
     /// Something for a run that exists.
     Deliver(RunId, Queued),
     /// Answer with the run as it is; dropped when it has no actor.
-    Describe(RunId, oneshot::Sender<Run>),
+    Describe(RunId, Viewer),
     /// Take up an unfinished run.
     Resume(RunId),
     /// What the node owns has changed, or may have.

@@ -23,6 +23,7 @@ mod standbys;
 mod text;
 mod tls;
 mod traces;
+mod warnings;
 mod workers;
 
 use std::fs::File;

@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use crane_core::cap::Taken;
 
@@ -17,7 +17,7 @@ pub(crate) struct CapPermit {
     taken: Taken,
     /// The tokens that it is settled with: the estimate, until it is told better.
     tokens: AtomicU64,
-    is_handed_over: bool,
+    is_handed_over: AtomicBool,
 }
 
 impl CapPermit {
@@ -26,7 +26,7 @@ impl CapPermit {
             caps: Caps(caps),
             taken,
             tokens: AtomicU64::new(estimate.min(NOT_MADE - 1)),
-            is_handed_over: false,
+            is_handed_over: AtomicBool::new(false),
         }
     }
 
@@ -37,8 +37,8 @@ impl CapPermit {
     }
 
     /// The call goes on under the next owner of its run. Its place stays counted until that has adopted it.
-    pub(crate) fn hand_over(mut self) {
-        self.is_handed_over = true;
+    pub(crate) fn hand_over(&self) {
+        self.is_handed_over.store(true, Ordering::Relaxed);
     }
 }
 
@@ -46,7 +46,7 @@ impl Drop for CapPermit {
     fn drop(&mut self) {
         let tokens = Some(*self.tokens.get_mut()).filter(|tokens| *tokens != NOT_MADE);
         let (mut state, now) = self.caps.lock();
-        match self.is_handed_over {
+        match *self.is_handed_over.get_mut() {
             true => state.holder.hand_over(self.taken, now),
             false => state.holder.release(self.taken, tokens),
         }

@@ -106,7 +106,7 @@ async fn admit_and_send(
         reservation.spend();
         let lessons = entry.model.lessons();
         let result = send(services, &entry, call, &how, &credentials, on_text).await;
-        let last = report(permit, call, &result);
+        let last = report(permit, call, &result, false);
         reservation.settle(Some(&result)).await;
         took += last;
         let is_refused = result
@@ -124,11 +124,13 @@ async fn admit_and_send(
     }
 }
 
-/// Reports to the gate how a request has ended. Returns its time.
+/// Reports to the gate how a request has ended. Returns its time. A failure that `is_personal` says nothing about the
+/// next call.
 pub(super) fn report(
     permit: CallPermit,
     call: &ModelCall,
     result: &Result<Completion, ModelFailure>,
+    is_personal: bool,
 ) -> Duration {
     let used = match result {
         Ok(completion) => completion.usage.unwrap_or(call.estimate),
@@ -138,6 +140,7 @@ pub(super) fn report(
     permit.used(Some(used.total()));
     permit.finish(match result {
         Ok(_) => CallOutcome::Success.into(),
+        Err(_) if is_personal => CallOutcome::Ignored.into(),
         Err(failure) => verdict_of(&failure.error),
     })
 }

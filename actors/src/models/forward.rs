@@ -12,6 +12,7 @@ use tokio::time::Instant;
 
 use super::call::{Calling, admit_and_reserve, named, report};
 use super::port::OnText;
+use crate::proxy::caller::own_secrets;
 use crate::proxy::calls::ProxyWork;
 use crate::proxy::relay::{Relayed, relay};
 use crate::proxy::{Refusal, RefusalKind, ResponseHead};
@@ -84,7 +85,11 @@ async fn admit_and_relay(
         Err(failure) => failure.error = named(name, &secrets.mask_error(failure.error.clone())),
     }
     counted.end(&result, entry.settings.spec.price);
-    let took = report(permit, call, &result);
+    let is_personal = result.as_ref().is_err_and(|failure| {
+        is_about_account(head.as_ref(), &failure.error)
+            && !own_secrets(&*entry.model, &work.request.parsed.request).is_empty()
+    });
+    let took = report(permit, call, &result, is_personal);
     reservation.settle(Some(&result)).await;
     let outcome = match (head, result) {
         (None, Err(failure)) => {
@@ -101,6 +106,12 @@ async fn admit_and_relay(
         }
     };
     Ok((outcome, took))
+}
+
+/// Whether the provider refuses the key or the project of a request, and may well serve others.
+fn is_about_account(head: Option<&ResponseHead>, error: &ToolError) -> bool {
+    matches!(error.kind, ErrorKind::RateLimited | ErrorKind::OutOfMoney)
+        || head.is_some_and(|head| matches!(head.status, 401 | 403))
 }
 
 fn stored(work: &ProxyWork, head: &ResponseHead) -> StoredAnswer {

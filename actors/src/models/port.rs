@@ -33,6 +33,12 @@ pub trait Model: fmt::Debug + Send + Sync + 'static {
         0
     }
 
+    /// The headers, in lower case, whose values a caller of the model proxy passes on in place of those of the model.
+    /// [`Model::forward`] finds them among those of its request.
+    fn forward_headers(&self) -> &[String] {
+        &[]
+    }
+
     /// Sends exactly one request. The future may be dropped at any await. The caller hides secrets in the
     /// result, and shortens errors.
     fn complete<'a>(

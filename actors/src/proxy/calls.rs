@@ -11,6 +11,7 @@ use tokio::sync::oneshot;
 
 use super::live::LiveResponse;
 use super::messages::RefusalKind;
+use super::order::Arrival;
 use super::port::{ParsedRequest, Wires};
 use crate::memory::Charge;
 
@@ -27,6 +28,7 @@ pub(crate) struct HeldRequest {
 pub(crate) struct Asking {
     pub(crate) ticket: u64,
     pub(super) request: Arc<HeldRequest>,
+    pub(super) arrival: Arrival,
     pub(super) sender: oneshot::Sender<Decided>,
 }
 
@@ -53,6 +55,8 @@ pub(crate) struct ProxyWork {
 #[derive(Debug, Default)]
 pub(crate) struct ProxyCalls {
     asking: HashMap<u64, Asking>,
+    /// Those of the present turn, by their tickets.
+    arriving: HashMap<u64, Arrival>,
     running: HashMap<(StepIndex, Attempt), RunningCall>,
 }
 
@@ -72,6 +76,7 @@ impl Drop for RunningCall {
 impl ProxyCalls {
     /// Keeps a request that the run is about to get.
     pub(crate) fn keep(&mut self, asking: Asking) {
+        self.arriving.insert(asking.ticket, asking.arrival.clone());
         self.asking.insert(asking.ticket, asking);
     }
 
@@ -85,6 +90,15 @@ impl ProxyCalls {
             if let Effect::StartStep(start) = effect {
                 self.start(start);
             }
+        }
+        // One without a known key comes again. All others are matched, also if they wait for room.
+        for (ticket, answer) in &answers {
+            if *answer == ProxyAnswer::UnknownKey {
+                self.arriving.remove(ticket);
+            }
+        }
+        for (_, arrival) in self.arriving.drain() {
+            arrival.note_placed();
         }
         let replies = answers.into_iter().filter_map(|(ticket, answer)| {
             let sender = self.asking.remove(&ticket)?.sender;

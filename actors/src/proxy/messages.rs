@@ -9,6 +9,7 @@ use crane_core::{Address, Attempt, limits};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
+use super::caller::CallerHeaders;
 use super::port::ProxyRequest;
 
 /// Whom the address of a request names.
@@ -20,6 +21,9 @@ pub struct ProxySender {
     pub(super) key_sha256: String,
     /// The id of the local call around the request.
     pub(super) parent: Option<String>,
+    /// An owner of an earlier release ignores them.
+    #[serde(default)]
+    pub(super) headers: CallerHeaders,
 }
 
 impl ProxySender {
@@ -40,6 +44,7 @@ impl ProxySender {
                 task: decode(task)?,
                 key_sha256: hash.iter().map(|byte| format!("{byte:02x}")).collect(),
                 parent,
+                headers: CallerHeaders::default(),
             })
         };
         read().ok_or_else(|| {
@@ -47,6 +52,20 @@ impl ProxySender {
                 "invalid address of the model proxy; use the one that model_url() returns",
             )
         })
+    }
+
+    /// The sender with what `header` tells of its request: its key, its account, the request that it follows, and the
+    /// headers that entries of `[models]` have `forwarded`.
+    ///
+    /// # Errors
+    /// If one of them is too long. The text does not show it.
+    pub fn with_headers(
+        self,
+        header: impl Fn(&str) -> Option<String>,
+        forwarded: &[String],
+    ) -> Result<Self, Refusal> {
+        let headers = CallerHeaders::read(header, forwarded)?;
+        Ok(Self { headers, ..self })
     }
 }
 

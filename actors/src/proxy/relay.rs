@@ -5,11 +5,13 @@ use std::time::Duration;
 use crane_core::model::{Completion, ModelFailure};
 use crane_core::tool::{ErrorKind, ToolError};
 
+use super::caller::own_secrets;
 use super::calls::ProxyWork;
 use super::hiding::PieceFilter;
 use super::live::ResponseHead;
 use super::port::Piece;
 use crate::models::port::{Model, ModelContext, OnText};
+use crate::secrets::Secrets;
 use crate::services::Services;
 
 /// A response that has arrived completely.
@@ -20,7 +22,8 @@ pub(crate) struct Relayed {
     pub(crate) result: Result<Completion, ModelFailure>,
 }
 
-/// Relays a request within the timeout of its model. Secrets are hidden in all that readers get, and in nothing else.
+/// Relays a request within the timeout of its model. The secrets of the node are hidden in all that readers get, and in
+/// nothing else. Those that the caller has forwarded are hidden everywhere, since nobody else knows them.
 ///
 /// # Errors
 /// Why there is no whole response.
@@ -32,23 +35,49 @@ pub(crate) async fn relay(
     on_text: OnText<'_>,
 ) -> Result<Relayed, ModelFailure> {
     let _counted = services.proxy.relays.clone();
-    let copied = tokio::time::timeout(
-        model.timeout(),
-        copy(services, model, work, context, on_text),
-    );
-    copied
-        .await
-        .unwrap_or_else(|_| Err(too_slow(model.timeout())))
+    let own = own_secrets(model, &work.request.parsed.request);
+    let Some(secrets) = services.secrets.including(own) else {
+        let copied = copy(services, &services.secrets, model, work, context, on_text);
+        return within(model.timeout(), copied).await;
+    };
+    let mut filter = secrets.text_filter();
+    let mut on_piece = |piece: &str| match filter.push(piece) {
+        text if text.is_empty() => {}
+        text => on_text(&text),
+    };
+    let copied = copy(services, &secrets, model, work, context, &mut on_piece);
+    let mut relayed = Box::pin(within(model.timeout(), copied)).await;
+    match relayed.as_mut().map(|relayed| &mut relayed.result) {
+        Ok(Ok(completion)) => {
+            if !filter.rest().is_empty() {
+                on_text(filter.rest());
+            }
+            secrets.mask_reply(&mut completion.reply);
+            secrets.mask_receipt(&mut completion.receipt);
+        }
+        Ok(Err(failure)) | Err(failure) => {
+            failure.error = secrets.mask_error(failure.error.clone())
+        }
+    }
+    relayed
+}
+
+async fn within(
+    timeout: Duration,
+    copied: impl Future<Output = Result<Relayed, ModelFailure>>,
+) -> Result<Relayed, ModelFailure> {
+    let copied = tokio::time::timeout(timeout, copied).await;
+    copied.unwrap_or_else(|_| Err(too_slow(timeout)))
 }
 
 async fn copy(
     services: &Services,
+    secrets: &Secrets,
     model: &dyn Model,
     work: &ProxyWork,
     context: ModelContext<'_>,
     on_text: OnText<'_>,
 ) -> Result<Relayed, ModelFailure> {
-    let secrets = &services.secrets;
     let mut response = model
         .forward(&work.request.parsed, work.limit, context)
         .await?;

@@ -10,11 +10,13 @@ use crane_core::{Json, limits};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
+use super::caller::{CallerHeaders, own_secrets};
 use super::calls::{Asking, HeldRequest, ProxyWork};
 use super::choice::{Wanted, choose};
 use super::live::{Chunk, LiveResponse, ResponseHead};
 use super::messages::{AnsweredBy, ProxyCall, ProxySender, Refusal, RefusalKind};
-use super::port::ProxyRequest;
+use super::order::Arrival;
+use super::port::{ParsedRequest, ProxyRequest};
 use super::relay::relay;
 use crate::memory::is_large;
 use crate::queued::{Queued, Reply};
@@ -54,16 +56,24 @@ impl TaskService {
         if services.is_elsewhere(id.run.shard()) {
             return Err(RefusalKind::Elsewhere.into());
         }
-        let (request, digest) = parse(services, call.request).await?;
+        let ProxyCall { sender, origin, .. } = call;
+        let parsed = parse(services, call.request, origin, sender.headers.clone());
+        let (request, model, digest) = parsed.await?;
+        let arrivals = &services.proxy.arrivals;
+        let arrival = arrivals.of(&sender, &call.id);
+        let follows = match &sender.headers.after {
+            Some(earlier) => arrivals.of(&sender, earlier).wait().await,
+            None => false,
+        };
         let input = ProxyInput {
             ticket: 0,
             step: id.step,
             attempt: id.attempt,
-            key_sha256: call.sender.key_sha256.into(),
-            parent: call.sender.parent.map(Arc::from),
+            key_sha256: sender.key_sha256.into(),
+            parent: sender.parent.map(Arc::from),
             request_id: Some(call.id.into()),
             is_retry: call.is_retry,
-            model: entry_for(services, &request, call.origin.as_deref())?,
+            model,
             digest,
         };
         let (until, mut pause) = (
@@ -71,7 +81,8 @@ impl TaskService {
             limits::PROXY_KEY_PAUSE,
         );
         loop {
-            return match self.decide_request(id, &input, &request).await? {
+            let decided = self.decide_request(id, &input, &request, (&arrival, follows));
+            return match decided.await? {
                 (ProxyAnswer::UnknownKey, _) if Instant::now() < until => {
                     sleep(pause).await;
                     pause = (2 * pause).min(limits::TASK_SWEEP);
@@ -80,7 +91,10 @@ impl TaskService {
                 (ProxyAnswer::UnknownKey, _) => Err(RefusalKind::Ended.into()),
                 (ProxyAnswer::Refused(refusal), _) => Err(refused(refusal)),
                 (ProxyAnswer::Running(_), None) => Err(RefusalKind::Unavailable.into()),
-                (ProxyAnswer::Running(call), Some(response)) => Ok((answered_by(call), response)),
+                (ProxyAnswer::Running(call), Some(response)) => {
+                    self.warn_of_dropped(id, &call, &input.model, &sender.headers);
+                    Ok((answered_by(call), response))
+                }
                 (ProxyAnswer::Recorded { call, answer }, _) => {
                     let response = self.recorded(id, &request, &answer).await?;
                     Ok((answered_by(call), response))
@@ -92,11 +106,35 @@ impl TaskService {
         }
     }
 
+    /// The warnings are on their way to the run before the function has its answer.
+    fn warn_of_dropped(
+        &self,
+        id: TaskId,
+        call: &ProxiedCall,
+        model: &Arc<str>,
+        caller: &CallerHeaders,
+    ) {
+        let services = &self.0.services;
+        let Some(entry) = services.tools.model(model) else {
+            return;
+        };
+        let mut warnings = services.proxy.replaced_keys.follow(model, &entry, caller);
+        for warning in &mut warnings {
+            warning.step = Some(call.address.clone());
+        }
+        if !warnings.is_empty() {
+            let queued = Queued::silent(Input::Warn(id.step, warnings.into()));
+            (self.0.shards).send(id.run.shard(), ShardMsg::Deliver(id.run, queued));
+        }
+    }
+
+    /// A request that `follows` one which the run has matched is sure of its key, and so of its place once it is sent.
     async fn decide_request(
         &self,
         id: TaskId,
         input: &ProxyInput,
         request: &Arc<HeldRequest>,
+        (arrival, follows): (&Arrival, bool),
     ) -> Result<(ProxyAnswer, Option<LiveResponse>), Refusal> {
         let services = &self.0.services;
         let ticket = services.proxy.tickets.fetch_add(1, Ordering::Relaxed);
@@ -110,12 +148,16 @@ impl TaskService {
             reply: Reply::Proxy(Box::new(Asking {
                 ticket,
                 request,
+                arrival: arrival.clone(),
                 sender,
             })),
         };
         self.0
             .shards
             .send(id.run.shard(), ShardMsg::Deliver(id.run, queued));
+        if follows {
+            arrival.note_placed();
+        }
         if let Ok(decided) = decided.await {
             return Ok(decided.ok_or(RefusalKind::Elsewhere)?);
         }
@@ -165,21 +207,40 @@ impl TaskService {
     }
 }
 
+/// A request, the name of the entry that serves it, and what its run gets of it.
+type Parsed = (Arc<HeldRequest>, Arc<str>, Option<Arc<RequestDigest>>);
+
 /// Reads a request; a large one on a thread that no run needs.
 async fn parse(
     services: &Arc<Services>,
     request: ProxyRequest,
-) -> Result<(Arc<HeldRequest>, Option<Arc<RequestDigest>>), Refusal> {
+    origin: Option<String>,
+    caller: CallerHeaders,
+) -> Result<Parsed, Refusal> {
     let (services, size) = (services.clone(), request.body.len());
     let read = move || -> Result<_, Refusal> {
         let wires = services.proxy.wires.clone();
         let wires = wires.ok_or_else(|| Refusal::invalid("this node has no model proxy"))?;
         let parsed = wires.parse(request);
-        let parsed =
+        let mut parsed =
             parsed.map_err(|problem| Refusal::invalid(services.secrets.mask_text(problem)))?;
+        let name = entry_for(&services, &parsed, origin.as_deref())?;
+        let entry = services
+            .tools
+            .model(&name)
+            .ok_or(RefusalKind::Unavailable)?;
+        let request = &mut parsed.request;
+        request
+            .headers
+            .extend(caller.forwarded(&*entry.model).cloned());
+        let own = (services.secrets).including(own_secrets(&*entry.model, request));
         let mut digest = parsed.digest.clone();
         if let Some(digest) = &mut digest {
-            hide_in(&services.secrets, &parsed.request.body, digest);
+            hide_in(
+                own.as_ref().unwrap_or(&services.secrets),
+                &parsed.request.body,
+                digest,
+            );
         }
         let _charge = is_large(size).then(|| services.memory.charge(REQUEST_COPIES * size));
         Ok((
@@ -188,6 +249,7 @@ async fn parse(
                 wires,
                 _charge,
             }),
+            name,
             digest.map(Arc::new),
         ))
     };
@@ -218,10 +280,10 @@ fn hide_in(secrets: &Secrets, body: &[u8], digest: &mut RequestDigest) {
 /// The name of the entry that serves a request. Of equal ones, the default models come first.
 fn entry_for(
     services: &Services,
-    request: &HeldRequest,
+    parsed: &ParsedRequest,
     origin: Option<&str>,
 ) -> Result<Arc<str>, Refusal> {
-    let (tools, parsed) = (services.tools.current(), &request.parsed);
+    let tools = services.tools.current();
     let names = tools
         .models()
         .default

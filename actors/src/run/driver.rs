@@ -19,6 +19,7 @@ use crate::notify::Outbox;
 use crate::queued::{Queued, Reply};
 use crate::shards::ShardMsg;
 use crate::submit::SubmitError;
+use crate::viewer::LongRun;
 
 /// The failure of a run actor whose events the store does not take.
 #[derive(Debug, thiserror::Error)]
@@ -71,6 +72,7 @@ impl RunState {
             self.carry_out(effects).await?;
         }
         self.count_memory();
+        self.list_if_long();
         self.offer_to_stop();
         Ok(())
     }
@@ -287,9 +289,8 @@ impl RunState {
                 Reply::Place(id, call, sender) => drop(sender.send(self.text_place(id, &call))),
                 Reply::Durable(sender) => drop(sender.send(verdict.map_err(ChangeError::Rejected))),
                 // The caller may have gone; that cancels nothing.
-                Reply::Verdict(sender) => {
-                    let answer = verdict.map(|()| self.run.clone());
-                    drop(sender.send(answer.map_err(ChangeError::Rejected)));
+                Reply::Verdict(viewer) => {
+                    viewer.show(verdict.map(|()| &self.run).map_err(ChangeError::Rejected))
                 }
                 Reply::Accepted(sender) => {
                     let answer = verdict
@@ -313,7 +314,16 @@ impl RunState {
             return;
         }
         for describer in self.describers.drain(..) {
-            let _ = describer.send(self.run.clone());
+            describer.show(Ok(&self.run));
+        }
+    }
+
+    /// Lets the readers of a long run find this actor.
+    fn list_if_long(&mut self) {
+        if self.listing.is_none() && !self.stopping && self.run.seq.0 >= limits::LONG_RUN_EVENTS {
+            let (actor, term) = (self.me.clone(), self.term.clone());
+            let listing = (self.services.long_runs).list(self.run.id, LongRun { actor, term });
+            self.listing = Some(Box::new(listing));
         }
     }
 
@@ -409,6 +419,7 @@ impl RunState {
         self.quarantined = None;
         self.memory = None;
         self.proxy = None;
+        self.listing = None;
         self.me.actor().stop(None);
     }
 

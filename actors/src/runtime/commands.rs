@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use crane_core::model::FixedArguments;
 use crane_core::run::{Control, Input, Rejected, RetryOptions, Signal};
-use crane_core::{Address, Event, Json, Run, RunCommand, RunId, limits};
-use tokio::sync::oneshot;
+use crane_core::{Address, Json, Run, RunCommand, RunId, limits};
 
-use super::signal::{asking_call, check_signal};
+use super::signal::{asking_call, check_signal, edits_call};
 use super::{ChangeError, ReadError, Runtime};
 use crate::queued::{Queued, Reply};
 use crate::shards::ShardMsg;
+use crate::viewer::Viewer;
 
 impl Runtime {
     /// Applies a command to a run; that is durable when this returns. Its events name `by`, the person or client
@@ -100,23 +100,49 @@ impl Runtime {
     /// # Errors
     /// No such run, it has ended or is not here, nothing in it waits under that name, the wait was ended by
     /// another answer, or the data is not what it asks for.
-    pub async fn signal(&self, id: RunId, mut signal: Signal) -> Result<Run, ChangeError> {
-        let mut known = self.load(id).await?.ok_or(ChangeError::NotFound(id))?;
-        let mut fixed = FixedArguments::default();
-        while let Some(call) = asking_call(&known, &signal) {
-            match known.fixed_arguments(call) {
-                Ok(found) => {
-                    fixed = found;
-                    break;
-                }
-                Err(missing) => known.lend(self.payloads().load(&missing).await?),
+    pub async fn signal(&self, id: RunId, signal: Signal) -> Result<Run, ChangeError> {
+        self.signal_and_show(id, signal, Run::clone).await
+    }
+
+    /// As [`Runtime::signal`], but returns what `show` makes of the run, which is not copied. The run waits meanwhile.
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn signal_and_show<T: Send + 'static>(
+        &self,
+        id: RunId,
+        signal: Signal,
+        show: impl Fn(&Run) -> T + Clone + Send + Sync + 'static,
+    ) -> Result<T, ChangeError> {
+        let input = Input::Signal(Box::new(self.checked(id, signal).await?));
+        // It has the name of its sender in it.
+        self.change_and_show(id, input, None, show).await
+    }
+
+    /// The signal as its run gets it.
+    async fn checked(&self, id: RunId, mut signal: Signal) -> Result<Signal, ChangeError> {
+        let (sent, tools) = (signal.clone(), self.services.tools.current());
+        let check = move |run: &Run, fixed: &FixedArguments| {
+            let findings = check_signal(run, &sent, fixed, &tools);
+            (findings, run.excludes_submitter())
+        };
+        let (sent, in_actor) = (signal.clone(), check.clone());
+        // The fixed arguments of a call may have to be read from the store.
+        let quick = self.view_long_run(id, move |run: &Run| {
+            (!edits_call(run, &sent)).then(|| in_actor(run, &FixedArguments::default()))
+        });
+        let (findings, excludes_submitter) = match quick.await.flatten() {
+            Some(checked) => checked,
+            None => {
+                let mut known = self.load(id).await?.ok_or(ChangeError::NotFound(id))?;
+                let fixed = self.fixed_arguments(&mut known, &signal).await?;
+                check(&known, &fixed)
             }
-        }
-        let findings = check_signal(&known, &signal, &fixed, &self.services.tools.current());
+        };
         if !findings.is_empty() {
             return Err(ChangeError::Invalid(findings));
         }
-        signal.sender.is_submitter = match known.excludes_submitter() {
+        signal.sender.is_submitter = match excludes_submitter {
             true => Some(Box::pin(self.submitter(id)).await? == signal.by),
             false => None,
         };
@@ -124,24 +150,40 @@ impl Runtime {
         if let Some(hidden) = crate::links::hidden(signal.data.as_str()) {
             signal.data = Json::from_trusted(hidden);
         }
-        // It has the name of its sender in it.
-        self.change(id, Input::Signal(Box::new(signal)), None).await
+        Ok(signal)
+    }
+
+    /// Those of the call whose approval a signal answers.
+    async fn fixed_arguments(
+        &self,
+        run: &mut Run,
+        signal: &Signal,
+    ) -> Result<FixedArguments, ChangeError> {
+        while let Some(call) = asking_call(run, signal) {
+            match run.fixed_arguments(call) {
+                Ok(found) => return Ok(found),
+                Err(missing) => run.lend(self.payloads().load(&missing).await?),
+            }
+        }
+        Ok(FixedArguments::default())
     }
 
     /// The name of who has submitted a run, or the topmost run above it.
     async fn submitter(&self, mut id: RunId) -> Result<Option<Arc<str>>, ChangeError> {
+        let origin = |run: &Run| {
+            (
+                run.parent().map(|order| order.parent),
+                run.submitter().cloned(),
+            )
+        };
         loop {
-            let image = self.services.store.load(id).await;
-            let image = image.map_err(ReadError::from)?;
-            let image = image.ok_or(ChangeError::NotFound(id))?;
-            let records = crane_store::codec::decode(&image.events).map_err(ReadError::from)?;
-            let parent = records.iter().find_map(|record| match &record.event {
-                Event::ParentOrdered(order) => Some(order.parent),
-                _ => None,
-            });
-            match parent {
-                Some(parent) => id = parent,
-                None => return Ok(records.first().and_then(|first| first.by.clone())),
+            let found = match self.view_long_run(id, origin).await {
+                Some(found) => found,
+                None => origin(&self.folded(id).await?.ok_or(ChangeError::NotFound(id))?),
+            };
+            match found {
+                (Some(parent), _) => id = parent,
+                (None, submitter) => return Ok(submitter),
             }
         }
     }
@@ -152,6 +194,16 @@ impl Runtime {
         input: Input,
         by: Option<Arc<str>>,
     ) -> Result<Run, ChangeError> {
+        self.change_and_show(id, input, by, Run::clone).await
+    }
+
+    async fn change_and_show<T: Send + 'static>(
+        &self,
+        id: RunId,
+        input: Input,
+        by: Option<Arc<str>>,
+        show: impl Fn(&Run) -> T + Clone + Send + Sync + 'static,
+    ) -> Result<T, ChangeError> {
         for tries in 0..limits::ENDED_ACTOR_TRIES {
             // An earlier try may have been carried out.
             let elsewhere = |shard| match tries {
@@ -173,11 +225,11 @@ impl Runtime {
                 let (input, status) = ("retry", known.status);
                 return Err(Rejected::WrongStatus { input, status }.into());
             }
-            let (sender, answer) = oneshot::channel();
+            let (viewer, answer) = Viewer::new(show.clone());
             let queued = Queued {
                 input: input.clone(),
                 by: by.clone(),
-                reply: Reply::Verdict(sender),
+                reply: Reply::Verdict(viewer),
             };
             self.send(id, ShardMsg::Deliver(id, queued));
             match answer.await {

@@ -57,7 +57,10 @@ impl Runtime {
     /// # Errors
     /// When the store fails.
     pub async fn folded(&self, id: RunId) -> Result<Option<Run>, ReadError> {
-        Ok(self.services.load(id).await?)
+        match self.view_long_run(id, Run::to_folded).await {
+            Some(run) => Ok(Some(run)),
+            None => Ok(self.services.load(id).await?),
+        }
     }
 
     async fn signed_url(

@@ -1,5 +1,6 @@
 //! Links under which a run is answered: what one leads to, and what is sent through it.
 
+use crane_core::Run;
 use crane_core::run::view::{LinkView, link_view};
 use crane_core::run::{LinkTarget, Signal, SignalKind, SignalTo};
 
@@ -69,8 +70,9 @@ impl Runtime {
             kind: SignalKind::Any,
             sender: Default::default(),
         };
-        match self.signal(id, signal).await {
-            Ok(run) => Ok(link_view(&run, &place)),
+        let show = move |run: &Run| link_view(run, &place);
+        match self.signal_and_show(id, signal, show).await {
+            Ok(view) => Ok(view),
             Err(ChangeError::NotFound(_)) => Ok(None),
             Err(error) => Err(error),
         }

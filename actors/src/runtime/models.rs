@@ -81,6 +81,20 @@ impl Runtime {
         })
     }
 
+    /// Where each model is, with the headers that it takes from the callers of the model proxy.
+    pub fn forwarded_headers(&self) -> Vec<(ModelLocation, Vec<String>)> {
+        let tools = self.services.tools.current();
+        let entries = tools.models().specs.keys();
+        let entries = entries.filter_map(|name| self.services.tools.model(name));
+        let models = entries.map(|entry| {
+            (
+                entry.model.location(),
+                entry.model.forward_headers().to_vec(),
+            )
+        });
+        models.collect()
+    }
+
     /// The formats of the providers, if the node has a model proxy.
     pub fn wires(&self) -> Option<&dyn crate::proxy::Wires> {
         self.services.proxy.wires.as_deref()

@@ -51,6 +51,11 @@ pub(super) fn asking_call(run: &Run, signal: &Signal) -> Option<StepIndex> {
     addressed(run, signal).filter(|step| run.hold(*step) == Some(Hold::Approval))
 }
 
+/// Whether it also changes the arguments of that call.
+pub(super) fn edits_call(run: &Run, signal: &Signal) -> bool {
+    asking_call(run, signal).is_some() && signal.data.to_value()["input"].is_object()
+}
+
 /// What is wrong with the `input` of an approval: the arguments of an agent's call, or what is added to a budget.
 fn check_edit(run: &Run, signal: &Signal, fixed: &FixedArguments, tools: &ToolSet) -> Vec<Finding> {
     let data = signal.data.to_value();

@@ -16,6 +16,7 @@ use crate::planner::NoPlan;
 use crate::planning;
 use crate::shards::ShardMsg;
 use crate::submit::{self, ParsedPlan, Request, Submit, SubmitError, Submitted};
+use crate::viewer::Viewer;
 
 impl Runtime {
     /// Checks and accepts a run; it is durable when this returns. With `watch`, the answer can be
@@ -185,9 +186,9 @@ impl Runtime {
             if self.services.is_elsewhere(id.shard()) {
                 return Err(SubmitError::NotOwner(id.shard()));
             }
-            let (sender, answer) = oneshot::channel();
-            self.send(id, ShardMsg::Describe(id, sender));
-            if let Ok(run) = answer.await {
+            let (viewer, answer) = Viewer::new(Run::clone);
+            self.send(id, ShardMsg::Describe(id, viewer));
+            if let Ok(Ok(run)) = answer.await {
                 return Ok(run);
             }
             if let Some(run) = self.load(id).await.map_err(read_to_submit)? {

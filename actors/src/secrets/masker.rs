@@ -75,6 +75,12 @@ impl Masker {
         }
     }
 
+    /// One that finds all its values and these.
+    pub(super) fn including(&self, mut values: Vec<String>) -> Self {
+        values.extend_from_slice(&self.values);
+        Self::new(values)
+    }
+
     pub(super) fn knows(&self, value: &str) -> bool {
         self.values.iter().any(|known| known == value)
     }

@@ -1,6 +1,7 @@
 //! Secrets and models: the credentials of a request, and what is hidden in its answer.
 
 use std::mem::take;
+use std::sync::{Arc, RwLock};
 
 use crane_core::Timestamp;
 use crane_core::model::{Receipt, Reply};
@@ -29,6 +30,15 @@ impl Credentials {
 }
 
 impl Secrets {
+    /// For one request: what hides the present secrets and these values as well; `None` without any. The node itself does
+    /// not learn them, or one caller's values would change the answers of all others.
+    pub(crate) fn including(&self, values: Vec<String>) -> Option<Self> {
+        (!values.is_empty()).then(|| Self {
+            masker: Arc::new(RwLock::new(Arc::new(self.masker().including(values)))),
+            ..Self::default()
+        })
+    }
+
     /// The key and the headers of a model, with the current values of their secrets.
     pub(crate) async fn credentials(
         &self,

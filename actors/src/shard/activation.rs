@@ -19,6 +19,7 @@ use crate::queued::{Queued, Reply};
 use crate::run::{RunActor, RunArgs, RunMsg};
 use crate::services::Services;
 use crate::shards::{LoadedRun, ShardMsg};
+use crate::viewer::Viewer;
 use crate::workers::sweeper::Sweeper;
 
 /// A run that is about to get an actor.
@@ -144,7 +145,7 @@ impl ShardState {
     }
 
     /// Passes on the question how a run stands; without an actor the store knows.
-    pub(super) fn describe(&self, run: RunId, describer: oneshot::Sender<Run>) {
+    pub(super) fn describe(&self, run: RunId, describer: Viewer) {
         if let Some(Slot::Active(actor, _)) = self.runs.get(&run) {
             actor.send(RunMsg::Describe(describer));
         }

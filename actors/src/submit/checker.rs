@@ -39,22 +39,16 @@ pub(crate) fn check(
     if !checker.findings.is_empty() {
         return Err(SubmitError::Invalid(checker.findings));
     }
-    let name = request
-        .stored_plan
-        .as_ref()
-        .map(|stored| stored.name.as_str());
     let tenant = services.tenants.label().map(|label| {
         let name = request.labels.get(label);
         Arc::<str>::from(name.map_or("", String::as_str))
     });
     let priority = request.priority.or_else(|| plan.as_ref()?.priority);
-    let claims = claims::of(
-        plan.as_deref(),
-        &input,
-        tenant.as_deref(),
-        name.zip(request.trigger),
-    )
-    .map_err(|problem| SubmitError::Invalid(vec![finding("plan.concurrency.key", problem)]))?;
+    let claims = plan.as_deref().map_or(Ok(Vec::new()), |plan| {
+        claims::of(services, request, plan, (&input, tenant.as_deref()))
+    });
+    let claims = claims
+        .map_err(|problem| SubmitError::Invalid(vec![finding("plan.concurrency.key", problem)]))?;
     let accepted = Accepted {
         claims,
         scheduled_at: request.trigger.and_then(|trigger| trigger.tick),

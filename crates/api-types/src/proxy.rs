@@ -17,6 +17,9 @@ pub struct ProxyProvider {
     pub wire: String,
     /// The URL to which clients add a route, such as `https://api.openai.com/v1`.
     pub base_url: String,
+    /// The headers, in lower case, that its entries take from the caller. Send credentials only in these.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub forward_headers: Vec<String>,
 }
 
 /// Opens the model proxy for one run of a function. It ends the key of an earlier one.

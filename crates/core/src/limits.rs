@@ -203,6 +203,10 @@ pub const UNPLACED_TRIES: u32 = 16;
 pub const FOLLOWED_RUNS: usize = 64;
 /// How often `crane check --server` reads a run that changes meanwhile; the last answer counts.
 pub const CHECK_LOOKS: u32 = 5;
+/// From this many events on, a run that has an actor is read there and not from the store.
+pub const LONG_RUN_EVENTS: u64 = 256;
+/// How long a reader waits for that actor before it reads the store after all.
+pub const LONG_RUN_WAIT: Duration = Duration::from_secs(1);
 /// A wait at least this long stops the run's actor until its timer fires.
 pub const PASSIVATE_AFTER: Duration = Duration::from_secs(5);
 /// How long a node that goes down waits until the attempts it has cut off are journaled as such.

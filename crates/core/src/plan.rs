@@ -200,6 +200,15 @@ impl Plan {
         !self.declares_input || self.input.get(name).is_some() || self.inputs.may_use(name)
     }
 
+    /// The workflow that the plan only stands for: it has its name, and one step that calls it.
+    pub fn only_workflow(&self) -> Option<&ToolName> {
+        let [step] = self.root.steps.as_slice() else {
+            return None;
+        };
+        let called = self.tool(step).filter(|_| step.is_workflow());
+        called.filter(|name| self.name.as_deref() == Some(name.as_str()))
+    }
+
     /// A list of steps.
     pub fn body(&self, index: BodyIndex) -> &Body {
         let nested = (index.0 as usize).checked_sub(1);

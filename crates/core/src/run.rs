@@ -116,6 +116,20 @@ pub struct Run {
 }
 
 impl Run {
+    /// The name of the person or client that has submitted the run, if it has one.
+    pub fn submitter(&self) -> Option<&Arc<str>> {
+        self.facts.submitter.as_ref()
+    }
+
+    /// The run as the fold of its events makes it, without what only its actor knows.
+    #[must_use]
+    pub fn to_folded(&self) -> Self {
+        Self {
+            live: Unfolded::default(),
+            ..self.clone()
+        }
+    }
+
     /// The run before its first event.
     pub fn empty(id: RunId) -> Self {
         Self {

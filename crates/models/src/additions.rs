@@ -15,6 +15,8 @@ const OWN_HEADERS: [&str; 7] = [
     "accept-encoding",
     "transfer-encoding",
 ];
+/// Those that are only meant for the next hop, beside all that begin with `proxy-`.
+const HOP_HEADERS: [&str; 5] = ["keep-alive", "te", "trailer", "upgrade", "expect"];
 /// Objects that only group settings, so that their members are merged one by one.
 const GROUPS: [&str; 4] = ["generationConfig", "output_config", "reasoning", "text"];
 /// What a wire sends whatever the step says, so that a model's own value replaces it.
@@ -43,6 +45,24 @@ impl Additions {
             true => Err(format!("cannot be {name}, which Crane sets itself")),
             false => Ok(name.as_str().to_owned()),
         }
+    }
+
+    /// The name of a header that a model takes from the callers of the proxy, in lower case.
+    ///
+    /// # Errors
+    /// Why it cannot be forwarded.
+    pub fn forwarded_name(text: &str) -> Result<String, String> {
+        let name = Self::header_name(text)?;
+        let reason = if HOP_HEADERS.contains(&name.as_str()) || name.starts_with("proxy-") {
+            "which only concerns one connection"
+        } else if name.starts_with("x-crane-") {
+            "which is meant for Crane"
+        } else if crate::proxy::passes(&name) {
+            "which is always passed on"
+        } else {
+            return Ok(name);
+        };
+        Err(format!("cannot be {name}, {reason}; leave it out"))
     }
 
     /// Whether a model of this wire may have this `body`.

@@ -48,6 +48,7 @@ pub struct HttpModel {
     provider: Provider,
     timeouts: Timeouts,
     additions: Additions,
+    forward_headers: Vec<String>,
     lessons: Mutex<Lessons>,
     /// Made at the first call, since it reads the system's certificates.
     client: OnceLock<Result<Client, String>>,
@@ -60,6 +61,7 @@ impl HttpModel {
             provider,
             timeouts: Timeouts::default(),
             additions: Additions::default(),
+            forward_headers: Vec::new(),
             lessons: Mutex::default(),
             client: OnceLock::new(),
         }
@@ -75,6 +77,15 @@ impl HttpModel {
     #[must_use]
     pub fn with_additions(self, additions: Additions) -> Self {
         Self { additions, ..self }
+    }
+
+    /// The same client, which passes these headers of the proxy's callers on; see [`Additions::forwarded_name`].
+    #[must_use]
+    pub fn with_forward_headers(self, forward_headers: Vec<String>) -> Self {
+        Self {
+            forward_headers,
+            ..self
+        }
     }
 
     fn learned(&self) -> MutexGuard<'_, Lessons> {
@@ -122,7 +133,8 @@ impl HttpModel {
         Ok(post.json(&body))
     }
 
-    /// A request with the headers of the model, which count more than those that a caller has `passed`.
+    /// A request with the headers of the model, which count more than those that a caller has `passed`, unless the model
+    /// forwards these.
     fn post(
         &self,
         url: Url,
@@ -131,7 +143,8 @@ impl HttpModel {
     ) -> Result<RequestBuilder, ModelFailure> {
         let wire = self.provider.wire;
         let mut headers = HeaderMap::new();
-        for (name, value) in passed {
+        let is_forwarded = |(name, _): &&(String, String)| self.forward_headers.contains(name);
+        for (name, value) in passed.iter().filter(|header| !is_forwarded(header)) {
             let (name, value) = header(name, value)?;
             headers.append(name, value);
         }
@@ -141,7 +154,8 @@ impl HttpModel {
         }
         let key_header = self.additions.key_header.as_deref();
         let key = context.key.map(|key| wire.key_header(key_header, key));
-        for (name, value) in context.headers.iter().chain(&key) {
+        let forwarded = passed.iter().filter(is_forwarded);
+        for (name, value) in context.headers.iter().chain(&key).chain(forwarded) {
             let (name, mut value) = header(name, value)?;
             value.set_sensitive(true);
             // This one is a list, and the caller's request may depend on its own members.
@@ -244,6 +258,10 @@ impl Model for HttpModel {
 
     fn timeout(&self) -> Duration {
         self.timeouts.total
+    }
+
+    fn forward_headers(&self) -> &[String] {
+        &self.forward_headers
     }
 
     fn lessons(&self) -> u64 {

@@ -15,6 +15,7 @@ use crane_actors::Runtime;
 use crane_actors::follow::{Piece, Tail, TailItem};
 use crane_actors::runtime::{ChangeError, ReadError};
 use crane_actors::submit::{SubmitError, Submitted};
+use crane_core::run::Signal;
 use crane_core::run::view::ValueBudget;
 use crane_core::{NodeName, Run, RunId, limits};
 use crane_store::{Filter, Page};
@@ -151,21 +152,16 @@ impl Local {
         rendered.await.map_err(|_| Unanswered::Unknown)
     }
 
-    /// The answer with a run without payloads.
-    fn summarized(&self, run: &Run, node: &NodeName) -> Response {
-        self.response(run, false, render::summary(run, node.as_str()))
+    /// Responds with the run without its payloads.
+    async fn signal(&self, run: RunId, signal: &Signal, node: &NodeName) -> Answered {
+        let (runtime, node) = (self.runtime.clone(), node.clone());
+        let show = move |run: &Run| summarized(&runtime, run, &node);
+        let sent = self.runtime.signal_and_show(run, signal.clone(), show);
+        sent.await.or_else(|error| self.of_change(error))
     }
 
     fn response(&self, run: &Run, created: bool, text: serde_json::Result<Vec<u8>>) -> Response {
-        match text {
-            Ok(text) => Response::Run(RenderedRun {
-                text: text.into(),
-                status: run.status(),
-                created,
-                needs_owner: self.runtime.needs_owner(run),
-            }),
-            Err(error) => Response::Refused(RouteError::internal(error)),
-        }
+        response(&self.runtime, run, created, text)
     }
 
     /// Why a run was not changed.
@@ -228,7 +224,7 @@ impl Responder for Local {
                         .await
                 }
                 Request::Summarize => {
-                    self.read(run, |run| ready(Ok(self.summarized(&run, node))))
+                    self.read(run, |run| ready(Ok(summarized(&self.runtime, &run, node))))
                         .await
                 }
                 Request::Command(command, by) => {
@@ -239,12 +235,7 @@ impl Responder for Local {
                     }
                 }
                 Request::Family(message) => Box::pin(self.family(run, message)).await,
-                Request::Signal(signal) => {
-                    match self.runtime.signal(run, (**signal).clone()).await {
-                        Ok(run) => Ok(self.summarized(&run, node)),
-                        Err(error) => self.of_change(error),
-                    }
-                }
+                Request::Signal(signal) => Box::pin(self.signal(run, signal, node)).await,
                 Request::Steps(query) => self.read(run, |run| self.steps(run, query)).await,
                 Request::Payload(query) => self.read(run, |run| self.piece(run, query)).await,
                 Request::Waits(query) => {
@@ -378,6 +369,28 @@ impl Written {
             all.extend_from_slice(piece);
         }
         all.freeze()
+    }
+}
+
+/// The response with a run without payloads.
+fn summarized(runtime: &Runtime, run: &Run, node: &NodeName) -> Response {
+    response(runtime, run, false, render::summary(run, node.as_str()))
+}
+
+fn response(
+    runtime: &Runtime,
+    run: &Run,
+    created: bool,
+    text: serde_json::Result<Vec<u8>>,
+) -> Response {
+    match text {
+        Ok(text) => Response::Run(RenderedRun {
+            text: text.into(),
+            status: run.status(),
+            created,
+            needs_owner: runtime.needs_owner(run),
+        }),
+        Err(error) => Response::Refused(RouteError::internal(error)),
     }
 }
 

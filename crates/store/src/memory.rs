@@ -15,6 +15,7 @@ mod worker;
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
 use std::ops::Range;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{Sender, channel};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread;
@@ -48,6 +49,7 @@ pub struct MemoryStore {
     data: Arc<Mutex<Data>>,
     queue: Sender<Job>,
     failed: watch::Receiver<Option<Arc<str>>>,
+    loads: AtomicUsize,
 }
 
 impl Default for MemoryStore {
@@ -86,6 +88,11 @@ impl MemoryStore {
         Self::on(Arc::clone(&self.data))
     }
 
+    /// How often all events of a run were read through this handle.
+    pub fn loads(&self) -> usize {
+        self.loads.load(Ordering::Relaxed)
+    }
+
     /// The next write fails and the store with it: as when a disk breaks.
     pub fn fail_next_write(&self, reason: &str) {
         self.lock().fail_next = Some(reason.into());
@@ -122,6 +129,7 @@ impl MemoryStore {
             data,
             queue,
             failed,
+            loads: AtomicUsize::new(0),
         }
     }
 
@@ -153,6 +161,7 @@ impl RunStore for MemoryStore {
     }
 
     fn load(&self, run: RunId) -> BoxFuture<'_, Result<Option<RunImage>, Error>> {
+        self.loads.fetch_add(1, Ordering::Relaxed);
         let data = self.lock();
         let image = data.catalog.get(run).map(|entry| RunImage {
             run,

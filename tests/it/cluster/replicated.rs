@@ -132,6 +132,7 @@ fn every_node_answers_for_every_run() {
     let listed = nodes[1].home.crane("runs list --data crane-data -o ids");
     assert!(listed.stdout.contains(&id), "{listed:?}");
     every_node_can_correct_a_check(&nodes);
+    super::warnings::every_node_finds_a_run_with_warnings(&nodes);
 }
 
 #[test]

@@ -124,6 +124,7 @@ fn every_node_answers_for_every_run() {
     a_run_under_way_is_seen_and_changed_everywhere(&nodes);
     a_key_is_one_run_wherever_it_arrives(&nodes);
     every_node_can_correct_a_check(&nodes);
+    super::warnings::every_node_finds_a_run_with_warnings(&nodes);
 }
 
 fn a_run_under_way_is_seen_and_changed_everywhere(nodes: &[Node]) {

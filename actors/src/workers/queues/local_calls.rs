@@ -5,6 +5,10 @@
 //!   sent ── refused ──> waiting ── turn ──> granted ── not sent in time ──> due
 //!     └── admitted ──> started <── sent ───────┘
 //! ```
+//!
+//! A call inside of a step also waits for the place of that step, and takes whichever it gets first.
+
+mod borrowers;
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
@@ -16,9 +20,10 @@ use crane_core::{Run, StepStatus, Timestamp, ToolName, limits};
 
 use super::TaskQueues;
 use super::task::Task;
-use crate::admission::Request;
-use crate::caps::{CapPermit, CapWaker};
+use crate::admission::{Admission, Request};
+use crate::caps::{CapWaker, Place};
 use crate::workers::token::TaskId;
+use borrowers::Borrowers;
 
 /// Where a local call stands with its caps.
 #[derive(Debug)]
@@ -26,19 +31,19 @@ enum State {
     /// It is in the queue since then.
     Waiting(Timestamp),
     /// It has had its permit since then, and its function has to send it again.
-    Granted(Option<CapPermit>, Timestamp),
+    Granted(Option<Arc<Place>>, Timestamp),
     /// Its function has to send it again, and it has no permit.
     Due,
     /// It was let through to its run. Until that has answered, it is not known to have started.
-    Admitted(Option<CapPermit>),
-    Running(Option<CapPermit>),
+    Admitted(Option<Arc<Place>>),
+    Running(Option<Arc<Place>>),
 }
 
 impl State {
     /// Gives back the rate of a call that was not made.
     fn discard(self) {
         if let Self::Granted(Some(permit), _) | Self::Admitted(Some(permit)) = self {
-            permit.used(None);
+            permit.note_unused();
         }
     }
 }
@@ -49,6 +54,7 @@ pub(crate) struct LocalCalls {
     calls: HashMap<Arc<str>, State>,
     /// Those that do not wait, so that an answer does not look at the others.
     active: BTreeSet<Arc<str>>,
+    borrowers: Borrowers,
 }
 
 impl LocalCalls {
@@ -87,6 +93,8 @@ pub(super) struct LocalQueue {
     waiting: FairQueue<ToolName, (Timestamp, TaskId, Arc<str>), ()>,
     /// The grants that may not have been used, the oldest first.
     grants: VecDeque<(Timestamp, TaskId, Arc<str>)>,
+    /// The functions that may have borrowers.
+    borrowing: BTreeSet<TaskId>,
     waker: CapWaker,
 }
 
@@ -95,8 +103,34 @@ impl LocalQueue {
         Self {
             waiting: FairQueue::default(),
             grants: VecDeque::new(),
+            borrowing: BTreeSet::new(),
             waker,
         }
+    }
+}
+
+impl LocalQueue {
+    /// Admits a call that its function has sent, or lets it wait; `None` if no cap applies to it.
+    fn admit(
+        &mut self,
+        admission: &Admission,
+        request: Request<'_>,
+        lenders: &[Arc<Place>],
+        key: (Timestamp, TaskId, Arc<str>),
+    ) -> Option<State> {
+        let (name, share, since) = (request.tool, request.share, key.0);
+        if let Some(place) = admission.borrow_place(request, lenders, &self.waker) {
+            return Some(State::Admitted(Some(place)));
+        }
+        if self.waiting.waiting_in(name, &share.tenant) == 0
+            && let Ok(place) = admission.take_place(request, &self.waker)
+        {
+            return place.map(|place| State::Admitted(Some(place)));
+        }
+        let weight = admission.weight(&share.tenant);
+        self.waiting.push(name, share, weight, key, ());
+        self.waiting.park(name, &share.tenant);
+        Some(State::Waiting(since))
     }
 }
 
@@ -137,30 +171,26 @@ impl TaskQueues {
                 state.discard();
             }
         }
-        for (call, name) in entry
-            .calls
-            .iter()
-            .filter_map(|call| Some((&call.id, call.step.as_ref()?)))
-        {
+        let steps = entry.calls.iter();
+        let steps = steps.filter_map(|call| Some((&call.id, call.step.as_ref()?, &call.parent)));
+        for (call, name, parent) in steps {
             let state = match local.take(call) {
                 Some(State::Granted(permit, _)) => State::Admitted(permit),
                 // The entry is a repeat, and a cap has come since.
                 None if run.running_local(id.step, call).is_some() => continue,
                 None | Some(State::Due) => {
                     let (name, queue) = (ToolName::new(&**name), &mut self.local);
-                    let is_first = queue.waiting.waiting_in(&name, &share.tenant) == 0;
-                    let request = Request::task(&name, share);
-                    match is_first.then(|| self.admission.take_caps(request, &queue.waker)) {
-                        Some(Ok(None)) => continue,
-                        Some(Ok(permit)) => State::Admitted(permit),
-                        Some(Err(_)) | None => {
-                            let weight = self.admission.weight(&share.tenant);
-                            let key = (now, id, call.clone());
-                            queue.waiting.push(&name, share, weight, key, ());
-                            queue.waiting.park(&name, &share.tenant);
-                            State::Waiting(now)
-                        }
+                    let lenders = local.lenders(run, id.step, parent.as_ref());
+                    let (request, key) = (Request::task(&name, share), (now, id, call.clone()));
+                    let Some(state) = queue.admit(&self.admission, request, &lenders, key) else {
+                        continue;
+                    };
+                    if let (State::Waiting(_), Some(parent), [_, ..]) = (&state, parent, &*lenders)
+                    {
+                        local.borrowers.add(parent, name, &lenders, call);
+                        queue.borrowing.insert(id);
                     }
+                    state
                 }
                 Some(state) => state,
             };
@@ -201,10 +231,17 @@ impl TaskQueues {
                 None => {}
             }
         }
+        // The calls that have ended may have had borrowed places.
+        let mut lent = self.lend_places(id);
+        lent.retain(|call| {
+            answer.status == AnswerStatus::Ok && run.ready_local(id.step, call).is_some()
+        });
+        answer.ready.extend(lent);
     }
 
     /// Grants permits to the waiting calls of a tenant, until the caps refuse again.
     pub(super) fn grant_local(&mut self, tenant: &Tenant) {
+        self.lend_all_places();
         let (queue, now) = (&mut self.local, self.admission.clock.now());
         for name in Vec::from_iter(queue.waiting.lanes().cloned()) {
             if queue.waiting.waiting_in(&name, tenant) > 0 {
@@ -218,7 +255,7 @@ impl TaskQueues {
             let waits = |state: &State| matches!(state, State::Waiting(at) if at == since);
             if let Some(local) = local.filter(|local| local.calls.get(call).is_some_and(waits)) {
                 let request = Request::task(&turn.lane, &turn.share);
-                let Ok(permit) = self.admission.take_caps(request, &queue.waker) else {
+                let Ok(permit) = self.admission.take_place(request, &queue.waker) else {
                     queue.waiting.park(&turn.lane, &turn.share.tenant);
                     continue;
                 };
@@ -237,6 +274,7 @@ impl TaskQueues {
 
     /// Takes back the permits that functions have not used in time.
     pub(super) fn sweep_local(&mut self, now: Timestamp) {
+        let mut has_taken = false;
         while let Some((at, id, call)) = self.local.grants.front()
             && now.since(*at) >= limits::LOCAL_GRANT
         {
@@ -246,8 +284,12 @@ impl TaskQueues {
                 && matches!(*state, State::Granted(_, since) if since == *at)
             {
                 std::mem::replace(state, State::Due).discard();
+                has_taken = true;
             }
             self.local.grants.pop_front();
+        }
+        if has_taken {
+            self.lend_all_places();
         }
     }
 
@@ -263,7 +305,8 @@ impl TaskQueues {
                 continue;
             }
             let request = Request::task(&call.target, &task.share);
-            if let Some(permit) = self.admission.adopt_caps(request) {
+            let lenders = task.local.lenders(run, task.id.step, call.parent.as_ref());
+            if let Some(permit) = self.admission.adopt_place(request, &lenders) {
                 task.local.set(&call.id, State::Running(Some(permit)));
             }
         }

@@ -16,13 +16,25 @@ pub(super) struct AccountKey {
     is_shared: bool,
     pub(super) cap: Arc<str>,
     tenant: Tenant,
+    /// False for the queue of the calls that were lent a place. They must not wait behind those that need one, and pass
+    /// the buckets of the account proper before them.
+    pub(super) takes_places: bool,
 }
 
 impl AccountKey {
+    /// The account proper, or the queue beside it.
+    pub(super) fn taking_places(&self, takes_places: bool) -> Self {
+        Self {
+            takes_places,
+            ..self.clone()
+        }
+    }
+
     pub(super) fn new(cap: &Arc<str>, per: Per, tenant: &Tenant) -> Self {
         let is_shared = per == Per::Cluster;
         Self {
             is_shared,
+            takes_places: true,
             cap: cap.clone(),
             tenant: if is_shared {
                 Tenant::default()
@@ -74,6 +86,11 @@ impl Account {
         if self.parallel.is_some_and(|most| self.places >= most) {
             return Err((Shortage::Places, None));
         }
+        self.check_buckets(tokens, now)
+    }
+
+    /// The same for a call that needs no place.
+    pub(super) fn check_buckets(&mut self, tokens: u64, now: Timestamp) -> Result<(), Lack> {
         if let Some(calls) = &mut self.calls {
             let held = calls.holds(self.open + 1, now);
             held.map_err(|until| (Shortage::Rate, until))?;

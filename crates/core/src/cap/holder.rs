@@ -53,6 +53,8 @@ struct Spare {
 #[derive(Debug)]
 struct Claim {
     subject: Subject,
+    /// The caps under which its calls need no places of their own.
+    lent: Vec<Arc<str>>,
     running: u32,
     spare: VecDeque<Spare>,
     unused: u32,
@@ -126,6 +128,7 @@ impl Holder {
         let id = ClaimId(self.last_id);
         let claim = Claim {
             subject: subject.clone(),
+            lent: Vec::new(),
             running: 0,
             spare: VecDeque::new(),
             unused: 0,
@@ -139,6 +142,19 @@ impl Holder {
         self.claims.insert(id, claim);
         self.changed.insert(id);
         id
+    }
+
+    /// The subject of those calls of another that were lent places under these caps, and so only have to pass their
+    /// rates. Its claim is made as by [`Self::claim`].
+    pub fn borrowing(&mut self, mut subject: Subject, lent: &[Arc<str>]) -> Subject {
+        if !lent.is_empty() {
+            subject.resource = format!("{} {lent:?}", subject.resource).into();
+            let id = self.claim(&subject);
+            if let Some(claim) = self.claims.get_mut(&id) {
+                claim.lent = lent.to_vec();
+            }
+        }
+        subject
     }
 
     /// Uses a grant for a call with so many tokens, if there is one.
@@ -305,6 +321,7 @@ impl Holder {
             unused: std::mem::take(&mut claim.unused),
             extra_tokens: std::mem::take(&mut claim.extra_tokens),
             want: claim.want,
+            lent: claim.lent.clone(),
         };
         if state.is_over() {
             self.ids.remove(&claim.subject);

@@ -50,6 +50,9 @@ pub(super) struct ClaimState {
     /// Tokens that it has used beyond its grants since the last report; negative if it has used fewer.
     pub(super) extra_tokens: i64,
     pub(super) want: Option<Want>,
+    /// Those of its caps under which its calls run in the places of others. An earlier owner counts places for them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) lent: Vec<Arc<str>>,
 }
 
 impl ClaimState {

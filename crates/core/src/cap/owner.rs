@@ -62,8 +62,10 @@ pub struct Usage {
 #[derive(Debug, Default)]
 struct Claim {
     caps: Vec<Arc<str>>,
+    /// Those of them under which its calls were lent places.
+    lent: Vec<Arc<str>>,
     tenant: Tenant,
-    /// The accounts of those caps, sorted.
+    /// The accounts that it passes, sorted.
     accounts: Vec<AccountKey>,
     running: u32,
     /// Grants that its node has got and not accounted for.
@@ -84,6 +86,13 @@ impl Claim {
     fn counts(&self) -> (i64, i64) {
         let open = i64::from(self.sent) + i64::from(self.ready.0);
         (i64::from(self.running) + open, open)
+    }
+
+    /// All accounts in which it counts, each with whether its places do. A lent place counts for its lender.
+    fn counted_in(&self) -> impl Iterator<Item = (AccountKey, bool)> {
+        let borrowed = self.accounts.iter().filter(|at| !at.takes_places);
+        let passed = self.accounts.iter().map(|at| (at.clone(), true));
+        passed.chain(borrowed.map(|at| (at.taking_places(true), false)))
     }
 }
 
@@ -183,9 +192,10 @@ impl Owner {
         let mut usage: BTreeMap<Arc<str>, Usage> = BTreeMap::new();
         let mut waiting = BTreeSet::new();
         for claim in self.claims.values() {
-            for (index, AccountKey { cap, .. }) in claim.accounts.iter().enumerate() {
+            for (index, account) in claim.accounts.iter().enumerate() {
+                let cap = &account.cap;
                 let of_cap = usage.entry(cap.clone()).or_default();
-                of_cap.running += u64::from(claim.running);
+                of_cap.running += u64::from(claim.running) * u64::from(account.takes_places);
                 let waits_here = claim.queued.is_some_and(|(at, _)| at == index);
                 if waits_here && waiting.insert((cap, &claim.tenant)) {
                     of_cap.waiting_tenants += 1;
@@ -202,18 +212,24 @@ impl Owner {
         };
         let (places, open) = claim.counts();
         for (name, rule) in (claim.caps.iter()).filter_map(|name| self.rules.get_key_value(name)) {
-            let settings = &rule.cap.settings;
-            let account_key = AccountKey::new(name, settings.per, &claim.tenant);
-            let account = self.accounts.entry(account_key.clone()).or_insert_with(|| {
+            let account_key = AccountKey::new(name, rule.cap.settings.per, &claim.tenant);
+            let takes_places = !claim.lent.contains(name);
+            claim.accounts.push(account_key.taking_places(takes_places));
+        }
+        claim.accounts.sort();
+        for (at, has_places) in claim.counted_in() {
+            let rule = self.rules.get(&at.cap);
+            let account = self.accounts.entry(at).or_insert_with(|| {
                 let mut account = Account::default();
-                account.limit(settings, rule.is_inherited.then_some(self.empty_at), now);
+                if let Some(rule) = rule {
+                    let empty_at = rule.is_inherited.then_some(self.empty_at);
+                    account.limit(&rule.cap.settings, empty_at, now);
+                }
                 account
             });
             account.claims += 1;
-            account.count(&claim.tenant, places, open);
-            claim.accounts.push(account_key);
+            account.count(&claim.tenant, places * i64::from(has_places), open);
         }
-        claim.accounts.sort();
     }
 
     /// Takes a claim out of all accounts.
@@ -224,13 +240,14 @@ impl Owner {
             return;
         };
         let (places, open) = claim.counts();
-        for account_key in std::mem::take(&mut claim.accounts) {
-            if let Some(account) = self.accounts.get_mut(&account_key) {
+        for (at, has_places) in claim.counted_in() {
+            if let Some(account) = self.accounts.get_mut(&at) {
                 account.claims -= 1;
-                account.count(&claim.tenant, -places, -open);
-                self.to_serve.insert(account_key);
+                account.count(&claim.tenant, -places * i64::from(has_places), -open);
+                self.to_serve.extend([at.taking_places(false), at]);
             }
         }
+        claim.accounts.clear();
     }
 
     /// Changes the counts of a claim, and its accounts with them. `change` returns the calls and tokens that were spent.
@@ -246,14 +263,17 @@ impl Owner {
         let before = claim.counts();
         let (calls, tokens) = change(claim);
         let after = claim.counts();
-        for account_key in &claim.accounts {
-            if let Some(account) = self.accounts.get_mut(account_key) {
-                account.count(&claim.tenant, after.0 - before.0, after.1 - before.1);
+        for (at, has_places) in claim.counted_in() {
+            if let Some(account) = self.accounts.get_mut(&at) {
+                let places = (after.0 - before.0) * i64::from(has_places);
+                account.count(&claim.tenant, places, after.1 - before.1);
                 account.spend(calls, tokens, now);
-                if !account.queue.is_empty() {
-                    self.to_serve.insert(account_key.clone());
-                }
             }
+            let has_queue = |at: &AccountKey| {
+                (self.accounts.get(at)).is_some_and(|account| !account.queue.is_empty())
+            };
+            let sharing = [at.taking_places(false), at].into_iter();
+            self.to_serve.extend(sharing.filter(has_queue));
         }
     }
 

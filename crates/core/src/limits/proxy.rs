@@ -16,3 +16,5 @@ pub const PROXY_TOOL_WINDOW: usize = 512;
 pub const UNRECORDED_TOOLS: usize = 100;
 /// Bytes that a held run shows on each side of the first difference between two requests.
 pub const SHOWN_DIFFERENCE_BYTES: usize = 60;
+/// Differences between new and recorded requests that are kept for each caller, until its attempt ends.
+pub const PROXY_DIFFERENCES: usize = 8;

@@ -16,3 +16,9 @@ pub const PROXY_POLL: Duration = Duration::from_secs(10);
 pub const PROXY_READER_SILENCE: Duration = Duration::from_secs(60);
 /// Most bytes of a response that a reader takes at a time.
 pub const PROXY_CHUNK_BYTES: usize = 256 << 10;
+/// How long a request waits until the run has matched the one that it names in `x-crane-after`.
+pub const PROXY_AFTER_WAIT: Duration = Duration::from_secs(2);
+/// Ids of requests of which a node remembers that they are matched, or awaited.
+pub const PROXY_REMEMBERED_REQUESTS: usize = 16_384;
+/// Longest value of a header that a client has forwarded, in bytes.
+pub const PROXY_HEADER_BYTES: usize = 16 << 10;

@@ -34,3 +34,5 @@ pub const WARNING_KIND_BYTES: usize = 64;
 pub const RUN_WARNING_BYTES: usize = 1 << 20;
 /// Paths of changes that a step shows.
 pub const SHOWN_CHANGES: usize = 64;
+/// Levels of objects in the input of a workflow whose defaults its concurrency key sees.
+pub const DEFAULT_LEVELS: usize = 4;

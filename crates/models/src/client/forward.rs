@@ -51,7 +51,7 @@ impl HttpModel {
         });
         let route = route.map_err(|problem| free(ErrorKind::Permanent, problem))?;
         let mut passed = request.headers.clone();
-        passed.retain(|(name, _)| passes(name));
+        passed.retain(|(name, _)| passes(name) || self.forward_headers.contains(name));
         passed.push(("content-type".to_owned(), "application/json".to_owned()));
         let edits = Edits::new(&route, body, &self.provider, max_output);
         let mut resends = 0;

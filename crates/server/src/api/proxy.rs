@@ -4,7 +4,7 @@
 
 mod response;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, Method, StatusCode, header};
@@ -51,18 +51,27 @@ pub(super) fn address(path: &str) -> Option<&str> {
     responses((status = OK, body = ProxyProviders, description = "The providers")),
 )]
 async fn get_providers(State(api): State<Api>) -> Result<Response, ApiError> {
-    let mut providers = BTreeSet::new();
-    for model in api.node.runtime().models() {
-        let Ok(wire) = model.location.wire.parse::<crane_models::Wire>() else {
+    let mut forwarded = BTreeMap::<_, BTreeSet<String>>::new();
+    for (location, headers) in api.node.runtime().forwarded_headers() {
+        let Ok(wire) = location.wire.parse::<crane_models::Wire>() else {
             continue;
         };
-        let urls = [model.location.url.as_str(), wire.official_url()];
-        providers.extend(urls.map(|url| ProxyProvider {
-            wire: wire.family().as_str().to_owned(),
-            base_url: url.trim_end_matches('/').to_owned(),
-        }));
+        for url in [location.url.as_str(), wire.official_url()] {
+            let provider = (wire.family().as_str(), url.trim_end_matches('/').to_owned());
+            forwarded
+                .entry(provider)
+                .or_default()
+                .extend(headers.clone());
+        }
     }
-    let providers = providers.into_iter().collect();
+    let providers = forwarded
+        .into_iter()
+        .map(|((wire, base_url), headers)| ProxyProvider {
+            wire: wire.to_owned(),
+            base_url,
+            forward_headers: headers.into_iter().collect(),
+        });
+    let providers = providers.collect();
     answer::json(StatusCode::OK, &ProxyProviders { providers })
 }
 
@@ -79,6 +88,8 @@ async fn get_providers(State(api): State<Api>) -> Result<Response, ApiError> {
             description = "The wire and the provider's route, with their slashes"),
         ("x-crane-origin" = Option<String>, Header, description = "The base URL that the client has aimed at"),
         ("x-crane-request" = Option<String>, Header, description = "A random id; a repeat with it gets the same answer"),
+        ("x-crane-after" = Option<String>, Header, description = "The id of a request that the run must match before this one"),
+        ("x-crane-key" = Option<String>, Header, description = "The first 16 hexadecimal digits of the SHA-256 of the client's key header"),
     ),
     request_body(content = Object, content_type = "application/json"),
     responses(
@@ -164,7 +175,7 @@ async fn read(
         .filter_map(|(name, value)| Some((name.to_string(), value.to_str().ok()?.to_owned())));
     let retries = text(&head.headers, "x-stainless-retry-count");
     Ok(ProxyCall {
-        sender,
+        sender: with_headers(api, sender, &head.headers)?,
         origin: text(&head.headers, "x-crane-origin"),
         id: id.unwrap_or_else(|| api.node.runtime().random_id().to_string()),
         is_retry: retries.and_then(|count| count.parse::<u32>().ok()) > Some(0),
@@ -175,6 +186,17 @@ async fn read(
             body,
         },
     })
+}
+
+/// Only the owner of the run chooses the entry, so it gets the headers that any entry forwards.
+fn with_headers(
+    api: &Api,
+    sender: ProxySender,
+    headers: &HeaderMap,
+) -> Result<ProxySender, Refusal> {
+    let models = api.node.runtime().forwarded_headers().into_iter();
+    let forwarded = Vec::from_iter(models.flat_map(|(_, names)| names));
+    sender.with_headers(|name| text(headers, name), &forwarded)
 }
 
 fn text(headers: &HeaderMap, name: &str) -> Option<String> {

@@ -33,6 +33,8 @@ pub struct ModelsConfig {
     pub timeouts: BTreeMap<Arc<str>, Timeouts>,
     /// What they add to their requests, by the same names.
     pub additions: BTreeMap<Arc<str>, Additions>,
+    /// The headers that they take from the callers of the model proxy, by the same names.
+    pub forward_headers: BTreeMap<Arc<str>, Vec<String>>,
     /// The models of a step that names none, in the order of failover.
     pub default: Vec<Arc<str>>,
     /// `[budgets.labels]`
@@ -46,6 +48,8 @@ impl ModelsConfig {
             let timeouts = self.timeouts.get(name).copied().unwrap_or_default();
             let additions = self.additions.get(name).cloned().unwrap_or_default();
             let client = HttpModel::new(provider.clone()).with_timeouts(timeouts);
+            let forwarded = self.forward_headers.get(name).cloned().unwrap_or_default();
+            let client = client.with_forward_headers(forwarded);
             let client: Arc<dyn Model> = Arc::new(client.with_additions(additions));
             (name.clone(), (settings.clone(), client))
         });
@@ -100,6 +104,10 @@ pub(super) fn read(reader: &mut Reader) -> ModelsConfig {
     });
     ModelsConfig {
         additions: additions.collect(),
+        forward_headers: names
+            .iter()
+            .map(|name| (name.as_str().into(), additions::forwarded(reader, name)))
+            .collect(),
         models,
         timeouts: names
             .iter()

@@ -64,6 +64,10 @@ impl Owner {
     }
 
     fn check(&mut self, at: &AccountKey, tokens: u64, now: Timestamp) -> Result<(), Lack> {
+        if !at.takes_places {
+            let account = self.accounts.get_mut(&at.taking_places(true));
+            return account.map_or(Ok(()), |account| account.check_buckets(tokens, now));
+        }
         self.check_census(&at.cap, now)?;
         let account = self.accounts.get_mut(at);
         account.map_or(Ok(()), |account| account.check(tokens, now))
@@ -151,7 +155,7 @@ impl Owner {
         for at in claim.accounts.iter().take(count) {
             if let Some(account) = self.accounts.get_mut(at) {
                 account.count(&claim.tenant, -1, -1);
-                self.to_serve.insert(at.clone());
+                self.to_serve.extend([at.taking_places(false), at.clone()]);
             }
         }
     }

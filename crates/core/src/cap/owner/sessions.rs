@@ -79,6 +79,7 @@ impl Owner {
         if let Entry::Vacant(vacant) = self.claims.entry(key) {
             let claim = Claim {
                 caps: state.caps,
+                lent: state.lent,
                 tenant: state.tenant,
                 ..Claim::default()
             };

@@ -151,3 +151,27 @@ fn ten_thousand_tenants_wait_at_their_own_caps_without_delaying_another() {
     assert_eq!(pair.burst(&subject("late", &["all", "own"]), 0), 1);
     assert_eq!(pair.owner.usage()["own"].waiting_tenants, 10_001);
 }
+
+#[test]
+fn a_call_with_a_lent_place_passes_those_that_wait_for_one_and_keeps_to_the_rate() {
+    let caps =
+        json!({ "c": { "parallel": 1, "rate": "1/1s", "burst": 2 }, "d": { "parallel": 1 } });
+    let (mut pair, own) = (Pair::new(&caps, false), subject("a", &["c"]));
+    let borrow = |pair: &mut Pair, caps: &[&str], millis| {
+        let borrower = pair.holder.borrowing(subject("a", caps), &["c".into()]);
+        let started = pair.start(&borrower, 0, millis);
+        started.map(drop).map_err(|obstacle| obstacle.to_string())
+    };
+    pair.start(&own, 0, 0).unwrap();
+    assert_eq!(
+        pair.start(&own, 0, 0).unwrap_err().shortage,
+        Shortage::Places
+    );
+    assert_eq!(borrow(&mut pair, &["c", "d"], 0), Ok(()));
+    let slow = borrow(&mut pair, &["c"], 0).unwrap_err();
+    assert_eq!(slow, "the cap \"c\" is at its rate");
+    assert_eq!(borrow(&mut pair, &["c"], 1_000), Ok(()));
+    let full = borrow(&mut pair, &["c", "d"], 9_000).unwrap_err();
+    assert_eq!(full, "the cap \"d\" is at its limit of parallel calls");
+    assert_eq!(pair.owner.usage()["c"].running, 1);
+}

@@ -77,6 +77,7 @@ impl Run {
             }
             // Their parts depend on each other, so the turn decides and applies them one by one.
             (_, Input::Entry(_) | Input::Proxy(_)) => {}
+            (_, Input::Warn(code, warnings)) => self.warn(code, &warnings, decision),
             (_, Input::Signal(signal)) => {
                 self.check_answer(&signal)?;
                 self.arrived(*signal, limits, decision)?

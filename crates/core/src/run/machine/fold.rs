@@ -116,7 +116,7 @@ impl Run {
     fn absorb_of_run(&mut self, record: &Record) {
         let at = record.at;
         match &record.event {
-            Event::RunAccepted(accepted) => self.accept(accepted, at),
+            Event::RunAccepted(accepted) => self.accept(accepted, record),
             Event::ModelCalled(request) => self.reserve_planning(request),
             Event::ModelSettled(end) => self.settle_planning(end),
             Event::RunForked { source } => self.begin_memory(*source),
@@ -224,9 +224,10 @@ impl Run {
         }
     }
 
-    fn accept(&mut self, accepted: &Accepted, at: Timestamp) {
+    fn accept(&mut self, accepted: &Accepted, record: &Record) {
         self.phase = Phase::Pending;
-        self.created_at = at;
+        self.created_at = record.at;
+        self.facts.submitter.clone_from(&record.by);
         self.accepted = Some(Arc::new(accepted.clone()));
         self.begin_queuing();
         if let Some(text) = &accepted.plan {

@@ -112,6 +112,8 @@ pub enum Input {
     /// It has sent a request to a model. That is never refused either, and [`Turn::proxied`] of this turn or a later one
     /// has its answer.
     Proxy(Box<ProxyInput>),
+    /// The node has noticed something about the function with this step. That is never refused.
+    Warn(StepIndex, Box<[crate::warning::Warning]>),
     /// The earliest timer is due.
     TimerFired,
     /// Somebody wants the run cancelled.

@@ -199,6 +199,7 @@ impl Run {
             | Input::Recalled(..)
             | Input::Entry(_)
             | Input::Proxy(_)
+            | Input::Warn(..)
             | Input::TimerFired
             | Input::Cancel
             | Input::Control(_)

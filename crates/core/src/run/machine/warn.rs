@@ -3,7 +3,7 @@
 use crate::event::{Event, Fact, Record};
 use crate::ids::{Seq, StepIndex};
 use crate::limits::RUN_WARNING_BYTES;
-use crate::run::{Phase, Run};
+use crate::run::{Decision, Phase, Run};
 use crate::warning::{Warning, WarningKind, shortened};
 
 impl Run {
@@ -62,6 +62,13 @@ impl Run {
             }
         }
         (!warnings.is_empty()).then(|| self.about(step, Event::WarningsGiven { warnings, entry }))
+    }
+
+    /// Decides the warnings that the node gives a function.
+    pub(super) fn warn(&self, code: StepIndex, given: &[Warning], decision: &mut Decision) {
+        if self.step(code).is_some() && self.is_code(code) {
+            decision.events.extend(self.warnings_of(code, given, None));
+        }
     }
 
     pub(super) fn takes_warnings(&self) -> bool {

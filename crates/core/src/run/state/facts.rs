@@ -2,6 +2,7 @@
 //! the tests compare the two after every turn.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 
 use super::children::Children;
 use super::ledger::Ledger;
@@ -49,6 +50,8 @@ pub(in crate::run) struct RunFacts {
     pub(in crate::run) children: Sparse<Children>,
     /// The last order that a child run has from its parent.
     pub(in crate::run) parent: Option<Box<ParentOrder>>,
+    /// The person or client that has submitted the run, if it has a name.
+    pub(in crate::run) submitter: Option<Arc<str>>,
     pub(in crate::run) undos: Sparse<Undos>,
     pub(in crate::run) models: Sparse<ModelCalls>,
     pub(in crate::run) signals: Sparse<Signals>,

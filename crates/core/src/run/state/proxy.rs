@@ -97,6 +97,8 @@ pub(in crate::run) struct CallerClaims {
     pub(in crate::run) by_id: HashMap<u128, StepIndex>,
     /// The call that has answered the latest request with each exact hash.
     pub(in crate::run) latest: HashMap<u128, StepIndex>,
+    /// The first recorded calls that new requests have passed by, each with the difference in words.
+    pub(in crate::run) passed: Vec<(StepIndex, String)>,
 }
 
 impl Requests {

@@ -87,6 +87,7 @@ impl Deciding<'_> {
             self.reply.status = AnswerStatus::Diverges;
             return Err(Dropped);
         }
+        self.serving().warn_of_unused(&None);
         let claims = self.run.live.requests.claims.get(&self.workflow);
         if let Some(difference) = claims.and_then(|claims| claims.difference.as_ref()) {
             divergence.reason = format!("{}. Before that, {difference}", divergence.reason).into();

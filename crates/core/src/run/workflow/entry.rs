@@ -158,7 +158,7 @@ impl Deciding<'_> {
         }
     }
 
-    fn serving(&mut self) -> Serving<'_> {
+    pub(super) fn serving(&mut self) -> Serving<'_> {
         Serving {
             run: self.run,
             workflow: self.workflow,
@@ -217,6 +217,9 @@ impl Deciding<'_> {
             return Ok(false);
         };
         if record.running.contains(&step) {
+            if !self.run.live.requests.claims.is_empty() {
+                self.serving().warn_of_unused(&Some(result.id.clone()));
+            }
             self.report(step, outcome(result.output.as_ref(), result.error.as_ref()))?;
             if result.changes.is_some() || self.run.changes(step).is_some() {
                 let changes = result.changes.as_ref();
@@ -294,6 +297,7 @@ impl Deciding<'_> {
 
     /// Nobody is asked for what the function does not wait for any more.
     fn suspend(&mut self, entry: &Entry) -> Result<(), Dropped> {
+        self.serving().warn_of_unused(&None);
         for id in &entry.unreached {
             if let Some(step) = self.open_call(id, Run::is_question_or_wait) {
                 self.apply(self.run.withdrawal(step))?;
@@ -353,6 +357,7 @@ impl Deciding<'_> {
                 self.apply(Event::CallsUnmatched { steps, quiet }.of(code, self.reply.attempt))?;
             }
         }
+        self.serving().warn_of_unused(&None);
         self.report(code, outcome(end.output.as_ref(), end.error.as_ref()))
     }
 }

@@ -78,6 +78,7 @@ pub(super) fn form(
         // As for a tool that is declared like this, it has no effect.
         options.retry = None;
     }
+    let has_own_timeout = options.timeout.is_some();
     let given = options.of_plans().into_iter();
     step.extend(given.filter_map(|(field, value)| Some((field.to_owned(), value?.clone()))));
     let target = request.site.target.as_str();
@@ -92,7 +93,12 @@ pub(super) fn form(
     {
         // A child run needs a plan, and this one stands for the workflow.
         let mut inner = json!({ "id": id, "input": "${input}" });
-        for field in ["workflow", "retry", "start_within"] {
+        // As in any run of the workflow, the timeout that it declares does not count the wait for its concurrency key.
+        let declared = (!has_own_timeout).then_some("timeout");
+        for field in ["workflow", "retry", "start_within"]
+            .into_iter()
+            .chain(declared)
+        {
             if let Some(value) = step.shift_remove(field) {
                 inner[field] = value;
             }

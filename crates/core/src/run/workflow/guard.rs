@@ -97,8 +97,26 @@ impl Run {
             Stage::Ended => has_started,
             Stage::Open => true,
             Stage::Ready | Stage::Blocked => has_started || self.is_call_approved(step),
-            Stage::Asking | Stage::Dormant => false,
+            // Before a retry, a person decides about such a call only if it is at most once.
+            Stage::Dormant => guard == Guard::Repeatable && self.awaits_repeat(step, state),
+            Stage::Asking => false,
         }
+    }
+
+    /// Whether a dormant call was cut off without an answer, so that only its own key keeps a repeat from having an effect.
+    /// Earlier releases have let a changed call pass it, and then it is too late.
+    fn awaits_repeat(&self, step: StepIndex, state: &CallState) -> bool {
+        let site = |step| {
+            self.recorded_call(step)
+                .map(|call| (&call.target, &call.name))
+        };
+        let is_passed = |record: &Workflow| {
+            let mut later = record.calls.range(step..);
+            later.any(|(other, call)| call.added > state.changed && site(*other) == site(step))
+        };
+        self.step(step)
+            .is_some_and(|state| state.key_round.is_some())
+            && !self.record_around(step).is_some_and(is_passed)
     }
 
     pub(super) fn is_guarded(&self, step: StepIndex, state: &CallState) -> bool {

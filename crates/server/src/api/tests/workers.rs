@@ -1,9 +1,11 @@
 //! The protocol of workers on one node, in paused time.
 
 mod caps;
+mod children;
 mod declaring;
 mod details;
 mod leases;
+mod long_runs;
 mod memory;
 mod tasks;
 mod waiting;

@@ -1,4 +1,4 @@
-//! `body`, `headers` and `key_header` of a model.
+//! `body`, `headers`, `forward_headers` and `key_header` of a model.
 
 use crane_mcp::client::secret_names;
 use crane_models::{Additions, Wire};
@@ -25,6 +25,21 @@ pub(super) fn read(reader: &mut Reader, name: &str, wire: Option<Wire>) -> Addit
         reader.complain(&setting, "has no effect, requires key");
     }
     Additions { body, key_header }
+}
+
+/// Reads the names of the headers that a model takes from the callers of the proxy.
+pub(super) fn forwarded(reader: &mut Reader, name: &str) -> Vec<String> {
+    let place = format!("models.{name}");
+    let mut section = reader.section(&place);
+    section.read(
+        "forward_headers",
+        Vec::new(),
+        |value| {
+            let names = value.list()?.into_iter();
+            names.map(|name| Additions::forwarded_name(&name)).collect()
+        },
+        |names: &Vec<String>| names.iter().map(String::as_str).collect(),
+    )
 }
 
 fn body(value: &Value, table: Json, wire: Option<Wire>) -> Result<Map<String, Json>, String> {

@@ -53,6 +53,19 @@ fn refuses_what_a_model_cannot_add() {
         ("body = 1", "must be a table"),
         ("headers = { a = \"secret://A\" }", "unknown secret \"A\""),
         ("headers = { Host = \"a\" }", "which Crane sets itself"),
+        ("forward_headers = [\"Host\"]", "which Crane sets itself"),
+        (
+            "forward_headers = [\"content-length\"]",
+            "which Crane sets itself",
+        ),
+        ("forward_headers = [\"te\"]", "one connection"),
+        (
+            "forward_headers = [\"proxy-authorization\"]",
+            "one connection",
+        ),
+        ("forward_headers = [\"X-Crane-Key\"]", "meant for Crane"),
+        ("forward_headers = [\"openai-beta\"]", "always passed on"),
+        ("forward_headers = [\"a b\"]", "invalid name of a header"),
         ("key_header = \"api key\"", "invalid name of a header"),
         ("key_header = \"api-key\"", "has no effect, requires key"),
         (

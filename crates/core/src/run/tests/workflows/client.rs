@@ -62,6 +62,9 @@ impl World {
                 digest: Some(Arc::new(digest(&head, &["Hi", &label]))),
             }))]);
         }
+        if let Some(function) = self.functions.get_mut(&task) {
+            function.stop_deferring();
+        }
         self.flow.n > before
     }
 

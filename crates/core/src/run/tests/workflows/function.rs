@@ -73,6 +73,8 @@ pub(super) struct Function {
     made: BTreeSet<Arc<str>>,
     has_read: bool,
     has_raised: bool,
+    /// Whether a fatal error waits until the other branches have sent their requests.
+    is_deferring: bool,
     /// The local calls that have started and make no calls themselves.
     pub(super) bodies: Vec<(LocalStart, String)>,
     pub(super) entry: Entry,
@@ -118,6 +120,7 @@ impl Function {
             made: BTreeSet::new(),
             has_read: false,
             has_raised: false,
+            is_deferring: false,
             bodies: Vec::new(),
             entry: Entry {
                 proxy: rules.models.map(|models| opening_of(start.attempt, models)),
@@ -205,15 +208,34 @@ impl Function {
             else {
                 return;
             };
+            let is_fatal = error.is_some_and(|error| &*error.message == "fatal");
+            // An SDK hands over the recorded answers of models that came before the error.
+            self.is_deferring = is_fatal && !self.has_raised && self.has_unsent();
+            if self.is_deferring {
+                return;
+            }
             let branch = &mut self.branches[position];
             let (op, _) = (branch.ops.pop().unwrap(), branch.awaits.take());
             if op.kind == ASK {
                 branch.ops.clear();
             }
             if branch.body_of.is_none() {
-                self.has_raised |= error.is_some_and(|error| &*error.message == "fatal");
+                self.has_raised |= is_fatal;
                 self.ended.push(op.label);
             }
+        }
+    }
+
+    fn has_unsent(&self) -> bool {
+        let is_unsent = |branch: &Branch| branch.asking == Some(Asking::Unsent);
+        self.branches.iter().any(is_unsent)
+    }
+
+    /// Continues once its requests are sent.
+    pub(super) fn stop_deferring(&mut self) {
+        if std::mem::take(&mut self.is_deferring) {
+            self.run();
+            self.end_if_done();
         }
     }
 
@@ -281,9 +303,8 @@ impl Function {
 
     /// Whether it only waits for calls elsewhere.
     pub(super) fn is_idle(&self) -> bool {
-        let has_request = |branch: &Branch| branch.asking == Some(Asking::Unsent);
         self.has_read
-            && (self.has_raised || !self.branches.iter().any(has_request))
+            && (self.has_raised || !self.has_unsent())
             && self.entry.calls.is_empty()
             && self.entry.results.is_empty()
             && self.entry.end.is_none()

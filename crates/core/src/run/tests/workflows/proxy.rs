@@ -3,6 +3,7 @@
 mod budgets;
 mod failures;
 mod matching;
+mod paying;
 mod storage;
 mod unrecorded;
 

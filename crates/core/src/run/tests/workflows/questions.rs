@@ -23,8 +23,13 @@ fn payout() -> Value {
 /// A workflow whose function has made this call.
 fn asking(call: Value) -> Flow {
     let mut flow = Flow::new();
-    flow.say(json!({ "calls": [call] }));
+    flow.say(json!({ "values": rules(), "calls": [call] }));
     flow
+}
+
+/// The values that an SDK of the second rules begins with.
+fn rules() -> Value {
+    json!([{"id": "rules", "value": {"version": 2, "older": 0}}])
 }
 
 impl Flow {
@@ -336,4 +341,44 @@ fn a_replay_ignores_what_is_missed() {
     let mut replay = source.replay(&Options::default());
     let call = member(payout(), "id", "other");
     assert_eq!(replay.say(missed("t", call))["status"], "ok");
+}
+
+/// A record of the first rules: each of these was rejected, and then asked again with the next text.
+fn asked_again(kind: fn(&str) -> Value, ids: &[&str]) -> Flow {
+    let mut flow = Flow::new();
+    for id in ids {
+        flow.say(json!({"calls": [kind(id)]}));
+        flow.reply(id, false);
+        flow.kill();
+    }
+    flow.say(json!({"values": rules()}));
+    flow
+}
+
+#[test]
+fn a_question_that_was_edited_under_the_first_rules_does_not_hold() {
+    for kind in [approval, ask, approved] {
+        let mut flow = asked_again(kind, &["a", "b", "c"]);
+        assert!(!flow.stops_payout(&["a", "b"]));
+        assert!(flow.stops_payout(&["a", "b", "c"]), "code without any");
+        assert!(flow.stops_payout(&["c"]));
+        flow.send_without(&["a", "b", "c"], kind("d"));
+        flow.reply("d", true);
+        assert!(!flow.stops_payout(&["a", "b", "c"]), "edited once more");
+    }
+}
+
+#[test]
+fn only_a_later_question_of_the_same_kind_and_the_first_rules_excuses_one() {
+    let mut other_kind = Flow::new();
+    let mut new_rules = asked_again(approval, &[]);
+    for (flow, later) in [(&mut other_kind, ask("b")), (&mut new_rules, approval("b"))] {
+        flow.say(json!({"calls": [approval("a")]}));
+        flow.reply("a", false);
+        flow.say(json!({"calls": [later]}));
+        flow.reply("b", true);
+        assert!(flow.stops_payout(&["a"]));
+        flow.say(json!({"end": {}}));
+        assert!(flow.fork(&order(json!({})), &[]).stops_payout(&["a"]));
+    }
 }

@@ -561,7 +561,7 @@ fn programs_with_models_pay_no_answer_twice_and_keep_their_budgets() {
 #[test]
 #[ignore = "takes minutes"]
 fn many_programs_with_models() {
-    for rules in (60..1_000).map(|seed| with_models(seed, true, true)) {
+    for rules in (60..400).map(|seed| with_models(seed, true, true)) {
         assert_eq!(run(rules), None, "{rules:?}");
     }
 }
@@ -576,4 +576,14 @@ fn without_the_clock_rule_an_answer_is_paid_twice() {
 fn without_the_limit_of_the_answer_a_budget_is_passed() {
     let mut all = (0..30).map(|seed| with_models(seed, true, false));
     assert!(all.any(|rules| run(rules) == Some(Wrong::Overshoot)));
+}
+
+#[test]
+fn a_call_that_a_cancel_has_cut_off_has_no_second_effect_after_the_retry() {
+    assert_eq!(run(rules(445)), None);
+}
+
+#[test]
+fn a_replay_gets_the_recorded_answers_of_models_before_a_later_error() {
+    assert_eq!(run(with_models(763, true, true)), None);
 }

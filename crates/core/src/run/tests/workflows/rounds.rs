@@ -237,3 +237,25 @@ fn a_fork_continues_inside_a_child_workflow() {
         "a done"
     );
 }
+
+#[test]
+fn a_repeatable_call_without_an_answer_holds_a_changed_one_after_a_retry() {
+    for (is_cut_off, is_passed) in [(true, false), (true, true), (false, false)] {
+        let mut flow = Flow::new();
+        flow.say(json!({"calls": [local("a", "mail")]}));
+        if is_cut_off {
+            flow.turn([Input::Cancel]);
+            flow.say(json!({}));
+        } else {
+            flow.say(json!({"results": [raised("a", "permanent")]}));
+            flow.raise();
+        }
+        flow.turn([retry(json!({}))]);
+        if is_passed {
+            flow.run_local(local("b", "mail"));
+        }
+        let is_held = is_cut_off && !is_passed;
+        assert_eq!(flow.item("a")["guarded"] == true, is_held);
+        assert_eq!(flow.holds(&["a"], local("c", "mail")), is_held);
+    }
+}

@@ -13,9 +13,12 @@ use super::Scope;
 use crate::event::{ASK, CallKind, Divergence, Unmet};
 use crate::ids::StepIndex;
 use crate::run::Run;
-use crate::run::state::workflows::{Stage, Workflow};
+use crate::run::state::workflows::{Slot, Stage, Workflow};
 use crate::run::workflow::request::Request;
 use crate::tool::ErrorKind;
+
+/// The id of the value with which an SDK notes that it follows the second rules or later ones.
+const RULES_VALUE: &str = "rules";
 
 /// Unreached questions with their scopes, oldest first.
 type Questions = BTreeMap<StepIndex, Scope>;
@@ -40,8 +43,14 @@ impl Run {
         for step in listed.keys().copied() {
             if let Some(question) = self.guarded_question(step) {
                 let entry = (step, self.scope_of(step, &listed));
-                standing.extend(self.stands(step).then_some(entry));
-                vacant.extend(question.successor.is_none().then_some(entry));
+                let mut later = self.unnoted_successors(record, step).peekable();
+                let is_vacant = question.successor.is_none() && later.peek().is_none();
+                let settles = |later: StepIndex| match listed.contains_key(&later) {
+                    true => self.settled_by(later).is_some(),
+                    false => self.is_decided(later),
+                };
+                standing.extend((self.stands(step) && !later.any(settles)).then_some(entry));
+                vacant.extend(is_vacant.then_some(entry));
             }
         }
         for request in requests {
@@ -70,6 +79,39 @@ impl Run {
             }
         }
         None
+    }
+
+    /// The questions that may have been asked in place of this one under the first rules, which did not note that: those
+    /// of its kind and its caller that were added behind its end.
+    fn unnoted_successors(
+        &self,
+        record: &Workflow,
+        step: StepIndex,
+    ) -> impl Iterator<Item = StepIndex> {
+        let noted = match record.ids.get(RULES_VALUE) {
+            Some(Slot::Value(position)) => record.values.get(*position).map(|value| value.seq),
+            Some(Slot::Call(_)) | None => None,
+        };
+        let own = record.calls.get(&step);
+        let ended = own
+            .filter(|own| own.stage == Stage::Ended)
+            .map(|own| own.ended);
+        let caller = move |step| self.recorded_call(step).map(|call| &call.parent);
+        let old = record.calls.range(step..).take_while(move |(_, call)| {
+            ended.is_some() && noted.is_none_or(|noted| call.added < noted)
+        });
+        let later =
+            old.filter(move |(_, call)| call.question.is_some() && Some(call.added) > ended);
+        later.map(|(later, _)| *later).filter(move |later| {
+            self.is_ask(*later) == self.is_ask(step)
+                && caller(*later) == caller(step)
+                && (self.recorded_call(*later)).is_some_and(|call| call.replaces.is_none())
+        })
+    }
+
+    fn is_decided(&self, question: StepIndex) -> bool {
+        let stage = self.call_state(question).map(|call| call.stage);
+        stage == Some(Stage::Ended) || self.is_call_approved(question)
     }
 
     /// The one of the `vacant` questions whose place a request takes: the oldest of its kind, and preferably one with its

@@ -1,17 +1,20 @@
 //! Says how a request differs from the recorded one that it may stand for. A changed request gets a new answer, whose tool
-//! calls the guard then holds, so this is usually the reason why a function has left its record.
+//! calls the guard then holds, so this is usually the reason why a function has left its record. Without such
+//! calls, only the warning `paid_again` shows it.
 
 use super::Serving;
 use super::matching::Keys;
 use super::request::head_hash;
 use crate::ids::StepIndex;
-use crate::limits::{PROXY_CANDIDATES, SHOWN_DIFFERENCE_BYTES};
+use crate::limits::{PROXY_CANDIDATES, PROXY_DIFFERENCES, SHOWN_DIFFERENCE_BYTES};
 use crate::proxy::{Piece, ProxyInput, RequestDigest};
+use crate::run::StepStatus;
+use crate::run::state::proxy::{Caller, CallerClaims};
 use crate::run::values::requests::with_times;
+use crate::warning::WarningKind;
 
 impl Serving<'_> {
-    /// Notes the difference for the new call `step`, if it is the first in this run of the function that passes a
-    /// recorded one by.
+    /// Notes the difference for the new call `step`, if it is among the first of its caller that pass a recorded one by.
     pub(super) fn note_difference(
         &mut self,
         input: &ProxyInput,
@@ -20,8 +23,9 @@ impl Serving<'_> {
         step: StepIndex,
     ) {
         let claims = self.run.live.requests.claims.get(&self.workflow);
-        let claims = claims.filter(|claims| claims.is_complete && claims.difference.is_none());
-        let Some(own) = claims.and_then(|claims| claims.callers.get(&input.parent)) else {
+        let claims = claims.filter(|claims| claims.is_complete);
+        let own = claims.and_then(|claims| claims.callers.get(&input.parent));
+        let Some(own) = own.filter(|own| own.passed.len() < PROXY_DIFFERENCES) else {
             return;
         };
         let shared = |recorded: &StepIndex| {
@@ -41,13 +45,70 @@ impl Serving<'_> {
         let difference = nearest.map(|(recorded, shared)| {
             let (new, old) = (self.run.name_of(step), self.run.name_of(recorded));
             let place = self.place_of_difference(digest, recorded, shared);
-            format!("the request {new} differs from the recorded {old} {place}")
+            let text = format!("the request {new} differs from the recorded {old} {place}");
+            (recorded, text)
         });
         // The recorded text is shown only if it is in memory.
         self.run.live.payloads.forget_reads();
-        if let Some(claims) = self.run.live.requests.claims.get_mut(&self.workflow) {
-            claims.difference = difference;
+        if let Some(claims) = self.run.live.requests.claims.get_mut(&self.workflow)
+            && let Some(own) = claims.callers.get_mut(&input.parent)
+            && let Some((recorded, text)) = difference
+        {
+            claims.difference.get_or_insert_with(|| text.clone());
+            own.passed.push((recorded, text));
         }
+    }
+
+    /// Warns of each caller that has paid for a new request and leaves recorded answers unused. `ending` is the local call
+    /// whose attempt ends; `None` if that of the function does, and so of all callers.
+    pub(in crate::run::workflow) fn warn_of_unused(&mut self, ending: &Caller) {
+        let claims = self.run.live.requests.claims.get(&self.workflow);
+        let Some(claims) = claims.filter(|claims| claims.difference.is_some()) else {
+            return;
+        };
+        let callers = claims.callers.iter();
+        let callers = callers.filter(|(caller, _)| ending.is_none() || *caller == ending);
+        let found = callers
+            .filter_map(|(caller, own)| Some((caller.clone(), self.paid_again(caller, own)?)));
+        let mut found = Vec::from_iter(found);
+        found.sort_unstable();
+        for (caller, difference) in found {
+            let message = format!(
+                "a replay has paid for a new model request and left a recorded answer unused: {difference}; if the \
+                 code has not changed, get what differs from a step"
+            );
+            let warning = self
+                .run
+                .warning(self.code, WarningKind::PaidAgain, &message);
+            warning.into_iter().for_each(|fact| self.apply(fact));
+            let claims = self.run.live.requests.claims.get_mut(&self.workflow);
+            if let Some(own) = claims.and_then(|claims| claims.callers.get_mut(&caller)) {
+                own.passed.clear();
+            }
+        }
+    }
+
+    /// The first difference of a caller that has paid again. Forks and replays exist to ask something else.
+    fn paid_again(&self, caller: &Caller, own: &CallerClaims) -> Option<String> {
+        let (run, first) = (&*self.run, own.passed.first()?);
+        let proxy = run.proxy(self.workflow).filter(|_| !run.is_replay())?;
+        let is_wasted = |step: &StepIndex| {
+            run.status_of(*step) == Some(StepStatus::Completed) && !run.is_kept(*step)
+        };
+        let is_paid = |step: &StepIndex| {
+            let status = run.status_of(*step);
+            (proxy.requests.get(step)).is_some_and(|request| request.asked == own.occasion)
+                && matches!(status, Some(StepStatus::Running | StepStatus::Completed))
+        };
+        if !own.unused.iter().any(is_wasted) || !proxy.by_caller.get(caller)?.iter().any(is_paid) {
+            return None;
+        }
+        // Another branch of the function may have come for a call after a new request had passed it by.
+        let left = own
+            .passed
+            .iter()
+            .find(|(step, _)| own.unused.contains(step));
+        Some(left.unwrap_or(first).1.clone())
     }
 
     fn place_of_difference(

@@ -1,5 +1,7 @@
 //! The model proxy, asked at the owner of the run and at the other node.
 
+mod headers;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use crane_actors::secrets::{Secret, Source};
@@ -37,9 +39,9 @@ struct Agent {
     keys: usize,
 }
 
-fn config(provider: &FakeProvider) -> Config {
+fn config(provider: &FakeProvider, settings: &str) -> Config {
     let file = tempfile::NamedTempFile::new().unwrap();
-    let toml = provider.toml("m", Wire::OpenAi) + "price = { input = 1, output = 2 }";
+    let toml = provider.toml("m", Wire::OpenAi) + "price = { input = 1, output = 2 }\n" + settings;
     std::fs::write(file.path(), toml).unwrap();
     let sources = Sources {
         file: Some(file.path().to_owned()),
@@ -81,12 +83,18 @@ async fn read_until(body: &mut Body, text: &str) -> String {
 }
 
 impl Agent {
-    async fn start(
+    async fn start(budget: Value, script: impl FnMut(&str) -> Scripted + Send + 'static) -> Self {
+        Self::with_settings("", budget, script).await
+    }
+
+    /// The same with more settings of its model.
+    async fn with_settings(
+        settings: &str,
         budget: Value,
         mut script: impl FnMut(&str) -> Scripted + Send + 'static,
     ) -> Self {
         let provider = FakeProvider::start(move |asked| script(asked.prompt()));
-        let pair = Pair::configured(&config(&provider), |_| false).await;
+        let pair = Pair::configured(&config(&provider, settings), |_| false).await;
         let mut declaration = post("/tools/w", &json!({ "workflow": { "budget": budget } }));
         *declaration.method_mut() = "PUT".parse().unwrap();
         assert_eq!(pair.a.call(declaration).await.status, 200);

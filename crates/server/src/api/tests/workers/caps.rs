@@ -112,3 +112,85 @@ async fn the_steps_of_a_workflow_start_as_their_cap_allows() {
         }
     }
 }
+
+/// The ids in a list of an answer.
+fn ids(list: &Value) -> Vec<&str> {
+    let items = list.as_array().into_iter().flatten();
+    Vec::from_iter(items.filter_map(|item| item.get("id").unwrap_or(item).as_str()))
+}
+
+fn inside(parent: &str, id: &str, step: &str) -> Value {
+    json!({ "id": id, "step": step, "parent": parent })
+}
+
+fn ends(n: u32, id: &str) -> Value {
+    json!({ "n": n, "results": [{ "id": id, "attempt": 1 }] })
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_step_lends_its_place_to_one_of_its_calls_at_a_time() {
+    for crashes in [false, true] {
+        let mut shop = Shop::of_workflow(json!({})).await;
+        shop.cap(json!({ "on": ["crm_*"], "parallel": 1 })).await;
+        let (_, task) = shop.begin().await;
+        let [sync, other] = [("sync", "crm_sync"), ("other", "crm_get")]
+            .map(|(id, step)| json!({ "id": id, "step": step }));
+        let first = shop
+            .entry(&task, json!({ "n": 1, "calls": [sync, other] }))
+            .await;
+        assert_eq!(ids(&first["start"]), ["sync"]);
+        shop.entry(
+            &task,
+            json!({ "n": 2, "calls": [inside("sync", "free", "plain")] }),
+        )
+        .await;
+        let [a, b] = ["a", "b"].map(|id| inside("free", id, "crm_get"));
+        let nested = shop.entry(&task, json!({ "n": 3, "calls": [a, b] })).await;
+        assert_eq!(ids(&nested["start"]), ["a"], "{nested}");
+        if crashes {
+            shop = shop.crash().await;
+        }
+        let deeper = [other.clone(), b.clone(), inside("a", "deep", "crm_get")];
+        let deeper = shop.entry(&task, json!({ "n": 4, "calls": deeper })).await;
+        assert_eq!(ids(&deeper["start"]), ["deep"], "{deeper}");
+        assert_eq!(shop.get("/caps/narrow").await.json()["running"], 1);
+        assert_eq!(
+            ids(&shop.entry(&task, ends(5, "deep")).await["ready"]),
+            [""; 0]
+        );
+        assert_eq!(ids(&shop.entry(&task, ends(6, "a")).await["ready"]), ["b"]);
+        let next = shop
+            .entry(&task, json!({ "n": 7, "calls": [other, b] }))
+            .await;
+        assert_eq!(ids(&next["start"]), ["b"]);
+
+        // The place stays taken until its borrower has ended as well.
+        shop.entry(&task, ends(8, "sync")).await;
+        shop.question(json!({ "holding": [task], "wait": "1s" }))
+            .await;
+        let early = shop.entry(&task, json!({ "n": 9, "calls": [other] })).await;
+        assert_eq!(ids(&early["start"]), [""; 0], "{early}");
+        shop.entry(&task, ends(10, "b")).await;
+        shop.question(json!({ "holding": [task], "wait": "1s" }))
+            .await;
+        let last = shop
+            .entry(&task, json!({ "n": 11, "calls": [other] }))
+            .await;
+        assert_eq!(ids(&last["start"]), ["other"], "{last}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_call_in_a_lent_place_waits_for_the_rate() {
+    let shop = Shop::of_workflow(json!({})).await;
+    shop.cap(json!({ "on": ["crm_*"], "parallel": 1, "rate": "1/3s" }))
+        .await;
+    let (_, task) = shop.begin().await;
+    let sync = json!({ "id": "sync", "step": "crm_sync" });
+    shop.entry(&task, json!({ "n": 1, "calls": [sync] })).await;
+    let get = |n: u32| json!({ "n": n, "calls": [inside("sync", "get", "crm_get")] });
+    assert_eq!(ids(&shop.entry(&task, get(2)).await["start"]), [""; 0]);
+    let woken = shop.question(json!({ "holding": [task] })).await;
+    assert_eq!(woken["news"], json!([task]));
+    assert_eq!(ids(&shop.entry(&task, get(3)).await["start"]), ["get"]);
+}
