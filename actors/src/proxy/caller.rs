@@ -52,6 +52,9 @@ impl CallerHeaders {
         header: impl Fn(&str) -> Option<String>,
         forwarded: &[String],
     ) -> Result<Self, Refusal> {
+        // An SDK that passes a client's key on sends its fingerprint, too. Older ones send their token for Crane here.
+        let has_key = header("x-crane-request").is_none() || header("x-crane-key").is_some();
+        let header = |name: &str| header(name).filter(|_| has_key || name != "authorization");
         let limited = |name: &str, most: usize| match header(name) {
             Some(value) if value.len() > most => Err(Refusal::invalid(format!(
                 "header {name} has more than {most} bytes"

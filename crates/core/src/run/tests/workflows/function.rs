@@ -75,6 +75,8 @@ pub(super) struct Function {
     has_raised: bool,
     /// Whether a fatal error waits until the other branches have sent their requests.
     is_deferring: bool,
+    /// The labels of the requests that a model had answered when it began.
+    answered: BTreeSet<String>,
     /// The local calls that have started and make no calls themselves.
     pub(super) bodies: Vec<(LocalStart, String)>,
     pub(super) entry: Entry,
@@ -91,7 +93,7 @@ fn ops(label: &str, count: usize, kinds: usize, dice: &mut Dice) -> Vec<Op> {
 
 impl Function {
     /// The program follows from the seed of the rules and the label in the input.
-    pub(super) fn new(start: &StartStep, rules: Rules) -> Self {
+    pub(super) fn new(start: &StartStep, rules: Rules, answered: BTreeSet<String>) -> Self {
         let input = start.input.to_value();
         let label = input["id"].as_str().unwrap_or("w");
         let mut dice = Dice(rules.seed ^ xxhash_rust::xxh3::xxh3_64(label.as_bytes()));
@@ -121,6 +123,7 @@ impl Function {
             has_read: false,
             has_raised: false,
             is_deferring: false,
+            answered,
             bodies: Vec::new(),
             entry: Entry {
                 proxy: rules.models.map(|models| opening_of(start.attempt, models)),
@@ -210,7 +213,7 @@ impl Function {
             };
             let is_fatal = error.is_some_and(|error| &*error.message == "fatal");
             // An SDK hands over the recorded answers of models that came before the error.
-            self.is_deferring = is_fatal && !self.has_raised && self.has_unsent();
+            self.is_deferring = is_fatal && !self.has_raised && self.unsent(true).is_some();
             if self.is_deferring {
                 return;
             }
@@ -226,9 +229,13 @@ impl Function {
         }
     }
 
-    fn has_unsent(&self) -> bool {
-        let is_unsent = |branch: &Branch| branch.asking == Some(Asking::Unsent);
-        self.branches.iter().any(is_unsent)
+    /// The first branch with a request to send, or with one that the record answers.
+    fn unsent(&self, is_recorded: bool) -> Option<usize> {
+        self.branches.iter().position(|branch| {
+            let is_answered = |op: &Op| self.answered.contains(&op.label);
+            branch.asking == Some(Asking::Unsent)
+                && (!is_recorded || branch.ops.last().is_some_and(is_answered))
+        })
     }
 
     /// Continues once its requests are sent.
@@ -241,8 +248,8 @@ impl Function {
 
     /// The label and the caller of a request that is to be sent, under this ticket.
     pub(super) fn next_request(&mut self, ticket: u64) -> Option<(String, Option<Arc<str>>)> {
-        let mut branches = self.branches.iter_mut().filter(|_| !self.has_raised);
-        let branch = branches.find(|branch| branch.asking == Some(Asking::Unsent))?;
+        let position = self.unsent(self.is_deferring);
+        let branch = &mut self.branches[position.filter(|_| !self.has_raised)?];
         branch.asking = Some(Asking::Sent(ticket));
         let parent = branch.body_of.as_ref().map(|start| start.id.clone());
         Some((branch.ops.last()?.label.clone(), parent))
@@ -304,7 +311,7 @@ impl Function {
     /// Whether it only waits for calls elsewhere.
     pub(super) fn is_idle(&self) -> bool {
         self.has_read
-            && (self.has_raised || !self.has_unsent())
+            && (self.has_raised || self.unsent(false).is_none())
             && self.entry.calls.is_empty()
             && self.entry.results.is_empty()
             && self.entry.end.is_none()

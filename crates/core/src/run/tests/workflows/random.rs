@@ -95,7 +95,7 @@ impl World {
                 true => {
                     _ = self.functions.insert(
                         (start.step, start.attempt),
-                        Function::new(start, self.rules),
+                        Function::new(start, self.rules, self.paid.clone()),
                     )
                 }
                 false => self.tasks.push(start.clone()),

@@ -79,8 +79,10 @@ impl Serving<'_> {
             .map(|request| request.terms.head);
         results.retain(|(name, _)| {
             let plain = plain_name(name);
+            // In LlamaIndex, the next agent has a tool of that name too.
             let is_handed_over = before != Some(head_hash(digest))
-                && !digest.head.json.as_str().contains(&format!("\"{name}\""));
+                && (plain == "handoff"
+                    || !digest.head.json.as_str().contains(&format!("\"{name}\"")));
             !proxy.step_names.contains(&plain)
                 && !self.run.facts.workflows.unrecorded.contains(name)
                 && !OF_FRAMEWORKS.iter().any(|start| plain.starts_with(start))

@@ -57,6 +57,7 @@ fn steps_agents_and_the_frameworks_own_tools_account_for_results() {
         }),
         listed(result("final_result"), |_| ()),
         listed(with_result("Bill.", "ask_billing"), |_| ()),
+        listed(with_result(r#"Bill, or "handoff"."#, "handoff"), |_| ()),
     ] {
         assert_eq!(listed, Value::Null);
     }
