@@ -11,8 +11,6 @@ use crane_core::{Run, RunId, limits};
 use tokio::sync::oneshot;
 
 use crate::error::ChangeError;
-use crate::mailbox::Mailbox;
-use crate::run::RunMsg;
 use crate::term::ShardTerm;
 
 type Look = dyn FnOnce(Result<&Run, ChangeError>) + Send + Sync;
@@ -51,10 +49,18 @@ impl fmt::Debug for Viewer {
 pub(crate) struct LongRuns(Mutex<HashMap<RunId, LongRun>>);
 
 /// The actor of one of them.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(crate) struct LongRun {
-    pub(crate) actor: Mailbox<RunMsg>,
+    pub(crate) actor: ractor::ActorId,
+    /// Sends a viewer to that actor.
+    pub(crate) send: Arc<dyn Fn(Viewer) + Send + Sync>,
     pub(crate) term: Arc<ShardTerm>,
+}
+
+impl fmt::Debug for LongRun {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("LongRun").field(&self.actor).finish()
+    }
 }
 
 /// Keeps an actor among the [`LongRuns`] until it is dropped.
@@ -67,7 +73,7 @@ impl LongRuns {
     }
 
     pub(crate) fn list(self: &Arc<Self>, id: RunId, run: LongRun) -> Listing {
-        let listing = Listing(self.clone(), id, run.actor.actor().get_id());
+        let listing = Listing(self.clone(), id, run.actor);
         self.lock().insert(id, run);
         listing
     }
@@ -81,7 +87,7 @@ impl Drop for Listing {
     fn drop(&mut self) {
         let mut runs = self.0.lock();
         // The run may have its next actor already.
-        if (runs.get(&self.1)).is_some_and(|run| run.actor.actor().get_id() == self.2) {
+        if (runs.get(&self.1)).is_some_and(|run| run.actor == self.2) {
             runs.remove(&self.1);
         }
     }
@@ -94,7 +100,7 @@ impl LongRun {
         show: impl FnOnce(&Run) -> T + Send + Sync + 'static,
     ) -> Option<T> {
         let (viewer, shown) = Viewer::new(show);
-        self.actor.send(RunMsg::Describe(viewer));
+        (self.send)(viewer);
         let shown = tokio::time::timeout(limits::LONG_RUN_WAIT, shown).await;
         // Without the lease, another node may have written to the run since.
         shown.ok()?.ok()?.ok().filter(|_| self.term.may_call())

@@ -13,7 +13,6 @@ use sha2::{Digest as _, Sha256};
 
 use super::messages::Refusal;
 use super::port::{Headers, ProxyRequest};
-use crate::models::entry::ModelEntry;
 use crate::models::port::Model;
 
 /// The headers in which clients send keys.
@@ -106,19 +105,19 @@ pub(crate) fn own_secrets(model: &dyn Model, request: &ProxyRequest) -> Vec<Stri
 pub(super) struct ReplacedKeys(Mutex<HashMap<Arc<str>, String>>);
 
 impl ReplacedKeys {
-    /// Notes a request that the entry of this name sends, and returns the warnings about what it drops.
+    /// Notes a request that the entry of this name sends with its `own` headers, and warns of what it drops.
     pub(super) fn follow(
         &self,
         name: &Arc<str>,
-        entry: &ModelEntry,
+        model: &dyn Model,
+        own: &[(String, String)],
         caller: &CallerHeaders,
     ) -> Vec<Warning> {
         let is_kept = |(header, value): &(String, String)| {
             let is_own = |(own, text): &(String, String)| {
                 own == header && (text == value || text.contains("secret://"))
             };
-            entry.model.forward_headers().contains(header)
-                || entry.settings.headers.0.iter().any(is_own)
+            model.forward_headers().contains(header) || own.iter().any(is_own)
         };
         let accounts = caller.values.iter();
         let accounts = accounts.filter(|(header, _)| ACCOUNTS.contains(&header.as_str()));
@@ -128,7 +127,7 @@ impl ReplacedKeys {
                  account; add it to forward_headers of [models.{name}], or remove it from the client"
             )
         });
-        let replaced = self.is_other_key(name, entry, caller).then(|| {
+        let replaced = self.is_other_key(name, model, caller).then(|| {
             format!(
                 "clients have sent different keys to the model {name}, but the model proxy has replaced all with that \
                  of [models.{name}], whose account is billed; add the header of the key, such as authorization, to \
@@ -140,8 +139,8 @@ impl ReplacedKeys {
         warnings.collect()
     }
 
-    fn is_other_key(&self, name: &Arc<str>, entry: &ModelEntry, caller: &CallerHeaders) -> bool {
-        let mut forwarded = caller.forwarded(&*entry.model);
+    fn is_other_key(&self, name: &Arc<str>, model: &dyn Model, caller: &CallerHeaders) -> bool {
+        let mut forwarded = caller.forwarded(model);
         let is_replaced = !forwarded.any(|(header, _)| KEYS.contains(&header.as_str()));
         let Some(key) = caller.key.as_ref().filter(|_| is_replaced) else {
             return false;

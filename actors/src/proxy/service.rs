@@ -118,7 +118,8 @@ impl TaskService {
         let Some(entry) = services.tools.model(model) else {
             return;
         };
-        let mut warnings = services.proxy.replaced_keys.follow(model, &entry, caller);
+        let (keys, own) = (&services.proxy.replaced_keys, &entry.settings.headers.0);
+        let mut warnings = keys.follow(model, &*entry.model, own, caller);
         for warning in &mut warnings {
             warning.step = Some(call.address.clone());
         }

@@ -322,7 +322,12 @@ impl RunState {
     fn list_if_long(&mut self) {
         if self.listing.is_none() && !self.stopping && self.run.seq.0 >= limits::LONG_RUN_EVENTS {
             let (actor, term) = (self.me.clone(), self.term.clone());
-            let listing = (self.services.long_runs).list(self.run.id, LongRun { actor, term });
+            let long = LongRun {
+                actor: actor.actor().get_id(),
+                send: Arc::new(move |viewer| actor.send(RunMsg::Describe(viewer))),
+                term,
+            };
+            let listing = self.services.long_runs.list(self.run.id, long);
             self.listing = Some(Box::new(listing));
         }
     }

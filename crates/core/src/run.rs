@@ -118,7 +118,7 @@ pub struct Run {
 impl Run {
     /// The name of the person or client that has submitted the run, if it has one.
     pub fn submitter(&self) -> Option<&Arc<str>> {
-        self.facts.submitter.as_ref()
+        self.facts.origin.submitter.as_ref()
     }
 
     /// The run as the fold of its events makes it, without what only its actor knows.

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use crane_core::fair::FairQueue;
 use crane_core::tenant::Tenant;
 use crane_core::workflow::{Answer, AnswerStatus, EntryInput};
-use crane_core::{Run, StepStatus, Timestamp, ToolName, limits};
+use crane_core::{Run, StepIndex, StepStatus, Timestamp, ToolName, limits};
 
 use super::TaskQueues;
 use super::task::Task;
@@ -324,6 +324,61 @@ impl TaskQueues {
             {
                 run.show_withheld(step, blocked.kind(), *since);
                 blocked.show(run, step);
+            }
+        }
+    }
+}
+
+impl LocalCalls {
+    /// The places of a caller and of the steps around it, from the inside out.
+    fn lenders(&self, run: &Run, code: StepIndex, caller: Option<&Arc<str>>) -> Vec<Arc<Place>> {
+        let callers = std::iter::successors(caller.cloned(), |id| {
+            let step = run.running_local(code, id)?;
+            run.recorded_call(step)?.parent.clone()
+        });
+        let place = |id: Arc<str>| match self.calls.get(&id)? {
+            State::Admitted(place) | State::Running(place) => place.clone(),
+            State::Waiting(_) | State::Granted(..) | State::Due => None,
+        };
+        let callers = callers.take(limits::WORKFLOW_LEVELS);
+        callers.filter_map(place).collect()
+    }
+}
+
+impl TaskQueues {
+    /// Grants the places that the steps of a function can spare, and returns the calls that have got them.
+    fn lend_places(&mut self, id: TaskId) -> Vec<Arc<str>> {
+        let (queue, mut granted) = (&mut self.local, Vec::new());
+        let Some(task) = self.tasks.get_mut(&id) else {
+            queue.borrowing.remove(&id);
+            return granted;
+        };
+        let mut borrowers = std::mem::take(&mut task.local.borrowers);
+        let (admission, now) = (&self.admission, self.admission.clock.now());
+        borrowers.offer(|name, lenders, call| {
+            if matches!(task.local.calls.get(call), Some(State::Waiting(_))) {
+                let request = Request::task(name, &task.share);
+                let Some(place) = admission.borrow_place(request, lenders, &queue.waker) else {
+                    return false;
+                };
+                task.local.set(call, State::Granted(Some(place), now));
+                queue.grants.push_back((now, id, call.clone()));
+                granted.push(call.clone());
+            }
+            true
+        });
+        if borrowers.is_empty() {
+            queue.borrowing.remove(&id);
+        }
+        task.local.borrowers = borrowers;
+        granted
+    }
+
+    /// The same for all functions, which get news of it.
+    fn lend_all_places(&mut self) {
+        for id in self.local.borrowing.clone() {
+            if !self.lend_places(id).is_empty() {
+                self.set_news(id, true);
             }
         }
     }

@@ -188,8 +188,7 @@ where
         let response = match checked {
             Err(refusal) => Either::Left(ready(refusal.into_response())),
             Ok(()) => {
-                // Nothing behind this layer can log a token.
-                request.headers_mut().remove(header::AUTHORIZATION);
+                hide_authorization(&mut request);
                 let allowed = self.rules.allowed(&request);
                 Either::Right(match &self.rules.runtime {
                     _ if files::is_upload(&request) => {
@@ -209,6 +208,15 @@ where
             record,
             rules: Arc::clone(&self.rules),
         }
+    }
+}
+
+/// Nothing behind this layer can log a token. At the model proxy, the header has a client's key for its provider.
+fn hide_authorization(request: &mut Request) {
+    if proxy::address(request.uri().path()).is_none() {
+        request.headers_mut().remove(header::AUTHORIZATION);
+    } else if let Some(key) = request.headers_mut().get_mut(header::AUTHORIZATION) {
+        key.set_sensitive(true);
     }
 }
 

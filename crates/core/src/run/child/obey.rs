@@ -113,7 +113,7 @@ impl Run {
 
     /// The fold of `parent_ordered`.
     pub(in crate::run) fn take_order(&mut self, order: &ParentOrder, at: Timestamp) {
-        self.facts.parent = Some(Box::new(order.clone()));
+        self.facts.origin.parent = Some(Box::new(order.clone()));
         if order.command != Command::Stop {
             return;
         }

@@ -227,7 +227,7 @@ impl Run {
     fn accept(&mut self, accepted: &Accepted, record: &Record) {
         self.phase = Phase::Pending;
         self.created_at = record.at;
-        self.facts.submitter.clone_from(&record.by);
+        self.facts.origin.submitter.clone_from(&record.by);
         self.accepted = Some(Arc::new(accepted.clone()));
         self.begin_queuing();
         if let Some(text) = &accepted.plan {

@@ -136,7 +136,7 @@ impl Run {
 
     /// The last order of its parent, if this is a child run.
     pub fn parent(&self) -> Option<&ParentOrder> {
-        self.facts.parent.as_deref()
+        self.facts.origin.parent.as_deref()
     }
 
     /// Opens a child that has ended, so that it runs its undos.

@@ -48,15 +48,21 @@ pub(in crate::run) struct RunFacts {
     /// What a replay knows beyond that.
     pub(in crate::run) replay: Option<Box<Replay>>,
     pub(in crate::run) children: Sparse<Children>,
-    /// The last order that a child run has from its parent.
-    pub(in crate::run) parent: Option<Box<ParentOrder>>,
-    /// The person or client that has submitted the run, if it has a name.
-    pub(in crate::run) submitter: Option<Arc<str>>,
+    pub(in crate::run) origin: Origin,
     pub(in crate::run) undos: Sparse<Undos>,
     pub(in crate::run) models: Sparse<ModelCalls>,
     pub(in crate::run) signals: Sparse<Signals>,
     pub(in crate::run) workflows: Sparse<Workflows>,
     pub(in crate::run) warnings: Sparse<Warnings>,
+}
+
+/// Who has asked for a run.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(in crate::run) struct Origin {
+    /// The last order that a child run has from its parent.
+    pub(in crate::run) parent: Option<Box<ParentOrder>>,
+    /// The person or client that has submitted the run, if it has a name.
+    pub(in crate::run) submitter: Option<Arc<str>>,
 }
 
 /// The steps by what happens to them next, so that no turn has to search for them.

@@ -93,7 +93,8 @@ impl Serving<'_> {
         let (run, first) = (&*self.run, own.passed.first()?);
         let proxy = run.proxy(self.workflow).filter(|_| !run.is_replay())?;
         let is_wasted = |step: &StepIndex| {
-            run.status_of(*step) == Some(StepStatus::Completed) && !run.is_kept(*step)
+            let is_kept = run.call_state(*step).is_some_and(|call| call.is_kept);
+            run.status_of(*step) == Some(StepStatus::Completed) && !is_kept
         };
         let is_paid = |step: &StepIndex| {
             let status = run.status_of(*step);

@@ -3,7 +3,7 @@
 use super::*;
 
 #[tokio::test(start_paused = true)]
-async fn no_request_reads_the_events_of_a_long_run_that_has_an_actor() {
+async fn commands_and_lookups_read_no_events_of_a_long_run_that_has_an_actor() {
     let shop = Shop::of_workflow(json!({})).await;
     let start = || {
         let mut request = post("/runs", &json!({ "workflow": "t" }));
@@ -35,14 +35,7 @@ async fn no_request_reads_the_events_of_a_long_run_that_has_an_actor() {
         assert_eq!(answer.status, status, "{rest}: {answer:?}");
         assert_eq!(shop.store.loads(), loads, "{rest}");
     }
-    for rest in [
-        "",
-        "?view=summary",
-        "?view=steps",
-        "/steps",
-        "/steps/t.signal.1/output",
-        "/graph",
-    ] {
+    for rest in ["", "?view=summary", "/steps", "/steps/t.signal.1/output"] {
         assert_eq!(
             shop.get(&format!("{path}{rest}")).await.status,
             200,

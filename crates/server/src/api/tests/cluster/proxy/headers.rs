@@ -64,6 +64,9 @@ async fn forwarded_headers_reach_the_provider_and_nobody_else() {
     let placeholder = [("authorization", "Bearer crane-adds-the-key")];
     agent.ask_with("other", &placeholder).await;
     assert_eq!(agent.provider.requests()[2].key(), Some(SECRET));
+    let older_sdk = [("authorization", "Bearer token"), ("x-crane-request", "r")];
+    agent.ask_with("older", &older_sdk).await;
+    assert_eq!(agent.provider.requests()[3].key(), Some(SECRET));
     let listed = agent.pair.a.get("/proxy").await.json();
     let names = json!(["authorization", "openai-project"]);
     assert_eq!(
