@@ -78,14 +78,14 @@ class Way:
     def run(self, program: Callable[..., Any]) -> Seen:
         return self.end(self.start(program))
 
-    def check(self, program: Callable[..., Any], result: object, *effects: object, warns: str = "") -> Seen:
+    def check(self, program: Callable[[Any], Any], result: object, *effects: object, warns: str = "") -> Seen:
         seen = self.run(program)
         assert (seen.result, seen.effects, list(seen.warnings)) == (result, list(effects), warns.split()), seen
         assert len(attempts) > 1 or not self.replays
         return seen
 
 
-def register(program: Callable[..., Any]) -> str:
+def register(program: Callable[[Any], Any]) -> str:
     programs[name := uuid.uuid4().hex] = program
     return name
 

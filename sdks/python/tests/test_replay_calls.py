@@ -81,7 +81,7 @@ async def dropping(_: object):
 
 
 async def branching(_: object):
-    if effect("charge"):
+    if effect("charge"):  # pyright: ignore[reportUnnecessaryComparison]
         await effect("ship")
 
 
@@ -147,7 +147,8 @@ async def twins(_: object):
 
 
 async def blocked(ctx: crane.Flow):
-    crane.step(lambda: ctx.sleep(1), name="nap")()
+    nap: Any = crane.step(lambda: ctx.sleep(1), name="nap")
+    nap()
 
 
 @pytest.mark.parametrize(

@@ -125,7 +125,7 @@ describe('a replay sees what a step has changed', { concurrency: true }, () => {
     it(`in the context of ${name}`, async () => {
       const seen = await watch(async () => {
         const state: State = { db: new EventEmitter() }
-        const login = (..._: unknown[]) => void ((state.account = 'ada'), state.db.on('row', () => {}))
+        const login: (...given: unknown[]) => void = () => void ((state.account = 'ada'), state.db.on('row', () => {}))
         await step('login', login)({ user: 'ada' }, ...supply(state))
         return state.account
       })

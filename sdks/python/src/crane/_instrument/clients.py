@@ -143,7 +143,7 @@ def patch_requests(requests: Any) -> None:
         def send(self, request: Any, **options: Any) -> Any:
             body = request.body.encode() if isinstance(request.body, str) else request.body
             body = body if isinstance(body, bytes) else None
-            if body is None or not is_routed(self._scope, request.method, urlsplit(request.url).path, is_new=True):
+            if body is None or not is_routed(self._scope, request.method, urlsplit(str(request.url)).path, is_new=True):
                 report(self._scope, request.method, request.url, body)
             elif relay := finish(relayed(Relay(self._scope, True), request.url, request.headers.items(), body)):
                 response = requests.Response()
@@ -170,7 +170,7 @@ def patch_dspy(transports: Any) -> None:
     async def send(request: Any, is_blocking: bool) -> dict[str, Any] | None:
         if (scope := current.get()) is None:
             return None
-        if not is_routed(scope, request.method, urlsplit(request.url).path, is_new=True):
+        if not is_routed(scope, request.method, urlsplit(str(request.url)).path, is_new=True):
             return report(scope, request.method, request.url, request.body)
         if not (relay := await relayed(Relay(scope, is_blocking), request.url, request.headers, request.body)):
             return None

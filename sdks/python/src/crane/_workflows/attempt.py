@@ -150,7 +150,8 @@ class Attempt:
                 due = self._next_due() if self.ended else None
             if not due:
                 return False
-            if is_awaited := isinstance(due, Call) and not due.is_settled:
+            is_awaited = isinstance(due, Call) and not due.is_settled
+            if is_awaited and isinstance(due, Call):
                 self._forget(due)
                 due.scope.last = due
         if isinstance(due, Arrival):

@@ -27,8 +27,9 @@ INTEGERS = range(-(2**63), 2**64)
 
 _CLASS = "$class"
 _DEEPEST = 100
-_LISTINGS = (tuple, set, frozenset, deque)
-_MAPPINGS = (dict, OrderedDict, Counter, defaultdict)
+_LISTINGS: Any = (tuple, set, frozenset, deque)
+_FACTORIES: Any = (int, float, str, list, dict, set)
+_MAPPINGS: Any = (dict, OrderedDict, Counter, defaultdict)
 
 
 class Unpackable(ValueError):
@@ -71,7 +72,7 @@ def fields(value: object) -> dict[str, Any] | None:
     return frameworks.attributes(value) if is_dataclass or frameworks.is_value_class(type(value)) else None
 
 
-def _content(cls: type[Any], value: Any, path: Path, keeps: Keeps | None) -> Any:
+def _content(cls: Any, value: Any, path: Path, keeps: Keeps | None) -> Any:
     if cls in (int, float):
         return repr(value)
     if cls in (bytes, bytearray):
@@ -80,11 +81,11 @@ def _content(cls: type[Any], value: Any, path: Path, keeps: Keeps | None) -> Any
         return pack(value.value, path, keeps)
     if cls in _MAPPINGS:
         pairs = [[pack(key, path), item] for key, item in _members(value, value, path, keeps).items()]
-        factory: object = getattr(value, "default_factory", None)
-        if factory is not None and factory not in (int, float, str, list, dict, set):
+        factory: Any = getattr(value, "default_factory", None)
+        if factory is not None and factory not in _FACTORIES:
             raise Unpackable(f"{dotted(path)} is a defaultdict with a factory of its own")
-        return {"items": pairs, "factory": factory and _name(cast(type, factory))}
-    if cls in _LISTINGS or (issubclass(cls, tuple) and hasattr(cls, "_make")):
+        return {"items": pairs, "factory": factory and _name(factory)}
+    if cls in _LISTINGS or (hasattr(cls, "_make") and tuple in cls.__mro__):
         return {"items": _items(value, path, keeps), "most": getattr(value, "maxlen", None)}
     if not hasattr(value, "__crane_json__") and (own := fields(value)) is not None:
         given = sorted(value.model_fields_set) if isinstance(value, BaseModel) else None
@@ -115,10 +116,11 @@ def _built(cls: Any, content: Any) -> Any:
         return cls(unpack(content))
     if cls in _MAPPINGS:
         members = {unpack(key): unpack(item) for key, item in content["items"]}
-        return cls(content["factory"] and _find(content["factory"]), members) if cls is defaultdict else cls(members)
+        factory = [content["factory"] and _find(content["factory"])] if cls.__name__ == "defaultdict" else []
+        return cls(*factory, members)
     if cls is deque:
         return deque(unpack(content["items"]), content["most"])
-    if issubclass(cls, _LISTINGS):
+    if any(base in _LISTINGS for base in cls.__mro__):
         return getattr(cls, "_make", cls)(unpack(content["items"]))
     if not (isinstance(content, dict) and "fields" in content):
         return _adapter(cls).validate_python(content)

@@ -117,8 +117,9 @@ class Launch:
     def _started_by(self, scope: Scope, input: bytes) -> tuple[bytes, dict[str, Any]]:
         """The request of a workflow for a new run, which has its tenant, and the input of the call for that."""
         task = scope.attempt.task
-        label = task["workflow"].get("tenant_label")
-        labels = {label: task["tenant"], **(self.options.get("labels") or {})} if label else None
+        label: str | None = task["workflow"].get("tenant_label")
+        given: Mapping[str, str] = self.options.get("labels") or {}
+        labels = {label: str(task["tenant"]), **given} if label else None
         shown = present(workflow=self.definition.name, input=from_json(input), key=self.options.get("key"))
         return self._body(input, None, labels), shown
 

@@ -112,7 +112,7 @@ class Comparison:
         if not isinstance(shot, Shot) or id(shot) in self._looked:
             return
         self._looked.add(id(shot))
-        outer, self._holder = self._holder, id(shot.value.holder if isinstance(shot.value, Keyed) else shot.value)
+        outer, self._holder = self._holder, _identity(shot.value)
         try:
             if isinstance(shot.inside, dict):
                 self._look_at_members(shot.value, shot.inside, at)
@@ -248,6 +248,10 @@ def _members(value: Any) -> dict[Any, Any] | None:
     if isinstance(value, dict):
         return dict(cast(dict[Any, Any], value))
     return value.members() if isinstance(value, Keyed) else fields(value)
+
+
+def _identity(container: object) -> int:
+    return id(container.holder if isinstance(container, Keyed) else container)
 
 
 def _path(at: Keys) -> Path:

@@ -91,10 +91,10 @@ def watch() -> None:
     start = threading.Thread.start
 
     @functools.wraps(start)
-    def start_for_scope(thread: threading.Thread) -> None:
+    def start_for_scope(self: threading.Thread) -> None:
         if scope := current.get():
-            _starters[thread] = weakref.ref(scope.attempt)
-        start(thread)
+            _starters[self] = weakref.ref(scope.attempt)
+        start(self)
 
     threading.Thread.start = start_for_scope
 

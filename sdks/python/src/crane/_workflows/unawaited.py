@@ -82,7 +82,8 @@ class Wait(Coroutine[Any, Any, Any]):
 @functools.cache
 def install() -> None:
     """Hears of each coroutine that is freed without having started, before Python warns of it."""
-    tell_python = vars(warnings)["_warn_unawaited_coroutine"]
+    module: Any = warnings
+    tell_python = module._warn_unawaited_coroutine
     # The collector frees what any run has left behind, in the midst of whichever runs then.
     phases = ["stop"]
     gc.callbacks.append(lambda phase, _: phases.__setitem__(0, phase))
@@ -94,7 +95,7 @@ def install() -> None:
         else:
             tell_python(coroutine)
 
-    vars(warnings)["_warn_unawaited_coroutine"] = dropped
+    module._warn_unawaited_coroutine = dropped
 
 
 def _report(scope: Scope, coroutine: Any, frame: FrameType) -> None:

@@ -5,8 +5,10 @@ use super::*;
 
 #[tokio::test(start_paused = true)]
 async fn the_task_of_a_function_names_the_rules_and_the_label_of_its_tenant() {
-    let mut config = Config::default();
-    config.tenant_label = Some("customer".into());
+    let config = Config {
+        tenant_label: Some("customer".into()),
+        ..Config::default()
+    };
     let shop = Shop::configured(config, json!({ "workflow": {} })).await;
     for (session, labels, label) in [
         ("a", json!({ "customer": "ada" }), json!("customer")),
