@@ -281,8 +281,13 @@ def test_a_thousand_appended_messages_take_linear_space(code: str):
     assert changes_of(state, lambda _: None) == []
 
 
+@dataclass
+class OnlyOfItsName:
+    number: int
+
+
 def test_only_loaded_classes_are_built():
-    assert unpack(pack(Case(), ()) | {"$class": "moved.away:Case"}) == Case()
+    assert unpack(pack(OnlyOfItsName(1), ()) | {"$class": "moved.away:OnlyOfItsName"}) == OnlyOfItsName(1)
     with pytest.raises(LookupError, match="this.Zen is not loaded"):
         unpack({"$class": "this:Zen", "value": {"fields": {}}})
     with pytest.raises(LookupError):

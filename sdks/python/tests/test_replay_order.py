@@ -3,6 +3,7 @@
 import asyncio
 import json
 import threading
+import time
 from typing import Any
 
 import httpx
@@ -11,6 +12,7 @@ from replays import Way, attempts, effect, effects, pause
 from scripted_model import Model
 
 import crane
+from crane._instrument import providers
 from crane._workflows import timers, upkeep
 
 
@@ -171,6 +173,47 @@ async def by_aiohttp(url: str, body: object) -> str:
 
     async with aiohttp.ClientSession() as session, session.post(url, json=body, raise_for_status=True) as response:
         return "".join([line.decode() async for line in response.content])
+
+
+def test_timer_that_has_beaten_an_answer_waits_for_its_request(way: Way, model: Model):
+    may_end = threading.Event()
+    model.before_end = lambda _: may_end.wait()
+
+    async def ask() -> None:
+        # The replay's client is slower than its timer.
+        await asyncio.to_thread(time.sleep, 0.2 if effects else 0)
+        body = {"model": "m", "stream": True, "messages": [{"role": "user", "content": "a"}]}
+        await by_httpx(f"{model.url}/chat/completions", body)
+
+    async def program(_: object):
+        task = asyncio.create_task(ask())
+        await asyncio.wait([task], timeout=0.001 if effects else 0.5)
+        await effect("late")
+        may_end.set()
+        await task
+        return await effect("told")
+
+    way.check(program, "told", "late", "told")
+
+
+def test_requests_keep_their_order_while_providers_are_listed(way: Way, model: Model, monkeypatch: pytest.MonkeyPatch):
+    model.before_end = lambda _: None
+    listed, delays = providers.listed, [0.0, 0.2]
+
+    async def slowly(*args: Any) -> Any:
+        await asyncio.sleep(delays.pop() if delays else 0)
+        return await listed(*args)
+
+    async def step_of(client: httpx.AsyncClient) -> str:
+        body = {"model": "m", "stream": True, "messages": [{"role": "user", "content": "a"}]}
+        return (await client.post(f"{model.url}/chat/completions", json=body)).headers["x-crane-step"][-1]
+
+    async def program(_: object):
+        async with httpx.AsyncClient(verify=False) as client:
+            return await effect("".join(await asyncio.gather(step_of(client), step_of(client))))
+
+    monkeypatch.setattr(providers, "listed", slowly)
+    way.check(program, "12", "12")
 
 
 def test_answer_that_has_beaten_a_timer_beats_it_again(way: Way, model: Model):

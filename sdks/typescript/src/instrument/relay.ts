@@ -93,8 +93,10 @@ export class Relay {
         else reportRequest(scope, url.href, this.frames)
         return false
       }
-      await this.#checkAwaited()
+      this.#checkScope()
+      // An equal request could overtake this one during the check.
       const traffic = this.#open(route, headers, body)
+      await this.#checkAwaited()
       this.#pending = await traffic.during(Promise.resolve(traffic.durable()).then(() => this.#receive()))
       this.#begin()
       if (!this.#isStream) await this.#takeTurn()

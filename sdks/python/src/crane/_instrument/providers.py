@@ -1,5 +1,6 @@
 """The providers that the node serves, as a worker last saw them."""
 
+import asyncio
 import time
 import weakref
 from contextlib import suppress
@@ -20,6 +21,12 @@ _KEPT_SECONDS = 60
 _LOOK_SECONDS = 2
 
 _known: "weakref.WeakKeyDictionary[Host, tuple[float, list[Provider]]]" = weakref.WeakKeyDictionary()
+_queues: "weakref.WeakKeyDictionary[Host, asyncio.Lock]" = weakref.WeakKeyDictionary()
+
+
+def queue(host: Host) -> asyncio.Lock:
+    """Keeps the requests on the worker's loop in their order while the node is asked, so equal ones do not swap."""
+    return _queues.get(host) or _queues.setdefault(host, asyncio.Lock())
 
 
 async def listed(host: Host, transport: Transport, deadline: float = float("inf")) -> list[Provider]:
@@ -35,7 +42,7 @@ def has(scope: Scope, host: str, port: object) -> bool:
     worker = scope.attempt.host
     with suppress(Error, TimeoutError):
         for provider in finish(listed(worker, worker.nodes.blocking, time.monotonic() + _LOOK_SECONDS)):
-            url = urlsplit(provider["base_url"])
+            url = urlsplit(str(provider["base_url"]))
             if (url.hostname, str(url.port or (443 if url.scheme == "https" else 80))) == (host.lower(), str(port)):
                 return True
     return False

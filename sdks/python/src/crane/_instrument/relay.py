@@ -16,7 +16,7 @@ import uuid
 import zlib
 from collections.abc import Generator, Iterable
 from concurrent.futures import Future
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from typing import Any, NoReturn, cast
 
 from .._errors import ApiError, Error, Unreachable, is_retryable
@@ -76,7 +76,9 @@ class Relay:
         """Where the proxy serves a request. One for a model that it does not serve is reported."""
         if threads.has_outlived(self._scope):
             return None
-        listed = await self._providers()
+        is_on_loop = not self._is_blocking and running_loop() is self._host.loop
+        async with providers.queue(self._host) if is_on_loop else nullcontext():
+            listed = await self._providers()
         route = routes.own(url, listed) or routes.configured(url, listed)
         if route and route.deployment is not None and self._scope.attempt.record.is_on_old_ground:
             route = None

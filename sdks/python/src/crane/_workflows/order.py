@@ -161,8 +161,7 @@ class Order:
             return self._remove(arrival)
         for arrival in self._waiting.values():
             is_earlier = 0 < arrival.request < head.oldest and not self.expects(arrival.name, 0)
-            # What races with nothing has no note.
-            if arrival.is_ripe and (is_earlier or (arrival.number and not self._races(arrival))):
+            if arrival.is_ripe and (is_earlier or (arrival.number and self._has_no_place(arrival))):
                 return self._remove(arrival)
         return None
 
@@ -211,6 +210,12 @@ class Order:
         if self.scope.open or self.requests - {arrival.request}:
             return True
         return not (self.scope.id and arrival.number) and self._has_timers(arrival)
+
+    def _has_no_place(self, timer: Arrival) -> bool:
+        """A timer that races with nothing has no note, unless its rival is only late in this attempt."""
+        if self._races(timer):
+            return False
+        return not any(one.name == timer.name and 0 <= timer.number - one.number < one.count for one in self._noted)
 
     def _has_timers(self, beside: Arrival | None) -> bool:
         return any(one is not beside and not one.is_cancelled() for one in reversed(self._timers))
