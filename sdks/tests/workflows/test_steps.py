@@ -21,6 +21,7 @@ def test_refuses_calls_that_cannot_be_told_apart_or_stored(site: Site):
     assert [seen[what].split(":")[0] for what in ("argument", "self", "closures")] == ["TypeError"] * 3, seen
     assert "ignore" in seen["argument"] and ("value" in seen["argument"] or site.language == "typescript")
     assert "no error" not in seen["result"] and "JSON" in seen["result"]
+    assert site.language == "typescript" or seen["untyped"] == "datetime.date(2027, 1, 31)"
 
 
 def test_rebuilds_results_and_errors_alike_in_first_attempt_and_replay(site: Site):

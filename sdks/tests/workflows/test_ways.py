@@ -32,7 +32,6 @@ CONTROLS: dict[str, tuple[str, dict[str, Any]]] = {
     "unrecorded_change": ("secret", {"pick": 0}),
     "misuse": ("opaque", {}),
     "unrecorded_io": ("request", {}),
-    "paid_again": ("fresh_prompt", {}),
     "unawaited": ("forgotten", {"pick": 0}),
 }
 """By the name of a fault, a part that needs the safeguard which it switches off."""
@@ -101,12 +100,14 @@ if IS_FULL:
 
 
 @pytest.mark.older
-def test_turns_red_with_node_that_lets_old_code_pass_rejection(
+def test_turns_red_with_node_without_guard_of_approvals_and_own_warnings(
     language: str, earlier: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ):
     monkeypatch.setenv("CRANE_BIN", str(earlier / "crane"))
     with ExitStack() as stack:
-        verdicts = Ways(language, tmp_path, stack).compare(single("rollback", pick=pick) for pick in range(4))
+        programs = [single("fresh_prompt"), *(single("rollback", pick=pick) for pick in range(4))]
+        paid_again, *verdicts = Ways(language, tmp_path, stack).compare(programs)
+    assert "replayed: silent difference" in faults([paid_again])
     assert all("replayed: silent difference: more effects ['rollback1 paid'" in faults([one]) for one in verdicts)
 
 

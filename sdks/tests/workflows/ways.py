@@ -15,7 +15,7 @@ from typing import Any
 import crane
 from workflows import sites
 from workflows.habits import Program
-from workflows.sites import ENDS, Case, Site, ask, command, is_held
+from workflows.sites import ENDS, Case, Site, ask, command
 
 WAYS = ("undisturbed", "replayed")
 _OPEN_RUNS = 24
@@ -185,15 +185,18 @@ class Ways:
     def _attend(self, running: dict[str, _Open], seen: dict[str, Seen]) -> None:
         """Answers what the runs ask, and takes those out that have ended or are held."""
         time.sleep(0.15)
-        for wait in self.site.api("GET", "/waits?limit=100"):
+        waits = self.site.api("GET", "/waits?limit=100")
+        # A run's summary may not show that a workflow inside it is held.
+        held = {wait["run_id"] for wait in waits if wait["kind"] == "diverged"}
+        for wait in waits:
             if (one := running.get(wait["run_id"])) and wait["kind"] in ("approval", "ask"):
                 self._reply(one, wait)
         now = time.monotonic()
         for one in [one for one in running.values() if now > one.looked + one.pause]:
             one.looked, one.pause = now, min(one.pause * 1.5, 1)
             run = self.site.api("GET", f"{one.case.path}?view=summary")
-            if run["status"] in ENDS or is_held(run) or now > one.since + sites.PATIENCE_SECONDS / 2:
-                seen[one.name] = self._seen(one, run)
+            if run["status"] in ENDS or one.case.id in held or now > one.since + sites.PATIENCE_SECONDS / 2:
+                seen[one.name] = self._seen(one, run, one.case.id in held)
                 del running[one.case.id]
 
     def _reply(self, one: _Open, wait: dict[str, Any]) -> None:
@@ -209,8 +212,8 @@ class Ways:
         verb, body = ("answer", False) if wait["kind"] == "ask" else ("approve" if "yes" in text else "reject", None)
         ask(self.site.server.url, "POST", f"{one.case.path}/steps/{wait['step']}/{verb}", body)
 
-    def _seen(self, one: _Open, run: dict[str, Any]) -> Seen:
-        end = "held" if is_held(run) else run["status"] if run["status"] in ENDS else "stuck"
+    def _seen(self, one: _Open, run: dict[str, Any], is_held: bool) -> Seen:
+        end = run["status"] if run["status"] in ENDS else "held" if is_held else "stuck"
         result = one.case.site.api("GET", f"{one.case.path}/result") if end == "completed" else None
         details = "" if end == "completed" else f"{run.get('error')}\n{one.case.describe()}"
         if run["status"] not in ENDS:

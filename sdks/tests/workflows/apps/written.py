@@ -109,14 +109,15 @@ async def refusals() -> dict[str, str]:
         await asyncio.gather(closure("one")(), closure("two")())
 
     @crane.step
-    async def untyped():
-        return date.today()
+    async def untyped(has_json_form: bool):
+        return date(2027, 1, 31) if has_json_form else object()
 
     return {
         "argument": await refusal(lambda: echo(object())),
         "self": await refusal(two_shops),
         "closures": await refusal(two_closures),
-        "result": await refusal(untyped),
+        "result": await refusal(lambda: untyped(False)),
+        "untyped": repr(await untyped(True)),
     }
 
 
