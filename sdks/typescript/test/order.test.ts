@@ -94,9 +94,12 @@ describe('a timer of the language', options, () => {
 
   it('keeps its place among other timers, although the steps of a replay take no time', async () => {
     const seen = await watch(async () => {
-      const deadline = sleep(400, 'deadline')
-      await step('slow', () => sleep(250))()
-      return note(await Promise.race([deadline, sleep(300, 'pause')]))
+      // As if a step before the pause had taken its time.
+      const [deadline, pause] = opened.has('raced') ? [60_000, 1] : [1, 60_000]
+      const stop = new AbortController()
+      const winner = await Promise.race([sleep(deadline, 'deadline', stop), sleep(pause, 'pause', stop)])
+      stop.abort()
+      return step('tell', (text: string) => (open('raced'), text))(winner)
     })
     assert.deepEqual(seen, ['deadline'])
   })
