@@ -1,5 +1,6 @@
 """What the SDK knows of the objects of other frameworks. It goes by their names, and imports none of them."""
 
+from abc import ABC, abstractmethod
 from collections.abc import Iterator
 from contextlib import suppress
 from typing import Annotated, Any, cast, get_args, get_origin
@@ -41,23 +42,23 @@ SESSION_METHODS = (("get_items",), ("add_items", "pop_item", "clear_session"))
 """The reads and the writes of a session of OpenAI Agents."""
 
 
-class Keyed:
+class Keyed(ABC):
     """State that is not a dictionary, but has members by name. `holder` is the object that has them."""
 
     def __init__(self, holder: Any) -> None:
         self.holder = holder
 
+    @abstractmethod
     def members(self) -> dict[Any, Any]:
         """All of them."""
-        raise NotImplementedError
 
     def get(self, key: Any) -> Any:
         """The object under a key, in order to change it."""
         return self.members()[key]
 
+    @abstractmethod
     def put(self, key: Any, value: Any) -> None:
         """Assigns a member."""
-        raise NotImplementedError
 
     def remove(self, key: Any) -> None:
         """Removes a member."""
