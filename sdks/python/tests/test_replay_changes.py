@@ -3,6 +3,8 @@
 import asyncio
 import contextvars
 import json
+import threading
+import time
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -181,6 +183,56 @@ def test_overlapping_steps_may_each_change_their_own_copy(way: Way):
         return [state["task"] for state in states]
 
     way.check(program, ["a", "b"])
+
+
+def test_change_inside_a_buffer_gives_a_warning(way: Way):
+    @crane.step
+    def fill(data: bytearray) -> None:
+        data[0] = 66
+
+    way.check(lambda _: fill(bytearray(b"A")), None, warns="unrecorded_change")
+
+
+def test_caller_that_leaves_a_changing_step_gives_a_warning(way: Way):
+    begun, may_end = asyncio.Event(), asyncio.Event()
+
+    @crane.step
+    async def collect(found: list[int]) -> None:
+        found.append(1)
+        begun.set()
+        await may_end.wait()
+
+    async def program(_: object):
+        task = asyncio.create_task(collect([]))
+        await begun.wait()
+        task.cancel()
+        await asyncio.wait([task])
+        may_end.set()
+
+    assert "stops waiting" in way.run(program).warnings["unrecorded_change"]
+
+
+# In a replay, the body would belong to an attempt that is over.
+@pytest.mark.parametrize("way", ["undisturbed"], indirect=True)
+def test_change_after_a_timeout_gives_a_warning(way: Way):
+    has_timed_out, has_ended = threading.Event(), threading.Event()
+
+    @crane.step(timeout=0.05, retry=1)
+    def late(found: list[int]) -> None:
+        has_timed_out.wait()
+        found.append(1)
+
+    def program(_: object):
+        with pytest.raises(crane.CallFailed):
+            late([])
+        has_timed_out.set()
+        has_ended.wait()
+
+    handle = way.start(program)
+    while not handle.get().warnings:
+        time.sleep(0.02)
+    has_ended.set()
+    assert "after its timeout" in way.end(handle).warnings["unrecorded_change"]
 
 
 customer = contextvars.ContextVar("customer", default="nobody")

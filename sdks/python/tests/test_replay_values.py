@@ -2,11 +2,13 @@
 
 import functools
 import sys
+from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass
-from datetime import date
+from datetime import date, datetime, timedelta
 from decimal import Decimal
 from typing import Any, Literal
+from zoneinfo import ZoneInfo
 
 import pytest
 from pydantic import BaseModel
@@ -71,6 +73,8 @@ def test_result_comes_back_equal(way: Way, value: object, hint: object):
     [
         ({"ok": True}, str, {"ok": True}, "does not fit its declared type"),
         ({"nested": {"a": 1}}, Reply, {"nested": {"a": 1}}, "does not fit its declared type"),
+        ({"id": 10**20}, dict, {"id": str(10**20)}, "comes back changed at output.id"),
+        (Counter("aa"), dict, {"a": 2}, "comes back changed at output"),
         ({17: "bolt"}, dict, {"17": "bolt"}, "comes back changed at output"),
     ],
 )
@@ -78,6 +82,13 @@ def test_result_that_does_not_fit_comes_back_as_json(way: Way, value: object, hi
     step = returning(value, hint)
     seen = way.check(lambda _: step(), form, "made", warns="changed_value")
     assert said in seen.warnings["changed_value"] and __file__ in seen.warnings["changed_value"]
+
+
+def test_time_keeps_its_zone_unless_it_is_annotated(way: Way):
+    spring = datetime(2026, 3, 28, 12, tzinfo=ZoneInfo("Europe/Berlin"))
+    for hint, offset, warns in ((None, "+0200", ""), (datetime, "+0100", "changed_value")):
+        step = returning(spring, hint)
+        way.check(lambda _, step=step: f"{step() + timedelta(2):%z}", offset, "made", warns=warns)
 
 
 def test_tuple_and_nan_give_no_warning(way: Way):
@@ -123,7 +134,7 @@ def test_group_keeps_its_members(way: Way, count: int):
         first, inner = group.exceptions[0], group.exceptions[-1]
         return [group.message, isinstance(first, KeyError), isinstance(inner.exceptions[0], FileNotFoundError)]
 
-    way.check(program, ["all", True, True])
+    way.check(program, ["all", True, True], warns="changed_value" if count > 1 else "")
 
 
 def supplying(*before: object, **named: object) -> Any:

@@ -100,6 +100,13 @@ def lost_class(error: Exception) -> str | None:
     return name if is_lost else None
 
 
+def is_cut(error: dict[str, Any]) -> bool:
+    """Whether a recorded error is a group that has lost members."""
+    data: dict[str, Any] = error.get("data") or {}
+    inside: list[dict[str, Any]] = data.get("members", [])
+    return data.get("count", 0) > len(inside) or any(map(is_cut, inside))
+
+
 def without_retry(error: E) -> E:
     """Marks an error that another attempt of the code around it would only meet again."""
     vars(error)[RECORDED] = True
@@ -163,7 +170,8 @@ def _group(error: BaseException, inside: list[BaseException], room: int) -> dict
                 written[id(one)] = member
         if len(written) == len({id(one) for one in inside}):
             break
-    return {"title": title, "members": [written[id(one)] for one in inside if id(one) in written]}
+    kept = [written[id(one)] for one in inside if id(one) in written]
+    return {"title": title, "members": kept, "count": len(members(error))}
 
 
 def _packed(error: BaseException) -> dict[str, Any] | None:

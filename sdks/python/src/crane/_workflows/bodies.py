@@ -228,6 +228,8 @@ def _look_back(call: Call, scope: Scope, variables: contextvars.Context) -> None
     """Finds what a body has changed."""
     if call.watch and not scope.is_closed:
         call.watch.end(scope)
+    elif call.watch and scope.outcome is not None and not call.is_async:
+        call.watch.outlive(call)
     try:
         # Contexts that nothing has touched are equal without a look at their values.
         if variables == contextvars.copy_context():

@@ -79,6 +79,8 @@ async def wait(call: Call) -> Any:
     try:
         await future
     except asyncio.CancelledError:
+        if call.watch and call in attempt.bodies and not call.scope.is_closed:
+            call.watch.leave(call)
         with host.lock:
             attempt.withdraw(call)
             if not call.is_ordered:
@@ -159,6 +161,9 @@ def result(call: Call) -> Any:
         problem = (
             f"raises a {lost}, which its caller gets as one of its bases; catch it inside the step, or catch a base"
         )
+        warn(call.scope, "changed_value", f"{call.form.what} at {call.place} {problem}", call.step)
+    elif call.origin and _exceptions.is_cut(call.error):
+        problem = "raises a group whose members do not all fit the record; catch it in the step, and raise fewer"
         warn(call.scope, "changed_value", f"{call.form.what} at {call.place} {problem}", call.step)
     raise error
 

@@ -5,6 +5,7 @@ The first two are stored beside its outcome, and made again wherever the record 
 
 import contextvars
 import sys
+import zlib
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import Any
@@ -31,10 +32,13 @@ class Watch:
         self._what = f"{call.form.what} at {call.place}"
         self._shots: dict[tuple[str, ...], Any] | None = None
         self._seen: dict[int, object] = {}
+        self._buffers: list[tuple[Any, int]] = []
+        """The arrays and buffers among them, each with a checksum."""
         self._beside: dict[Call, None] = {}
         """The calls that have run at the same time, with some of the same objects."""
         self._last: dict[tuple[int, bytes], Change] = {}
         """Its latest changes, by the container and the place."""
+        self._ended_with: list[Change] | None = None
 
     @staticmethod
     def of(call: Call, given: Mapping[str, Any], parameters: Parameters) -> "Watch | None":
@@ -56,6 +60,7 @@ class Watch:
             self._shots = {}
             try:
                 self._shots = {at: shots.shoot(value, self._seen) for at, value in self._roots(self._seen)}
+                self._buffers = [(one, _checksum(one)) for one in self._seen.values() if _is_buffer(one)]
             except Exception as error:
                 self._warn(call, f"has arguments whose changes cannot be seen ({type(error).__name__})")
             self._make(call)
@@ -69,11 +74,8 @@ class Watch:
         """Puts the changes since `begin` into the scope of a body that has ended."""
         call = scope.call
         assert call
-        comparison = Comparison(self._shots or {}, self._seen, self._ignored)
-        try:
-            comparison.compare()
-        except Exception as error:
-            comparison.lost.append(f"its changes cannot be read ({type(error).__name__})")
+        comparison = self._compare()
+        self._ended_with = comparison.changes
         for reason in list(dict.fromkeys(comparison.lost))[:4]:
             self._warn(call, f"makes a change that a replay will lack: {reason}; return it, or list it in `ignore`")
         changes = comparison.changes
@@ -86,6 +88,30 @@ class Watch:
             self._check_overlaps(call)
             running = [other.id for other in self._beside if other in scope.attempt.bodies]
             scope.changes = encode_plain([changes[0] | {"beside": running}, *changes[1:]] if running else changes)
+
+    def leave(self, call: Call) -> None:
+        """Warns if a caller stops waiting for a body that has changed something. A replay has that only at its end."""
+        if changes := self._compare().changes:
+            problem = (
+                f"has changed {changes[0]['path']} when its caller stops waiting for it, which a replay sees later"
+            )
+            self._warn(call, f"{problem}; give the step a `timeout`, or make each part a step of its own")
+
+    def outlive(self, call: Call) -> None:
+        """Warns if a body has gone on changing its arguments after its timeout."""
+        if self._ended_with is not None and (changes := self._compare().changes) != self._ended_with:
+            problem = f"changes {changes[0]['path'] if changes else 'its arguments'} after its timeout"
+            self._warn(call, f"{problem}, which is not recorded; let it check ctx.cancelled first")
+
+    def _compare(self) -> Comparison:
+        comparison = Comparison(self._shots or {}, self._seen, self._ignored)
+        try:
+            comparison.compare()
+            changed = [type(one).__name__ for one, checksum in self._buffers if _checksum(one) != checksum]
+            comparison.lost += [f"the content of a {name} cannot be stored" for name in changed]
+        except Exception as error:
+            comparison.lost.append(f"its changes cannot be read ({type(error).__name__})")
+        return comparison
 
     def replay(self, call: Call) -> None:
         """Makes the recorded changes of a call, unless its body has made them here."""
@@ -145,6 +171,14 @@ class Watch:
 
     def _warn(self, call: Call, text: str) -> None:
         warn(call.scope, "unrecorded_change", f"{self._what} {text}", call.step)
+
+
+def _is_buffer(value: object) -> bool:
+    return isinstance(value, bytearray) or (hasattr(value, "tobytes") and hasattr(value, "__setitem__"))
+
+
+def _checksum(buffer: Any) -> int:
+    return zlib.crc32(buffer if isinstance(buffer, bytearray) else buffer.tobytes())
 
 
 def _place(change: Change) -> bytes:

@@ -63,14 +63,16 @@ def beyond_python(frame: FrameType | None) -> FrameType | None:
 
 def place(frame: FrameType) -> str:
     """The file and the line."""
-    return f"{frame.f_code.co_filename}:{frame.f_lineno}"
+    # An instruction that several branches share has no line of its own.
+    before = (line for start, _, line in frame.f_code.co_lines() if line and start <= frame.f_lasti)
+    return f"{frame.f_code.co_filename}:{frame.f_lineno or [0, *before][-1]}"
 
 
-def users_place() -> str:
+def users_place(otherwise: str = "an unknown place") -> str:
     """Where the user's code has led to the running code; in a task of a library, where that library is."""
     stack = [one for one in outward(caller(1)) if owner_of(one) != "python" and not is_sdk(one)]
     found = next((one for one in stack if owner_of(one) == "user"), stack[-1] if stack else None)
-    return place(found) if found else "an unknown place"
+    return place(found) if found else otherwise
 
 
 @functools.lru_cache(maxsize=4096)

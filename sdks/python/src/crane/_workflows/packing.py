@@ -10,8 +10,10 @@ import math
 import sys
 from collections import Counter, OrderedDict, defaultdict, deque
 from collections.abc import Callable, Iterator
+from datetime import datetime
 from enum import Enum
 from typing import Any, cast
+from zoneinfo import ZoneInfo
 
 from pydantic import BaseModel, TypeAdapter
 
@@ -77,6 +79,8 @@ def _content(cls: Any, value: Any, path: Path, keeps: Keeps | None) -> Any:
         return repr(value)
     if cls in (bytes, bytearray):
         return base64.b64encode(value).decode()
+    if cls is datetime and isinstance(value.tzinfo, ZoneInfo) and value.tzinfo.key:
+        return {"local": value.replace(tzinfo=None).isoformat(), "zone": value.tzinfo.key, "fold": value.fold}
     if issubclass(cls, Enum):
         return pack(value.value, path, keeps)
     if cls in _MAPPINGS:
@@ -112,6 +116,8 @@ def _built(cls: Any, content: Any) -> Any:
         return cls(content)
     if cls in (bytes, bytearray):
         return cls(base64.b64decode(content))
+    if _name(cls) == _name(datetime) and "zone" in content:
+        return datetime.fromisoformat(content["local"]).replace(tzinfo=ZoneInfo(content["zone"]), fold=content["fold"])
     if issubclass(cls, Enum):
         return cls(unpack(content))
     if cls in _MAPPINGS:

@@ -3,8 +3,12 @@ in place of an error, since its function has had its effect.
 """
 
 import math
+import re
+from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
+from datetime import datetime
+from enum import Enum
 from typing import Any, cast
 
 from pydantic_core import from_json
@@ -15,7 +19,7 @@ from .._shapes import Path, dotted
 from .._values import MASK, encode, encode_plain, parts
 from . import frameworks
 from .identity import canonical
-from .packing import Unpackable, fields, pack, unpack
+from .packing import INTEGERS, Unpackable, fields, pack, unpack
 from .returns import Returns, Unfit, not_plain, output_of
 from .scope import Call
 from .warnings import warn
@@ -24,6 +28,8 @@ from .warnings import warn
 _PACKED = b'{"$packed":'
 _ROOT: Path = ("output",)
 _DEEPEST = 100
+_EQUAL = frozenset({str, int, bool, type(None)})
+_LONG_NUMBER = re.compile(rb"\d{19}")
 
 
 class Lenient(Returns):
@@ -56,12 +62,13 @@ class OfStep(Lenient):
                 raise
             return data
         try:
-            back = self.read(data)
+            stored = encode_plain(_as_stored(from_json(data))) if _LONG_NUMBER.search(data) else data
+            back = self.read(stored)
         except Exception:
             # The caller meets it again.
             return _framework_form(call, value) or data
         if (place := _difference(value, back, _ROOT)) is None:
-            call.read_back = (data, back)
+            call.read_back = (stored, back)
             return data
         is_narrowed = fields(back) is not None and not frameworks.is_theirs(back)
         if not is_narrowed and (packed := _framework_form(call, value)):
@@ -85,7 +92,7 @@ class OfStep(Lenient):
             return data
         if not (found and (data := _json_form(value))):
             return self.write(value)
-        _warn(call, f"has a {found[1]} at {_general(found[0])}, which comes back as JSON; declare its type")
+        _warn(call, f"has a {found[1]} at {_general(found[0])}, which comes back as JSON; return plain data there")
         return data
 
 
@@ -129,6 +136,15 @@ def _json_form(value: object) -> bytes | None:
     return None
 
 
+def _as_stored(data: Any) -> Any:
+    """JSON data as the node keeps it."""
+    if isinstance(data, list):
+        return [_as_stored(item) for item in cast(list[Any], data)]
+    if isinstance(data, dict):
+        return {name: _as_stored(item) for name, item in cast(dict[str, Any], data).items()}
+    return str(data) if isinstance(data, int) and data not in INTEGERS else data
+
+
 def _general(path: Path) -> str:
     """The same for all items, so that a loop gives one warning."""
     return dotted(tuple(0 if isinstance(part, int) else part for part in path[:6])).replace("[0]", "[]")
@@ -136,6 +152,8 @@ def _general(path: Path) -> str:
 
 def _difference(value: Any, back: Any, path: Path) -> Path | None:
     """The first place at which two values differ, apart from tuple and list, private attributes and NaN."""
+    if type(value) in _EQUAL and type(back) in _EQUAL:
+        return None if value == back else path
     if value is back or isinstance(value, Iterator) or len(path) > _DEEPEST:
         return None
     if isinstance(value, float) and math.isnan(value):
@@ -147,9 +165,11 @@ def _difference(value: Any, back: Any, path: Path) -> Path | None:
             return path
         value = {name: one for name, one in own.items() if not name.startswith("_")}
         back = {name: one for name, one in (fields(back) or {}).items() if name in value}
-    with suppress(Exception):
-        if type(value) is type(back) and value == back:
-            return None
+    # These are equal to what comes back for them, but behave differently.
+    if isinstance(value, Enum | defaultdict | Counter) and type(cast(object, value)) is not type(back):
+        return path
+    if isinstance(value, datetime) and hasattr(value.tzinfo, "key") and value.tzinfo != getattr(back, "tzinfo", None):
+        return path
     if isinstance(value, Mapping) and isinstance(back, Mapping):
         ours, theirs = cast(Mapping[Any, Any], value), cast(Mapping[Any, Any], back)
         if ours.keys() != theirs.keys():

@@ -73,15 +73,22 @@ def step(function: Callable[..., Any] | None = None, /, **settings: Any) -> Any:
     if isinstance(function, str):
         raise TypeError(f'invalid argument "{function}"; to name a step, use @crane.step(name="{function}")')
     check(settings, StepSettings, "@crane.step")
-    name, ignore = settings.pop("name", None), settings.pop("ignore", ())
+    name, ignore = settings.pop("name", None), _checked_paths(settings.pop("ignore", ()))
 
     def decorate(function: Callable[..., Any]) -> Any:
         if isinstance(cast(object, function), classmethod | staticmethod):
             raise TypeError("@crane.step cannot decorate a classmethod or a staticmethod; put it below that decorator")
-        made = LocalStep(_Source(function, name, [ignore] if isinstance(ignore, str) else ignore), settings)
+        made = LocalStep(_Source(function, name, ignore), settings)
         return _Method(made) if made.source.is_method else made.as_function()
 
     return decorate if function is None else decorate(function)
+
+
+def _checked_paths(ignore: Any) -> list[str]:
+    paths: list[Any] = [ignore] if isinstance(ignore, str) or not hasattr(ignore, "__iter__") else [*ignore]
+    if not all(isinstance(path, str) and {"", "*"}.isdisjoint(path.split(".")[1:]) for path in paths):
+        raise TypeError(f'invalid ignore {ignore!r}; use names of parameters, or paths such as "ctx.deps.token"')
+    return paths
 
 
 class _Source:

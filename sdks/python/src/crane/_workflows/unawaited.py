@@ -107,7 +107,8 @@ def _report(scope: Scope, coroutine: Any, frame: FrameType) -> None:
         note = Note(f"call of {what}", frames.place(frame), attempt.stirred, is_dropped=True)
         attempt.unawaited[id(note)] = note
     elif not _is_cancelled(frame):
-        message = f"a call of {what} near {frames.users_place()} was never awaited, and so has not run; await it"
+        place = frames.users_place(f'the end of "{scope.call.form.target if scope.call else attempt.definition.name}"')
+        message = f"a call of {what} near {place} was never awaited, and so has not run; await it"
         warn(scope, "unawaited", message)
 
 

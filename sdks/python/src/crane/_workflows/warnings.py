@@ -90,7 +90,9 @@ def warn(scope: Scope, kind: Kind, message: str, step: str | None = None) -> Non
     attempt = scope.attempt
     quiet: Collection[str] = attempt.definition.quiet
     if kind not in quiet:
-        message = hidden(message)[:_MESSAGE_CHARACTERS]
+        message, half = hidden(message), _MESSAGE_CHARACTERS // 2
+        # The advice is at the end.
+        message = message if len(message) <= 2 * half else f"{message[:half]}…{message[-half:]}"
         attempt.host.hosting.shown.log(attempt.task["run_id"], kind, message)
         if attempt.has_rules and not attempt.is_over:
             attempt.outbox.warnings = unsent = attempt.outbox.warnings or Unsent()

@@ -148,7 +148,7 @@ class Definition(Tool[..., Any]):
 
 
 def _checked_kinds(kinds: Sequence[str]) -> Sequence[str]:
-    if isinstance(kinds, str) or not set(kinds) <= set(get_args(Kind)):
+    if not isinstance(kinds, list | tuple) or not all(kind in get_args(Kind) for kind in kinds):
         raise ValueError(f"invalid quiet {kinds!r} of a workflow; use a list of {', '.join(get_args(Kind))}")
     return kinds
 
