@@ -214,7 +214,7 @@ def test_serves_run_only_by_script_that_started_it(folder: Folder):
     (waiting,) = ask(url, "GET", "/waits", token=token)[1]
     path = f"/runs/{waiting['run_id']}"
     assert ask(url, "POST", f"{path}/steps/{waiting['step']}/approve", token=token)[0] < 300
-    until(lambda: "no_worker" in str(ask(url, "GET", path, token=token)[1]["waiting_for"]))
+    until(lambda: "no_worker" in str(ask(url, "GET", path, token=token)[1].get("waiting_for")))
 
     # The node has outlived the process that started it.
     (folder.path / "slower").touch()
