@@ -25,10 +25,11 @@ export class Handle<O> {
   readonly #client: Client
   readonly #ending: Ending<O>
 
-  constructor(runId: string, client: Client, ending: Ending<O>) {
+  constructor(runId: string, client: Client, ending: Ending<O> | ((signal?: AbortSignal) => Promise<O>)) {
     this.runId = this.run_id = runId
     this.#client = client
-    this.#ending = ending
+    this.#ending =
+      typeof ending === 'function' ? { wait: ending, read: (result) => Promise.resolve(result as O) } : ending
   }
 
   /** Waits for the run's end, and returns its result or throws `RunFailed`. `signal` ends the wait, not the run. */
