@@ -233,7 +233,7 @@ export class Link implements Starter {
       // An embedded node may have no other worker.
       return server.embedded ? this.#whileServing(definition, result) : result()
     }
-    return new Handle(runId, server.client, { wait, read: (json) => readResult(definition, json) })
+    return new Handle(runId, server.client, wait, (json) => readResult(definition, json))
   }
 
   #connect(): Promise<Server> {

@@ -6,13 +6,6 @@ import type { Event, FollowLink, Run, RunSummary, TextEvent } from '../values.js
 import { brief, type Errand, recording, recordRequest } from '../workflow/others.js'
 import { outside } from '../workflow/scope.js'
 
-/** The two halves of waiting for a result. A workflow's record stands between them. */
-export interface Ending<O> {
-  /** Returns the JSON of the run's result, or throws `RunFailed`. */
-  wait(signal?: AbortSignal): Promise<unknown>
-  read(json: unknown): Promise<O>
-}
-
 /**
  * A run that has been started. Every method of `Client` takes it in place of an id.
  *
@@ -23,18 +16,25 @@ export class Handle<O> {
   /** The id under the name that runs have in the API. */
   readonly run_id: string
   readonly #client: Client
-  readonly #ending: Ending<O>
+  readonly #wait: (signal?: AbortSignal) => Promise<O>
+  readonly #read: (json: unknown) => Promise<O>
 
-  constructor(runId: string, client: Client, ending: Ending<O> | ((signal?: AbortSignal) => Promise<O>)) {
+  /** `wait` gives the run's result, and `read` builds its value. A workflow's record stands between the two. */
+  constructor(
+    runId: string,
+    client: Client,
+    wait: (signal?: AbortSignal) => Promise<O>,
+    read = (json: unknown) => Promise.resolve(json as O),
+  ) {
     this.runId = this.run_id = runId
     this.#client = client
-    this.#ending =
-      typeof ending === 'function' ? { wait: ending, read: (result) => Promise.resolve(result as O) } : ending
+    this.#wait = wait
+    this.#read = read
   }
 
   /** Waits for the run's end, and returns its result or throws `RunFailed`. `signal` ends the wait, not the run. */
   result({ signal }: { signal?: AbortSignal } = {}): Promise<O> {
-    const [scope, { wait, read }] = [recording(), this.#ending]
+    const [scope, wait, read] = [recording(), this.#wait, this.#read]
     if (!scope) return outside(() => wait(signal)).then(read)
     return recordRequest(scope, 'result', { run: this.runId }, (errand) => wait(errand.signal), { read, signal })
   }
