@@ -97,15 +97,14 @@ impl Run {
             Stage::Ended => has_started,
             Stage::Open => true,
             Stage::Ready | Stage::Blocked => has_started || self.is_call_approved(step),
-            // Before a retry, a person decides about such a call only if it is at most once.
-            Stage::Dormant => guard == Guard::Repeatable && self.awaits_repeat(step, state),
+            Stage::Dormant => self.awaits_repeat(step, state, guard),
             Stage::Asking => false,
         }
     }
 
-    /// Whether a dormant call was cut off without an answer, so that only its own key keeps a repeat from having an effect.
+    /// Whether only its own key, or of a workflow its own record, keeps the repeat of a dormant call from having an effect.
     /// Earlier releases have let a changed call pass it, and then it is too late.
-    fn awaits_repeat(&self, step: StepIndex, state: &CallState) -> bool {
+    fn awaits_repeat(&self, step: StepIndex, state: &CallState, guard: Guard) -> bool {
         let site = |step| {
             self.recorded_call(step)
                 .map(|call| (&call.target, &call.name))
@@ -114,8 +113,16 @@ impl Run {
             let mut later = record.calls.range(step..);
             later.any(|(other, call)| call.added > state.changed && site(*other) == site(step))
         };
-        self.step(step)
-            .is_some_and(|state| state.key_round.is_some())
+        // Before a retry, a person decides about a call that was cut off only if it is at most once.
+        let is_cut_off = guard == Guard::Repeatable
+            && self
+                .step(step)
+                .is_some_and(|state| state.key_round.is_some());
+        let has_effects = |record: &Workflow| {
+            let mut calls = record.calls.iter();
+            calls.any(|(inner, call)| self.may_have_effect(*inner, call))
+        };
+        (is_cut_off || self.record(step).is_some_and(has_effects))
             && !self.record_around(step).is_some_and(is_passed)
     }
 

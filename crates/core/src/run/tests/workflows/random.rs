@@ -580,7 +580,9 @@ fn without_the_limit_of_the_answer_a_budget_is_passed() {
 
 #[test]
 fn a_call_that_a_cancel_has_cut_off_has_no_second_effect_after_the_retry() {
+    // A step, and a workflow that has sent a mail.
     assert_eq!(run(rules(445)), None);
+    assert_eq!(run(rules(730)), None);
 }
 
 #[test]
