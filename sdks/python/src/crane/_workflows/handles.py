@@ -30,7 +30,6 @@ from .serving import serving, serving_async
 
 if TYPE_CHECKING:
     from .runs import Launch
-    from .workflow import Definition
 
 R = TypeVar("R", covariant=True)
 
@@ -53,7 +52,7 @@ class RunHandle(Generic[R]):
         launch = self._launch
         if scope := others.recording():
             request = functools.partial(self.result, timeout=timeout)
-            return await others.wait(scope, "result", {"run": self.run_id}, request, _Result(launch.definition))
+            return await others.wait(scope, "result", {"run": self.run_id}, request, _result_type(launch))
         place = await launch.place_async()
         try:
             async with _served_async(launch, place) as service:
@@ -111,7 +110,7 @@ class SyncRunHandle(Generic[R]):
         launch = self._launch
         if scope := others.recording():
             request = functools.partial(self.result, timeout=timeout)
-            return others.block(scope, "result", {"run": self.run_id}, request, _Result(launch.definition))
+            return others.block(scope, "result", {"run": self.run_id}, request, _result_type(launch))
         place = launch.place()
         try:
             with _served(launch, place) as service:
@@ -164,11 +163,8 @@ class _Summary(Returns):
         return Run.model_validate(_NO_DETAILS | from_json(data))
 
 
-class _Result(Lenient):
-    """The result of another run."""
-
-    def __init__(self, definition: "Definition") -> None:
-        super().__init__(definition.returns.what, definition.output)
+def _result_type(launch: "Launch") -> Returns:
+    return Lenient(launch.definition.returns.what, launch.definition.output)
 
 
 _SUMMARY = _Summary("a run", None)

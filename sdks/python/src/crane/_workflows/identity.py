@@ -18,7 +18,7 @@ from .frameworks import context_member, is_supplied
 from .scope import current
 from .warnings import misused
 
-_EXACT = frozenset({str, int, bool, type(None)})
+EXACT = frozenset({str, int, bool, type(None)})
 _MISSING = inspect.Parameter.empty
 
 
@@ -87,7 +87,7 @@ class Parameters:
         for name, value in given.items():
             if name in self.ignored:
                 continue
-            if type(value) in _EXACT:
+            if type(value) in EXACT:
                 input[name] = form = value
             elif isinstance(value, Unlisted | Context):
                 continue

@@ -1,7 +1,7 @@
 """What a workflow's own code does with other runs, as calls. Inside a step, these stay plain requests."""
 
 from collections.abc import Awaitable, Callable
-from typing import Any, Literal
+from typing import Any, Literal, get_args
 
 from .._values import encode
 from . import calls, threads
@@ -15,7 +15,7 @@ Verb = Literal["start", "signal", "cancel", "get", "result"]
 # The request has its own repeats, and the caller may count on its error.
 _FORMS = {
     verb: Form("step", f"{verb}_run", {"retry": 1, "pure": verb in ("get", "result") or None})
-    for verb in ("start", "signal", "cancel", "get", "result")
+    for verb in get_args(Verb)
 }
 _ANY = Returns("a request about a run", None)
 

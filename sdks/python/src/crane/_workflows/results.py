@@ -18,7 +18,7 @@ from .._outputs import Unwritable
 from .._shapes import Path, dotted
 from .._values import MASK, encode, encode_plain, parts
 from . import frameworks
-from .identity import canonical
+from .identity import EXACT, canonical
 from .packing import INTEGERS, Unpackable, fields, pack, unpack
 from .returns import Returns, Unfit, not_plain, output_of
 from .scope import Call
@@ -28,7 +28,6 @@ from .warnings import warn
 _PACKED = b'{"$packed":'
 _ROOT: Path = ("output",)
 _DEEPEST = 100
-_EQUAL = frozenset({str, int, bool, type(None)})
 _LONG_NUMBER = re.compile(rb"\d{19}")
 
 
@@ -152,7 +151,7 @@ def _general(path: Path) -> str:
 
 def _difference(value: Any, back: Any, path: Path) -> Path | None:
     """The first place at which two values differ, apart from tuple and list, private attributes and NaN."""
-    if type(value) in _EQUAL and type(back) in _EQUAL:
+    if type(value) in EXACT and type(back) in EXACT:
         return None if value == back else path
     if value is back or isinstance(value, Iterator) or len(path) > _DEEPEST:
         return None

@@ -212,7 +212,7 @@ class LocalStep:
             return self.prepare(scope, args, kwargs)
         if threads.has_outlived(scope):
             self._check_unrecorded(scope)
-            threads.run_plainly(scope, self.source.what, "the code that has submitted the job has ended; wait for it")
+            threads.run_plainly(scope, self.source.what, threads.OUTLIVED)
             return None
         try:
             call = self.prepare(scope, args, kwargs)

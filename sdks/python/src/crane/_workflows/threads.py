@@ -19,6 +19,8 @@ from .warnings import warn
 carried = contextvars.ContextVar[tuple[Scope, bool] | None]("crane_carried", default=None)
 """In a job: the scope that has submitted it, and whether that may block the worker's loop until the job has ended."""
 
+OUTLIVED = "the code that has submitted the job has ended; wait for it"
+
 _starters: "weakref.WeakKeyDictionary[threading.Thread, weakref.ref[Any]]" = weakref.WeakKeyDictionary()
 
 
@@ -63,7 +65,7 @@ def has_outlived(scope: Scope) -> bool:
 def keeps_tool_out(scope: Scope, form: Form) -> bool:
     """Whether a job has to call a tool as a plain function, and if so warns. A tool needs the worker's loop."""
     if has_outlived(scope):
-        run_plainly(scope, form.what, "the code that has submitted the job has ended; wait for it")
+        run_plainly(scope, form.what, OUTLIVED)
     elif carried.get() == (scope, True):
         run_plainly(scope, form.what, "async code may block while it waits for the job; use asyncio.to_thread")
     else:
