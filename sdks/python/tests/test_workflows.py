@@ -332,7 +332,8 @@ def test_protected_step_needs_the_context_of_its_workflow():
 
     def program(_: crane.sync.Flow) -> object:
         with ThreadPoolExecutor(1) as pool:
-            error = pool.submit(pay).exception()
+            # Another test of this process may have called `instrument`, after which a pool carries the context.
+            error = contextvars.Context().run(pool.submit, pay).exception()
             return [str(error), pool.submit(contextvars.copy_context().run, pay).result()]
 
     error, paid = run_blocking(program)
