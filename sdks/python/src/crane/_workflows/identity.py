@@ -1,6 +1,7 @@
 """What makes two calls equal. Open runs depend on these digests, so they must never change."""
 
 import dataclasses
+import functools
 import inspect
 from collections import deque
 from collections.abc import Callable, Collection, Iterator, Mapping
@@ -14,7 +15,7 @@ from pydantic_core import from_json, to_json
 
 from .._context import Context
 from .._values import encode, encode_plain
-from .frameworks import context_member, is_supplied
+from .frameworks import context_member, is_supplied, is_whole_state
 from .scope import current
 from .warnings import misused
 
@@ -41,8 +42,16 @@ def canonical(value: object) -> bytes:
 class Parameters:
     """Turns the arguments of a function into the input of a call. `what` names it, as in `step "charge"`."""
 
-    def __init__(self, what: str, kept: list[inspect.Parameter], *, ignore: Collection[str] = ()) -> None:
+    def __init__(
+        self,
+        what: str,
+        kept: list[inspect.Parameter],
+        *,
+        ignore: Collection[str] = (),
+        hint: Callable[[str], Any] = lambda _: Any,
+    ) -> None:
         self._what = what
+        self._hint = hint
         self._signature = inspect.Signature(kept, __validate_parameters__=False)
         self._positional = [one.name for one in kept if one.kind is one.POSITIONAL_OR_KEYWORD]
         self.rest = next((one.name for one in kept if one.kind is one.VAR_KEYWORD), None)
@@ -54,14 +63,17 @@ class Parameters:
         """The parameter that gets the object of a method."""
         self.ignored = frozenset([*ignore, self.owner] if self.owner else ignore)
         self.ignored_paths = frozenset(path for path in ignore if "." in path)
-        self.unhashed: Collection[str] = ()
-        """The parameters whose values differ between attempts for no reason of the program's."""
         self.is_decorated = False
         """Whether a decorator may supply some arguments, or take others."""
         if not self.rest and (unknown := sorted({path.partition(".")[0] for path in ignore} - self.names)):
             raise TypeError(
                 f'cannot ignore "{unknown[0]}" of {what}; its parameters are {", ".join(sorted(self.names))}'
             )
+
+    @functools.cached_property
+    def _unhashed(self) -> Collection[str]:
+        """Those that differ between attempts for no reason of the program's. Read when their classes exist."""
+        return [name for name in self.names if is_whole_state(self._hint(name))]
 
     def bind(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any]:
         """The arguments by name. Raises `TypeError` as the function itself would."""
@@ -127,7 +139,7 @@ class Parameters:
 
     def _forms(self, name: str, value: Any, advice: str) -> tuple[Any, Any] | None:
         """`None` for what a framework has supplied."""
-        if name in self.unhashed and not ((scope := current.get()) and scope.attempt.record.is_on_old_ground):
+        if name in self._unhashed and not ((scope := current.get()) and scope.attempt.record.is_on_old_ground):
             return None
         refuse_coroutine(value, f'argument "{name}" of {self._what}', TypeError)
         value = _without_context(value)

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Protocol, TypeVar
 
 from .. import _replay_worker
 from .._callables import Described
-from . import calls, frameworks, results, threads, unawaited
+from . import calls, results, threads, unawaited
 from .changes import Watch
 from .identity import Parameters
 from .options import Form, StepOptions, StepSettings, check
@@ -102,7 +102,7 @@ class _Source:
         if described.is_generator:
             raise TypeError(f"{self.what} is a generator, whose items cannot be recorded; return a list")
         self.is_async: bool = described.is_async
-        self.parameters = Parameters(self.what, described.parameters, ignore=ignore)
+        self.parameters = Parameters(self.what, described.parameters, ignore=ignore, hint=self._hint)
         self.parameters.is_decorated = hasattr(function, "__wrapped__")
         self.passes_coroutine = not self.is_async and _passes_coroutine(function)
         self.origin = Origin(self.name, function)
@@ -114,8 +114,6 @@ class _Source:
     @functools.cached_property
     def returns(self) -> Returns:
         """Read at the first call, when the classes that it names exist."""
-        names = [name for name in self.parameters.names if frameworks.is_whole_state(self._hint(name))]
-        self.parameters.unhashed = names
         return results.of_step(self.what, self._described)
 
     def _hint(self, name: str) -> Any:
