@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from .._nodes import Nodes
 from .._texts import Texts
-from . import bodies, threads, timers, unawaited, upkeep
+from . import bodies, remnants, threads, timers, unawaited, upkeep
 from .attempt import Attempt
 from .link import Link
 from .pool import Pool
@@ -98,6 +98,8 @@ class Host:
         self.fail = owner.fail
         self.loop = asyncio.get_running_loop()
         self.turns = Turns.of(self.loop)
+        # Both wrap `create_task`, and `timers` has to be the one that the user's code calls.
+        remnants.install(self.loop)
         timers.install(self.loop)
         unawaited.install()
         threads.watch()
