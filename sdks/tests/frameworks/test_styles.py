@@ -4,6 +4,7 @@ import pytest
 
 from frameworks.ways import Way
 
+ANSWERED = ["read", "confirm order", "confirm amount", "refund after yes to order and yes to amount"]
 EFFECTS = {
     "clients.history": ["publish"],
     "clients.as_completed": ["draft", "publish"],
@@ -26,6 +27,8 @@ EFFECTS = {
     "langgraph_agent.store": ["publish"],
     "langgraph_agent.command": ["read", "refund"],
     "langgraph_agent.interrupted": ["read", "confirm A-17", "refund"],
+    "langgraph_agent.asked_twice": ANSWERED,
+    "langgraph_agent.resumed_by_id": ANSWERED,
     "langgraph_agent.injected": ["read", "refund in chat after 4"],
     "langgraph_agent.fan_out": ["publish"],
 }

@@ -8,7 +8,7 @@ from typing import Any, cast
 
 from .. import _exceptions
 from . import bodies, unawaited
-from .frameworks import context_member
+from .frameworks import context_member, renew_interrupt
 from .identity import Parameters, digest
 from .options import Form
 from .returns import Returns
@@ -157,6 +157,8 @@ def result(call: Call) -> Any:
     if call.error is None:
         raise Abandoned
     error = _exceptions.rebuilt(call.error, call.step, call.raised)
+    if call.raised is None:
+        renew_interrupt(error)
     if call.origin and (lost := _exceptions.lost_class(error)):
         problem = (
             f"raises a {lost}, which its caller gets as one of its bases; catch it inside the step, or catch a base"

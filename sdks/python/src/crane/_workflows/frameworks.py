@@ -1,5 +1,6 @@
 """What the SDK knows of the objects of other frameworks. It goes by their names, and imports none of them."""
 
+import sys
 from abc import ABC, abstractmethod
 from collections.abc import Iterator
 from contextlib import suppress
@@ -171,6 +172,22 @@ def is_value_class(cls: type) -> bool:
 def is_signal(error: BaseException) -> bool:
     """Whether a tool raises this to steer its framework, so that another attempt would be wrong."""
     return not _SIGNALS.isdisjoint(_classes(error))
+
+
+def renew_interrupt(error: Exception) -> None:
+    """Does to the calling node of LangGraph what the step behind a recorded interrupt did: it takes the answers to
+    earlier questions. The interrupt gets its present id, since that is made from the time of a checkpoint.
+    """
+    if "langgraph.errors.GraphInterrupt" not in _classes(error) or not error.args or len(error.args[0]) != 1:
+        return
+    [question] = error.args[0]
+    try:
+        while True:
+            sys.modules["langgraph.types"].interrupt(question.value)
+    except Exception as raised:
+        # Outside of a graph it is another error.
+        if type(raised) is type(error):
+            question.id = raised.args[0][0].id
 
 
 def attributes(value: object) -> dict[str, Any]:

@@ -21,17 +21,20 @@ from frameworks.apps.styles.desk import effect, question
 THREAD = {"configurable": {"thread_id": "chat"}}
 
 
-def converse(ticket: str, refund: object) -> list[str]:
+def converse(ticket: str, refund: object, is_by_id: bool = False) -> list[str]:
     graph = create_agent("openai:desk", [tool(desk.get_order), tool(refund)], checkpointer=InMemorySaver())
     state = graph.invoke({"messages": [("user", question(ticket))]}, THREAD)
     while "__interrupt__" in state:
-        state = graph.invoke(Command(resume=confirm(state["__interrupt__"][0].value)), THREAD)
+        asked = state["__interrupt__"][0]
+        answer = confirm(asked.value)
+        state = graph.invoke(Command(resume={asked.id: answer} if is_by_id else answer), THREAD)
     return [message.text for message in state["messages"]]
 
 
 @crane.step(approve=True)
-def confirm(text: str) -> bool:
-    return bool(effect(f"confirm {text}"))
+def confirm(text: str) -> str:
+    effect(f"confirm {text}")
+    return f"yes to {text}"
 
 
 def command(ticket: str) -> list[str]:
@@ -50,6 +53,19 @@ def interrupted(ticket: str) -> list[str]:
         return effect("refund") if interrupt(order) else "refused"
 
     return converse(ticket, refund)
+
+
+def asked_twice(ticket: str, is_by_id: bool = False) -> list[str]:
+    @crane.step(idempotent=False)
+    def refund(order: str, cents: int) -> str:
+        """Pays money back."""
+        return effect(f"refund after {interrupt('order')} and {interrupt('amount')}")
+
+    return converse(ticket, refund, is_by_id)
+
+
+def resumed_by_id(ticket: str) -> list[str]:
+    return asked_twice(ticket, is_by_id=True)
 
 
 def injected(ticket: str) -> list[str]:
