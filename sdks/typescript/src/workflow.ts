@@ -8,6 +8,7 @@ import { type Duration, duration, type Priority } from './values.js'
 import type { Code } from './workflow/call.js'
 import { Flow } from './workflow/context.js'
 import { adoptCaller } from './workflow/frames.js'
+import { preloadClasses } from './workflow/langchain.js'
 import { recording } from './workflow/others.js'
 import { rebuild } from './workflow/outputs.js'
 import type { Pass } from './workflow/pass.js'
@@ -159,6 +160,8 @@ export function defineWorkflow(name: string, settings: Settings): Definition {
     pass.isStrict = !!strict
     pass.quiet = quiet
     if (preparation.run) await (preparation.done ??= outside(preparation.run))
+    const loading = preloadClasses()
+    if (loading) await loading
     return run(await parse(pass.input), Flow.of(pass))
   }
   return {

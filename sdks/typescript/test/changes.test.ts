@@ -1,6 +1,7 @@
 // What steps change outside of their results, and what they return and throw, with a replay after every call.
 
 import assert from 'node:assert/strict'
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { EventEmitter, once } from 'node:events'
 import { describe, it } from 'node:test'
 import * as crane from 'crane-runtime'
@@ -184,6 +185,44 @@ describe('a change gives a warning', { concurrency: true }, () => {
     )
   })
 
+  it('if it is inside a buffer, unless that is ignored', async () => {
+    const fill = ({ bytes, own }: Record<string, Buffer>) => void [bytes!.fill(1), own!.fill(1)]
+    const [, ...warnings] = await watch(() =>
+      step('fill', fill, { ignore: ['own'] })({ bytes: Buffer.alloc(2), own: Buffer.alloc(2), same: Buffer.alloc(2) }),
+    )
+    assert.equal(warnings.length, 1)
+    assert.match(warnings[0]!, /^unrecorded_change: .*args\[0\]\.bytes is a Buffer with new content/)
+  })
+
+  it('if its caller cancels the step after it', async () => {
+    const cancelled = (text?: string) =>
+      watch(async () => {
+        const controller = new AbortController()
+        const note = step('note', async (list: string[]) => {
+          if (text) list.push(text)
+          controller.abort()
+        })
+        await note
+          .options({ signal: controller.signal })([])
+          .catch(() => {})
+      })
+    assert.match((await cancelled('a')).join(), /unrecorded_change: step "note".* args\[0\] when its caller stops/)
+    assert.deepEqual(await cancelled(), [null])
+  })
+
+  it('if it comes after the timeout', async () => {
+    const timedOut = (after?: string) => {
+      async function late(list: string[]) {
+        list.push('before')
+        await once(current().abortSignal, 'abort')
+        if (after) list.push(after)
+      }
+      return watch(() => step('late', late, { timeout: '50ms', retry: 1 })([]).catch(() => {}))
+    }
+    assert.match((await timedOut('after')).join(), /unrecorded_change: step "late".* after its timeout while args\[0\]/)
+    assert.deepEqual(await timedOut(), [null])
+  })
+
   it('if overlapping steps both make it', async () => {
     const events = new EventEmitter()
     const slow = step('slow', async (list: unknown[]) => void list.push(await once(events, 'added')))
@@ -207,6 +246,26 @@ describe('the result of a step', { concurrency: true }, () => {
       for (const value of values) assert.deepEqual(await ctx.run('value', () => value), value)
     })
     assert.deepEqual(seen, [null])
+  })
+
+  it('keeps the type of a long number, also in a change', async () => {
+    const values = [1e20, -1e19, 2 ** 60, 2n ** 53n, 2n ** 63n + 1n, 2 ** 53, 1e21]
+    const seen = await watch(async (ctx) => {
+      for (const value of values) {
+        const list: unknown[] = []
+        await step('append', (list: unknown[]) => void list.push(value))(list)
+        assert.deepEqual([list, await ctx.run('value', () => [value])], [[value], [value]])
+      }
+    })
+    assert.deepEqual(seen, [null])
+    assert.match((await watch(() => ({ ids: [1e20] })))[1]!, /^changed_value: .* long number at output\.ids\[\]/)
+  })
+
+  it("may depend on its caller's asynchronous context", async () => {
+    const storage = new AsyncLocalStorage<string>()
+    const read = step('read', () => storage.getStore())
+    const seen = await watch(() => Promise.all([storage.run('a', read), storage.run('b', read), read()]))
+    assert.deepEqual(seen, [['a', 'b', null]])
   })
 
   it('comes as JSON with a warning if it does not fit, and its step does not look failed', async () => {

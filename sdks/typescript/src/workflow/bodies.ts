@@ -9,12 +9,14 @@ import { trace } from '../worker/traces.js'
 import { isVerdict, verdict } from '../worker/verdict.js'
 import { LONGEST_TIMER_MS } from '../worker/wakeup.js'
 import { Arrivals } from './arrivals.js'
-import type { Call, Code } from './call.js'
-import { details, passedOn } from './failures.js'
+import { type Call, type Code, nameOf } from './call.js'
+import { details, isCutSignal, passedOn } from './failures.js'
+import { isSignal } from './langchain.js'
 import { forgotten, type Pass } from './pass.js'
 import type { Start } from './protocol.js'
 import { checkLateFailure, warnOfDropped } from './remnants.js'
 import { Scope } from './scope.js'
+import { warn } from './warnings.js'
 
 /** How code has ended: with the JSON of its output, or with a failure. */
 export type Outcome = { output: string } | { failure: Failure }
@@ -89,6 +91,7 @@ export class Bodies {
     this.#attempts.set(start.id, attempt)
     call.scope.bodies++
     call.step = start.step
+    call.hasRun = true
     if (body.onlyWaits && !call.scope.open.has(call)) return this.stop(call)
     Arrivals.load(attempt.scope)
     body.watch?.begin(call)
@@ -103,9 +106,16 @@ export class Bodies {
           },
         })
         attempt.scope.abort('timeout')
+        // The changes of an attempt that is running include those of this one.
+        void attempt.returned?.then(() => this.#isRunning(call) || body.watch?.outlive(call))
       }, timeoutMs)
     }
-    attempt.returned = this.#run(attempt.scope, body)
+    attempt.returned = call.context!.runInAsyncScope(() => this.#run(attempt.scope, body))
+  }
+
+  /** Notes that the caller no longer waits for a step, whose body may go on. */
+  leave(call: Call): void {
+    if (this.#isRunning(call)) call.request.body?.watch?.leave(call)
   }
 
   /** Ends the body of a step that only waits, for which nothing waits any more. */
@@ -146,6 +156,10 @@ export class Bodies {
       if (reason !== 'suspended' || call.request.body?.onlyWaits) scope.abort(reason)
     }
     if (reason !== 'suspended') this.pass.root.abort(reason)
+  }
+
+  #isRunning({ id }: Call): boolean {
+    return this.#attempts.get(id)?.scope.isOver === false
   }
 
   async #run(scope: Scope, code: Code): Promise<void> {
@@ -189,6 +203,11 @@ export class Bodies {
     const more = details(error, this.pass.surroundings.errors)
     if (error instanceof InvalidOutput) return { ...invalid(error.reason, !isIdempotent), ...more }
     const known = passedOn(error)
+    if (!known && isSignal(error)) {
+      const problem = `throws a ${error.name} whose content does not fit the record; keep that small and plain`
+      if (isCutSignal(more)) warn(scope, 'changed_value', `${nameOf(scope.call!.request)} ${problem}`)
+      return { kind: 'permanent', message: describe(error), ...more }
+    }
     if (!known && !isVerdict(error)) this.#log(scope, `failed: ${inspect(error)}`)
     return known ?? { ...verdict(error, isIdempotent), ...more }
   }

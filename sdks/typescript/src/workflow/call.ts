@@ -1,5 +1,6 @@
 // One call of a workflow's function, from the moment it is made until its promise is settled.
 
+import { AsyncResource } from 'node:async_hooks'
 import type { Watch } from './changes.js'
 import type { Change } from './changes/apply.js'
 import type { Origin } from './origins.js'
@@ -81,6 +82,8 @@ class Watched extends Promise<unknown> {
 /** A call and its promise. */
 export class Call {
   readonly promise: Watched
+  /** For a step: the caller's values of `AsyncLocalStorage`, which its body sees as a plain function would. */
+  readonly context: AsyncResource | undefined
   /** Whether the record lacks it. */
   isNew = true
   /** Whether the node may be working on it. */
@@ -94,6 +97,8 @@ export class Call {
   step: string | undefined
   /** The recorded changes of its arguments, until they are made. */
   changes: Change[] | undefined
+  /** Whether its body has run in this pass. */
+  hasRun = false
   /** Whether the latest attempt of its body has failed. */
   hasFailed = false
   /** The wait that goes on in its place, after a signal that it could not take. */
@@ -107,6 +112,7 @@ export class Call {
     readonly equals: Equals,
     public id: string,
   ) {
+    this.context = request.body && new AsyncResource('CraneStep')
     this.promise = new Watched((resolve, reject) => {
       this.#resolve = resolve
       this.#reject = reject

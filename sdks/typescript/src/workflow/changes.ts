@@ -79,6 +79,23 @@ export class Watch {
     return encode(beside.length ? changes.with(0, { ...changes[0]!, beside }) : changes, 'changes')
   }
 
+  /** Warns if the caller stops waiting for a body that has changed something. A replay has that only at its end. */
+  leave(call: Call): void {
+    const [change] = this.#present() ?? []
+    if (!change) return
+    const problem = `has changed ${general(change)} when its caller stops waiting for it, which a replay sees later`
+    this.#warn(call, `${problem}; give the step a \`timeout\`, or make each part a step of its own`)
+  }
+
+  /** Warns if the arguments have changed while a body went on after its timeout. */
+  outlive(call: Call): void {
+    const [recorded, present] = [this.#last?.changes, this.#present()]
+    if (!recorded || !present || isDeepStrictEqual(recorded, present)) return
+    const change = present.find((one, index) => !isDeepStrictEqual(one, recorded[index])) ?? recorded.at(-1)!
+    const problem = `goes on after its timeout while ${general(change)} changes, which is not recorded`
+    this.#warn(call, `${problem}; let it stop when ctx.abortSignal is aborted`)
+  }
+
   /** The call's end is handed over. Makes its recorded changes, unless its body has made them here. */
   settle(call: Call): void {
     if (!this.#snapshot) return call.changes && this.#make(call)
@@ -100,6 +117,15 @@ export class Watch {
       } catch (error) {
         this.#warn(call, `has changed ${general(change)}, which the replay cannot do again (${String(error)})`)
       }
+    }
+  }
+
+  /** The changes since `begin`. Nothing if they cannot be read, which `end` reports. */
+  #present(): Change[] | undefined {
+    try {
+      return this.#comparison(this.#snapshot!).compare().changes
+    } catch {
+      return undefined
     }
   }
 

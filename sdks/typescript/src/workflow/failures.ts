@@ -6,6 +6,8 @@ import { encode } from '../json/encode.js'
 import { hidden } from '../tokens.js'
 import { InvalidOutput } from '../tool/output.js'
 import type { Failure } from '../worker/protocol.js'
+import { isSignal, ownFields, restoreSignal } from './langchain.js'
+import { pack, Unpackable, unpack } from './packing.js'
 import type { RecordedError } from './protocol.js'
 
 // The node drops data above 4 KiB.
@@ -35,6 +37,8 @@ interface Data {
   members?: Member[]
   omitted?: number
   attributes?: Record<string, unknown>
+  /** The packed fields of one of LangGraph's signals, or `null` if they did not fit. */
+  signal?: unknown
   traceback?: string
 }
 
@@ -52,6 +56,11 @@ export function details(error: unknown, known: ErrorClass[]): Pick<Failure, 'typ
   return { type: data.classes![0], data }
 }
 
+/** Whether a failure is one of LangGraph's signals that has lost its content. */
+export function isCutSignal({ data }: Pick<Failure, 'data'>): boolean {
+  return (data as Data | undefined)?.signal === null
+}
+
 /** What is wrong with an error from `rebuildError`, if it is less than the one that was thrown. */
 export function lostClass(error: Error): string | undefined {
   return losses.get(error)
@@ -67,9 +76,10 @@ function dataOf(error: Error, known: ErrorClass[], room: number): Data {
     classes.push(String(level.constructor.name))
   }
   if (!classes.length) classes.push('Error')
-  const message = cut(String(error.message), Math.min(MESSAGE_BYTES, room / 2))
+  const message = cut(String(error.message), Math.min(isSignal(error) ? MEMBER_BYTES : MESSAGE_BYTES, room / 2))
   const data: Data = { classes, message, attributes: {} }
   if (![...classes, 'Error'].includes(error.name)) data.name = cut(String(error.name), MEMBER_BYTES)
+  if (isSignal(error)) return { ...data, signal: signalOf(error, room - size(data)) }
   if (error instanceof AggregateError && Array.isArray(error.errors)) addMembers(data, error.errors, known, room)
   // The objects inside a library's error, such as its request, may hold credentials.
   const isOwn = [Permanent, Transient, OutcomeUnknown, CraneError, ...known].some((kind) => error instanceof kind)
@@ -88,6 +98,18 @@ function dataOf(error: Error, known: ErrorClass[], room: number): Data {
     bytes += more
   }
   return data
+}
+
+function signalOf(error: Error, room: number): unknown {
+  const knows = () => {
+    throw new Unpackable()
+  }
+  try {
+    const json = plain(pack(ownFields(error), ['error'], { knows }))
+    return size(json) <= room ? json : null
+  } catch {
+    return null
+  }
 }
 
 /** The members share the room. If not all fit, one of each class comes first. */
@@ -133,13 +155,14 @@ export function rebuildError(step: string, { kind, message, type, data }: Record
   const verdict = { rejected: 'Rejected', outcome_unknown: 'OutcomeUnknown' }[kind]
   const isAsThrown = !verdict || classes.includes(verdict)
   if (!isAsThrown) classes = [verdict]
+  const signal = isAsThrown && kept.signal
   const candidates = [...known, ...STANDARD, ...(classes[0] === 'Error' ? [Error] : [])]
   const own = classes.map((name) => candidates.find((one) => one.name === name)).find(Boolean)
-  const text = own && isAsThrown && typeof kept.message === 'string' ? kept.message : message
+  const text = (own || signal) && isAsThrown && typeof kept.message === 'string' ? kept.message : message
   const error = own === DOMException ? new DOMException(text, kept.name) : new Error(text)
   // No other constructor is called: its parameters are unknown.
   Object.setPrototypeOf(error, (own ?? CallFailed).prototype)
-  const name = own ? (isAsThrown && kept.name) || classes[0] : 'CallFailed'
+  const name = own || signal ? (isAsThrown && kept.name) || classes[0] : 'CallFailed'
   const traceback = typeof kept.traceback === 'string' && kept.traceback
   const head = `${name}: ${error.message}\n    at the call ${step}`
   error.stack = traceback ? `${head}, which threw ${traceback}` : head
@@ -153,7 +176,14 @@ export function rebuildError(step: string, { kind, message, type, data }: Record
   }
   recorded.set(error, { kind, classes, step, message, data: isAsThrown ? data : undefined })
   if (isAsThrown && Array.isArray(kept.members)) rebuildMembers(error, step, kept, known)
-  if (isAsThrown && kept.classes && own?.name !== classes[0] && !classes.some((one) => NAMED.includes(one))) {
+  if (signal) restoreSignal(error, classes, unpack(signal) as Record<string, unknown>)
+  else if (
+    isAsThrown &&
+    kept.classes &&
+    kept.signal !== null &&
+    own?.name !== classes[0] &&
+    !classes.some((one) => NAMED.includes(one))
+  ) {
     const problem = `throws a ${classes[0]}, which its caller gets as ${own?.name ?? 'CallFailed'}`
     if (classes.length)
       losses.set(error, `${problem}; list the class in the worker's \`errors\`, or catch it in the step`)

@@ -1,12 +1,17 @@
 // JSON that names classes, for values that no schema describes.
 //
 // Plain JSON stands for itself, a built-in value is `{ $class, value }`, and any other instance `{ $class, fields }`.
+// One of LangChain's values is `{ $class, langchain }`.
 
 import { EventEmitter } from 'node:events'
 import { files, withFiles } from '../files/value.js'
 import { hasPrivateState, hidesContent, isPlain, typeName } from '../json/content.js'
+import { decode } from '../json/decode.js'
+import { buildValue, describeValue } from './langchain.js'
 
 const DEEPEST = 100
+// From here on, a number is written with an exponent.
+const EXPONENTIAL = 1e21
 
 /** The keys that lead to a part of a value. */
 export type Path = unknown[]
@@ -37,7 +42,8 @@ const BUILDERS: Record<string, ((value: never) => unknown) | undefined> = {
 
 /** The JSON data for a value. Throws `Unpackable`. */
 export function pack(value: unknown, path: Path, packing: Packing = {}): unknown {
-  if (value === null || typeof value === 'string' || typeof value === 'boolean' || Number.isFinite(value)) return value
+  if (value === null || typeof value === 'string' || typeof value === 'boolean') return value
+  if (Number.isFinite(value) && !isLong(value)) return value
   if (value === undefined) return { $class: 'undefined' }
   if (typeof value === 'number' || typeof value === 'bigint') return { $class: typeof value, value: String(value) }
   if (typeof value !== 'object') throw new Unpackable(`${dotted(path, true)} is a ${typeof value}`)
@@ -62,6 +68,8 @@ export function pack(value: unknown, path: Path, packing: Packing = {}): unknown
     case Map:
       return { $class: 'Map', value: members(value as Map<unknown, unknown>) }
   }
+  const theirs = describeValue(value)
+  if (theirs) return { $class: theirs[0], langchain: pack(theirs[1], path, packing) }
   if (!isPlain(value) && (!isRecord(value) || hasPrivateState(value))) {
     throw new Unpackable(`${dotted(path, true)} is ${typeName(value)}`)
   }
@@ -81,10 +89,18 @@ export function unpack(data: unknown, classes?: Map<string, object>): unknown {
     const built = Object.fromEntries(Object.entries(data).map(([key, item]) => [key, unpack(item, classes)]))
     return '$file' in built ? withFiles(built) : built
   }
+  if ('langchain' in data) return buildValue(name, unpack(data.langchain, classes) as Record<string, unknown>)
   if (!fields) return BUILDERS[name]!(unpack(value, classes) as never)
   const prototype = classes?.get(name)
   if (!prototype) throw new TypeError(`no argument has an instance of ${name}`)
   return Object.setPrototypeOf(unpack(fields, classes), prototype)
+}
+
+/** Whether it is a whole number whose digits would come back as another type. The node keeps at most 64 bits. */
+export function isLong(value: unknown): boolean {
+  if (typeof value !== 'number' && typeof value !== 'bigint') return false
+  if (Math.abs(Number(value)) <= Number.MAX_SAFE_INTEGER || Math.abs(Number(value)) >= EXPONENTIAL) return false
+  return value >= 2 ** 64 || value < -(2 ** 63) || decode(String(value)) !== value
 }
 
 /** Whether an instance consists of its fields. A client or a pool does not: it has events, or functions of its own. */

@@ -11,6 +11,7 @@ import { Arrivals } from './arrivals.js'
 import { Bodies, type Outcome } from './bodies.js'
 import { Call, type Code, type Request } from './call.js'
 import { rebuildError } from './failures.js'
+import { isSignal, renewInterrupt } from './langchain.js'
 import type { Logger } from './logger.js'
 import { Order } from './order.js'
 import { checkNamesake, freeId, noteOrigin } from './origins.js'
@@ -189,6 +190,7 @@ export class Pass {
   cancel(call: Call, reason: unknown): void {
     call.isCancelled = true
     if (this.isClosed || !call.scope.open.has(call)) return
+    this.bodies.leave(call)
     this.#withdraw(call)
     call.fail(reason)
     this.wake()
@@ -366,6 +368,7 @@ export class Pass {
     // The next attempt of a step gets the outputs of its calls again, and this one may change them.
     if (!error) return call.succeed(scope.id && typeof output === 'object' ? structuredClone(output) : output)
     const rebuilt = rebuildError(step, error, this.surroundings.errors)
+    if (isSignal(rebuilt) && !call.hasRun) call.context?.runInAsyncScope(renewInterrupt, undefined, rebuilt)
     noteFailure(call, rebuilt)
     call.fail(rebuilt)
   }

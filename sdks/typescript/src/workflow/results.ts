@@ -6,8 +6,9 @@ import { withFiles } from '../files/value.js'
 import { decode } from '../json/decode.js'
 import { encode } from '../json/encode.js'
 import { encodeOutput, InvalidOutput } from '../tool/output.js'
+import { loadClasses, mayHaveValues, MissingClass } from './langchain.js'
 import { PLAIN, reader, rebuild } from './outputs.js'
-import { dotted, isRecord, pack, type Path, Unpackable, unpack } from './packing.js'
+import { dotted, isLong, isRecord, pack, type Path, Unpackable, unpack } from './packing.js'
 import { currentScope } from './scope.js'
 import { warn } from './warnings.js'
 
@@ -41,13 +42,17 @@ export function keepOutput(value: unknown, source: Source): string | Promise<str
     return source.schema ? compared(value, encodeOutput(value), source) : keepUnplain(value, problem as Error, source)
   }
   if (source.schema) return source.isLast ? readOrWarn(decode(json), source).then(() => json) : json
-  return (json.startsWith(PACKED) && source.mayPack && packed(value)) || json
+  const long = /\d{16}/.test(json) && findLong(value, ['output'])
+  const whole = (long || json.startsWith(PACKED)) && source.mayPack && packed(value)
+  if (long && !whole)
+    changed(source, `has a long number at ${dotted(long, true)}, which changes its type; use a string`)
+  return whole || json
 }
 
 /** Returns a function that reads a recorded output. One that does not fit its schema comes as JSON. */
 export function lenientReader(source: Source): (json: unknown) => unknown {
   if (!source.schema)
-    return source.mayPack ? (json) => (isPacked(json) ? unpack(json.$packed) : withFiles(json)) : withFiles
+    return source.mayPack ? (json) => (isPacked(json) ? unpacked(json.$packed) : withFiles(json)) : withFiles
   const strict = reader(source.schema, source.what)
   return (json) => (currentScope()?.pass.record.isOnOldGround ? strict(json) : readOrWarn(json, source))
 }
@@ -60,7 +65,7 @@ function readOrWarn(json: unknown, source: Source): Promise<unknown> {
   })
 }
 
-function keepUnplain(value: unknown, problem: Error, source: Source): string {
+function keepUnplain(value: unknown, problem: Error, source: Source): string | Promise<string> {
   let json: string
   try {
     json = encode(value, 'output', WITH_JSON_FORM) ?? 'null'
@@ -68,6 +73,8 @@ function keepUnplain(value: unknown, problem: Error, source: Source): string {
     throw new InvalidOutput(error)
   }
   const whole = source.mayPack && packed(value)
+  const loading = !whole && source.mayPack && mayHaveValues(json) && loadClasses()
+  if (loading) return loading.then(() => keepUnplain(value, problem, source))
   if (!whole) changed(source, `comes back as plain JSON: ${general(problem.message)}`)
   return whole || json
 }
@@ -82,6 +89,26 @@ function packed(value: unknown): string | undefined {
   } catch {
     return undefined
   }
+}
+
+function unpacked(data: unknown): unknown {
+  try {
+    return unpack(data)
+  } catch (error) {
+    const loading = error instanceof MissingClass && loadClasses()
+    if (!loading) throw error
+    return loading.then(() => unpack(data))
+  }
+}
+
+/** The first place in plain data with a number that JSON would not bring back. */
+function findLong(value: unknown, path: Path): Path | undefined {
+  if (typeof value !== 'object' || !value) return isLong(value) ? path : undefined
+  for (const [key, item] of Array.isArray(value) ? value.entries() : Object.entries(value)) {
+    const place = findLong(item, [...path, key])
+    if (place) return place
+  }
+  return undefined
 }
 
 function isPacked(json: unknown): json is { $packed: unknown } {

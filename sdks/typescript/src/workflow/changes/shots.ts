@@ -1,7 +1,8 @@
 // Snapshots of mutable values, and the changes that lead from one to the value's present state.
 
 import { createHash } from 'node:crypto'
-import { isPlain } from '../../json/content.js'
+import { types } from 'node:util'
+import { isPlain, typeName } from '../../json/content.js'
 import { dotted, fieldsOf, isRecord, pack, type Packing, type Path, Unpackable } from '../packing.js'
 import type { Change, Origin } from './apply.js'
 
@@ -9,7 +10,7 @@ import type { Change, Origin } from './apply.js'
 const CREDENTIAL =
   /(accesskey|apikey|authorization|cookie|credentials?|passphrase|passwd|password|privatekey|secret|secretkey|token)$/
 
-/** A container with what it held at one moment. Any other value stands for itself in a snapshot. */
+/** A container with what it held at one moment, or a date or a buffer with its stamp. Others stand for themselves. */
 export class Shot {
   /** The JSON of an instance with `toJSON`, which may show more than its fields do. */
   json: string | undefined
@@ -33,13 +34,13 @@ export class Snapshot {
   }
 
   #shoot(value: unknown, isRoot = false): unknown {
-    if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return value
+    if (typeof value !== 'object' || value === null) return value
     if (!this.seen.has(value)) this.seen.set(value, value).set(value, this.#open(value, isRoot))
     return this.seen.get(value)
   }
 
   #open(value: object, isRoot: boolean): unknown {
-    if (value instanceof Date) return new Shot(value, value.getTime())
+    if (value instanceof Date || isBuffer(value)) return new Shot(value, stampOf(value))
     if (Array.isArray(value) || value instanceof Set) {
       return new Shot(
         value,
@@ -153,11 +154,17 @@ export class Comparison implements Packing {
     const [{ value, inside, json }, met] = [shot, this.#met]
     if (inside instanceof Map) this.#lookAtMembers(value, inside, at)
     else if (Array.isArray(inside)) this.#lookAtItems(value as Iterable<unknown>, inside, at)
-    else if (!this.#isEqual(shot, value))
-      this.#add(at, value, undefined, () => ({ time: this.#pack(Number(value), at) }))
+    else if (!this.#isEqual(shot, value)) this.#lookAtStamp(value, at)
     if (json !== undefined && met === this.#met && json !== jsonOf(value)) {
       this.lost.push(`${dotted(at, true)} has changed in a way that its fields do not show`)
     }
+  }
+
+  #lookAtStamp(value: object, at: Path): void {
+    this.#add(at, value, undefined, () => {
+      if (isBuffer(value)) throw new Unpackable(`${dotted(at, true)} is ${typeName(value)} with new content`)
+      return { time: this.#pack(Number(value), at) }
+    })
   }
 
   #lookAtMembers(holder: object, before: Map<unknown, unknown>, at: Path): void {
@@ -263,7 +270,7 @@ export class Comparison implements Packing {
 
   #hasContent({ value: original, inside, json }: Shot, value: object): boolean {
     if (Object.getPrototypeOf(value) !== Object.getPrototypeOf(original)) return false
-    if (typeof inside === 'number') return Object.is(inside, Number(value))
+    if (typeof inside === 'number') return Object.is(inside, stampOf(value))
     if (Array.isArray(inside)) {
       const now = [...(value as Iterable<unknown>)]
       return now.length === inside.length && inside.every((item, at) => this.#isEqual(item, now[at]))
@@ -276,6 +283,19 @@ export class Comparison implements Packing {
   #pack(value: unknown, at: Path): unknown {
     return pack(value, at, this)
   }
+}
+
+function isBuffer(value: object): value is ArrayBufferView | ArrayBufferLike {
+  return ArrayBuffer.isView(value) || types.isAnyArrayBuffer(value)
+}
+
+/** The time of a date, or a checksum of a buffer. */
+function stampOf(value: object): number {
+  if (!isBuffer(value)) return Number(value)
+  const hash = createHash('sha1')
+  // One that was transferred to another thread has no bytes, and allows no view.
+  if (value.byteLength) hash.update(ArrayBuffer.isView(value) ? (value as Uint8Array) : new Uint8Array(value))
+  return hash.digest().readUIntBE(0, 6)
 }
 
 function membersOf(value: object): Map<unknown, unknown> {
