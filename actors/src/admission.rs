@@ -23,11 +23,11 @@ pub(crate) mod throttle;
 
 use std::sync::Arc;
 
-use crane_core::Limits;
 use crane_core::event::{Accepted, Labels};
 use crane_core::tenant::{Priority, Share, Tenant};
+use crane_core::{Limits, Run, StepIndex};
 
-use crate::caps::{CapBlocked, CapPermit, CapWaker, Caps, Place};
+use crate::caps::{CapBlocked, CapPermit, CapWaker, Caps, Lender, Line, Place};
 use crate::clock::Clock;
 use crate::tenants::Tenants;
 pub(crate) use load::Loads;
@@ -46,7 +46,7 @@ pub(crate) struct Admission {
     pub(crate) places: Arc<Places>,
     pub(crate) clock: Clock,
     tenants: Arc<Tenants>,
-    caps: Caps,
+    pub(crate) caps: Caps,
 }
 
 impl Admission {
@@ -90,40 +90,36 @@ impl Admission {
         request: Request<'_>,
         waker: &CapWaker,
     ) -> Result<Option<CapPermit>, CapBlocked> {
-        (self.caps).take(request.resource(), request.share, request.tokens, waker)
+        let call = (request.resource(), request.lenders);
+        (self.caps).take_with(call, request.share, request.tokens, waker)
     }
 
     /// Counts a call that is in progress already against its caps.
     pub(crate) fn adopt_caps(&self, request: Request<'_>) -> Option<CapPermit> {
-        self.caps.adopt(request.resource(), &request.share.tenant)
+        (self.caps).adopt((request.resource(), request.lenders), &request.share.tenant)
     }
 
-    /// Takes the places of a step of a workflow, which it may lend to its own calls.
-    pub(crate) fn take_place(
-        &self,
-        request: Request<'_>,
-        waker: &CapWaker,
-    ) -> Result<Option<Arc<Place>>, CapBlocked> {
-        (self.caps).take_place(request.resource(), request.share, waker)
+    /// Those that wait for a step, as long as any cap could make it need their places.
+    pub(crate) fn lenders_of(&self, run: &Run, step: StepIndex) -> Vec<Lender> {
+        match self.has_caps() {
+            true => run.awaited_by(step).map(|step| (run.id, step)).collect(),
+            false => Vec::new(),
+        }
     }
 
-    /// Lets such a call start in the places of the steps around it, if they can spare any.
-    pub(crate) fn borrow_place(
-        &self,
-        request: Request<'_>,
-        lenders: &[Arc<Place>],
-        waker: &CapWaker,
-    ) -> Option<Arc<Place>> {
-        (self.caps).borrow_place(request.resource(), request.share, lenders, waker)
+    /// Makes the permit of a step or a function a place, which it may lend to its own calls.
+    pub(crate) fn place(&self, request: Request<'_>, permit: CapPermit) -> Arc<Place> {
+        self.caps.place(request.resource(), permit)
     }
 
-    /// Counts a step that is in progress already.
-    pub(crate) fn adopt_place(
-        &self,
-        request: Request<'_>,
-        lenders: &[Arc<Place>],
-    ) -> Option<Arc<Place>> {
-        (self.caps).adopt_place(request.resource(), &request.share.tenant, lenders)
+    /// Whether one of the lenders of a call can spare a place for it. Such a call may overtake those that wait.
+    pub(crate) fn can_borrow(&self, request: Request<'_>) -> bool {
+        !request.lenders.is_empty() && self.caps.can_borrow(request.resource(), request.lenders)
+    }
+
+    /// Where a call waits for that; `None` if none of its lenders has a place that it needs.
+    pub(crate) fn line(&self, request: Request<'_>) -> Option<Arc<Line>> {
+        self.caps.line(request.resource(), request.lenders)
     }
 
     /// The cap for which such calls wait at the moment, if any.

@@ -31,7 +31,8 @@ use crate::background::background;
 use crate::clock::Clock;
 use crate::shared_rows::SharedRows;
 use crate::term::ShardTerm;
-pub(crate) use loan::Place;
+pub(crate) use loan::{Lender, Line, Place};
+use loan::{Loan, Places};
 pub(crate) use permit::CapPermit;
 pub(crate) use state::CapWaker;
 use state::State;
@@ -51,6 +52,7 @@ pub struct Caps(Arc<Inner>);
 struct Inner {
     rows: SharedRows<Cap>,
     state: Mutex<State>,
+    places: Mutex<Places>,
     clock: Clock,
     /// The time of day may be corrected, so grants and buckets count from here.
     started: Instant,
@@ -72,6 +74,7 @@ impl Caps {
         Self(Arc::new(Inner {
             rows: SharedRows::new(TABLE, store),
             state: Mutex::new(State::new(session)),
+            places: Mutex::default(),
             clock,
             started: Instant::now(),
             weights: OnceLock::new(),
@@ -171,19 +174,15 @@ impl Caps {
         tokens: u64,
         waker: &CapWaker,
     ) -> Result<Option<CapPermit>, CapBlocked> {
-        match self.applies(resource) {
-            true => self.take_or_ask(resource, share, tokens, &[], waker),
-            false => Ok(None),
-        }
+        self.take_with((resource, &[]), share, tokens, waker)
     }
 
-    /// `lent` are the caps under which the call needs no place.
     fn take_or_ask(
         &self,
         resource: Resource<'_>,
         share: &Share,
         tokens: u64,
-        lent: &[Arc<str>],
+        loans: Vec<Loan>,
         waker: &CapWaker,
     ) -> Result<Option<CapPermit>, CapBlocked> {
         let weight = (self.0.weights.get()).map_or(1, |weights| weights(&share.tenant));
@@ -191,7 +190,7 @@ impl Caps {
         let Some(subject) = state.subject(resource, &share.tenant) else {
             return Ok(None);
         };
-        let subject = state.holder.borrowing(subject, lent);
+        let subject = state.holder.borrowing(subject, &loan::lent(&loans));
         let counts_tokens = state.limits_tokens(&subject);
         let demand = Demand {
             tokens: if counts_tokens { tokens } else { 0 },
@@ -203,7 +202,7 @@ impl Caps {
         let taken = taken.ok_or_else(|| self.blocked(&state, &subject, now));
         drop(state);
         self.0.has_work.notify_one();
-        let permit = CapPermit::new(self.0.clone(), taken?, demand.tokens);
+        let permit = CapPermit::new(self.0.clone(), taken?, demand.tokens, loans);
         self.0.permits.increment(1);
         Ok(Some(permit))
     }
@@ -230,28 +229,6 @@ impl Caps {
         let subject = state.subject(resource, tenant)?;
         state.holder.obstacle(&subject)?;
         Some(self.blocked(&state, &subject, now))
-    }
-
-    /// Counts the place of a call that runs already, even above a limit. It uses no rate.
-    pub(crate) fn adopt(&self, resource: Resource<'_>, tenant: &Tenant) -> Option<CapPermit> {
-        self.count_running(resource, tenant, &[])
-    }
-
-    fn count_running(
-        &self,
-        resource: Resource<'_>,
-        tenant: &Tenant,
-        lent: &[Arc<str>],
-    ) -> Option<CapPermit> {
-        if !self.applies(resource) {
-            return None;
-        }
-        let (mut state, _) = self.lock();
-        let subject = state.subject(resource, tenant)?;
-        let subject = state.holder.borrowing(subject, lent);
-        let taken = state.holder.adopt(&subject);
-        self.0.has_work.notify_one();
-        Some(CapPermit::new(self.0.clone(), taken, 0))
     }
 
     /// Brings the gauges up to date.

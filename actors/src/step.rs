@@ -244,6 +244,7 @@ pub(crate) fn report_of_panic(reason: &str) -> Report {
 pub(crate) async fn self_test(services: Arc<Services>) -> bool {
     let id = "self_test";
     let work = Box::new(Work {
+        lenders: Vec::new(),
         is_replay: false,
         term: None,
         tool: None,

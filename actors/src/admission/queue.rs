@@ -150,6 +150,7 @@ impl<A> CallQueue<A> {
                 endpoint,
                 share,
                 tokens: waiter.map_or(0, |(tokens, _)| *tokens),
+                lenders: &[],
             };
             match admit(request) {
                 Ok(permit) => {

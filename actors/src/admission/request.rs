@@ -8,7 +8,7 @@ use crane_core::fair::Scarce;
 use crane_core::tenant::Share;
 use crane_core::{Run, StepIndex, Timestamp, ToolName};
 
-use crate::caps::CapBlocked;
+use crate::caps::{CapBlocked, Lender};
 
 /// Which endpoint a call reaches; `None` is the tool itself.
 pub(crate) type Endpoint = Option<Arc<str>>;
@@ -22,6 +22,8 @@ pub(crate) struct Request<'a> {
     pub(crate) share: &'a Share,
     /// The most that a call to a model may use; otherwise 0.
     pub(crate) tokens: u64,
+    /// Those that wait for it, from the inside out, and lend it their places.
+    pub(crate) lenders: &'a [Lender],
 }
 
 impl<'a> Request<'a> {
@@ -32,7 +34,12 @@ impl<'a> Request<'a> {
             endpoint: &None,
             share,
             tokens: 0,
+            lenders: &[],
         }
+    }
+
+    pub(crate) fn with(self, lenders: &'a [Lender]) -> Self {
+        Self { lenders, ..self }
     }
 
     pub(super) fn resource(self) -> Resource<'a> {

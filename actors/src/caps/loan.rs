@@ -1,29 +1,46 @@
-//! Loans of places. A step that waits for a call of its own would keep the very place that this call needs, so it lends
-//! that place, to one call at a time.
+//! Loans of places. A step or a function that waits for a call of its own would keep the very place that this call needs,
+//! so it lends that place, to one call at a time.
 //!
 //! Architecture Invariant: a lent place is never given back to its cap meanwhile. So the lender has it again as soon as
 //! the call has ended, and it stays counted if the lender ends first.
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, MutexGuard, PoisonError, Weak};
 
 use crane_core::cap::Resource;
 use crane_core::tenant::{Share, Tenant};
+use crane_core::{RunId, StepIndex};
+use tokio::sync::Notify;
 
 use super::{CapBlocked, CapPermit, CapWaker, Caps};
 
-/// What a step has under its caps, of its own or from the steps around it.
+/// A step or a function that may have a place. It keeps this name when it runs again and gets another place.
+pub(crate) type Lender = (RunId, StepIndex);
+
+/// The places that the lenders of this node have.
+pub(super) type Places = BTreeMap<Lender, Weak<Place>>;
+
+/// What a lender has under its caps, of its own or from the lenders around it.
 #[derive(Debug)]
 pub(crate) struct Place {
-    permit: CapPermit,
+    pub(crate) permit: CapPermit,
     /// Its caps with `parallel`, each with whether a call has borrowed its place there.
     seats: Vec<(Arc<str>, AtomicBool)>,
-    loans: Vec<Loan>,
+    line: Arc<Line>,
+}
+
+/// Where the calls of tools and models wait for a lender. Only the one whose turn it is tries to borrow.
+#[derive(Debug, Default)]
+pub(crate) struct Line {
+    pub(crate) turn: tokio::sync::Mutex<()>,
+    /// A borrower has ended.
+    pub(crate) freed: Notify,
 }
 
 /// A lender, and the position of the seat there. It is free again when this is dropped.
 #[derive(Debug)]
-struct Loan(Arc<Place>, usize);
+pub(super) struct Loan(Arc<Place>, usize);
 
 impl Loan {
     fn of(lender: &Arc<Place>, cap: &str) -> Option<Self> {
@@ -32,8 +49,19 @@ impl Loan {
         (!was_lent).then(|| Self(lender.clone(), position))
     }
 
-    fn cap(&self) -> Arc<str> {
+    pub(super) fn cap(&self) -> Arc<str> {
         self.0.seats[self.1].0.clone()
+    }
+
+    pub(super) fn hand_over(&self) {
+        self.0.permit.hand_over();
+    }
+
+    /// Frees the seat for the next call in line.
+    pub(super) fn end(self) {
+        let line = self.0.line.clone();
+        drop(self);
+        line.freed.notify_one();
     }
 }
 
@@ -44,31 +72,11 @@ impl Drop for Loan {
 }
 
 impl Place {
-    fn new(permit: CapPermit, caps: Vec<Arc<str>>, loans: Vec<Loan>) -> Arc<Self> {
-        let seats = caps.into_iter().map(|cap| (cap, AtomicBool::new(false)));
-        Arc::new(Self {
-            permit,
-            seats: seats.collect(),
-            loans,
-        })
+    /// For each of its seats under these caps, whether it is lent.
+    fn seats_under(&self, caps: &[Arc<str>]) -> impl Iterator<Item = bool> {
+        let seats = self.seats.iter().filter(|(cap, _)| caps.contains(cap));
+        seats.map(|(_, is_lent)| is_lent.load(Ordering::Relaxed))
     }
-
-    /// Gives back the rate of a step that was not started.
-    pub(crate) fn note_unused(&self) {
-        self.permit.used(None);
-    }
-
-    /// As [`CapPermit::hand_over`].
-    pub(crate) fn hand_over(&self) {
-        self.permit.hand_over();
-        self.loans.iter().for_each(|loan| loan.0.hand_over());
-    }
-}
-
-/// Borrows under each of these caps from the first lender that can.
-fn borrow(caps: &[Arc<str>], lenders: &[Arc<Place>]) -> Vec<Loan> {
-    let first = |cap: &Arc<str>| lenders.iter().find_map(|lender| Loan::of(lender, cap));
-    caps.iter().filter_map(first).collect()
 }
 
 impl Caps {
@@ -80,44 +88,111 @@ impl Caps {
         caps.map(|(name, _)| name.clone()).collect()
     }
 
-    /// As [`Caps::take`], for a step that needs places of its own.
-    pub(crate) fn take_place(
-        &self,
-        resource: Resource<'_>,
-        share: &Share,
-        waker: &CapWaker,
-    ) -> Result<Option<Arc<Place>>, CapBlocked> {
-        let permit = self.take(resource, share, 0, waker)?;
-        Ok(permit.map(|permit| Place::new(permit, self.with_parallel(resource), Vec::new())))
+    fn lock_places(&self) -> MutexGuard<'_, Places> {
+        self.0.places.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The same with the places that these lenders can spare. `None` if there are none, or if a rate or another cap is in
-    /// the way; only then `waker` will be called.
-    pub(crate) fn borrow_place(
-        &self,
-        resource: Resource<'_>,
-        share: &Share,
-        lenders: &[Arc<Place>],
-        waker: &CapWaker,
-    ) -> Option<Arc<Place>> {
-        let caps = (!lenders.is_empty()).then(|| self.with_parallel(resource))?;
-        let loans = Some(borrow(&caps, lenders)).filter(|loans| !loans.is_empty())?;
-        let lent = Vec::from_iter(loans.iter().map(Loan::cap));
-        let permit = self.take_or_ask(resource, share, 0, &lent, waker).ok()??;
-        Some(Place::new(permit, caps, loans))
+    /// Makes the permit for such a call a place that can be lent.
+    pub(crate) fn place(&self, resource: Resource<'_>, permit: CapPermit) -> Arc<Place> {
+        let caps = self.with_parallel(resource).into_iter();
+        Arc::new(Place {
+            permit,
+            seats: caps.map(|cap| (cap, AtomicBool::new(false))).collect(),
+            line: Arc::default(),
+        })
     }
 
-    /// As [`Caps::adopt`], for a step.
-    pub(crate) fn adopt_place(
+    /// Offers a place to the calls that `lender` waits for, until it is dropped.
+    pub(crate) fn lend(&self, lender: Lender, place: &Arc<Place>) {
+        if !place.seats.is_empty() {
+            self.lock_places().insert(lender, Arc::downgrade(place));
+        }
+    }
+
+    /// All who lend a place at the moment. It forgets the others.
+    pub(crate) fn lenders(&self) -> Vec<Lender> {
+        let mut places = self.lock_places();
+        places.retain(|_, place| place.strong_count() > 0);
+        places.keys().copied().collect()
+    }
+
+    fn places_of(&self, lenders: &[Lender]) -> Vec<Arc<Place>> {
+        let places = self.lock_places();
+        let place = |lender| places.get(lender)?.upgrade();
+        lenders.iter().filter_map(place).collect()
+    }
+
+    /// The line of the innermost lender that shares a cap with such a call.
+    pub(crate) fn line(&self, resource: Resource<'_>, lenders: &[Lender]) -> Option<Arc<Line>> {
+        let (caps, places) = (self.with_parallel(resource), self.places_of(lenders));
+        let shares = |place: &&Arc<Place>| place.seats_under(&caps).next().is_some();
+        places.iter().find(shares).map(|place| place.line.clone())
+    }
+
+    /// Whether one of these lenders can spare a place for such a call.
+    pub(crate) fn can_borrow(&self, resource: Resource<'_>, lenders: &[Lender]) -> bool {
+        let places = self.places_of(lenders);
+        !places.is_empty() && {
+            let caps = self.with_parallel(resource);
+            let spares = |place: &Arc<Place>| place.seats_under(&caps).any(|is_lent| !is_lent);
+            places.iter().any(spares)
+        }
+    }
+
+    /// Borrows under each cap of a call from the first lender that can.
+    fn borrow(&self, resource: Resource<'_>, lenders: &[Lender]) -> Vec<Loan> {
+        if lenders.is_empty() {
+            return Vec::new();
+        }
+        let places = self.places_of(lenders);
+        let first = |cap: &Arc<str>| places.iter().find_map(|place| Loan::of(place, cap));
+        self.with_parallel(resource)
+            .iter()
+            .filter_map(first)
+            .collect()
+    }
+
+    /// As [`Caps::take`], with the places that these lenders can spare.
+    #[inline]
+    pub(crate) fn take_with(
         &self,
-        resource: Resource<'_>,
+        (resource, lenders): (Resource<'_>, &[Lender]),
+        share: &Share,
+        tokens: u64,
+        waker: &CapWaker,
+    ) -> Result<Option<CapPermit>, CapBlocked> {
+        match self.applies(resource) {
+            true => self.take_or_ask(
+                resource,
+                share,
+                tokens,
+                self.borrow(resource, lenders),
+                waker,
+            ),
+            false => Ok(None),
+        }
+    }
+
+    /// Counts the place of a call that runs already, even above a limit. It uses no rate.
+    pub(crate) fn adopt(
+        &self,
+        (resource, lenders): (Resource<'_>, &[Lender]),
         tenant: &Tenant,
-        lenders: &[Arc<Place>],
-    ) -> Option<Arc<Place>> {
-        let caps = self.with_parallel(resource);
-        let loans = borrow(&caps, lenders);
-        let lent = Vec::from_iter(loans.iter().map(Loan::cap));
-        let permit = self.count_running(resource, tenant, &lent)?;
-        Some(Place::new(permit, caps, loans))
+    ) -> Option<CapPermit> {
+        let loans = self
+            .applies(resource)
+            .then(|| self.borrow(resource, lenders))?;
+        let (mut state, _) = self.lock();
+        let subject = state.subject(resource, tenant);
+        let subject = subject.map(|subject| state.holder.borrowing(subject, &lent(&loans)));
+        let taken = subject.map(|subject| state.holder.adopt(&subject));
+        drop(state);
+        self.0.has_work.notify_one();
+        Some(CapPermit::new(self.0.clone(), taken?, 0, loans))
     }
+}
+
+/// The caps under which a call with these loans needs no place.
+pub(super) fn lent(loans: &[Loan]) -> Vec<Arc<str>> {
+    loans.iter().map(Loan::cap).collect()
 }

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use crane_core::cap::Taken;
 
-use super::{Caps, Inner};
+use super::{Caps, Inner, Loan};
 
 /// In place of a number of tokens: the call was not made.
 const NOT_MADE: u64 = u64::MAX;
@@ -18,15 +18,17 @@ pub(crate) struct CapPermit {
     /// The tokens that it is settled with: the estimate, until it is told better.
     tokens: AtomicU64,
     is_handed_over: AtomicBool,
+    loans: Vec<Loan>,
 }
 
 impl CapPermit {
-    pub(super) fn new(caps: Arc<Inner>, taken: Taken, estimate: u64) -> Self {
+    pub(super) fn new(caps: Arc<Inner>, taken: Taken, estimate: u64, loans: Vec<Loan>) -> Self {
         Self {
             caps: Caps(caps),
             taken,
             tokens: AtomicU64::new(estimate.min(NOT_MADE - 1)),
             is_handed_over: AtomicBool::new(false),
+            loans,
         }
     }
 
@@ -39,6 +41,7 @@ impl CapPermit {
     /// The call goes on under the next owner of its run. Its place stays counted until that has adopted it.
     pub(crate) fn hand_over(&self) {
         self.is_handed_over.store(true, Ordering::Relaxed);
+        self.loans.iter().for_each(Loan::hand_over);
     }
 }
 
@@ -51,6 +54,7 @@ impl Drop for CapPermit {
             false => state.holder.release(self.taken, tokens),
         }
         drop(state);
+        self.loans.drain(..).for_each(Loan::end);
         self.caps.0.has_work.notify_one();
     }
 }

@@ -15,6 +15,7 @@ use super::entry::ModelEntry;
 use super::ledger::LabelReservation;
 use super::port::OnText;
 use crate::admission::Request;
+use crate::caps::Lender;
 use crate::conversations::files;
 use crate::secrets::Credentials;
 use crate::services::Services;
@@ -34,6 +35,7 @@ pub(crate) struct Calling<'a> {
     /// Whether the run is a replay, for which those budgets do not pay.
     pub(crate) is_replay: bool,
     pub(crate) priority: Priority,
+    pub(crate) lenders: &'a [Lender],
     pub(crate) trace: Option<TraceContext>,
     /// Longest time of the request, up to the timeout of the model.
     pub(crate) timeout: Option<Duration>,
@@ -158,7 +160,7 @@ pub(super) async fn admit_and_reserve(
     let share = services.admission.share(how.labels, how.priority);
     let request = Request {
         tokens: call.estimate.total(),
-        ..Request::task(&entry.gate.spec().name, &share)
+        ..Request::task(&entry.gate.spec().name, &share).with(how.lenders)
     };
     let gate = (&entry.gate, request);
     let wait_limit = how.wait_limit.with_fallback(call.has_fallback);

@@ -198,6 +198,7 @@ impl Dialog<'_> {
         .await?;
         let start = self.services.clock.now();
         let how = Calling {
+            lenders: &[],
             is_replay: false,
             origin: None,
             labels: &self.run.labels,

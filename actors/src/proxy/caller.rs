@@ -124,7 +124,7 @@ impl ReplacedKeys {
         let dropped = accounts.filter(|header| !is_kept(header)).map(|(header, _)| {
             format!(
                 "the model proxy has dropped the header {header} of a client, so the provider may bill another \
-                 account; add it to forward_headers of [models.{name}], or remove it from the client"
+                 account; give [models.{name}] a full entry with it in forward_headers, or remove it from the client"
             )
         });
         let replaced = self.is_other_key(name, model, caller).then(|| {

@@ -123,6 +123,7 @@ impl RunState {
             started_at: self.run.step(step).and_then(|state| state.started_at),
             accepted: self.run.accepted.clone(),
             is_replay: self.run.is_replay(),
+            lenders: self.services.admission.lenders_of(&self.run, step),
             followers: Followers::behind(&self.audience, self.run.seq),
             scheduled: tokio::time::Instant::now(),
         }))

@@ -133,6 +133,7 @@ impl Runtime {
             has_fallback: false,
         };
         let how = Calling {
+            lenders: &[],
             is_replay: false,
             origin: None,
             labels: &Labels::new(),

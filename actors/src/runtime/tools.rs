@@ -181,6 +181,7 @@ impl Runtime {
                 followers: Followers::default(),
                 timeout: None,
                 share: &share,
+                lenders: &[],
                 wait_limit: WaitLimit::TRY,
                 recorder: None,
             };

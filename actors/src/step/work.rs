@@ -11,6 +11,7 @@ use crane_core::trace::{SpanKey, TraceContext};
 use crane_core::{Json, RunId, Timestamp, limits};
 
 use super::AttemptId;
+use crate::caps::Lender;
 use crate::large_input::{self, LargeInput};
 use crate::models::{self, Calling};
 use crate::proxy::calls::ProxyWork;
@@ -46,6 +47,8 @@ pub(crate) struct Work {
     pub(crate) started_at: Option<Timestamp>,
     /// The labels and the trace of the run.
     pub(crate) accepted: Option<Arc<Accepted>>,
+    /// Those that wait for it, and lend it their places under caps.
+    pub(crate) lenders: Vec<Lender>,
     /// Whether the run is a replay.
     pub(crate) is_replay: bool,
     pub(crate) followers: Followers,
@@ -146,6 +149,7 @@ impl Work {
         let how = Calling {
             origin: Some(&origin),
             is_replay: self.is_replay,
+            lenders: &self.lenders,
             labels: self
                 .accepted
                 .as_ref()
@@ -252,6 +256,7 @@ impl Work {
                 followers: self.followers.clone(),
                 timeout: self.start.timeout,
                 share: &share,
+                lenders: &self.lenders,
                 wait_limit: self.wait_limit(services),
                 recorder,
             },

@@ -152,6 +152,7 @@ async fn puts_a_call_at_the_end_when_it_gets_a_pause() {
     let web = services.tools.get("web").unwrap();
     let share = crane_core::tenant::Share::default();
     let limited = |since| Call {
+        lenders: &[],
         input: json!({ "host": "limited" }),
         large: None,
         secrets: Vec::new(),

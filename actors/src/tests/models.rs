@@ -182,6 +182,7 @@ impl Rig {
             .map(|&(key, value)| (key.into(), value.into()))
             .collect();
         let how = Calling {
+            lenders: &[],
             is_replay: false,
             origin: None,
             labels: &labels,

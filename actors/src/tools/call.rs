@@ -16,6 +16,7 @@ use tokio::time::Instant;
 use super::entry::{CallPermit, PutOff, Refused, ToolEntry, WaitLimit};
 use crate::admission::Request;
 use crate::admission::gate::Verdict;
+use crate::caps::Lender;
 use crate::large_input::LargeInput;
 use crate::metrics::{CallEnd, Refusal};
 use crate::secrets::GivenSecret;
@@ -42,6 +43,7 @@ pub(crate) struct Call<'a> {
     pub(crate) timeout: Option<Duration>,
     /// For whom it waits.
     pub(crate) share: &'a Share,
+    pub(crate) lenders: &'a [Lender],
     pub(crate) wait_limit: WaitLimit,
     /// Records a long wait in the run; `None` for a dry run.
     pub(crate) recorder: Option<WaitRecorder<'a>>,
@@ -110,7 +112,7 @@ pub(crate) async fn call(
     let (gated, admission) = (entry.gated(), &services.admission);
     let request = Request {
         endpoint: &endpoint,
-        ..Request::task(&entry.spec().name, call.share)
+        ..Request::task(&entry.spec().name, call.share).with(call.lenders)
     };
     let begun = Instant::now();
     loop {

@@ -164,7 +164,7 @@ impl ToolEntry {
         admission: &Admission,
         request: Request<'_>,
     ) -> Result<CallPermit, Blocked> {
-        let mut permit = match self.pass(admission, request, &self.waker, false) {
+        let permit = match self.pass(admission, request, &self.waker, false) {
             Err(blocked) if blocked.cap.is_none() && admission.has_caps() => {
                 let is_open = self.queue().is_open_to(request);
                 match is_open {
@@ -174,10 +174,20 @@ impl ToolEntry {
             }
             passed => passed?,
         };
+        Ok(self.counted(admission, request, permit))
+    }
+
+    /// Counts a call for its tenant that has its permit from elsewhere than the queue.
+    fn counted(
+        &self,
+        admission: &Admission,
+        request: Request<'_>,
+        mut permit: CallPermit,
+    ) -> CallPermit {
         if admission.has_tenants() {
             permit.in_use = Some(self.queue().hold(request));
         }
-        Ok(permit)
+        permit
     }
 
     /// Decides about a call whose turn it is in its queue. If a cap refuses it, `waker` will be called.
@@ -233,6 +243,7 @@ impl ToolEntry {
             clock: clock.clone(),
             admitted: None,
             caps: None,
+            place: None,
             in_use: None,
             started: Instant::now(),
         }

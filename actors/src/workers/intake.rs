@@ -139,9 +139,10 @@ impl Sweeper {
                 if let (Some(holder), Some(tool)) =
                     (&mut task.holder, &queues.queue(&task.tool).tool)
                 {
-                    let request = Request::task(&task.tool, &task.share);
+                    let request = Request::task(&task.tool, &task.share).with(&task.lenders);
                     holder.permit = tool.entry.adopt_task(&services.admission, request);
                 }
+                task.lend(&services.admission);
                 if task.has_spoken {
                     queues.adopt_local(&mut task, run);
                 }
@@ -242,6 +243,7 @@ fn task_of(
             .as_ref()
             .and_then(|accepted| accepted.worker_group.clone()),
         share: services.tenants.share(run),
+        lenders: services.admission.lenders_of(run, step),
         is_function,
         running_at: run.seq,
         timeout,

@@ -181,6 +181,7 @@ impl TaskQueues {
                 tool: None,
                 metrics: TaskMetrics::new(if has_label { tool.as_str() } else { "other" }),
                 lanes: Lanes::new(number),
+                borrowers: BTreeSet::new(),
                 held: 0,
                 overdue: 0,
                 is_blocked: false,
@@ -242,6 +243,9 @@ impl TaskQueues {
         queue.held += usize::from(task.holder.is_some());
         if task.is_offered() {
             queue.lanes.add(&lane);
+            queue
+                .borrowers
+                .extend(task.lenders.iter().map(|lender| (*lender, id)));
             queue.offer();
             let weight = self.admission.weight(&task.share.tenant);
             let key = (task.since, id);
@@ -281,6 +285,9 @@ impl TaskQueues {
                 }
             } else if self.waiting.remove(&lane, &task.share, &key).is_some() {
                 queue.lanes.subtract(&lane);
+                for lender in &task.lenders {
+                    queue.borrowers.remove(&(*lender, id));
+                }
             }
         }
         if let Some(session) = task.session().and_then(|id| self.sessions.get_mut(id)) {

@@ -10,7 +10,8 @@ use super::{ToolEntry, ToolMsg};
 use crate::admission::gate::Verdict;
 use crate::admission::gates::{Admitted, Endpoint};
 use crate::admission::queue::InUse;
-use crate::caps::CapPermit;
+use crate::admission::{Admission, Request};
+use crate::caps::{CapPermit, Lender, Place};
 use crate::clock::Clock;
 
 /// The right to make one call; given back when dropped.
@@ -20,6 +21,8 @@ pub(crate) struct CallPermit {
     pub(super) clock: Clock,
     pub(super) admitted: Option<Admitted>,
     pub(super) caps: Option<CapPermit>,
+    /// In place of `caps`, if the call is a function.
+    pub(super) place: Option<Arc<Place>>,
     /// Set if the tool's queue counts the call for its tenant.
     pub(super) in_use: Option<InUse>,
     pub(super) started: Instant,
@@ -46,6 +49,17 @@ impl CallPermit {
         if let Some(caps) = self.caps.take() {
             caps.hand_over();
         }
+        if let Some(place) = self.place.take() {
+            place.permit.hand_over();
+        }
+    }
+
+    /// Offers its places under caps to the calls that `lender` waits for.
+    pub(crate) fn lend(&mut self, admission: &Admission, request: Request<'_>, lender: Lender) {
+        if let Some(caps) = self.caps.take() {
+            let place = self.place.insert(admission.place(request, caps));
+            admission.caps.lend(lender, place);
+        }
     }
 
     /// Reports how the call ended and gives the permit back. Returns how long it took.
@@ -57,7 +71,7 @@ impl CallPermit {
 
     fn give_back(&mut self, verdict: Verdict, took: Duration) {
         // Before the gate, since the next call is chosen as soon as that has room.
-        self.caps = None;
+        (self.caps, self.place) = (None, None);
         if let Some(in_use) = self.in_use.take() {
             self.entry.queue().release(&in_use);
         }

@@ -55,6 +55,28 @@ impl ToolEntry {
                 Err(_) => Err(self.gone()),
             },
             refused = self.overdue(admission, request, wait_limit) => Err(refused),
+            permit = self.borrow(admission, request), if !request.lenders.is_empty() => Ok(permit),
+        }
+    }
+
+    /// Waits for the place of one of the call's lenders, which the calls ahead of it in the queue cannot get.
+    async fn borrow(self: &Arc<Self>, admission: &Admission, request: Request<'_>) -> CallPermit {
+        loop {
+            let Some(line) = admission.line(request) else {
+                // A lender that runs again may get a place.
+                tokio::time::sleep(limits::QUICK_TASK).await;
+                continue;
+            };
+            let _turn = line.turn.lock().await;
+            while (admission.line(request)).is_some_and(|now| Arc::ptr_eq(&now, &line)) {
+                if admission.can_borrow(request)
+                    && let Ok(permit) = self.admit_task(admission, request, &self.waker)
+                {
+                    return self.counted(admission, request, permit);
+                }
+                // The gate, a rate or an outer lender may be in the way as well.
+                let _ = tokio::time::timeout(limits::TASK_SWEEP, line.freed.notified()).await;
+            }
         }
     }
 

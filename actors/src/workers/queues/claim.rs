@@ -11,7 +11,6 @@ use tokio::sync::futures::OwnedNotified;
 use super::session::Session;
 use super::task::{Holder, Task};
 use super::{TaskQueues, TaskUpdate};
-use crate::admission::Request;
 use crate::metrics::tasks::TaskOutcome;
 use crate::tools::entry::CallPermit;
 use crate::workers::declaration::DeclaredTool;
@@ -73,7 +72,9 @@ impl TaskQueues {
 
     /// Whether a session with this room would get a task.
     pub(super) fn has_task(&mut self, id: &SessionId, room: Room) -> bool {
-        self.next_missing(id, room).is_some() || self.next_waiting(id, room).is_some()
+        self.next_missing(id, room).is_some()
+            || self.next_waiting(id, room).is_some()
+            || self.next_borrower(id, room).is_some()
     }
 
     pub(crate) fn offer(&mut self, poll: &PollId) -> Offer {
@@ -220,20 +221,50 @@ impl TaskQueues {
         });
         let turn = self.waiting.next_in(open.flatten(), |_, (_, id), ()| {
             let task = self.tasks.get_mut(id).zip(asked.get());
-            task.is_some_and(|(task, (tool, hash))| {
-                may_leave(task)
-                    // The name may have been declared as the other kind since.
-                    && task.is_function == tool.is_workflow()
-                    && hash.is_none_or(|hash| fits(task, tool, hash, &mut self.updates))
-            })
+            task.is_some_and(|(task, (tool, hash))| suits(task, tool, hash, &mut self.updates))
         });
         turn.map(|turn| turn.key.1)
     }
 
+    /// A task for a session that a cap holds back, but that can have the place of one of its lenders.
+    fn next_borrower(&mut self, session: &SessionId, room: Room) -> Option<TaskId> {
+        let session = self.sessions.get(session)?;
+        session.tools.iter().find_map(|served| {
+            let queue = self.queues.get(&served.name).filter(|queue| {
+                !queue.borrowers.is_empty() && queue.has_offers() && room.takes(queue.is_workflow())
+            })?;
+            let (tool, now) = (queue.declared()?, self.admission.clock.now());
+            let hash = served.schema.as_ref();
+            if hash.is_some_and(|hash| tool.schema(hash).is_none()) {
+                return None;
+            }
+            self.admission
+                .caps
+                .lenders()
+                .into_iter()
+                .find_map(|lender| {
+                    let first = (lender, *TaskId::all(lender.0).start());
+                    let (_, id) = queue
+                        .borrowers
+                        .range(first..)
+                        .next()
+                        .filter(|(of, _)| *of == lender)?;
+                    let task = self.tasks.get_mut(id)?;
+                    let mut lanes = queue.lanes.open_to(session.group.as_deref());
+                    let may_borrow = task.borrows_at <= now
+                        && lanes.any(|lane| lane.1 == task.group)
+                        && self.admission.can_borrow(task.request())
+                        && suits(task, tool, hash, &mut self.updates);
+                    may_borrow.then_some(*id)
+                })
+        })
+    }
+
     fn give_next(&mut self, session: &SessionId, room: Room, now: Timestamp) -> Option<TaskId> {
         loop {
-            let id = self.next_waiting(session, room)?;
-            let task = self.tasks.get(&id)?;
+            let turn = self.next_waiting(session, room);
+            let id = turn.or_else(|| self.next_borrower(session, room))?;
+            let task = self.tasks.get_mut(&id)?;
             let queue = self.queues.get_mut(&task.tool)?;
             let (entry, lane) = (
                 &queue.declared()?.entry,
@@ -241,8 +272,8 @@ impl TaskQueues {
             );
             // Its gate counts neither the tasks that were taken under an earlier declaration, nor overdue ones.
             let has_room = queue.held + queue.overdue < entry.spec().concurrency;
-            let request = Request::task(&task.tool, &task.share);
-            match has_room.then(|| entry.admit_task(&self.admission, request, &queue.waker)) {
+            match has_room.then(|| entry.admit_task(&self.admission, task.request(), &queue.waker))
+            {
                 Some(Ok(permit)) => {
                     queue.metrics.waited.record(now.since(task.since));
                     let share = task.share.clone();
@@ -250,6 +281,9 @@ impl TaskQueues {
                     let weight = self.admission.weight(&share.tenant);
                     self.waiting.charge(&lane, &share, weight, 1);
                     return Some(id);
+                }
+                Some(Err(blocked)) if blocked.cap.is_some() && turn.is_none() => {
+                    task.borrows_at = now.after(limits::TASK_SWEEP);
                 }
                 Some(Err(blocked)) if blocked.cap.is_some() => {
                     self.waiting.park(&lane, &task.share.tenant);
@@ -269,7 +303,7 @@ impl TaskQueues {
     pub(super) fn leave_with(&mut self, id: TaskId, to: &SessionId, now: Timestamp) -> Option<()> {
         let task = self.tasks.get(&id)?;
         let entry = &self.queues.get(&task.tool)?.tool.as_ref()?.entry;
-        let permit = entry.adopt_task(&self.admission, Request::task(&task.tool, &task.share));
+        let permit = entry.adopt_task(&self.admission, task.request());
         self.hand_to(id, to, permit, now)
     }
 
@@ -301,16 +335,31 @@ impl TaskQueues {
             known_at: now,
             permit,
         };
-        self.change(id, |task| {
-            (task.holder, task.is_recorded) = (Some(holder), false);
-            task.look_at(now.after(limits::QUICK_TASK));
-        })
+        let mut task = self.take_out(id)?;
+        (task.holder, task.is_recorded) = (Some(holder), false);
+        task.look_at(now.after(limits::QUICK_TASK));
+        task.lend(&self.admission);
+        self.insert(task);
+        Some(())
     }
 }
 
 /// Whether this node may start the task's call now.
 fn may_leave(task: &Task) -> bool {
     !task.is_leaving && !task.term.is_closing() && task.term.may_call()
+}
+
+/// Whether a task may go to a worker that serves its tool with this schema.
+fn suits(
+    task: &mut Task,
+    tool: &Arc<DeclaredTool>,
+    hash: Option<&Arc<str>>,
+    updates: &mut Vec<TaskUpdate>,
+) -> bool {
+    may_leave(task)
+        // The name may have been declared as the other kind since.
+        && task.is_function == tool.is_workflow()
+        && hash.is_none_or(|hash| fits(task, tool, hash, updates))
 }
 
 /// Whether the input of a task fits a schema. A large one does not until the sweeper has checked it.

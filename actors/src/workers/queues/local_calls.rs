@@ -6,7 +6,7 @@
 //!     └── admitted ──> started <── sent ───────┘
 //! ```
 //!
-//! A call inside of a step also waits for the place of that step, and takes whichever it gets first.
+//! A call inside of a step also waits for the place of that step or of its function, and takes whichever it gets first.
 
 mod borrowers;
 
@@ -21,7 +21,7 @@ use crane_core::{Run, StepIndex, StepStatus, Timestamp, ToolName, limits};
 use super::TaskQueues;
 use super::task::Task;
 use crate::admission::{Admission, Request};
-use crate::caps::{CapWaker, Place};
+use crate::caps::{CapBlocked, CapWaker, Lender, Place};
 use crate::workers::token::TaskId;
 use borrowers::Borrowers;
 
@@ -43,7 +43,7 @@ impl State {
     /// Gives back the rate of a call that was not made.
     fn discard(self) {
         if let Self::Granted(Some(permit), _) | Self::Admitted(Some(permit)) = self {
-            permit.note_unused();
+            permit.permit.used(None);
         }
     }
 }
@@ -81,7 +81,7 @@ impl LocalCalls {
     pub(super) fn hand_over(self) {
         for state in self.calls.into_values() {
             if let State::Running(Some(permit)) | State::Admitted(Some(permit)) = state {
-                permit.hand_over();
+                permit.permit.hand_over();
             }
         }
     }
@@ -115,15 +115,11 @@ impl LocalQueue {
         &mut self,
         admission: &Admission,
         request: Request<'_>,
-        lenders: &[Arc<Place>],
         key: (Timestamp, TaskId, Arc<str>),
     ) -> Option<State> {
         let (name, share, since) = (request.tool, request.share, key.0);
-        if let Some(place) = admission.borrow_place(request, lenders, &self.waker) {
-            return Some(State::Admitted(Some(place)));
-        }
-        if self.waiting.waiting_in(name, &share.tenant) == 0
-            && let Ok(place) = admission.take_place(request, &self.waker)
+        if (self.waiting.waiting_in(name, &share.tenant) == 0 || admission.can_borrow(request))
+            && let Ok(place) = take_place(admission, request, &self.waker)
         {
             return place.map(|place| State::Admitted(Some(place)));
         }
@@ -132,6 +128,24 @@ impl LocalQueue {
         self.waiting.park(name, &share.tenant);
         Some(State::Waiting(since))
     }
+}
+
+fn take_place(
+    admission: &Admission,
+    request: Request<'_>,
+    waker: &CapWaker,
+) -> Result<Option<Arc<Place>>, CapBlocked> {
+    let permit = admission.take_caps(request, waker)?;
+    Ok(permit.map(|permit| admission.place(request, permit)))
+}
+
+/// Those that wait for a call which this function makes inside of `caller`. The call may not be recorded yet.
+fn lenders(run: &Run, code: StepIndex, caller: Option<&Arc<str>>) -> Vec<Lender> {
+    let inner = caller
+        .and_then(|id| run.running_local(code, id))
+        .unwrap_or(code);
+    let steps = std::iter::once(inner).chain(run.awaited_by(inner));
+    steps.map(|step| (run.id, step)).collect()
 }
 
 impl std::fmt::Debug for LocalQueue {
@@ -180,14 +194,16 @@ impl TaskQueues {
                 None if run.running_local(id.step, call).is_some() => continue,
                 None | Some(State::Due) => {
                     let (name, queue) = (ToolName::new(&**name), &mut self.local);
-                    let lenders = local.lenders(run, id.step, parent.as_ref());
-                    let (request, key) = (Request::task(&name, share), (now, id, call.clone()));
-                    let Some(state) = queue.admit(&self.admission, request, &lenders, key) else {
+                    let lenders = lenders(run, id.step, parent.as_ref());
+                    let request = Request::task(&name, share).with(&lenders);
+                    let Some(state) =
+                        queue.admit(&self.admission, request, (now, id, call.clone()))
+                    else {
                         continue;
                     };
-                    if let (State::Waiting(_), Some(parent), [_, ..]) = (&state, parent, &*lenders)
+                    if matches!(state, State::Waiting(_)) && self.admission.line(request).is_some()
                     {
-                        local.borrowers.add(parent, name, &lenders, call);
+                        local.borrowers.add(lenders, name, call);
                         queue.borrowing.insert(id);
                     }
                     state
@@ -212,9 +228,12 @@ impl TaskQueues {
         let local = &mut task.local;
         answer.ready.retain(|call| !local.calls.contains_key(call));
         for call in std::mem::take(&mut local.active) {
-            let is_running = run.running_local(id.step, &call).is_some();
+            let running = run.running_local(id.step, &call);
             match local.calls.remove(&call) {
-                Some(State::Admitted(permit) | State::Running(permit)) if is_running => {
+                Some(State::Admitted(permit) | State::Running(permit)) if running.is_some() => {
+                    if let Some((step, place)) = running.zip(permit.as_ref()) {
+                        self.admission.caps.lend((id.run, step), place);
+                    }
                     local.set(&call, State::Running(permit));
                 }
                 Some(state @ (State::Granted(..) | State::Due)) => {
@@ -255,7 +274,7 @@ impl TaskQueues {
             let waits = |state: &State| matches!(state, State::Waiting(at) if at == since);
             if let Some(local) = local.filter(|local| local.calls.get(call).is_some_and(waits)) {
                 let request = Request::task(&turn.lane, &turn.share);
-                let Ok(permit) = self.admission.take_place(request, &queue.waker) else {
+                let Ok(permit) = take_place(&self.admission, request, &queue.waker) else {
                     queue.waiting.park(&turn.lane, &turn.share.tenant);
                     continue;
                 };
@@ -272,9 +291,8 @@ impl TaskQueues {
         }
     }
 
-    /// Takes back the permits that functions have not used in time.
+    /// Takes back the permits that functions have not used in time, and lends the places that others have left.
     pub(super) fn sweep_local(&mut self, now: Timestamp) {
-        let mut has_taken = false;
         while let Some((at, id, call)) = self.local.grants.front()
             && now.since(*at) >= limits::LOCAL_GRANT
         {
@@ -284,11 +302,10 @@ impl TaskQueues {
                 && matches!(*state, State::Granted(_, since) if since == *at)
             {
                 std::mem::replace(state, State::Due).discard();
-                has_taken = true;
             }
             self.local.grants.pop_front();
         }
-        if has_taken {
+        if !self.admission.caps.lenders().is_empty() {
             self.lend_all_places();
         }
     }
@@ -304,10 +321,12 @@ impl TaskQueues {
                 task.local.set(&call.id, State::Due);
                 continue;
             }
-            let request = Request::task(&call.target, &task.share);
-            let lenders = task.local.lenders(run, task.id.step, call.parent.as_ref());
-            if let Some(permit) = self.admission.adopt_place(request, &lenders) {
-                task.local.set(&call.id, State::Running(Some(permit)));
+            let lenders = self.admission.lenders_of(run, step);
+            let request = Request::task(&call.target, &task.share).with(&lenders);
+            if let Some(permit) = self.admission.adopt_caps(request) {
+                let place = self.admission.place(request, permit);
+                self.admission.caps.lend((run.id, step), &place);
+                task.local.set(&call.id, State::Running(Some(place)));
             }
         }
     }
@@ -329,22 +348,6 @@ impl TaskQueues {
     }
 }
 
-impl LocalCalls {
-    /// The places of a caller and of the steps around it, from the inside out.
-    fn lenders(&self, run: &Run, code: StepIndex, caller: Option<&Arc<str>>) -> Vec<Arc<Place>> {
-        let callers = std::iter::successors(caller.cloned(), |id| {
-            let step = run.running_local(code, id)?;
-            run.recorded_call(step)?.parent.clone()
-        });
-        let place = |id: Arc<str>| match self.calls.get(&id)? {
-            State::Admitted(place) | State::Running(place) => place.clone(),
-            State::Waiting(_) | State::Granted(..) | State::Due => None,
-        };
-        let callers = callers.take(limits::WORKFLOW_LEVELS);
-        callers.filter_map(place).collect()
-    }
-}
-
 impl TaskQueues {
     /// Grants the places that the steps of a function can spare, and returns the calls that have got them.
     fn lend_places(&mut self, id: TaskId) -> Vec<Arc<str>> {
@@ -357,11 +360,13 @@ impl TaskQueues {
         let (admission, now) = (&self.admission, self.admission.clock.now());
         borrowers.offer(|name, lenders, call| {
             if matches!(task.local.calls.get(call), Some(State::Waiting(_))) {
-                let request = Request::task(name, &task.share);
-                let Some(place) = admission.borrow_place(request, lenders, &queue.waker) else {
+                let request = Request::task(name, &task.share).with(lenders);
+                let place = (admission.can_borrow(request))
+                    .then(|| take_place(admission, request, &queue.waker));
+                let Some(Ok(place)) = place else {
                     return false;
                 };
-                task.local.set(call, State::Granted(Some(place), now));
+                task.local.set(call, State::Granted(place, now));
                 queue.grants.push_back((now, id, call.clone()));
                 granted.push(call.clone());
             }

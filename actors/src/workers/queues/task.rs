@@ -14,6 +14,8 @@ use crane_core::{Address, Cause, Event, Json, Seq, Timestamp, ToolName, limits};
 use super::local_calls::LocalCalls;
 use super::text::OpenTexts;
 use crate::admission::gate::Verdict;
+use crate::admission::{Admission, Request};
+use crate::caps::Lender;
 use crate::metrics::tasks::TaskOutcome;
 use crate::secrets::GivenSecret;
 use crate::term::ShardTerm;
@@ -29,6 +31,10 @@ pub(crate) struct Task {
     pub(crate) tool: ToolName,
     /// For whom it waits.
     pub(crate) share: Share,
+    /// Those that wait for it, and lend it their places under caps.
+    pub(crate) lenders: Vec<Lender>,
+    /// Until then it does not try to borrow one again.
+    pub(crate) borrows_at: Timestamp,
     /// Only workers of this group may take it.
     pub(crate) group: Option<Arc<str>>,
     /// Whether it is the function of a workflow.
@@ -118,6 +124,8 @@ impl Task {
             term,
             tool,
             share: Share::default(),
+            lenders: Vec::new(),
+            borrows_at: since,
             local: LocalCalls::default(),
             group: None,
             is_function: false,
@@ -147,6 +155,20 @@ impl Task {
             permit.hand_over();
         }
         self.local.hand_over();
+    }
+
+    /// What it asks its gate and its caps for.
+    pub(crate) fn request(&self) -> Request<'_> {
+        Request::task(&self.tool, &self.share).with(&self.lenders)
+    }
+
+    /// Lets a function that a worker holds lend its places to its calls.
+    pub(crate) fn lend(&mut self, admission: &Admission) {
+        let holder = self.holder.as_mut().filter(|_| self.is_function);
+        if let Some(permit) = holder.and_then(|holder| holder.permit.as_mut()) {
+            let request = Request::task(&self.tool, &self.share);
+            permit.lend(admission, request, (self.id.run, self.id.step));
+        }
     }
 
     pub(crate) fn is_waiting(&self) -> bool {

@@ -1,5 +1,6 @@
 //! The queue of one tool, and whom it wakes for a task.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crane_core::Timestamp;
@@ -8,9 +9,10 @@ use tokio::sync::Notify;
 use super::Waiting;
 use super::hints::Listeners;
 use super::lanes::Lanes;
-use crate::caps::CapWaker;
+use crate::caps::{CapWaker, Lender};
 use crate::metrics::tasks::TaskMetrics;
 use crate::workers::declaration::DeclaredTool;
+use crate::workers::token::TaskId;
 
 /// The tasks of one tool that wait for a worker.
 pub(in crate::workers) struct TaskQueue {
@@ -18,6 +20,8 @@ pub(in crate::workers) struct TaskQueue {
     pub(in crate::workers) tool: Option<Arc<DeclaredTool>>,
     pub(in crate::workers) metrics: TaskMetrics,
     pub(super) lanes: Lanes,
+    /// The tasks that wait, under each of their lenders.
+    pub(super) borrowers: BTreeSet<(Lender, TaskId)>,
     /// How many tasks workers hold.
     pub(super) held: usize,
     /// How many calls go on after the end of their attempts.

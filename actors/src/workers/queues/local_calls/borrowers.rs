@@ -1,51 +1,32 @@
-//! The local calls that wait inside of a step, and may [borrow its place](crate::caps::Place).
+//! The local calls that wait, and may [borrow the place](crate::caps::Place) of a step or a function around them.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 
 use crane_core::ToolName;
 
-use crate::caps::Place;
+use crate::caps::Lender;
 
-/// The borrowers of one function, by the id of their caller and their name. Only the first of each line is ever tried.
-#[derive(Debug, Default)]
-pub(super) struct Borrowers(BTreeMap<(Arc<str>, ToolName), Line>);
+/// The ids of the calls in one line. Those that do not wait any more are dropped at their turn.
+type Line = VecDeque<Arc<str>>;
 
+/// The borrowers of one function, by their lenders and their name. Only the first of each line is ever tried.
 #[derive(Debug, Default)]
-struct Line {
-    lenders: Vec<Weak<Place>>,
-    /// Those that do not wait any more are dropped at their turn.
-    calls: VecDeque<Arc<str>>,
-}
+pub(super) struct Borrowers(BTreeMap<(Vec<Lender>, ToolName), Line>);
 
 impl Borrowers {
-    pub(super) fn add(
-        &mut self,
-        caller: &Arc<str>,
-        name: ToolName,
-        lenders: &[Arc<Place>],
-        call: &Arc<str>,
-    ) {
-        let line = self.0.entry((caller.clone(), name)).or_default();
-        line.lenders = lenders.iter().map(Arc::downgrade).collect();
-        line.calls.push_back(call.clone());
+    pub(super) fn add(&mut self, lenders: Vec<Lender>, name: ToolName, call: &Arc<str>) {
+        let line = self.0.entry((lenders, name)).or_default();
+        line.push_back(call.clone());
     }
 
     /// Offers the lenders of each line to its first calls. `lend` returns whether a call has left its line.
-    pub(super) fn offer(
-        &mut self,
-        mut lend: impl FnMut(&ToolName, &[Arc<Place>], &Arc<str>) -> bool,
-    ) {
-        self.0.retain(|(_, name), line| {
-            let lenders = Vec::from_iter(line.lenders.iter().filter_map(Weak::upgrade));
-            while line
-                .calls
-                .front()
-                .is_some_and(|call| lend(name, &lenders, call))
-            {
-                line.calls.pop_front();
+    pub(super) fn offer(&mut self, mut lend: impl FnMut(&ToolName, &[Lender], &Arc<str>) -> bool) {
+        self.0.retain(|(lenders, name), line| {
+            while line.front().is_some_and(|call| lend(name, lenders, call)) {
+                line.pop_front();
             }
-            !line.calls.is_empty()
+            !line.is_empty()
         });
     }
 

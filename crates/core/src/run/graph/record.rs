@@ -205,6 +205,16 @@ impl Run {
         std::iter::successors(caller(&step), caller).take(WORKFLOW_LEVELS)
     }
 
+    /// The local calls and the functions that wait for a step, from the inside out.
+    pub fn awaited_by(&self, step: StepIndex) -> impl Iterator<Item = StepIndex> {
+        let calls = self.outward_steps(step);
+        let calls = calls.filter(|call| self.recorded_call(*call).is_some());
+        calls.flat_map(|call| {
+            self.callers(call)
+                .chain(self.record_around(call).and_then(|record| record.code))
+        })
+    }
+
     /// The calls that were made in one of these local calls, at any depth.
     pub(in crate::run) fn calls_made_in(
         &self,

@@ -194,3 +194,66 @@ async fn a_call_in_a_lent_place_waits_for_the_rate() {
     assert_eq!(woken["news"], json!([task]));
     assert_eq!(ids(&shop.entry(&task, get(3)).await["start"]), ["get"]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_step_lends_its_place_to_tools_past_the_calls_that_wait() {
+    for (tool, crashes) in [("crm_get", false), ("crm_get", true), ("echo", false)] {
+        let mut shop = Shop::of_workflow(json!({})).await;
+        let declared = shop.ask("PUT", "/tools/crm_get", &json!({})).await;
+        assert!(declared.status.is_success(), "{declared:?}");
+        shop.cap(json!({ "on": ["crm_*", "echo"], "parallel": 1 }))
+            .await;
+        let (run, task) = shop.begin().await;
+        let sync = json!({ "id": "sync", "step": "crm_sync" });
+        shop.entry(&task, json!({ "n": 1, "calls": [sync] })).await;
+        let stranger = json!({ "plan": { "steps": [{ "id": "s", "tool": tool }] } });
+        let stranger = shop.submit(&stranger).await;
+        let poll = json!({ "session": "w", "tools": ["crm_get"], "slots": 5, "wait": "1s" });
+        assert_eq!(count(&shop.question(poll.clone()).await), 0);
+        let calls = ["a", "b"].map(|id| json!({ "id": id, "parent": "sync", "tool": tool }));
+        shop.entry(&task, json!({ "n": 2, "calls": calls })).await;
+        if crashes {
+            shop = shop.crash().await;
+        }
+        for _ in (0..2).filter(|_| tool == "crm_get") {
+            let answer = shop.question(poll.clone()).await;
+            assert_eq!(
+                (count(&answer), &answer["tasks"][0]["run_id"]),
+                (1, &json!(run))
+            );
+            assert_eq!(shop.get("/caps/narrow").await.json()["running"], 1);
+            assert!(shop.complete(&answer["tasks"][0]).await);
+        }
+        shop.question(poll).await;
+        let events = shop
+            .api
+            .node
+            .runtime()
+            .load_with_events(run.parse().unwrap())
+            .await;
+        let (_, records) = events.unwrap().unwrap();
+        let done = records
+            .iter()
+            .filter(|it| it.event.name() == "step_completed");
+        assert_eq!(done.count(), 2, "{tool}: {}", shop.run(&run).await);
+        assert_ne!(shop.run(&stranger).await["status"], "completed");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_function_lends_its_place_to_its_steps_and_workflows() {
+    let shop = Shop::of_workflow(json!({})).await;
+    shop.cap(json!({ "on": ["t", "pay"], "parallel": 1 })).await;
+    let (run, task) = shop.begin().await;
+    shop.submit(&json!({ "workflow": "t" })).await;
+    let [a, b] = ["a", "b"].map(|id| json!({ "id": id, "step": "pay" }));
+    let first = shop.entry(&task, json!({ "n": 1, "calls": [a, b] })).await;
+    assert_eq!(ids(&first["start"]), ["a"], "{first}");
+    assert_eq!(ids(&shop.entry(&task, ends(2, "a")).await["ready"]), ["b"]);
+    shop.entry(&task, json!({ "n": 3, "calls": [b] })).await;
+    shop.entry(&task, ends(4, "b")).await;
+    let nested = json!({ "n": 5, "calls": [{ "id": "c", "workflow": "t" }] });
+    shop.entry(&task, nested).await;
+    assert_eq!(shop.take_function("other").await["run_id"], run);
+    assert_eq!(shop.get("/caps/narrow").await.json()["running"], 1);
+}
