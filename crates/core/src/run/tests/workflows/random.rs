@@ -198,6 +198,9 @@ impl World {
             let (start, label) = function
                 .bodies
                 .swap_remove(self.dice.below(function.bodies.len()));
+            // A service that has carried a request out does not refuse its repeat. The next key would be a new one.
+            let is_repeat = self.effects.get(&label) == Some(&start.key);
+            let error = error.filter(|(_, message)| !is_repeat || *message != "fatal");
             function.report(&start, error);
             return if error.is_none() {
                 self.have_effect(&label, &start.key)
