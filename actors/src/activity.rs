@@ -47,7 +47,7 @@ impl Activity {
             return;
         };
         self.changes.note(run.id, last.at);
-        if !run.id.is_delivery() && !run.is_trial() {
+        if run.traits().unlisted.is_none() {
             self.stats.note(run, records, last.at);
         }
         // The order to a parent is in the log already, and may have reached thousands of children.

@@ -6,8 +6,7 @@
 use std::sync::{Arc, LazyLock};
 
 use crane_core::bulk::BulkAction;
-use crane_core::event::Accepted;
-use crane_core::run::{StartStep, Submission};
+use crane_core::run::{RunKind, StartStep, Submission};
 use crane_core::tool::ToolError;
 use crane_core::{Json, RunId, Seq, limits};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
@@ -17,7 +16,7 @@ use serde_json::{Value, json};
 use crate::runs::Runs;
 
 /// The tool of all steps.
-pub(crate) const TOOL: &str = "crane:bulk";
+pub(crate) const TOOL: &str = RunKind::BULK_TOOL;
 
 static PLAN: LazyLock<Json> = LazyLock::new(|| {
     let apply = |id: &str, batches: &str, depends_on: &[&str]| {
@@ -74,13 +73,6 @@ pub(crate) fn submission(
     input["batches"] = json!(Vec::from_iter(others.chunks(size)));
     let action = input["action"].as_str().unwrap_or_default();
     crate::job::submission(&PLAN, ("bulk", action), &input, request_hash)
-}
-
-/// Whether a run with this beginning works on other runs: a bulk action, an erasure or an evaluation.
-pub(crate) fn is_job(accepted: &Accepted) -> bool {
-    accepted.plan.as_ref() == Some(&*PLAN)
-        || crate::erasure::is_job(accepted)
-        || crate::evaluation::is_evaluation(accepted)
 }
 
 /// Carries out an attempt of one of its steps.

@@ -16,8 +16,7 @@ mod turn;
 
 use std::sync::LazyLock;
 
-use crane_core::event::Accepted;
-use crane_core::run::{StartStep, Submission};
+use crane_core::run::{RunKind, StartStep, Submission};
 use crane_core::tool::ToolError;
 use crane_core::{Json, RunId, limits};
 use serde::{Deserialize, Serialize};
@@ -30,7 +29,7 @@ pub use subject::Subject;
 use turn::Turn;
 
 /// The tool of its step.
-pub(crate) const TOOL: &str = "crane:erase";
+pub(crate) const TOOL: &str = RunKind::ERASURE_TOOL;
 
 const NOTE: &str = "backups, logs, traces and PostgreSQL's WAL are not changed";
 const NOTE_TO_SCRUB: &str = "the bytes stay in the data directory of each node until `crane store scrub` rewrites \
@@ -78,9 +77,13 @@ pub(crate) fn submission(subject: &Subject) -> Submission {
     crate::job::submission(&PLAN, ("bulk", "erase"), &input, None)
 }
 
-/// Whether a run with this beginning is such a job.
-pub(crate) fn is_job(accepted: &Accepted) -> bool {
-    accepted.plan.as_ref() == Some(&*PLAN)
+/// Erases a new run whose source was erased while it was being made, so that no job has found it.
+pub(crate) async fn erase_latecomer(services: &Services, run: RunId) -> Result<(), ToolError> {
+    let mut turn = Turn::new(services, Counts::default())?;
+    match turn.erase_run(run).await? {
+        true => Ok(()),
+        false => Err(ToolError::transient("it could not be stopped in time")),
+    }
 }
 
 /// Carries out an attempt of a turn.
@@ -109,10 +112,23 @@ pub(crate) async fn call(services: &Services, start: &StartStep) -> Result<Json,
 
 #[cfg(test)]
 mod tests {
-    use crane_core::Plan;
+    use super::*;
 
     #[test]
-    fn the_plan_of_the_job_is_valid() {
-        Plan::load(&super::PLAN).unwrap();
+    fn each_job_is_known_by_its_plan() {
+        let id = RunId::from_bytes([1; 16]);
+        for (job, kind) in [
+            (submission(&Subject::Run(id)), RunKind::Erasure),
+            (
+                crate::bulk::submission(None, None, &[], 0, None),
+                RunKind::Bulk,
+            ),
+            (
+                crate::evaluation::submission(&Default::default(), None, None),
+                RunKind::Evaluation,
+            ),
+        ] {
+            assert_eq!(RunKind::of(id, job.plan.as_deref()), kind);
+        }
     }
 }

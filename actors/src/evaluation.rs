@@ -95,18 +95,12 @@ pub(crate) fn submission(
     crate::job::submission(&PLAN, LABEL, &input, request_hash)
 }
 
-/// Whether a run with this beginning is an evaluation.
-pub(crate) fn is_evaluation(accepted: &Accepted) -> bool {
-    accepted.plan.as_ref() == Some(&*PLAN)
-}
-
 /// Carries out an attempt of a step of the evaluation `id`.
 pub(crate) async fn call(
     services: &Services,
     (id, accepted): (RunId, Option<&Accepted>),
     start: &StartStep,
 ) -> Result<Json, ToolError> {
-    let accepted = accepted.filter(|accepted| is_evaluation(accepted));
     let accepted = accepted.ok_or_else(|| ToolError::permanent("the run is no evaluation"))?;
     let input = services.payloads.whole(&start.input).await.map_err(again)?;
     let job = serde_json::from_str(input.as_str())
@@ -195,15 +189,5 @@ async fn cancel_runs(services: &Services, runs: &dyn Runs, id: RunId) -> Result<
         });
         let cancelled = cancelled.buffered(limits::BULK_PARALLEL);
         cancelled.try_collect::<()>().await?;
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use crane_core::Plan;
-
-    #[test]
-    fn the_plan_of_an_evaluation_is_valid() {
-        Plan::load(&super::PLAN).unwrap();
     }
 }

@@ -1,9 +1,11 @@
 //! What the runs that work on other runs have in common: bulk actions, erasures and evaluations.
 
-use crane_core::Json;
+use std::sync::Arc;
+
 use crane_core::event::{Accepted, Labels};
 use crane_core::run::Submission;
 use crane_core::tenant::Priority;
+use crane_core::{Json, Plan};
 use serde_json::Value;
 
 /// A job belongs to no tenant, and has one label by which lists find it.
@@ -29,7 +31,7 @@ pub(crate) fn submission(
     };
     Submission {
         accepted,
-        plan: None,
+        plan: Plan::load(plan).ok().map(Arc::new),
         inheritance: None,
     }
 }

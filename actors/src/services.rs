@@ -257,7 +257,7 @@ impl Services {
 
     /// Counts durable events of a run in the metrics. Deliveries have their own.
     pub(crate) fn count(&self, run: &Run, records: &[Record]) {
-        match run.id.is_delivery() {
+        match run.traits().carries_message {
             true => self.notifier.count(run, records),
             false => self.metrics.count(records, run.created_at),
         }

@@ -245,7 +245,7 @@ pub(crate) async fn self_test(services: Arc<Services>) -> bool {
     let id = "self_test";
     let work = Box::new(Work {
         lenders: Vec::new(),
-        is_replay: false,
+        is_charged: true,
         term: None,
         tool: None,
         run: RunId::from_bytes([0; 16]),

@@ -79,7 +79,7 @@ impl Tenants {
 
     /// Counts what these durable events of a run have cost.
     pub(crate) fn note(&self, run: &Run, records: &[Record]) {
-        if self.label.is_some() && !run.is_trial() {
+        if self.label.is_some() && run.traits().has_tenant {
             self.costs.note(records, || self.share(run).tenant);
         }
     }

@@ -3,6 +3,7 @@
 
 mod bounds;
 mod circles;
+mod kinds;
 mod run_machine;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use crane_core::cap::Resource;
 use crane_core::fair::{FairQueue, Turn, has_room};
+use crane_core::run::{RunKind, SlotRule};
 use crane_core::tenant::{Share, Tenant};
 use crane_core::{RunId, Timestamp};
 
@@ -38,9 +39,9 @@ pub(crate) enum Need {
 }
 
 impl Need {
-    /// That of a run which has not begun. A delivery must not use up the starts of the runs that it reports.
+    /// That of a run which has not begun.
     pub(crate) fn of_new(run: RunId) -> Self {
-        match run.is_delivery() {
+        match RunKind::of(run, None).traits().slot == SlotRule::Spare {
             true => Self::Resume,
             false => Self::Start,
         }

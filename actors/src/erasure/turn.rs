@@ -12,8 +12,9 @@ use futures_util::future::try_join_all;
 use tokio::time::Instant;
 
 use super::Counts;
-use crate::activity::AuditNote;
+use crate::activity::{AuditKind, AuditNote};
 use crate::error::ReadError;
+use crate::hooks::RefusalReason;
 use crate::runs::Runs;
 use crate::services::Services;
 
@@ -48,6 +49,16 @@ impl<'a> Turn<'a> {
     /// Has all nodes forget what they may have kept of the erased runs, and this one at once.
     pub(super) async fn finish(&self, job: RunId) -> Result<(), ToolError> {
         self.services.erasures.announce(job).await.map_err(failed)?;
+        // A webhook that has become no run has no known tenant either.
+        let may_quote = |note: &AuditNote| {
+            note.kind == AuditKind::Hook && RefusalReason::may_quote(&note.action)
+        };
+        self.services
+            .activity
+            .audit
+            .forget(may_quote)
+            .await
+            .map_err(failed)?;
         super::clear_last_errors(self.services)
             .await
             .map_err(failed)
@@ -68,20 +79,28 @@ impl<'a> Turn<'a> {
             if family.is_empty() {
                 return Ok(true);
             }
-            if !self.stop(&family).await? {
+            if !self.erase_family(&family).await? {
                 return Ok(false);
-            }
-            // The last generation first, so that another attempt finds the rest from the root.
-            for page in family.rchunks(limits::ERASED_RUNS) {
-                if self.is_over() {
-                    return Ok(false);
-                }
-                self.erase(page).await?;
             }
             known.extend(family.iter().map(|member| member.run));
             known.sort_unstable();
             known.dedup();
         }
+    }
+
+    /// Stops and erases runs that are listed generation by generation. Returns whether the turn had the time for all.
+    async fn erase_family(&mut self, family: &[LabeledRun]) -> Result<bool, ToolError> {
+        if !self.stop(family).await? {
+            return Ok(false);
+        }
+        // The last generation first, so that another attempt finds the rest from the first.
+        for page in family.rchunks(limits::ERASED_RUNS) {
+            if self.is_over() {
+                return Ok(false);
+            }
+            self.erase(page).await?;
+        }
+        Ok(true)
     }
 
     /// The runs that were made from these, generation by generation.
@@ -107,7 +126,6 @@ impl<'a> Turn<'a> {
             .remove_subscriptions_with(label, name)
             .await
             .map_err(failed)?;
-        // Children, forks and deliveries keep the label.
         let query = |is_unfinished, limit| LabelQuery {
             labels: vec![(label.to_owned(), name.to_owned())],
             is_unfinished,
@@ -128,7 +146,14 @@ impl<'a> Turn<'a> {
             }
             may_be_active = page.iter().any(|found| !found.status.is_ended());
             if !may_be_active {
-                self.erase(&page).await?;
+                // Earlier releases have not given the label to all runs that were made from these.
+                let ids: HashSet<RunId> = page.iter().map(|found| found.run).collect();
+                let mut others = self.descendants(ids.iter().copied().collect()).await?;
+                others.retain(|found| !ids.contains(&found.run));
+                let family = [page, others].concat();
+                if !self.erase_family(&family).await? {
+                    return Ok(false);
+                }
             }
         }
         Ok(false)

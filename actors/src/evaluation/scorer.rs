@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use crate::services::Services;
 use crate::submit::Request;
 
-/// The run in which `scorer` scores a run. It has no tenant, so that no customer's daily budget pays for it.
+/// The run in which `scorer` scores a run. It holds the data of that run, and so has its tenant.
 pub(super) fn request(
     services: &Services,
     (evaluation, scorer): (RunId, &Value),
@@ -32,14 +32,20 @@ pub(super) fn request(
             plan["budget"]["on_exhausted"] = json!("fail");
         }
     }
+    let mut labels = Labels::from([
+        (EVALUATION_LABEL.to_owned(), evaluation.to_string()),
+        (SCORED_LABEL.to_owned(), scored.run_id.to_string()),
+    ]);
+    let tenant = services
+        .tenants
+        .label()
+        .and_then(|key| scored.labels.get_key_value(key));
+    labels.extend(tenant.map(|(key, name)| (key.clone(), name.clone())));
     Request {
         plan: Some(plan),
         input: Some(input),
         priority: Some(Priority::Low),
-        labels: Labels::from([
-            (EVALUATION_LABEL.to_owned(), evaluation.to_string()),
-            (SCORED_LABEL.to_owned(), scored.run_id.to_string()),
-        ]),
+        labels,
         ..Request::default()
     }
 }

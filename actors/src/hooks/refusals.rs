@@ -58,6 +58,12 @@ impl RefusalReason {
         }
     }
 
+    /// Whether a refusal with a reason of this name may quote the webhook's data.
+    pub(crate) fn may_quote(reason: &str) -> bool {
+        let behind_signature = [Self::BadBody, Self::Invalid, Self::NotAccepted];
+        behind_signature.iter().any(|one| one.as_str() == reason)
+    }
+
     /// Logs a refusal. The default filter hides the warnings of `runtime`, whose path begins like that of `run`.
     pub(crate) fn log(self, hook: &str, detail: &str) {
         let reason = self.as_str();

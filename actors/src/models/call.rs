@@ -32,8 +32,8 @@ pub(crate) struct Calling<'a> {
     pub(crate) origin: Option<&'a Origin>,
     /// The labels of the run, whose budgets pay for the call.
     pub(crate) labels: &'a Labels,
-    /// Whether the run is a replay, for which those budgets do not pay.
-    pub(crate) is_replay: bool,
+    /// Whether they do so for its kind of run.
+    pub(crate) is_charged: bool,
     pub(crate) priority: Priority,
     pub(crate) lenders: &'a [Lender],
     pub(crate) trace: Option<TraceContext>,
@@ -165,10 +165,10 @@ pub(super) async fn admit_and_reserve(
     let gate = (&entry.gate, request);
     let wait_limit = how.wait_limit.with_fallback(call.has_fallback);
     let (begun, no_labels) = (Instant::now(), Labels::new());
-    let paying = if how.is_replay {
-        &no_labels
-    } else {
+    let paying = if how.is_charged {
         how.labels
+    } else {
+        &no_labels
     };
     loop {
         let left = wait_limit.after(begun.elapsed());

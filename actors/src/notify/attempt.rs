@@ -4,6 +4,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 
 use crane_core::notify::{Message, Topic};
+use crane_core::run::RunKind;
 use crane_core::run::{LinkRef, Outcome, StartStep};
 use crane_core::tool::{ErrorKind, ToolError, UNAVAILABLE};
 use crane_core::{Json, RunId, limits};
@@ -29,7 +30,10 @@ struct Job {
 /// Makes an attempt of the step of the delivery `id`.
 pub(crate) async fn attempt(services: &Services, id: RunId, start: &StartStep) -> Outcome {
     let job = serde_json::from_str::<Job>(start.input.as_str());
-    let Some(job) = job.ok().filter(|_| id.is_delivery()) else {
+    let Some(job) = job
+        .ok()
+        .filter(|_| RunKind::of(id, None).traits().carries_message)
+    else {
         return Outcome::Failed(ToolError::invalid_input("the step has no message"));
     };
     let (notifier, name) = (&services.notifier, job.subscription.clone());

@@ -1,22 +1,21 @@
-//! Lists deliveries and replays by their labels. Otherwise stores leave them out of lists as they do child runs.
+//! Finds the kinds of run that lists leave out by their labels.
 
 use std::cmp::Reverse;
 
+use crane_core::run::RunKind;
 use crane_core::run::view::Lineage;
-use crane_core::{notify, replay};
 use crane_store::{Error, Filter, Listing, Page, RunStore};
 
-/// A page of runs. A label of deliveries or replays finds both those and the runs that users gave this label.
+/// A page of runs. A label of such a kind finds both its runs and the runs that users gave this label.
 pub(crate) async fn list(
     store: &dyn RunStore,
     filter: Filter,
     page: Page,
 ) -> Result<Listing, Error> {
-    let finds = |(key, _): &(String, String)| {
-        let deliveries = notify::finds_deliveries(key).then_some(notify::STORED_LABEL);
-        deliveries.or(replay::finds_replays(key).then_some(replay::LISTED_LABEL))
-    };
-    let stored = filter.labels.iter().find_map(finds);
+    let stored = filter
+        .labels
+        .iter()
+        .find_map(|(key, _)| RunKind::index_of(key));
     let Some(stored) = stored.filter(|_| filter.lineage == Lineage::TopLevel) else {
         return store.list(filter, page).await;
     };

@@ -87,8 +87,7 @@ impl Notifier {
 
     /// What must be known of a run before a turn to report that turn; `None` if nobody can be told of it.
     pub(crate) fn watch(&self, run: &Run) -> Option<OpenQuestions> {
-        (!self.subscriptions.is_empty() && !run.id.is_delivery() && !run.is_trial())
-            .then(|| OpenQuestions::of(run))
+        (!self.subscriptions.is_empty() && run.traits().notifies).then(|| OpenQuestions::of(run))
     }
 
     /// The active subscriptions that a run with these labels concerns.

@@ -199,7 +199,7 @@ impl Dialog<'_> {
         let start = self.services.clock.now();
         let how = Calling {
             lenders: &[],
-            is_replay: false,
+            is_charged: true,
             origin: None,
             labels: &self.run.labels,
             priority: self.run.priority,

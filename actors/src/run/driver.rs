@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use crane_core::run::{Effect, Input, Rejected, Rest};
+use crane_core::run::{Effect, Input, Rejected, Rest, SlotRule};
 use crane_core::workflow::Answer;
 use crane_core::{Limits, Run, RunStatus, limits};
 use crane_store::Error;
@@ -360,7 +360,7 @@ impl RunState {
             _ if !self.has_slot && self.could_continue() => true,
             Rest::Busy => false,
             // A receiver that is down must not fill the slots with pauses.
-            Rest::Until(at) if self.run.id.is_delivery() && at > now => true,
+            Rest::Until(at) if at > now && self.run.traits().slot == SlotRule::Spare => true,
             // Its children may need the slot.
             Rest::Until(_)
                 if self.run.has_open_children() && self.services.admission.slots.is_short() =>

@@ -66,7 +66,7 @@ impl RunState {
 
     /// A second fence behind that of the run machine, which knows tools only by their names.
     fn may_call(&self, start: &StartStep, is_of_worker: bool) -> bool {
-        !self.run.is_replay()
+        self.run.traits().calls_tools
             || start.model.is_some()
             || self.run.is_code(start.step)
             || !is_of_worker && crane_core::replay::is_harmless(start.tool.as_str())
@@ -122,7 +122,7 @@ impl RunState {
             needs_durable_permit: self.run.needs_durable_permit(step),
             started_at: self.run.step(step).and_then(|state| state.started_at),
             accepted: self.run.accepted.clone(),
-            is_replay: self.run.is_replay(),
+            is_charged: self.run.traits().is_charged,
             lenders: self.services.admission.lenders_of(&self.run, step),
             followers: Followers::behind(&self.audience, self.run.seq),
             scheduled: tokio::time::Instant::now(),

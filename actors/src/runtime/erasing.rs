@@ -2,11 +2,12 @@
 
 use crane_core::RunId;
 use crane_core::event::Labels;
+use crane_core::run::RunKind;
 
 use super::{ReadError, Restore, Runtime};
 use crate::activity::{AuditKind, AuditNote};
 use crate::erasure::Subject;
-use crate::submit::SubmitError;
+use crate::submit::{Request, SubmitError, Submitted};
 
 impl Runtime {
     /// Refuses the new runs of a tenant from now until `job` has ended, which the caller submits next. Returns that job,
@@ -42,13 +43,34 @@ impl Runtime {
         };
         match self.services.erasures.job_of(name).await? {
             // Any other refusal would be tried again, and bring its data back after the job.
-            Some(_) if run.is_delivery() => Err(crane_store::Error::Erased(run).into()),
+            Some(_) if RunKind::of(run, None).traits().carries_message => {
+                Err(crane_store::Error::Erased(run).into())
+            }
             Some(job) => Err(SubmitError::Erasing {
                 tenant: name.to_owned(),
                 job,
             }),
             None => Ok(()),
         }
+    }
+
+    /// Takes in a run that holds the data of `source`. A job looks for such runs after it has erased their source, and
+    /// this looks for the source after the run is stored, so one of them sees the other.
+    pub(super) async fn take_in_copy(
+        &self,
+        request: Request,
+        watch: bool,
+        source: RunId,
+    ) -> Result<Submitted, SubmitError> {
+        let submitted = self.take_in(&request, watch).await?;
+        if !submitted.created || self.services.store.summary(source).await?.is_some() {
+            return Ok(submitted);
+        }
+        let run = submitted.run.id;
+        if let Err(error) = crate::erasure::erase_latecomer(&self.services, run).await {
+            tracing::error!(run_id = %run, %error, "the run has data of an erased one; remove it with `crane runs erase`");
+        }
+        Err(SubmitError::NoSource(source))
     }
 
     /// Takes back [`Runtime::begin_erasure`] for a job that was refused. If that fails, it ends by itself.

@@ -6,7 +6,7 @@ use crane_core::{RunId, RunStatus};
 use serde_json::Value;
 
 use super::{ReadError, Runtime};
-use crate::evaluation::{StoredInput, finished_tasks, is_evaluation};
+use crate::evaluation::{StoredInput, finished_tasks};
 use crate::submit::{Checker, finding};
 
 /// How far an evaluation is.
@@ -90,7 +90,7 @@ impl Runtime {
         let Some(run) = self.services.load(id).await? else {
             return Ok(None);
         };
-        let Some(accepted) = run.accepted.as_deref().filter(|it| is_evaluation(it)) else {
+        let Some(accepted) = run.accepted.as_deref().filter(|_| run.is_evaluation()) else {
             return Ok(None);
         };
         let input = StoredInput::read(&self.services, accepted).await?;
@@ -117,10 +117,7 @@ impl Runtime {
     /// When the store fails.
     pub async fn is_case(&self, id: RunId) -> Result<Option<bool>, ReadError> {
         let run = self.services.load(id).await?;
-        Ok(run.map(|run| {
-            let is_job = run.accepted.as_deref().is_some_and(crate::bulk::is_job);
-            !(is_job || run.is_trial() || id.is_delivery())
-        }))
+        Ok(run.map(|run| run.traits().is_case))
     }
 }
 

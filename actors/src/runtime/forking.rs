@@ -58,10 +58,6 @@ impl Runtime {
             Some(Derived::ReplayedChild { sources, options }) => {
                 Box::pin(self.derive_replayed_child(request, sources, options)).await
             }
-            Some(Derived::Fork { source, .. }) if source.is_delivery() => {
-                let message = "a delivery cannot be forked; to send it again, retry it";
-                Err(SubmitError::Invalid(vec![finding("source", message)]))
-            }
             Some(Derived::Fork { source, plan, from }) => {
                 let permit = self.forks.acquire().await;
                 let mut source = Source::read(&self.services, *source).await?;
@@ -237,8 +233,7 @@ impl<'a> Source<'a> {
             .accepted
             .as_deref()
             .ok_or(SubmitError::NoSource(self.run.id))?;
-        if self.run.is_replay() {
-            let message = "a replay has made none of its calls; fork or replay its source instead";
+        if let Some(message) = self.run.traits().no_forks {
             return Err(SubmitError::Invalid(vec![finding("source", message)]));
         }
         let mut input: Map<String, Value> =

@@ -1,12 +1,14 @@
 //! Copies an ended run with its children from one store into another, so that it can be replayed there.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use crane_core::payload::{Fragment, Payload, PayloadHash, fragments};
+use crane_core::run::RunKind;
 use crane_core::run::view::Lineage;
-use crane_core::{Json, Record, RunId, limits};
+use crane_core::{Event, Json, Record, RunId, limits};
 use crane_store::{Append, Encoded, Filter, Page, Write, codec};
 use serde::{Deserialize, Serialize};
 
@@ -105,13 +107,19 @@ impl Runtime {
                 continue;
             };
             bytes += image.events.bytes.len();
-            for (hash, size) in named_payloads(&codec::decode(&image.events)?) {
+            let mut records = codec::decode(&image.events)?;
+            let run = self.services.fold_records(id, &records);
+            let kind = run.map_err(ReadError::from)?.kind();
+            for record in &mut records {
+                self.hide_credentials(&mut record.event, kind).await?;
+            }
+            for (hash, size) in named_payloads(&records) {
                 bytes += named.insert(hash, size).map_or(size, |_| 0);
             }
             if bytes > limits::EXPORTED_CASE_BYTES {
                 return Err(JournalError::TooLarge);
             }
-            let Encoded { count, bytes } = image.events;
+            let Encoded { count, bytes } = codec::encode(&records);
             journal.runs.push((id, count, STANDARD.encode(bytes)));
             unread.extend(self.children_of(id).await?);
         }
@@ -122,6 +130,18 @@ impl Runtime {
             journal.payloads.push(text.ok_or_else(missing)?);
         }
         Ok(journal)
+    }
+
+    /// A replay calls no tool, so it does not need them. A value that has had any is no longer stored apart.
+    async fn hide_credentials(&self, event: &mut Event, kind: RunKind) -> Result<(), ReadError> {
+        let mut whole = event.clone();
+        if let Some(value) = whole.value_mut() {
+            *value = self.payloads().whole(value).await?;
+        }
+        if let Cow::Owned(hidden) = whole.without_credentials(kind) {
+            *event = hidden;
+        }
+        Ok(())
     }
 
     async fn children_of(&self, parent: RunId) -> Result<Vec<RunId>, crane_store::Error> {

@@ -134,7 +134,7 @@ impl Runtime {
         };
         let how = Calling {
             lenders: &[],
-            is_replay: false,
+            is_charged: true,
             origin: None,
             labels: &Labels::new(),
             priority: Priority::Normal,

@@ -33,18 +33,6 @@ impl Runtime {
         self.check_swaps(options)?;
         let _permit = self.forks.acquire().await;
         let mut source = Source::read(&self.services, source).await?;
-        let steps = source
-            .run
-            .plan
-            .iter()
-            .flat_map(|plan| plan.steps().filter_map(|step| plan.tool(step)));
-        let is_internal = |tool: &crane_core::ToolName| tool.as_str().starts_with("crane:");
-        if source.run.id.is_delivery() || steps.into_iter().any(is_internal) {
-            return Err(invalid(
-                "source",
-                "this run is a job of Crane itself, and cannot be replayed",
-            ));
-        }
         let group = request.worker_group.clone();
         if group.is_some() && !replay::is_replay_group(group.as_deref()) {
             let problem = format!("must begin with \"{}\" for a replay", replay::GROUP_PREFIX);

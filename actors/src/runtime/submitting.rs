@@ -10,6 +10,7 @@ use crane_core::{Plan, Round, Run, RunId, limits};
 use tokio::sync::oneshot;
 
 use super::{ReadError, Runtime};
+use crate::background::background;
 use crate::concurrency::entry;
 use crate::metrics::Rejection;
 use crate::planner::NoPlan;
@@ -29,7 +30,14 @@ impl Runtime {
         request: impl Borrow<Request>,
         watch: bool,
     ) -> Result<Submitted, SubmitError> {
-        let submitted = self.take_in(request.borrow(), watch).await;
+        let request = request.borrow();
+        let submitted = match request.source() {
+            None => self.take_in(request, watch).await,
+            Some(source) => self
+                .detached(request, watch, source)
+                .await
+                .unwrap_or(Err(SubmitError::Lost)),
+        };
         submitted.map_err(|error| self.refuse(error))
     }
 
@@ -65,7 +73,25 @@ impl Runtime {
         }
     }
 
-    async fn take_in(&self, request: &Request, watch: bool) -> Result<Submitted, SubmitError> {
+    /// Takes in a copy of another run's data. That goes on if its caller gives up.
+    fn detached(
+        &self,
+        request: &Request,
+        watch: bool,
+        source: RunId,
+    ) -> oneshot::Receiver<Result<Submitted, SubmitError>> {
+        let (this, request, (sender, answer)) = (self.clone(), request.clone(), oneshot::channel());
+        background(Box::pin(async move {
+            drop(sender.send(this.take_in_copy(request, watch, source).await));
+        }));
+        answer
+    }
+
+    pub(super) async fn take_in(
+        &self,
+        request: &Request,
+        watch: bool,
+    ) -> Result<Submitted, SubmitError> {
         let id = match self.has_key_of_tenant(request) {
             true => Box::pin(self.keyed_id(request)).await?,
             false => self.id_of(request),

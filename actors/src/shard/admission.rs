@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use crane_core::run::{Input, Rest};
+use crane_core::run::{RunKind, SlotRule};
 use crane_core::tenant::Share;
 use crane_core::{Epoch, Run, RunId, RunStatus, Timestamp};
 use crane_store::{Append, Error, Unfinished};
@@ -43,8 +44,8 @@ impl ShardState {
         }
         let admission = &self.services.admission;
         let share = admission.share_of(Some(&submit.submission.accepted));
-        let permit = match crate::bulk::is_job(&submit.submission.accepted) {
-            // A slot of its own: it must not queue behind the runs that it cancels.
+        let kind = RunKind::of(run, submit.submission.plan.as_deref());
+        let permit = match kind.traits().slot == SlotRule::Extra {
             true => Some(RunPermit::extra()),
             false => admission.slots.try_take(Need::of_new(run), &share),
         };

@@ -49,8 +49,8 @@ pub(crate) struct Work {
     pub(crate) accepted: Option<Arc<Accepted>>,
     /// Those that wait for it, and lend it their places under caps.
     pub(crate) lenders: Vec<Lender>,
-    /// Whether the run is a replay.
-    pub(crate) is_replay: bool,
+    /// Whether daily budgets pay for it.
+    pub(crate) is_charged: bool,
     pub(crate) followers: Followers,
     pub(crate) scheduled: tokio::time::Instant,
 }
@@ -148,7 +148,7 @@ impl Work {
         let (origin, no_labels) = (self.origin(), Labels::new());
         let how = Calling {
             origin: Some(&origin),
-            is_replay: self.is_replay,
+            is_charged: self.is_charged,
             lenders: &self.lenders,
             labels: self
                 .accepted

@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use crane_core::event::{Accepted, Labels};
 use crane_core::plan::{Finding, with_plans};
-use crane_core::run::Submission;
+use crane_core::run::{RunKind, Submission};
 use crane_core::tenant::Tenant;
 use crane_core::trace::trace_id;
 use crane_core::{Json, Plan, limits};
 use serde_json::{Map, Value};
 
-use super::{Derived, Request, SubmitError, UsedPlans, claims};
+use super::{Request, SubmitError, UsedPlans, claims};
 use crate::services::Services;
 
 /// Checks a request and compiles its plan; `request_hash` is its [`Request::fingerprint`] if it has a key.
@@ -20,15 +20,8 @@ pub(crate) fn check(
     request_hash: Option<u128>,
 ) -> Result<Submission, SubmitError> {
     let mut checker = Checker::new(services);
-    checker.is_replay = matches!(
-        request.derived.as_deref(),
-        Some(Derived::Replay { .. } | Derived::ReplayedChild { .. })
-    );
+    checker.kind = request.kind();
     checker.labels(&request.labels);
-    if request.id.is_some_and(crane_core::RunId::is_scorer) {
-        // It spends the budget of its evaluation, so it needs no label for a daily one.
-        checker.findings.clear();
-    }
     let given = checker.members(request.input.as_ref());
     checker.group(request.worker_group.as_deref());
     let (prompt, plan) = match &request.workflow {
@@ -82,8 +75,7 @@ pub(crate) fn finding(path: &str, message: impl Into<String>) -> Finding {
 pub(crate) struct Checker<'a> {
     pub(super) services: &'a Services,
     pub(crate) findings: Vec<Finding>,
-    /// A replay calls no tool and uses no daily budget, so it needs neither their secrets nor their labels.
-    is_replay: bool,
+    kind: RunKind,
 }
 
 impl<'a> Checker<'a> {
@@ -91,7 +83,7 @@ impl<'a> Checker<'a> {
         Self {
             services,
             findings: Vec::new(),
-            is_replay: false,
+            kind: RunKind::Ordinary,
         }
     }
 
@@ -165,7 +157,7 @@ impl<'a> Checker<'a> {
     fn accept(&mut self, compiled: Result<Arc<Plan>, Vec<Finding>>) -> Option<Arc<Plan>> {
         let services = self.services;
         let (plan, wrong) = match compiled {
-            Ok(plan) if self.is_replay => (Some(plan), Vec::new()),
+            Ok(plan) if !self.kind.traits().calls_tools => (Some(plan), Vec::new()),
             Ok(plan) => {
                 let secrets = plan.check_secrets(|name, tool| services.secrets.check(name, tool));
                 (Some(plan), secrets)
@@ -178,8 +170,10 @@ impl<'a> Checker<'a> {
 
     /// The labels of a run, which must include those that budgets require.
     pub(crate) fn labels(&mut self, labels: &Labels) {
-        if labels.len() > limits::LABELS {
-            let (count, limit) = (labels.len(), limits::LABELS);
+        let traits = self.kind.traits();
+        let is_of_user = |key: &&String| !traits.own_labels.contains(&key.as_str());
+        let (count, limit) = (labels.keys().filter(is_of_user).count(), limits::LABELS);
+        if count > limit {
             self.add(
                 "labels",
                 format!("too many labels: {count}, the limit is {limit}"),
@@ -205,8 +199,12 @@ impl<'a> Checker<'a> {
                 self.add(&format!("labels.{key}"), rule);
             }
         }
-        let is_budgeted = !self.is_replay;
-        for label in self.services.ledger.missing(labels).filter(|_| is_budgeted) {
+        for label in self
+            .services
+            .ledger
+            .missing(labels)
+            .filter(|_| traits.is_charged)
+        {
             let message = format!(
                 "missing label \"{label}\"; [budgets.labels.{label}] requires it of every run"
             );

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use crane_core::event::{Labels, ParentOrder};
 use crane_core::run::ChildSource;
+use crane_core::run::RunKind;
 use crane_core::tenant::Priority;
 use crane_core::trace::TraceContext;
 use crane_core::{Json, RunId};
@@ -149,6 +150,28 @@ pub struct WorkflowRun {
 }
 
 impl Request {
+    /// The kind of the run, unless that is a job.
+    pub(crate) fn kind(&self) -> RunKind {
+        match (self.derived.as_deref(), self.id) {
+            (Some(Derived::Replay { .. } | Derived::ReplayedChild { .. }), _) => RunKind::Replay,
+            (_, Some(id)) => RunKind::of(id, None),
+            (_, None) => RunKind::Ordinary,
+        }
+    }
+
+    /// The run that was read to make this one.
+    pub(crate) fn source(&self) -> Option<RunId> {
+        match self.derived.as_deref() {
+            Some(Derived::Fork { source, .. } | Derived::Replay { source, .. }) => Some(*source),
+            None if self.order.is_none() => self
+                .labels
+                .get(self.kind().traits().origin_label?)?
+                .parse()
+                .ok(),
+            _ => None,
+        }
+    }
+
     /// The plan as written, whichever field has it.
     pub fn written_plan(&self) -> Option<&Value> {
         let parsed = self.parsed_plan.as_ref().map(ParsedPlan::value);

@@ -183,7 +183,7 @@ impl Rig {
             .collect();
         let how = Calling {
             lenders: &[],
-            is_replay: false,
+            is_charged: true,
             origin: None,
             labels: &labels,
             priority: Default::default(),

@@ -23,7 +23,6 @@ use crate::limits;
 use crate::money::Usd;
 use crate::plan::Finding;
 use crate::replay::{GROUP_PREFIX, OnMiss};
-use crate::run::Run;
 
 pub use case::{Case, Finished, Outcome, Scores, Side, add_scores, first_difference, scorer_input};
 pub use report::{Cost, Counts, Report, ScoreChange, Threshold};
@@ -48,24 +47,10 @@ impl RunId {
         Self::from_bytes(bytes)
     }
 
-    /// Whether the run is that of a scorer, or was started by one. Lists, figures and subscriptions leave such runs out.
+    /// Whether the run is that of a scorer, or was started by one.
     pub fn is_scorer(self) -> bool {
         let bytes = self.to_bytes();
         [bytes[6], bytes[7]] == SCORER_MARK
-    }
-}
-
-impl Run {
-    /// Whether it is the run of an evaluation.
-    pub fn is_evaluation(&self) -> bool {
-        let plan = self.plan.as_deref();
-        let first = plan.and_then(|plan| plan.tool(plan.steps().next()?));
-        first.is_some_and(|tool| tool.as_str() == TOOL)
-    }
-
-    /// Whether it does no real work: it is a replay, or the run of a scorer.
-    pub fn is_trial(&self) -> bool {
-        self.is_replay() || self.id.is_scorer()
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crane_core::event::Labels;
 use crane_core::run::view::Lineage;
 use crane_core::tenant::Priority;
-use crane_core::{Run, RunId, evaluation, notify, replay};
+use crane_core::{Run, RunId};
 
 use crate::{Filter, Unfinished};
 
@@ -43,20 +43,23 @@ pub(crate) fn labels_of(run: &Run) -> Option<Arc<Labels>> {
             .flat_map(|order| child_labels(order.parent)),
     );
     labels.extend(run.forked_from().map(fork_label));
-    if run.id.is_delivery() && run.parent().is_none() {
-        let reported = labels.get(notify::RUN_LABEL).cloned();
-        labels.extend(reported.map(|id| (REPORTED.to_owned(), id)));
-        // Lists leave it out as they do a child.
-        labels.extend([CHILD, notify::STORED_LABEL].map(|key| (key.to_owned(), String::new())));
-    }
-    if run.id.is_scorer() {
-        let scored = labels.get(evaluation::SCORED_LABEL).cloned();
-        labels.extend(scored.map(|id| (REPORTED.to_owned(), id)));
-    }
-    if run.is_trial() {
-        let listed = (run.is_replay() && run.parent().is_none()).then_some(replay::LISTED_LABEL);
-        let keys = [CHILD, replay::STORED_LABEL].into_iter().chain(listed);
-        labels.extend(keys.map(|key| (key.to_owned(), String::new())));
+    let traits = run.traits();
+    let origin = traits.origin_label.and_then(|key| labels.get(key).cloned());
+    labels.extend(origin.map(|id| (REPORTED.to_owned(), id)));
+    if let Some(unlisted) = traits.unlisted {
+        let is_child = run.parent().is_some();
+        // Lists leave it out as they do a child. The label that finds it must not find its children.
+        let is_stored = !is_child || unlisted.index != Some(unlisted.stored);
+        let keys = [
+            Some(CHILD),
+            is_stored.then_some(unlisted.stored),
+            unlisted.index.filter(|_| !is_child),
+        ];
+        labels.extend(
+            keys.into_iter()
+                .flatten()
+                .map(|key| (key.to_owned(), String::new())),
+        );
     }
     if !run.priority().is_normal() {
         labels.insert(PRIORITY.to_owned(), run.priority().to_string());

@@ -98,7 +98,7 @@ fn next_command(run: &Run, option: &str) -> String {
         };
         return format!("{kept} are saved. When the code or what it calls is fixed: {retry}");
     }
-    if run.id.is_delivery() {
+    if run.traits().carries_message {
         return format!("When the receiver or the subscription is fixed: {retry}");
     }
     if !run.fails_again() {

@@ -72,7 +72,7 @@ pub struct RunView<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     undo: Option<UndoCounts>,
     plan: Option<ShownPlan<'a>>,
-    input: Option<&'a Json>,
+    input: Option<Cow<'a, Json>>,
     execution_log: ExecutionLog<'a>,
     #[serde(skip_serializing_if = "Option::is_none")]
     waiting_for: Option<Waiting<'a>>,
@@ -135,7 +135,7 @@ pub fn run_view_as<'a>(run: &'a Run, status: RunStatus, node: &'a str) -> RunVie
             .plan
             .as_ref()
             .map(|plan| ShownPlan::Built(PlanView(Plan::without_forms(plan)))),
-        input: accepted.map(|accepted| &accepted.input),
+        input: accepted.map(|accepted| run.shown_input(&accepted.input)),
         execution_log: ExecutionLog(run),
         waiting_for: run_waits_for(run, status),
         unused_signals: run.unused_signals(),
@@ -394,7 +394,11 @@ pub fn event_view_with<'a>(
                 let duration_us = *duration_us;
                 Data::Done(GroupDone { duration_us })
             }
-            _ => Data::Event(hide::event(&record.event)),
+            _ => Data::Event(
+                record
+                    .event
+                    .without_credentials(super::RunKind::of(run_id, plan)),
+            ),
         },
     }
 }

@@ -110,6 +110,12 @@ impl Local {
                     .range(&without_credentials(&input), start..usize::MAX)
                     .await?
             }
+            RunValue::Input if run.traits().has_plans_in_input => {
+                let input = payloads.whole(value).await?;
+                payloads
+                    .range(&run.shown_input(&input), start..usize::MAX)
+                    .await?
+            }
             _ => {
                 let end = start.saturating_add(DOWNLOAD_PIECE_BYTES);
                 payloads.range(value, start..end).await?

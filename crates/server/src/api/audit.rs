@@ -9,6 +9,7 @@ use axum::http::{HeaderValue, StatusCode};
 use axum::response::Response;
 use crane_actors::activity::{AuditKind, AuditLog, AuditNote, AuditQuery, AuditRecord};
 use crane_api_types::{AuditEntry, ErrorType, NEXT};
+use crane_core::RunId;
 use crane_core::{NodeName, limits};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -47,8 +48,14 @@ impl FromRequestParts<Api> for Auditor {
 impl Auditor {
     /// Records an order that was accepted.
     pub(super) fn record(&self, action: &str, subject: &str, detail: &str) {
+        self.record_of(None, action, subject, detail);
+    }
+
+    /// The same for an entry that is erased with a run.
+    pub(super) fn record_of(&self, run: Option<RunId>, action: &str, subject: &str, detail: &str) {
         self.log.record(AuditNote {
             by: self.by.clone(),
+            run,
             ..AuditNote::new(AuditKind::Order, action, subject, detail)
         });
     }

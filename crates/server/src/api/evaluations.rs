@@ -18,6 +18,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::answer::{self, Named};
+use super::audit::Auditor;
 use super::error::{ApiError, shorten};
 use super::openapi::under_base;
 use super::runs::bulk::{invalid, read_filter};
@@ -66,6 +67,7 @@ enum RunOrEvaluationPreview {
     ),
 )]
 async fn post_evaluation(
+    auditor: Auditor,
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
     request: Request,
@@ -100,6 +102,10 @@ async fn post_evaluation(
     };
     let wait = wait.map(|wait| api.wait(wait));
     let accepted = Box::pin(router.evaluate((order, &selection), request, wait)).await?;
+    if accepted.created {
+        let (id, detail) = (accepted.id, "started as an evaluation");
+        auditor.record_of(Some(id), "evaluate", &format!("run {id}"), detail);
+    }
     Ok(respond(accepted, StatusCode::ACCEPTED))
 }
 

@@ -71,12 +71,8 @@ impl Run {
             1 => self.name_of(step),
             round => format!("{}/{round}", self.name_of(step)),
         };
-        let id = RunId::from_key(&self.id.to_string(), &key);
-        match self.id.is_delivery() {
-            true => id.as_delivery(),
-            false if self.id.is_scorer() => id.as_scorer(),
-            false => id,
-        }
+        self.kind()
+            .mark(RunId::from_key(&self.id.to_string(), &key))
     }
 
     /// The response to an order has come. One for an earlier attempt, or a repeated one, changes nothing.

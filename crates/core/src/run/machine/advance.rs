@@ -198,8 +198,7 @@ impl Run {
         let total = more
             .saturating_add(others)
             .saturating_sub(workflows + workflows.min(1));
-        // An evaluation has a step for each case, and a limit of its own on those.
-        if total <= limits.steps || self.is_evaluation() {
+        if total <= limits.steps || !self.traits().has_step_limit {
             return Ok(());
         }
         let most = limits.steps;

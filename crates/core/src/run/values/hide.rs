@@ -9,6 +9,7 @@ use serde_json::{Map, Value};
 
 use crate::event::{Accepted, Event, RecordedCall, RememberedCall};
 use crate::json::Json;
+use crate::run::{Run, RunKind};
 
 /// What stands in place of a credential.
 pub(in crate::run) const MASK: &str = "***";
@@ -76,10 +77,35 @@ pub(in crate::run) fn json(text: &Json) -> Cow<'_, Json> {
     hidden(text).map_or(Cow::Borrowed(text), Cow::Owned)
 }
 
+impl Run {
+    /// The input of the run, which may have been loaded apart, as users see it.
+    pub fn shown_input<'i>(&self, input: &'i Json) -> Cow<'i, Json> {
+        match self.traits().has_plans_in_input {
+            true => json(input),
+            false => Cow::Borrowed(input),
+        }
+    }
+}
+
+impl Event {
+    /// The event of such a run without the credentials in its plans and in the inputs of its steps.
+    pub fn without_credentials(&self, kind: RunKind) -> Cow<'_, Self> {
+        let mut shown = event(self);
+        if let Self::RunAccepted(accepted) = self
+            && kind.traits().has_plans_in_input
+            && let Some(input) = hidden(&accepted.input)
+            && let Self::RunAccepted(shown) = shown.to_mut()
+        {
+            shown.input = input;
+        }
+        shown
+    }
+}
+
 /// The event without credentials.
 #[deny(clippy::wildcard_enum_match_arm)]
 #[expect(clippy::too_many_lines, reason = "one arm for each event")]
-pub(in crate::run) fn event(event: &Event) -> Cow<'_, Event> {
+fn event(event: &Event) -> Cow<'_, Event> {
     let hidden = match event {
         Event::RunAccepted(accepted) => accepted.plan.as_ref().and_then(hidden).map(|plan| {
             Event::RunAccepted(Box::new(Accepted {

@@ -214,8 +214,8 @@ impl Run {
     pub(in crate::run) fn links(&self, step: StepIndex, input: &Json) -> Vec<LinkRef> {
         // Few inputs have any, and a search is much faster than an evaluation.
         // A planner's plan gets none: it could approve its own steps with them.
-        let may_have =
-            self.plan.as_ref().is_some_and(|plan| plan.uses().links) || self.id.is_delivery();
+        let may_have = self.plan.as_ref().is_some_and(|plan| plan.uses().links)
+            || self.traits().carries_message;
         if !may_have || self.is_replay() || !input.as_str().contains(LINK) || !self.is_written() {
             return Vec::new();
         }

@@ -70,7 +70,7 @@ impl Run {
 
     /// The placeholder in the message that this run delivers, with that message.
     fn delivered_link(&self) -> Option<(String, serde_json::Value)> {
-        if !self.id.is_delivery() || self.parent().is_some() {
+        if !self.traits().carries_message || self.parent().is_some() {
             return None;
         }
         let message = self.whole_input()?.to_value();

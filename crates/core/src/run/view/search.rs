@@ -85,8 +85,7 @@ impl Search {
             .map_or(&NO_LABELS, |accepted| &accepted.labels);
         self.admits(run.status())
             && self.lineage.admits(run.parent().map(|order| order.parent))
-            && !(run.id.is_delivery() && self.hides(crate::notify::finds_deliveries))
-            && !(run.is_trial() && self.hides(crate::replay::finds_replays))
+            && !(run.traits().unlisted).is_some_and(|unlisted| self.hides(unlisted.found_by))
             && self
                 .labels
                 .iter()
@@ -109,8 +108,8 @@ impl Search {
     }
 
     /// Whether it leaves out the runs that only certain labels find.
-    fn hides(&self, finds_them: fn(&str) -> bool) -> bool {
-        let is_named = |(key, _): &(String, String)| finds_them(key);
+    fn hides(&self, found_by: &[&str]) -> bool {
+        let is_named = |(key, _): &(String, String)| found_by.contains(&key.as_str());
         self.lineage == Lineage::TopLevel && !self.labels.iter().any(is_named)
     }
 

@@ -11,6 +11,7 @@ use crane_core::replay::Record;
 use crane_router::RouteError;
 
 use crate::api::answer::{self, Named};
+use crate::api::audit::Auditor;
 use crate::api::error::ApiError;
 use crate::api::state::Api;
 use crate::tool_view;
@@ -47,7 +48,7 @@ pub(super) async fn get_comparison(
 
 /// Exports an ended run with its children, so that `crane eval run --cases` can replay it elsewhere.
 ///
-/// The journal has the values of the run as they are stored, with nothing hidden.
+/// The journal has the values of the run as they are stored, but for the credentials in headers.
 #[utoipa::path(
     get, path = "/runs/{id}/case", tag = "runs", operation_id = "export_case",
     params(("id" = String, Path, format = "uuid", description = "The run")),
@@ -57,6 +58,7 @@ pub(super) async fn get_comparison(
     ),
 )]
 pub(super) async fn get_case(
+    auditor: Auditor,
     State(api): State<Api>,
     Named(id): Named,
 ) -> Result<Response, ApiError> {
@@ -83,6 +85,12 @@ pub(super) async fn get_case(
         tools: tools.collect(),
         journal: journal.encode(),
     };
+    auditor.record_of(
+        Some(id),
+        "export",
+        &format!("run {id}"),
+        "exported as a case",
+    );
     answer::json(StatusCode::OK, &case)
 }
 
