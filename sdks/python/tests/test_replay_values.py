@@ -84,11 +84,78 @@ def test_result_that_does_not_fit_comes_back_as_json(way: Way, value: object, hi
     assert said in seen.warnings["changed_value"] and __file__ in seen.warnings["changed_value"]
 
 
-def test_time_keeps_its_zone_unless_it_is_annotated(way: Way):
-    spring = datetime(2026, 3, 28, 12, tzinfo=ZoneInfo("Europe/Berlin"))
-    for hint, offset, warns in ((None, "+0200", ""), (datetime, "+0100", "changed_value")):
-        step = returning(spring, hint)
-        way.check(lambda _, step=step: f"{step() + timedelta(2):%z}", offset, "made", warns=warns)
+@pytest.mark.parametrize("hint", [None, list[datetime]])
+def test_time_keeps_its_zone(way: Way, hint: object):
+    step = returning([datetime(2026, 3, 28, 12, tzinfo=ZoneInfo("Europe/Berlin"))], hint)
+    way.check(lambda _: f"{step()[0] + timedelta(2):%z}", "+0200", "made")
+
+
+@dataclass
+class Price:
+    net: float
+    tax: float
+
+
+@pytest.mark.parametrize(
+    ("value", "hint"),
+    [(3, float), (3.0, float), ({"a": (1, 1.0)}, dict[str, tuple[float, ...]]), (Price(3, 1.0), Price)],
+)
+def test_integer_stays_one_where_a_float_is_declared(way: Way, value: object, hint: object):
+    step = returning(value, hint)
+    way.check(lambda _: repr(step()), repr(value), "made")
+
+
+def test_error_keeps_its_arguments_and_its_causes(way: Way):
+    @crane.step(retry=1)
+    def fail() -> None:
+        cause = ValueError("bad")
+        cause.__cause__ = OSError(2, "gone")
+        raise KeyError((1, 2)) from cause
+
+    def program(_: object):
+        with pytest.raises(KeyError) as raised:
+            fail()
+        error: Any = raised.value
+        return repr([error.args, str(error), error.__cause__, error.__cause__.__cause__])
+
+    way.check(program, repr([((1, 2),), "(1, 2)", ValueError("bad"), OSError(2, "gone")]))
+
+
+def test_long_integer_that_leaves_the_process_gives_a_warning():
+    worker, long = crane.Worker(), 2**70 + 1
+
+    @worker.tool
+    def take(row: dict[str, Any], number: int = 0) -> None: ...
+
+    @worker.tool
+    def make() -> dict[str, Any]:
+        return {"id": long}
+
+    @worker.tool
+    def declared() -> tuple[int, str]:
+        return long, str(long)
+
+    def refused() -> object:
+        with pytest.raises(crane.CallFailed, match="input.number .* an integer above 64 bits"):
+            take({}, long)
+
+    cases: dict[str, Any] = {
+        "input.row of": lambda: take({"id": long}),
+        "digits at output.id": make,
+        "input.number of": refused,
+        "output of workflow": lambda: long,
+        "": lambda: declared() == (long, str(long)),
+    }
+
+    @worker.workflow
+    def flow(case: str) -> Any:
+        return cases[case]()
+
+    with crane.testing.server(worker):
+        assert flow.run("") is True
+        for case in filter(None, cases):
+            with pytest.warns(crane.ReplayWarning, match=f"changed_value: .*{case}"):
+                flow.run(case)
 
 
 def test_tuple_and_nan_give_no_warning(way: Way):

@@ -205,7 +205,7 @@ def test_exception_comes_back_as_itself(error: Exception):
     assert getattr(again, "code", None) == getattr(error, "code", None)
 
 
-@pytest.mark.parametrize("error", [carrying(ValueError("x")), ValueError(date.today()), SystemExit(1)])
+@pytest.mark.parametrize("error", [carrying(ValueError("x")), ValueError(object()), SystemExit(1)])
 def test_other_exception_comes_back_as_call_failed(error: BaseException):
     again = round_trip(error)
     assert isinstance(again, crane.CallFailed)

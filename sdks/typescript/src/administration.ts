@@ -90,6 +90,9 @@ export abstract class Administration {
 
   /** Creates or replaces a limit over all nodes, such as `{ on: 'model:smart', rate: '500/1m' }`. */
   putCap(name: string, { on, tokenBurst, ...rest }: CapOptions): Promise<Cap> {
+    const unnamed: unknown = [on].flat().find((one) => typeof one === 'function')
+    if (unnamed)
+      return Promise.reject(new TypeError(`invalid target of cap "${name}"; use its name, as in on: 'charge'`))
     const data = { ...rest, on: [on].flat(), token_burst: tokenBurst }
     return this.#json('PUT', path('caps', name), { data, repeat: true })
   }

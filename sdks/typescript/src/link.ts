@@ -178,8 +178,8 @@ export class Link implements Starter {
     if (!scope) return this.#start(definition, input, options)
     const { tenant, workflow: { tenant_label: label } = {} } = scope.pass.task
     const labels = label && tenant ? { [label]: tenant, ...options.labels } : options.labels
-    const start = async ({ key }: Errand) =>
-      (await this.#start(definition, input, { ...options, key: options.key ?? key, labels })).runId
+    const start = async ({ key, input: recorded }: Errand) =>
+      (await this.#start(definition, recorded.input, { ...options, key: options.key ?? key, labels })).runId
     const read = async (runId: unknown) => this.#handle(await this.#connect(), definition, runId as string)
     return recordRequest(scope, 'start', { workflow: definition.name, input, key: options.key }, start, { read })
   }

@@ -122,6 +122,11 @@ function define(name: string, fn: AnyFunction, settings: Settings, origin?: Orig
     // A model that is asked anew gives its call another id.
     const hasCallId = isReplayed && !needsApproval && sorted.toolCallId !== undefined
     const callIdIn = hasCallId ? 'tool_call_id' : undefined
+    const shown = (all: unknown[]) => {
+      const own = sorted.own.map(({ index }) => ({ index, value: all[index] }))
+      return canonical(inputOf({ ...sorted, own }, ignore, () => false))
+    }
+    const watch = Watch.of(sorted, ignore)?.hold(args, pass.changes, needsApproval ? shown : undefined)
     return {
       kind: 'step',
       target: name,
@@ -137,13 +142,13 @@ function define(name: string, fn: AnyFunction, settings: Settings, origin?: Orig
       read,
       origin,
       body: {
-        run: () => fn.apply(self, args),
+        run: () => fn.apply(self, watch?.given.args ?? args),
         write,
         isIdempotent,
         timeoutMs,
         fn,
         self: usesThis ? self : undefined,
-        watch: Watch.of(sorted, ignore),
+        watch,
       },
     }
   }

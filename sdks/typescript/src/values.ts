@@ -67,7 +67,12 @@ export type Duration = number | string
 
 /** Formats a duration for the API. */
 export function duration(value: Duration | undefined): string | undefined {
-  return typeof value === 'number' ? `${Math.max(0, Math.ceil(value))}ms` : value
+  if (value === undefined || value === null || typeof value === 'string') return value
+  if (typeof value === 'number' && value < Infinity) return `${Math.max(0, Math.ceil(value))}ms`
+  const until = (value as unknown) instanceof Date ? '; for a deadline in a workflow, use +deadline - +ctx.now()' : ''
+  throw new TypeError(
+    `invalid duration ${value}; use a finite number of milliseconds, or a string such as '10m'${until}`,
+  )
 }
 
 const UNIT_MS: Record<string, number> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 }

@@ -258,7 +258,7 @@ describe('the result of a step', { concurrency: true }, () => {
       }
     })
     assert.deepEqual(seen, [null])
-    assert.match((await watch(() => ({ ids: [1e20] })))[1]!, /^changed_value: .* long number at output\.ids\[\]/)
+    assert.match((await watch(() => ({ ids: [2 ** 60] })))[1]!, /^changed_value: .* long number at output\.ids\[\]/)
   })
 
   it("may depend on its caller's asynchronous context", async () => {

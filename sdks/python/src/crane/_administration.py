@@ -2,7 +2,7 @@
 
 import json
 from abc import ABC, abstractmethod
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Literal, TypeVar
 from urllib.parse import urlencode
 
@@ -17,6 +17,8 @@ EventName = Literal["run.completed", "run.failed", "run.cancelled", "run.outcome
 
 _M = TypeVar("_M", bound=BaseModel)
 _PAGE = 100
+
+_Target = str | Callable[..., Any]
 
 
 class Administration(ABC):
@@ -58,7 +60,7 @@ class Administration(ABC):
         self,
         name: str,
         *,
-        on: str | Sequence[str],
+        on: _Target | Sequence[_Target],
         per: Literal["cluster", "tenant"] | None = None,
         parallel: int | None = None,
         rate: str | None = None,
@@ -68,11 +70,11 @@ class Administration(ABC):
     ) -> Cap:
         """Creates or replaces a limit over all nodes, such as `on="model:smart", rate="500/1m"`.
 
-        `on` has tools or patterns, `model:NAME`, `http:HOST`, or `runs`. Give at least one of `parallel`, `rate` and
-        `tokens`.
+        `on` has tools, steps and workflows, their names or patterns, `model:NAME`, `http:HOST`, or `runs`. Give at
+        least one of `parallel`, `rate` and `tokens`.
         """
         limits = present(parallel=parallel, rate=rate, burst=burst, tokens=tokens, token_burst=token_burst)
-        return await self._read(Cap, "PUT", path("caps", name), present(on=_several(on), per=per, **limits), "always")
+        return await self._read(Cap, "PUT", path("caps", name), present(on=_targets(on), per=per, **limits), "always")
 
     async def delete_cap(self, name: str) -> None:
         """Removes a cap, so that the calls which wait for it start. Raises `ApiError` (404) if there is none."""
@@ -142,6 +144,16 @@ class Administration(ABC):
             if not (before := headers.get("x-next")):
                 break
         return items
+
+
+def _targets(on: Any) -> list[str]:
+    names: list[str] = []
+    for one in [on] if isinstance(on, str) or not hasattr(on, "__iter__") else on:
+        callee = getattr(one, "remote", None) or getattr(one, "__crane_step__", [None])[0]
+        if not callee and not isinstance(one, str):
+            raise TypeError(f'invalid target {one!r} of a cap; use a tool, a step, a workflow, or a name as in "crm_*"')
+        names.append(callee.form.target if callee else one)
+    return names
 
 
 def _several(names: str | Sequence[str]) -> list[str]:

@@ -23,6 +23,8 @@ E = TypeVar("E", bound=BaseException)
 _DATA_BYTES = 4000
 _TEXT_CHARACTERS = 600
 _MESSAGE_CHARACTERS = 4000
+_CAUSE_BYTES = 1500
+_TEXT = "__crane_text__"
 _BY_KIND: dict[str, type[CallFailed]] = {"outcome_unknown": OutcomeUnknown, "rejected": Rejected}
 
 
@@ -34,7 +36,7 @@ class _StandIn(CallFailed):
     """The base of a `CallFailed` that is also of the original class, so that `except` with that class catches it."""
 
     def __str__(self) -> str:
-        return BaseException.__str__(self)
+        return vars(self).get(_TEXT) or BaseException.__str__(self)
 
     def __repr__(self) -> str:
         return BaseException.__repr__(self)
@@ -53,7 +55,7 @@ def recorded(error: BaseException, kind: str, message: str) -> dict[str, Any]:
 
 def details(error: BaseException) -> dict[str, Any]:
     """The members `type` and `data` of an error."""
-    data = _data(error, _DATA_BYTES - 100)
+    data = _with_cause(error, _data(error, _DATA_BYTES - 100), _DATA_BYTES - 100)
     if b"/proxy/" in (written := encode(data)):
         data = from_json(hidden(written.decode()))
     text = formatted(error)[-_DATA_BYTES:]
@@ -79,6 +81,7 @@ def rebuilt(error: dict[str, Any], step: str | None, original: BaseException | N
     cause: BaseException | None = None
     if original is None:
         cause = RecordedTraceback(f"in step {step}\n{data['traceback']}".rstrip()) if data.get("traceback") else None
+        cause = _causes(data, step, cause)
     elif built is None:
         cause = original.with_traceback(own_traceback(original))
     else:
@@ -141,6 +144,30 @@ def _name(cls: type[BaseException]) -> str:
     cls = _own_class(cls)
     module = __package__ if cls.__module__ == CallFailed.__module__ else cls.__module__
     return f"{module}.{cls.__qualname__}"
+
+
+def _with_cause(error: BaseException, data: dict[str, Any], room: int) -> dict[str, Any]:
+    """Adds the chain of `raise ... from`, as far as it fits. A large cause loses its details first."""
+    cause, room = error.__cause__, min(room - len(encode(data)) - 20, _CAUSE_BYTES)
+    if not isinstance(cause, Exception) or isinstance(cause, RecordedTraceback) or room <= 0:
+        return data
+    head = {"type": _name(type(cause)), "message": describe(cause)[:200]}
+    room -= len(encode(head)) + 10
+    for own in (_data(cause, room), {}):
+        if len(encode(own)) <= room:
+            return data | {"cause": head | {"data": _with_cause(cause, own, room)}}
+    return data
+
+
+def _causes(data: dict[str, Any], step: str | None, last: BaseException | None) -> BaseException | None:
+    """The recorded chain of causes, which ends with `last`."""
+    cause: Any = data.get("cause")
+    # The SDK for TypeScript has another form.
+    if not hasattr(cause, "keys") or "type" not in cause:
+        return last
+    built = rebuilt(cause | {"data": cause["data"] | {"cause": None}}, step)
+    BaseException.__setattr__(built, "__cause__", _causes(cause["data"], step, last))
+    return built
 
 
 def _data(error: BaseException, room: int) -> dict[str, Any]:
@@ -227,7 +254,12 @@ def _remains(error: BaseException) -> dict[str, Any]:
     """The small and plain attributes of an exception that cannot be recorded whole, such as a status code."""
     kept = {name: one for name, one in vars(error).items() if name != RECORDED and not not_plain(one, ())}
     small = {name: one for name, one in kept.items() if len(encode(one)) <= _TEXT_CHARACTERS}
-    return {"attributes": small} if len(encode(small)) <= _DATA_BYTES // 2 else {}
+    state: dict[str, Any] = {"attributes": small} if len(encode(small)) <= _DATA_BYTES // 2 else {}
+    with suppress(Exception):
+        if not_plain(list(error.args), ()):
+            given = {"packed_args": packing.pack(list(error.args), ()), "text": str(error)}
+            return state | given if len(encode(given)) <= _DATA_BYTES // 4 else state
+    return state
 
 
 def _build(cls: type[Exception], data: dict[str, Any], message: str) -> Exception | None:
@@ -239,7 +271,12 @@ def _build(cls: type[Exception], data: dict[str, Any], message: str) -> Exceptio
             return _instance(cls, packing.unpack(state["packed"]))
         if "args" in state:
             return _instance(cls, state)
-        return _instance(cls if issubclass(cls, Permanent) else _stand_in(cls), state | {"args": [message]})
+        cls = cls if issubclass(cls, Permanent) else _stand_in(cls)
+        if "packed_args" not in state:
+            return _instance(cls, state | {"args": [message]})
+        error = _instance(cls, state | {"args": packing.unpack(state["packed_args"])})
+        vars(error)[_TEXT] = state["text"]
+        return error
     return None
 
 

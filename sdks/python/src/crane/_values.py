@@ -41,14 +41,21 @@ def duration(value: Duration) -> str:
     """Formats a duration for the API."""
     if isinstance(value, str):
         return value
-    seconds = value.total_seconds() if isinstance(value, timedelta) else value
-    return f"{max(0, math.ceil(seconds * 1000))}ms"
+    return f"{math.ceil(seconds(value) * 1000)}ms"
 
 
 def seconds(value: Duration) -> float:
-    """The length of a duration. Raises `ValueError` for a string that is none."""
+    """The length of a duration. Raises `ValueError` or `TypeError` for a value that is none."""
+    if isinstance(value, timedelta):
+        return max(0.0, value.total_seconds())
     if not isinstance(value, str):
-        return max(0.0, value.total_seconds() if isinstance(value, timedelta) else value)
+        advice = 'use a finite number of seconds, a timedelta, or a string such as "10m"'
+        if not hasattr(value, "__float__"):
+            until = "; for a deadline in a workflow, use `deadline - ctx.now()`" if hasattr(value, "tzinfo") else ""
+            raise TypeError(f"invalid duration {value!r}; {advice}{until}")
+        if math.isnan(value) or value == math.inf:
+            raise ValueError(f"invalid duration {value}; {advice}")
+        return max(0.0, value)
     if not re.fullmatch(f"(?:{_PART})+", value):
         raise ValueError(f'invalid duration "{value}"; use 500ms, 5s, 1m30s, 2h or 3d, or a number of seconds')
     return sum(float(number) * _UNITS[unit] for number, unit in re.findall(_PART, value))

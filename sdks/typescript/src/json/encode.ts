@@ -57,7 +57,9 @@ class Writer {
       case 'boolean':
         return String(value)
       case 'number':
-        return Number.isFinite(value) ? String(value) : this.#refuse(String(value), 'use null or a string')
+        if (!Number.isFinite(value)) return this.#refuse(String(value), 'use null or a string')
+        // The node would store these digits as a string. Sorted JSON is never sent, and must stay as it is.
+        return (value >= 2 ** 64 || value <= -(2 ** 63)) && !this.rules.isSorted ? value.toExponential() : String(value)
       case 'bigint':
         // Any other one would arrive as another type: a small one as a number, a larger one as a string.
         if (!Number.isSafeInteger(Number(value)) && value >= -(2n ** 63n) && value < 2n ** 64n) return String(value)

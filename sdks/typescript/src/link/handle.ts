@@ -52,7 +52,8 @@ export class Handle<O> {
   /** Sends the signal that `ctx.signal(name)` waits for. Signals with the same `key` count once. */
   signal(name: string, data?: unknown, options?: { key?: string }): Promise<RunSummary> {
     const key = options?.key
-    const send = (errand?: Errand) => this.#client.signal(this, name, data, { key: key ?? errand?.key })
+    const send = (errand?: Errand) =>
+      this.#client.signal(this, name, errand ? errand.input.data : data, { key: key ?? errand?.key })
     return this.#request('signal', { name, data, key }, send)
   }
 

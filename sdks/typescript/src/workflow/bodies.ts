@@ -94,7 +94,7 @@ export class Bodies {
     call.hasRun = true
     if (body.onlyWaits && !call.scope.open.has(call)) return this.stop(call)
     Arrivals.load(attempt.scope)
-    body.watch?.begin(call)
+    body.watch?.begin(call, this.#attempts.values())
     const { timeoutMs } = body
     if (timeoutMs !== undefined && timeoutMs <= LONGEST_TIMER_MS) {
       attempt.timer = setTimeout(() => {
@@ -189,6 +189,7 @@ export class Bodies {
       clearTimeout(attempt.timer)
       attempt.outcome = outcome
       attempt.changes = attempt.call.request.body?.watch?.end(attempt.call, this.#attempts.values())
+      if ('failure' in outcome) attempt.call.request.body?.watch?.given.noteFailure()
       this.#finished.push(attempt)
     } else this.pass.outcome = outcome
     for (const call of scope.open) {

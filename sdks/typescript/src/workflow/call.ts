@@ -41,6 +41,8 @@ export interface Request {
   /** Whether it takes the place of a recorded call with another input. */
   keeps: boolean
   isGuarded: boolean
+  /** Whether it has a run of its own, for which the function only waits. */
+  isChild?: boolean
   /** Whether going on without awaiting it is a mistake. */
   mustBeAwaited?: boolean
   /** What to do if it cannot be told from an equal call, unless a label would help. */
@@ -88,6 +90,8 @@ export class Call {
   isNew = true
   /** Whether the node may be working on it. */
   isSent = false
+  /** Whether the node has not started it at once, or starts it again. */
+  isLate = false
   isCancelled = false
   /** Whether the guard has refused it since the last recorded call was claimed. */
   isRefused = false

@@ -5,6 +5,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { encode } from '../json/encode.js'
 import { type Call, nameOf } from './call.js'
 import { Assignments, type Change, isMade } from './changes/apply.js'
+import { Given, type Shown } from './changes/given.js'
 import { Comparison, Snapshot } from './changes/shots.js'
 import { stateOf } from './frameworks.js'
 import type { Arguments, Ignored } from './identity.js'
@@ -19,7 +20,10 @@ const IN_TURN = 'let steps return what they add, or call them in turn'
 
 /** The arguments of one call that its body can change. */
 export class Watch {
+  given!: Given
   #snapshot: Snapshot | undefined
+  /** The changes of its attempts so far. */
+  #recorded: Change[] = []
   #last: Comparison | undefined
   /** What the calls have changed that have ended while this one ran, with some of the same objects. */
   #rivals: { call: Call; comparison: Comparison }[] | undefined
@@ -43,30 +47,37 @@ export class Watch {
     return new Watch(roots, ignore)
   }
 
+  /** Keeps the arguments as they are at the call. A framework's context is not recorded, and so is not kept. */
+  hold(args: unknown[], changes: number, shown?: Shown): this {
+    const own = new Map([...this.roots].filter(([name]) => name.startsWith('args[')))
+    this.given = new Given(args, own, (path) => this.#isIgnored(path), changes, shown)
+    return this
+  }
+
   /** Takes the snapshot before the body first runs here, and goes on from where a failed attempt has ended. */
-  begin(call: Call): void {
+  begin(call: Call, running: Iterable<{ scope: Scope }>): void {
     if (call.scope.pass.record.overlapped?.delete(call.id)) {
       const problem = 'runs again after a step has recorded changes of the same objects, which may include its own'
       this.#warn(call, `${problem}; give each its own object, or let it return what it adds`)
     }
-    if (this.#snapshot) return
-    try {
-      this.#snapshot = new Snapshot(this.roots)
-    } catch (error) {
-      this.#snapshot = new Snapshot(new Map())
-      this.#warn(call, `has arguments whose changes cannot be seen (${String(error)})`)
+    if (!this.#snapshot) {
+      this.#recorded = call.changes ?? []
+      this.#make(call, this.#shoot(call))
     }
-    this.#make(call, this.#snapshot)
+    this.given.restore(call, () => [...running].some(({ scope }) => this.#shares(call, scope.call!)))
   }
 
   /** Returns the JSON of the changes since `begin`, if there are any. `running` has the steps that have not ended. */
   end(call: Call, running: Iterable<{ scope: Scope }>): string | undefined {
+    const earlier = this.given.copies ? this.#handBack(call) : []
     try {
       this.#last = this.#comparison(this.#snapshot!).compare()
     } catch (error) {
       return void this.#warn(call, `has arguments whose changes cannot be read (${String(error)})`)
     }
-    const { changes, lost } = this.#last
+    const { lost } = this.#last
+    const changes = (this.#recorded = [...earlier, ...this.#last.changes])
+    if (changes.length || lost.length) call.scope.pass.changes++
     for (const reason of lost.length ? [...new Set(lost)].slice(0, MOST_REASONS) : lost) {
       this.#warn(call, `makes a change that a replay will lack: ${reason}; return it, or list it in \`ignore\``)
     }
@@ -82,7 +93,7 @@ export class Watch {
   /** Warns if the caller stops waiting for a body that has changed something. A replay has that only at its end. */
   leave(call: Call): void {
     const [change] = this.#present() ?? []
-    if (!change) return
+    if (!change || this.given.copies) return
     const problem = `has changed ${general(change)} when its caller stops waiting for it, which a replay sees later`
     this.#warn(call, `${problem}; give the step a \`timeout\`, or make each part a step of its own`)
   }
@@ -106,9 +117,42 @@ export class Watch {
     this.#warn(call, `${problem}; ${IN_TURN}`)
   }
 
+  #shoot(call: Call): Snapshot {
+    try {
+      return (this.#snapshot = new Snapshot(this.roots))
+    } catch (error) {
+      this.#warn(call, `has arguments whose changes cannot be seen (${String(error)})`)
+      return (this.#snapshot = new Snapshot(new Map()))
+    }
+  }
+
+  /** Ends an attempt that had copies. Returns the earlier changes, which the new snapshot already contains. */
+  #handBack(call: Call): Change[] {
+    const before = this.#snapshot!.shots
+    const { shots } = this.#shoot(call)
+    // A framework's context is not copied.
+    for (const [at, shot] of before.entries()) if (!shot[0].startsWith('args[')) shots[at] = shot
+    try {
+      const [path] = this.given.handBack()
+      const problem = `changes ${path}, and so replaces what other code has put there since the call`
+      if (path) this.#warn(call, `${problem}; give it its own object, or let it return the value`)
+    } catch (error) {
+      this.#warn(call, `has changed a copy of its arguments, but cannot change the originals (${String(error)})`)
+    }
+    return this.#recorded
+  }
+
+  /** Whether another running call works on some of the same objects. */
+  #shares(call: Call, other: Call): boolean {
+    const watch = other.request.body?.watch
+    if (!watch || watch === this || watch.given.copies || isInside(call, other)) return false
+    return [...this.#snapshot!.seen.keys()].some((one) => watch.#snapshot?.seen.has(one))
+  }
+
   #make(call: Call, snapshot?: Snapshot): void {
     const changes = call.changes ?? []
     call.changes = undefined
+    if (changes.length) call.scope.pass.changes++
     let assignments: Assignments | undefined
     for (const change of changes) {
       try {

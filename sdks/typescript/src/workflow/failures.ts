@@ -15,6 +15,7 @@ const MESSAGE_BYTES = 1_000
 const DATA_BYTES = 3_900
 const ATTRIBUTES_END = 3_000
 const MEMBER_BYTES = 200
+const CAUSE_BYTES = 1_000
 const MOST_MEMBERS = 100
 
 const STANDARD: ErrorClass[] = [
@@ -36,6 +37,8 @@ interface Data {
   /** The `errors` of an `AggregateError`, and how many of them did not fit. */
   members?: Member[]
   omitted?: number
+  /** Its `cause`, if that is an error. */
+  cause?: Member
   attributes?: Record<string, unknown>
   /** The packed fields of one of LangGraph's signals, or `null` if they did not fit. */
   signal?: unknown
@@ -97,6 +100,10 @@ function dataOf(error: Error, known: ErrorClass[], room: number): Data {
     data.attributes![name] = json
     bytes += more
   }
+  // The room shrinks with each level, also if an error is its own cause.
+  const left = Math.min(room - bytes - 60, CAUSE_BYTES)
+  const cause = error.cause instanceof Error && left > MEMBER_BYTES / 2 && memberOf(error.cause, known, left)
+  if (cause && bytes + size(cause) <= room) data.cause = cause
   return data
 }
 
@@ -176,6 +183,14 @@ export function rebuildError(step: string, { kind, message, type, data }: Record
   }
   recorded.set(error, { kind, classes, step, message, data: isAsThrown ? data : undefined })
   if (isAsThrown && Array.isArray(kept.members)) rebuildMembers(error, step, kept, known)
+  // The SDK for Python has another form.
+  if (isAsThrown && kept.cause && 'kind' in kept.cause) {
+    Object.defineProperty(error, 'cause', {
+      value: rebuildMember(kept.cause, step, known),
+      writable: true,
+      configurable: true,
+    })
+  }
   if (signal) restoreSignal(error, classes, unpack(signal) as Record<string, unknown>)
   else if (
     isAsThrown &&
@@ -192,16 +207,18 @@ export function rebuildError(step: string, { kind, message, type, data }: Record
 }
 
 function rebuildMembers(error: Error, step: string, { members, omitted }: Data, known: ErrorClass[]): void {
-  const value = members!.map((member) => {
-    if (!('kind' in member)) return member.value
-    const { classes: [type] = [], message = '' } = member.data as Data
-    return rebuildError(member.step ?? step, { ...member, type, message: member.message || message }, known)
-  })
+  const value = members!.map((member) => rebuildMember(member, step, known))
   Object.defineProperty(error, 'errors', { value, writable: true, configurable: true })
   const loss = omitted
     ? 'throws an AggregateError with more members than the record keeps; catch it in the step'
     : value.map((one) => losses.get(one as object)).find(Boolean)
   if (loss) losses.set(error, loss)
+}
+
+function rebuildMember(member: Member, step: string, known: ErrorClass[]): unknown {
+  if (!('kind' in member)) return member.value
+  const { classes: [type] = [], message = '' } = member.data as Data
+  return rebuildError(member.step ?? step, { ...member, type, message: member.message || message }, known)
 }
 
 function plain(value: unknown): unknown {

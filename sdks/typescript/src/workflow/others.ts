@@ -1,5 +1,6 @@
 // What a workflow's own code does with other runs, as calls. Inside a step, these stay plain requests.
 
+import { decode } from '../json/decode.js'
 import { encode } from '../json/encode.js'
 import type { Run, RunSummary } from '../values.js'
 import { canonical, hash } from './identity.js'
@@ -16,6 +17,8 @@ export interface Errand {
   /** The same in each attempt, in the characters of a header. */
   key: string
   attempt: number
+  /** The input as it was recorded. The caller may have changed its objects since. */
+  input: Record<string, unknown>
   /** Aborted when nothing waits for the request any more. */
   signal: AbortSignal
 }
@@ -35,9 +38,15 @@ export function recordRequest<T>(
   { read = (output) => output, signal }: { read?: (output: unknown) => unknown; signal?: AbortSignal } = {},
 ): Promise<T> {
   const [target, pure] = [`${verb}_run`, verb === 'get' || verb === 'result']
+  let json: string
   const run = () => {
     const own = currentScope()!
-    return request({ key: hash(own.start!.key), attempt: own.start!.attempt, signal: own.signal })
+    return request({
+      input: decode(json) as Errand['input'],
+      key: hash(own.start!.key),
+      attempt: own.start!.attempt,
+      signal: own.signal,
+    })
   }
   const write = (value: unknown) => encode(value, 'output') ?? 'null'
   const promise = make<T>(scope, () => ({
@@ -45,7 +54,10 @@ export function recordRequest<T>(
     target,
     name: undefined,
     // The request has its own repeats, and the caller may count on its error.
-    members: members('step', target, encodeInput(input, `${verb} of a run`), { retry: 1, pure: pure || undefined }),
+    members: members('step', target, (json = encodeInput(input, `${verb} of a run`)), {
+      retry: 1,
+      pure: pure || undefined,
+    }),
     identity: canonical(['run', input]),
     keeps: false,
     isGuarded: !pure,

@@ -78,6 +78,8 @@ export class Pass {
   /** How the function has ended. */
   outcome: Outcome | undefined
   isClosed = false
+  /** How often steps have changed their arguments. */
+  changes = 0
   /** The function's `ctx`, which is made on first use. */
   context: unknown
   readonly #awaited = new Map<string, Call>()
@@ -88,7 +90,7 @@ export class Pass {
   #left: Scope[] = []
   /** The value `rules`, which is stored with the first new call. */
   #rules: object | undefined
-  /** How many awaited calls are neither steps nor waits. */
+  /** How many awaited calls are neither steps, waits nor child runs. */
   #elsewhere = 0
   /** Whether a call has been added or has ended during this pass. */
   #hasNews = false
@@ -343,7 +345,9 @@ export class Pass {
   /** This step would start if it were sent. */
   ready(id: string): void {
     const call = this.#awaited.get(id)
-    if (call && !call.end && !this.bodies.has(id)) this.unsent.add(call)
+    if (!call || call.end || this.bodies.has(id)) return
+    call.isLate = true
+    this.unsent.add(call)
   }
 
   /** Runs the body of a step. */
@@ -376,6 +380,7 @@ export class Pass {
   #match(call: Call, item: Item | undefined): void {
     this.#awaited.set(call.id, call)
     call.isNew = !item
+    call.isLate = !!item
     call.step = item?.step
     call.changes = item?.changes
     call.isSent = !!item && (!item.again || !!call.request.body)
@@ -423,7 +428,7 @@ export class Pass {
 }
 
 function isElsewhere({ request }: Call): boolean {
-  return request.kind !== 'step' && request.kind !== 'wait'
+  return request.kind !== 'step' && request.kind !== 'wait' && !request.isChild
 }
 
 /** Refuses a step that a replay could confuse with an earlier one. */

@@ -155,6 +155,7 @@ export function remote(target: Target, input: unknown = {}, options: CallOptions
     members: members(kind, name, json, options, undoOf(options.undo, input, [input], place)),
     keeps: options.ifChanged === 'keep',
     isGuarded: !target.isPure,
+    isChild: options.child,
     signal: options.signal,
     read: target.isChecked ? reader(target.output, place) : lenientReader({ what: place, schema: target.output }),
   }
@@ -179,7 +180,7 @@ export function members(
     approve: approve || (options.approvers && true),
     approvers: options.approvers,
     if_changed: ifChanged,
-    timeout: duration(timeout),
+    timeout: timeout === Infinity && (kind === 'step' || kind === 'wait') ? undefined : duration(timeout),
     start_within: duration(startWithin),
     retry: policy && { ...policy, initial: duration(policy.initial), max: duration(policy.max) },
     delivery,

@@ -50,7 +50,7 @@ class Assignments:
         for keys, *origin in same:
             if (original := self._original(*origin)) is not None:
                 *way, key = *at, *unpack(keys)
-                _put(self._find(tuple(way)), key, original)
+                put(self._find(tuple(way)), key, original)
 
     def _original(self, keys: Any, mark: int | None = None) -> Any:
         at = tuple(unpack(keys))
@@ -75,10 +75,11 @@ class Assignments:
 
 
 def _assign(change: Change, holder: Any, key: Any) -> None:
+    """Removes a member, if it is there."""
     if "set" in change:
-        _put(holder, key, unpack(change["set"]))
+        put(holder, key, unpack(change["set"]))
     elif "remove" in change:
-        _remove(holder, key)
+        remove(holder, key)
     elif "add" in change:
         _get(holder, key).difference_update(unpack(change["discard"]))
         _get(holder, key).update(unpack(change["add"]))
@@ -91,7 +92,7 @@ def _assign(change: Change, holder: Any, key: Any) -> None:
         if len(items) < change["from"]:
             raise IndexError("the list is shorter than it was")
         if change.get("copy"):
-            _put(holder, key, items[: change["from"]] + added)
+            put(holder, key, items[: change["from"]] + added)
             return
         while len(items) > change["from"]:
             items.pop()
@@ -104,7 +105,8 @@ def _get(holder: Any, key: Any) -> Any:
     return cast(Any, holder)[key] if isinstance(holder, dict | list | tuple | deque) else getattr(holder, key)
 
 
-def _put(holder: Any, key: Any, value: object) -> None:
+def put(holder: Any, key: Any, value: object) -> None:
+    """Assigns an item or an attribute, without validation."""
     if isinstance(holder, Keyed):
         holder.put(key, value)
     elif isinstance(holder, dict | list | deque):
@@ -117,7 +119,7 @@ def _put(holder: Any, key: Any, value: object) -> None:
         object.__setattr__(holder, key, value)
 
 
-def _remove(holder: Any, key: Any) -> None:
+def remove(holder: Any, key: Any) -> None:
     if isinstance(holder, Keyed):
         holder.remove(key)
     elif isinstance(holder, dict):

@@ -71,6 +71,8 @@ class Attempt:
         """The clock of `Turns` when a callback of the function was last scheduled."""
         self.ends = 0
         """How many calls of the function itself have ended."""
+        self.changes = 0
+        """How often steps have changed their arguments."""
         self.is_live = False
         """Whether it has gone beyond its record."""
         self.has_withheld = False
@@ -229,6 +231,7 @@ class Attempt:
     def resend(self, call: Call) -> None:
         """Sends a call again that the node does not work on, if it is still awaited."""
         if not call.is_settled and call not in self.bodies and call not in self.outbox.calls:
+            call.is_late = True
             self._send_later(call)
             if call.is_ordered:
                 self.host.watch(self)
@@ -237,6 +240,8 @@ class Attempt:
         """Has the body of a step run, whose start the node has recorded."""
         scope = self.bodies[call] = Scope(self, call, start)
         call.step = scope.step
+        if call.watch:
+            call.watch.given.check(call)
         call.scope.running += 1
         self.outbox.end = None
         self.outbox.calls.pop(call, None)
@@ -258,6 +263,8 @@ class Attempt:
         if scope.is_closed or not call:
             return False
         scope.outcome = outcome
+        if call.watch and not isinstance(outcome, bytes):
+            call.watch.given.note_failure()
         call.written, call.changed = outcome if isinstance(outcome, bytes) else None, scope.changes
         if is_with_caller and self._may_run_ahead(call):
             call.is_ahead, call.output = True, call.written
@@ -322,7 +329,7 @@ class Attempt:
         if "seq" in item:
             self._ended(call, item)
         else:
-            call.is_sent = True
+            call.is_sent = call.is_late = True
             if id in self.outbox.cancels:
                 del self.outbox.cancels[id]
             if call.scope.is_closed:

@@ -15,9 +15,10 @@ from .._http import path
 from .._isolation import is_in_tool
 from .._ledger import UNKNOWN
 from .._outputs import Unwritable
+from .._shapes import dotted
 from .._traces import trace
 from .._values import encode, encode_plain
-from . import frameworks
+from . import frameworks, numbers
 from .attempt import Attempt
 from .changes import check_variables
 from .identity import refuse_coroutine
@@ -130,7 +131,9 @@ def _output(attempt: Attempt, value: object) -> bytes:
     output = attempt.definition.output
     data = output.write(output.fitted(value))
     try:
-        returns.read(data)
+        back = returns.read(data)
+        if (place := numbers.long_integer(data, ("output",))) and returns.read(numbers.as_stored(data)) != back:
+            warn(attempt.root, "changed_value", f"{dotted(place[:2])} of {returns.what} has {numbers.ADVICE}")
     except Exception as error:
         if isinstance(error, Unfit):
             warn(attempt.root, "changed_value", f"the output of {returns.what} {error.advice}")

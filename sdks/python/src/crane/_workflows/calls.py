@@ -7,7 +7,8 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any, cast
 
 from .. import _exceptions
-from . import bodies, unawaited
+from .._shapes import dotted
+from . import bodies, frames, numbers, unawaited
 from .frameworks import context_member, renew_interrupt
 from .identity import Parameters, digest
 from .options import Form
@@ -29,7 +30,16 @@ def prepare(
     if form.needs_approval and any(map(context_member, arguments.values())):
         input, _ = parameters.encode({name: one for name, one in arguments.items() if not context_member(one)}, advice)
     members = form.members(b"input", input, arguments, parameters.context_of(given) if form.names_call_id else None)
-    return Call(scope, form, digest(scope.id, form.stem, hashed), members, returns)
+    call = Call(scope, form, digest(scope.id, form.stem, hashed), members, returns)
+    return call if form.is_local else check_input(call, input)
+
+
+def check_input(call: Call, input: bytes) -> Call:
+    """Warns if the input of a call that runs elsewhere has an integer that does not arrive as one."""
+    if place := numbers.long_integer(input, ("input",)):
+        call.long_integer = f"{dotted(place[:2])} of {call.form.what} has {numbers.ADVICE}"
+        warn(call.scope, "changed_value", f"{call.long_integer} (at {frames.users_place()})")
+    return call
 
 
 def is_async_code(scope: Scope) -> bool:
@@ -156,6 +166,8 @@ def result(call: Call) -> Any:
         return call.returns.take(call, call.output)
     if call.error is None:
         raise Abandoned
+    if call.long_integer and call.error.get("kind") == "invalid_input":
+        call.error = call.error | {"message": call.long_integer}
     error = _exceptions.rebuilt(call.error, call.step, call.raised)
     if call.raised is None:
         renew_interrupt(error)

@@ -5,7 +5,6 @@ The first two are stored beside its outcome, and made again wherever the record 
 
 import contextvars
 import sys
-import zlib
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import Any
@@ -13,6 +12,8 @@ from typing import Any
 from .._values import encode_plain
 from . import frames, frameworks, shots
 from .assignments import Assignments
+from .copies import checksum, is_buffer
+from .given import Given
 from .identity import Parameters, Unlisted
 from .scope import Call, Scope
 from .shots import LEAVES, Change, Comparison
@@ -39,6 +40,9 @@ class Watch:
         self._last: dict[tuple[int, bytes], Change] = {}
         """Its latest changes, by the container and the place."""
         self._ended_with: list[Change] | None = None
+        self._recorded: list[Change] = []
+        """The changes of its attempts so far."""
+        self.given = Given(call, arguments, parameters)
 
     @staticmethod
     def of(call: Call, given: Mapping[str, Any], parameters: Parameters) -> "Watch | None":
@@ -57,23 +61,25 @@ class Watch:
             problem = "runs again after a step has recorded changes of the same objects, which may include its own"
             self._warn(call, f"{problem}; give each its own object, or let it return what it adds")
         if self._shots is None:
-            self._shots = {}
-            try:
-                self._shots = {at: shots.shoot(value, self._seen) for at, value in self._roots(self._seen)}
-                self._buffers = [(one, _checksum(one)) for one in self._seen.values() if _is_buffer(one)]
-            except Exception as error:
-                self._warn(call, f"has arguments whose changes cannot be seen ({type(error).__name__})")
+            # The steps that start with this one are checked under the lock, before it changes anything.
+            with attempt.host.lock:
+                self._recorded = call.changes or []
+            self._shoot(call)
             self._make(call)
+        is_shared = False
         with attempt.host.lock:
             for other in attempt.bodies:
                 watch = other.watch
                 if watch and len(self._beside) < _MOST_BESIDE and self._shares(watch, call, other):
                     self._beside[other] = watch._beside[call] = None
+                    is_shared = True
+        self.given.restore(call, is_shared or len(self._beside) >= _MOST_BESIDE)
 
     def end(self, scope: Scope) -> None:
         """Puts the changes since `begin` into the scope of a body that has ended."""
         call = scope.call
         assert call
+        earlier = self._hand_back(call) if self.given.copies else []
         comparison = self._compare()
         self._ended_with = comparison.changes
         for reason in list(dict.fromkeys(comparison.lost))[:4]:
@@ -82,6 +88,8 @@ class Watch:
         # The counts of a framework's usage only add up.
         own = [one for one in changes if one["at"][1:2] != ["usage"]] if self._beside else ()
         self._last = {(comparison.holders[one["path"]], _place(one)): one for one in own}
+        changes = self._recorded = earlier + changes
+        scope.attempt.changes += bool(changes or comparison.lost)
         if changes and not scope.attempt.has_rules:
             self._warn(call, f"changes {changes[0]['path']}, which this node cannot record; upgrade the node")
         elif changes:
@@ -91,7 +99,7 @@ class Watch:
 
     def leave(self, call: Call) -> None:
         """Warns if a caller stops waiting for a body that has changed something. A replay has that only at its end."""
-        if changes := self._compare().changes:
+        if not self.given.copies and (changes := self._compare().changes):
             problem = (
                 f"has changed {changes[0]['path']} when its caller stops waiting for it, which a replay sees later"
             )
@@ -103,11 +111,35 @@ class Watch:
             problem = f"changes {changes[0]['path'] if changes else 'its arguments'} after its timeout"
             self._warn(call, f"{problem}, which is not recorded; let it check ctx.cancelled first")
 
+    def _shoot(self, call: Call) -> None:
+        seen: dict[int, object] = {}
+        self._shots = {}
+        try:
+            self._shots = {at: shots.shoot(value, seen) for at, value in self._roots(seen)}
+            self._buffers = [(one, checksum(one)) for one in seen.values() if is_buffer(one)]
+        except Exception as error:
+            self._warn(call, f"has arguments whose changes cannot be seen ({type(error).__name__})")
+        self._seen = seen
+
+    def _hand_back(self, call: Call) -> list[Change]:
+        """Ends an attempt that had copies. Returns the earlier changes, which the new snapshots already contain."""
+        before = self._shots or {}
+        self._shoot(call)
+        # A framework's context is not copied.
+        self._shots = (self._shots or {}) | {at: shot for at, shot in before.items() if len(at) > 1}
+        try:
+            if replaced := self.given.hand_back(call):
+                problem = f"changes {replaced[0]}, and so replaces what other code has put there since the call"
+                self._warn(call, f"{problem}; give it its own object, or let it return the value")
+        except Exception as error:
+            self._warn(call, f"has changed a copy of its arguments, but cannot change the originals ({error!r})")
+        return self._recorded
+
     def _compare(self) -> Comparison:
         comparison = Comparison(self._shots or {}, self._seen, self._ignored)
         try:
             comparison.compare()
-            changed = [type(one).__name__ for one, checksum in self._buffers if _checksum(one) != checksum]
+            changed = [type(one).__name__ for one, before in self._buffers if checksum(one) != before]
             comparison.lost += [f"the content of a {name} cannot be stored" for name in changed]
         except Exception as error:
             comparison.lost.append(f"its changes cannot be read ({type(error).__name__})")
@@ -120,6 +152,7 @@ class Watch:
 
     def _make(self, call: Call) -> None:
         changes, call.changes = call.changes, None
+        call.scope.attempt.changes += bool(changes)
         assignments = None
         for change in changes or ():
             try:
@@ -171,14 +204,6 @@ class Watch:
 
     def _warn(self, call: Call, text: str) -> None:
         warn(call.scope, "unrecorded_change", f"{self._what} {text}", call.step)
-
-
-def _is_buffer(value: object) -> bool:
-    return isinstance(value, bytearray) or (hasattr(value, "tobytes") and hasattr(value, "__setitem__"))
-
-
-def _checksum(buffer: Any) -> int:
-    return zlib.crc32(buffer if isinstance(buffer, bytearray) else buffer.tobytes())
 
 
 def _place(change: Change) -> bytes:

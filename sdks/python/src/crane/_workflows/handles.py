@@ -78,8 +78,8 @@ class RunHandle(Generic[R]):
     async def signal(self, name: str, data: object = None, *, key: str | None = None) -> None:
         """Sends a signal, with `{}` unless `data` is given. Signals with the same `key` count once."""
         if scope := others.recording():
-            input = present(run=self.run_id, name=name, data=data, key=key)
-            return await others.wait(scope, "signal", input, lambda: self.signal(name, data, key=key or _step_key()))
+            input, sent = present(run=self.run_id, name=name, data=data, key=key), from_json(encode(data))
+            return await others.wait(scope, "signal", input, lambda: self.signal(name, sent, key=key or _step_key()))
         await _signal((await self._launch.place_async()).asynchronous, self.run_id, name, data, key)
 
     async def follow_link(
@@ -134,8 +134,8 @@ class SyncRunHandle(Generic[R]):
     def signal(self, name: str, data: object = None, *, key: str | None = None) -> None:
         """Sends a signal, with `{}` unless `data` is given. Signals with the same `key` count once."""
         if scope := others.recording():
-            input = present(run=self.run_id, name=name, data=data, key=key)
-            return others.block(scope, "signal", input, lambda: self.signal(name, data, key=key or _step_key()))
+            input, sent = present(run=self.run_id, name=name, data=data, key=key), from_json(encode(data))
+            return others.block(scope, "signal", input, lambda: self.signal(name, sent, key=key or _step_key()))
         finish(_signal(self._launch.place().blocking, self.run_id, name, data, key))
 
     def follow_link(

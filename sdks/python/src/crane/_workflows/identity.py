@@ -71,7 +71,7 @@ class Parameters:
             )
 
     @functools.cached_property
-    def _unhashed(self) -> Collection[str]:
+    def unhashed(self) -> Collection[str]:
         """Those that differ between attempts for no reason of the program's. Read when their classes exist."""
         return [name for name in self.names if is_whole_state(self._hint(name))]
 
@@ -139,7 +139,7 @@ class Parameters:
 
     def _forms(self, name: str, value: Any, advice: str) -> tuple[Any, Any] | None:
         """`None` for what a framework has supplied."""
-        if name in self._unhashed and not ((scope := current.get()) and scope.attempt.record.is_on_old_ground):
+        if name in self.unhashed and not ((scope := current.get()) and scope.attempt.record.is_on_old_ground):
             return None
         refuse_coroutine(value, f'argument "{name}" of {self._what}', TypeError)
         value = _without_context(value)

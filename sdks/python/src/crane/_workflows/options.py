@@ -1,5 +1,6 @@
 """The options of calls, and the `Form` that all calls of one target with the same options share."""
 
+import math
 from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING, Any, Literal, TypedDict, cast
 
@@ -95,12 +96,15 @@ class Form:
 
     def __init__(self, kind: Kind, target: str, options: Mapping[str, Any]) -> None:
         given = {name: value for name, value in options.items() if value is not None}
+        if given.get("timeout") == math.inf and kind in ("step", "wait"):
+            del given["timeout"]
         self.what = f'{kind} "{target}"'
         self.target = target
         self.name: str | None = given.pop("name", None)
         self.undo: Tool[..., Any] | None = _checked_undo(given.pop("undo", None), self.what)
         self.is_local = kind == "step"
         self.is_wait = kind == "wait"
+        self.is_child = bool(given.get("child"))
         self.is_once = given.get("idempotent") is False
         self.is_pure = bool(given.get("pure"))
         self.keeps = given.get("if_changed") == "keep"

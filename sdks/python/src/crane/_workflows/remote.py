@@ -58,4 +58,5 @@ def named(scope: Scope, kind: Kind, target: str, input: object, output: Any, opt
     except ValueError as error:
         raise misused(TypeError(f"the input of {form.what} has no JSON form ({error}); {_ADVICE}")) from None
     members = form.members(b"input", written, from_json(written) if form.undo else {})
-    return Call(scope, form, digest(scope.id, form.stem, hashed), members, typed(form.what, output))
+    call = Call(scope, form, digest(scope.id, form.stem, hashed), members, typed(form.what, output))
+    return calls.check_input(call, written)

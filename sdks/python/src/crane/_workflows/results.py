@@ -2,8 +2,9 @@
 in place of an error, since its function has had its effect.
 """
 
+import functools
+import itertools
 import math
-import re
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
@@ -17,9 +18,9 @@ from .._callables import Described
 from .._outputs import Unwritable
 from .._shapes import Path, dotted
 from .._values import MASK, encode, encode_plain, parts
-from . import frameworks
+from . import frameworks, numbers
 from .identity import EXACT, canonical
-from .packing import INTEGERS, Unpackable, fields, pack, unpack
+from .packing import Unpackable, fields, pack, unpack
 from .returns import Returns, Unfit, not_plain, output_of
 from .scope import Call
 from .warnings import warn
@@ -28,7 +29,7 @@ from .warnings import warn
 _PACKED = b'{"$packed":'
 _ROOT: Path = ("output",)
 _DEEPEST = 100
-_LONG_NUMBER = re.compile(rb"\d{19}")
+_MOST_NUMBERS = 8
 
 
 class Lenient(Returns):
@@ -36,14 +37,39 @@ class Lenient(Returns):
 
     def take(self, call: Call, data: bytes) -> Any:
         try:
-            return self.read(data)
+            value = self.read(data)
         except Unfit as unfit:
             _warn(call, unfit.advice)
             return from_json(data)
+        if not call.origin:
+            self._check_numbers(call, data, value)
+        return value
+
+    def _check_numbers(self, call: Call, data: bytes, value: object) -> None:
+        """Only the type tells whether a string of digits was an integer in the process that has returned it."""
+        for other in itertools.islice(numbers.unquoted(data), _MOST_NUMBERS):
+            with suppress(Exception):
+                if place := _difference(value, self.read(other), _ROOT):
+                    problem = f"has digits at {_general(place)} that may have been an integer above 64 bits"
+                    return _warn(call, f"{problem}, and come back as a string; declare that place as int or str")
 
 
 class OfStep(Lenient):
     """The output of a step, which is compared with what comes back."""
+
+    @functools.cached_property
+    def _has_floats(self) -> bool:
+        return bool(self._output) and "'float'" in repr(self._output.adapter.core_schema)
+
+    def read(self, data: bytes) -> Any:
+        value = super().read(data)
+        return numbers.with_integers(value, from_json(data)) if self._has_floats else value
+
+    def write(self, value: object) -> bytes:
+        data = super().write(value)
+        if self._has_floats and b".0" in data:
+            return encode_plain(numbers.with_integers(from_json(data), value))
+        return data
 
     def keep(self, call: Call, value: object) -> bytes:
         if (kind := type(value)) in self.exact:
@@ -61,7 +87,7 @@ class OfStep(Lenient):
                 raise
             return data
         try:
-            stored = encode_plain(_as_stored(from_json(data))) if _LONG_NUMBER.search(data) else data
+            stored = numbers.as_stored(data)
             back = self.read(stored)
         except Exception:
             # The caller meets it again.
@@ -71,6 +97,8 @@ class OfStep(Lenient):
             return data
         is_narrowed = fields(back) is not None and not frameworks.is_theirs(back)
         if not is_narrowed and (packed := _framework_form(call, value)):
+            return packed
+        if _difference(value, back, _ROOT, has_zones=False) is None and (packed := _packed(call, value)):
             return packed
         _warn(call, f"comes back changed at {_general(place)}; declare a type that describes it exactly, or none")
         return data
@@ -135,21 +163,12 @@ def _json_form(value: object) -> bytes | None:
     return None
 
 
-def _as_stored(data: Any) -> Any:
-    """JSON data as the node keeps it."""
-    if isinstance(data, list):
-        return [_as_stored(item) for item in cast(list[Any], data)]
-    if isinstance(data, dict):
-        return {name: _as_stored(item) for name, item in cast(dict[str, Any], data).items()}
-    return str(data) if isinstance(data, int) and data not in INTEGERS else data
-
-
 def _general(path: Path) -> str:
     """The same for all items, so that a loop gives one warning."""
     return dotted(tuple(0 if isinstance(part, int) else part for part in path[:6])).replace("[0]", "[]")
 
 
-def _difference(value: Any, back: Any, path: Path) -> Path | None:
+def _difference(value: Any, back: Any, path: Path, has_zones: bool = True) -> Path | None:
     """The first place at which two values differ, apart from tuple and list, private attributes and NaN."""
     if type(value) in EXACT and type(back) in EXACT:
         return None if value == back else path
@@ -168,17 +187,19 @@ def _difference(value: Any, back: Any, path: Path) -> Path | None:
     if isinstance(value, Enum | defaultdict | Counter) and type(cast(object, value)) is not type(back):
         return path
     if isinstance(value, datetime) and hasattr(value.tzinfo, "key") and value.tzinfo != getattr(back, "tzinfo", None):
-        return path
+        # In the hour that a zone repeats, a time is unequal to every time of another zone.
+        return path if has_zones or not isinstance(back, datetime) or value.timestamp() != back.timestamp() else None
+    differ = functools.partial(_difference, has_zones=has_zones)
     if isinstance(value, Mapping) and isinstance(back, Mapping):
         ours, theirs = cast(Mapping[Any, Any], value), cast(Mapping[Any, Any], back)
         if ours.keys() != theirs.keys():
             return path
-        return next(filter(None, (_difference(ours[key], theirs[key], (*path, str(key))) for key in ours)), None)
+        return next(filter(None, (differ(ours[key], theirs[key], (*path, str(key))) for key in ours)), None)
     if isinstance(value, list | tuple) and isinstance(back, list | tuple):
         items, others = cast(list[Any], value), cast(list[Any], back)
         if len(items) != len(others):
             return path
-        return next(filter(None, (_difference(one, others[at], (*path, at)) for at, one in enumerate(items))), None)
+        return next(filter(None, (differ(one, others[at], (*path, at)) for at, one in enumerate(items))), None)
     with suppress(Exception):
         if value == back:
             return None

@@ -69,8 +69,9 @@ def can_leave(attempt: Attempt) -> bool:
 
 
 def only_waits(attempt: Attempt) -> bool:
-    """Whether an idle function awaits nothing but times and people. Its own steps do not run, or wait themselves."""
-    return all(call.form.is_wait or call.form.is_local or call.form.needs_approval for call in attempt.open)
+    """Whether an idle function awaits only times, people and child runs. Its steps do not run, or wait, too."""
+    forms = (call.form for call in attempt.open)
+    return all(form.is_wait or form.is_local or form.needs_approval or form.is_child for form in forms)
 
 
 def suspend(attempt: Attempt) -> None:

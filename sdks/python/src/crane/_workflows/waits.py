@@ -1,7 +1,7 @@
 """Timers, approvals, questions and signals as calls. Only the time, the text or the name identifies one."""
 
 from collections.abc import Iterable, Mapping
-from datetime import datetime
+from datetime import date, datetime
 from typing import Any, cast
 
 from pydantic import BaseModel
@@ -42,6 +42,8 @@ class _WithDefault(Returns):
 
 def sleep(scope: Scope, time: Duration | datetime, name: str | None) -> Call:
     """A timer. An edit of its time does not make a running one start over."""
+    if type(cast(object, time)) is date:
+        raise TypeError(f"cannot sleep until {time}, which has no time of day; use a datetime with a time zone")
     if not isinstance(time, datetime):
         wait = {"for": f"{round(seconds(time) * 1000)}ms"}
     elif time.utcoffset() is None:
