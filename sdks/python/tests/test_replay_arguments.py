@@ -109,20 +109,19 @@ def test_each_call_of_a_loop_gets_its_own_values_also_in_a_retry(way: Way):
     way.check(program, ["a", "b", "c"])
 
 
-@pytest.mark.parametrize("warns", ["", "unrecorded_change"])
-def test_steps_behind_a_cap_get_what_was_recorded(way: Way, warns: str):
+def test_steps_behind_a_cap_see_the_changes_of_those_before_them(way: Way):
     @crane.step
     async def capped(state: dict[str, Any], text: str) -> int:
         state["texts"].append(text)
-        state |= {"last": text} if warns else {}
+        state["count"] = state.get("count", 0) + 1
         return len(state["texts"])
 
     async def program(_: object):
         state: dict[str, Any] = {"texts": []}
-        return [await asyncio.gather(*(capped(state, text) for text in "abc")), sorted(state["texts"])]
+        return [sorted(await asyncio.gather(*(capped(state, text) for text in "abc"))), state["count"]]
 
     assert way.server.client().put_cap("capped", on=capped, parallel=1).on == ["capped"]
-    way.check(program, [[1, 1, 1], ["a", "b", "c"]], warns=warns)
+    way.check(program, [[1, 2, 3], 3])
 
 
 def test_parent_that_waits_for_its_child_frees_its_place():

@@ -104,20 +104,20 @@ for (const replay of [false, true]) {
       assert.deepEqual(seen, [['a', 'b', 'c']])
     })
 
-    it('behind a cap, with a warning if its change replaces another', async () => {
+    it('behind a cap, with the changes of the steps before it', async () => {
       const capped = step('capped', (state: { texts: string[]; last?: string }, text: string) =>
         state.texts.push((state.last = text)),
       )
       await client.putCap('capped', { on: 'capped', parallel: 1 })
       const [result, warning] = await watch(async () => {
         const state = { texts: [] }
-        return [await Promise.all(['a', 'b', 'c'].map((text) => capped(state, text))), state.texts.sort()]
+        return [(await Promise.all(['a', 'b', 'c'].map((text) => capped(state, text)))).sort(), state.texts.sort()]
       })
       assert.deepEqual(result, [
-        [1, 1, 1],
+        [1, 2, 3],
         ['a', 'b', 'c'],
       ])
-      assert.match(String(warning), /changes args\[0\].last, and so replaces/)
+      assert.equal(warning, undefined)
     })
   })
 

@@ -90,8 +90,6 @@ export class Call {
   isNew = true
   /** Whether the node may be working on it. */
   isSent = false
-  /** Whether the node has not started it at once, or starts it again. */
-  isLate = false
   isCancelled = false
   /** Whether the guard has refused it since the last recorded call was claimed. */
   isRefused = false

@@ -334,10 +334,6 @@ export class Execution implements Sender {
     for (const item of record) {
       if (pass.update(item, results) && this.host.replays) this.#wantsReplay = true
     }
-    for (const { id } of start) {
-      const call = calls.get(id)
-      call?.request.body?.watch?.given.check(call)
-    }
     for (const one of start) {
       const call = calls.get(one.id)
       if (call) pass.start(call, one)

@@ -346,7 +346,6 @@ export class Pass {
   ready(id: string): void {
     const call = this.#awaited.get(id)
     if (!call || call.end || this.bodies.has(id)) return
-    call.isLate = true
     this.unsent.add(call)
   }
 
@@ -380,7 +379,6 @@ export class Pass {
   #match(call: Call, item: Item | undefined): void {
     this.#awaited.set(call.id, call)
     call.isNew = !item
-    call.isLate = !!item
     call.step = item?.step
     call.changes = item?.changes
     call.isSent = !!item && (!item.again || !!call.request.body)

@@ -231,7 +231,6 @@ class Attempt:
     def resend(self, call: Call) -> None:
         """Sends a call again that the node does not work on, if it is still awaited."""
         if not call.is_settled and call not in self.bodies and call not in self.outbox.calls:
-            call.is_late = True
             self._send_later(call)
             if call.is_ordered:
                 self.host.watch(self)
@@ -240,8 +239,6 @@ class Attempt:
         """Has the body of a step run, whose start the node has recorded."""
         scope = self.bodies[call] = Scope(self, call, start)
         call.step = scope.step
-        if call.watch:
-            call.watch.given.check(call)
         call.scope.running += 1
         self.outbox.end = None
         self.outbox.calls.pop(call, None)
@@ -329,7 +326,7 @@ class Attempt:
         if "seq" in item:
             self._ended(call, item)
         else:
-            call.is_sent = call.is_late = True
+            call.is_sent = True
             if id in self.outbox.cancels:
                 del self.outbox.cancels[id]
             if call.scope.is_closed:

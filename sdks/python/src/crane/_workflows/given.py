@@ -2,7 +2,7 @@
 
 If other code has changed them by then, the step gets copies of what was recorded, and its changes of those are handed
 back at its end. Two kinds of change are left in place, unless the step needs an approval: those of its own failed
-attempts, and those of the steps that run beside it from the start, which share the objects as in plain code.
+attempts, and those of other steps, which share the objects as in plain code.
 """
 
 import functools
@@ -34,13 +34,6 @@ class Given:
         """What the running attempt has got in their place."""
         self._approved = self._written(own) if call.form.needs_approval else None
         self._changes = call.scope.attempt.changes
-        self._is_changed = False
-
-    def check(self, call: Call) -> None:
-        """Looks for changes of a step that starts late, before any of the steps runs that start together."""
-        attempt = call.scope.attempt
-        if call.is_late and call.id not in attempt.record.overlapped:
-            self._is_changed, self._changes = self._has_changed(), attempt.changes
 
     def restore(self, call: Call, is_shared: bool) -> None:
         """Gives the call the body for its next attempt: one with the recorded arguments, or one that fails.
@@ -50,7 +43,7 @@ class Given:
         body = call.body = self._body
         may_stay = not self._approved and (is_shared or call.scope.attempt.changes != self._changes)
         try:
-            if self._is_changed or self._held.originals or (not may_stay and self._has_changed()):
+            if self._held.originals or (not may_stay and self._has_changed()):
                 copies = Copies(self._held)
                 named = {name: copies.of(value) for name, value in body.keywords.items()}
                 self.copies, call.body = copies, functools.partial(body.func, *map(copies.of, body.args), **named)

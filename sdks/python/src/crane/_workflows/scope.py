@@ -140,8 +140,6 @@ class Call:
     """Whether it has been compared with equal calls."""
     is_cancelled = False
     is_sent = False
-    is_late = False
-    """Whether the node has not started it at once, or starts it again."""
     long_integer: str | None = None
     """What to say if the node refuses its input, in which it has made a string of an integer."""
     is_ahead = False

@@ -2,7 +2,7 @@
 //
 // If other code has changed them by then, the step gets copies of what was recorded, and its changes of those are handed
 // back at its end. Two kinds of change are left in place, unless the step needs an approval: those of its own failed
-// attempts, and those of the steps that run beside it from the start, which share the objects as in plain code.
+// attempts, and those of other steps, which share the objects as in plain code.
 
 import { Permanent } from '../../errors.js'
 import { type Call, nameOf } from '../call.js'
@@ -19,7 +19,6 @@ export class Given {
   copies: Copies | undefined
   #held: Held
   #args: unknown[]
-  #isChanged = false
   #refusal: string | undefined
   readonly #approved: string | undefined
 
@@ -28,7 +27,7 @@ export class Given {
     args: unknown[],
     roots: Map<string, unknown>,
     isIgnored: (path: Path) => boolean,
-    private changes: number,
+    private readonly changes: number,
     readonly shown?: Shown,
   ) {
     this.#args = args
@@ -42,19 +41,12 @@ export class Given {
     return this.copies ? this.#args.map(this.copies.of) : this.#args
   }
 
-  /** Looks for changes of a step that starts late, before any of the steps runs that start together. */
-  check({ id, isLate, scope: { pass } }: Call): void {
-    if (!isLate || pass.record.overlapped?.has(id)) return
-    this.#isChanged = this.#hasChanged()
-    this.changes = pass.changes
-  }
-
   /** Prepares `args` for the next attempt. `isShared` tells whether a running step has some of the objects. */
   restore(call: Call, isShared: () => boolean): void {
     const mayStay = () => !this.shown && (call.scope.pass.changes !== this.changes || isShared())
     let lost: string | undefined
     try {
-      const needsCopies = this.#isChanged || this.#held.originals.size || (this.#hasChanged() && !mayStay())
+      const needsCopies = this.#held.originals.size || (this.#hasChanged() && !mayStay())
       this.copies = needsCopies ? new Copies(this.#held) : undefined
       lost = this.copies && this.#held.lost
       const { args } = this
