@@ -385,7 +385,11 @@ fn check_replays(source: &mut World) {
         .records
         .iter()
         .any(|record| record.event == Event::StepUndoing);
-    if !rules.has_nonces && !has_undone {
+    // A replay has none of the crashes that have ended a function, so it gets to calls that its source has not made.
+    let is_poisoned = |event: &Event| matches!(event, Event::StepFailed { error, .. } if error.kind == ErrorKind::Poisoned);
+    let has_poisoned = before.records.iter().any(|it| is_poisoned(&it.event));
+    let is_beyond = has_poisoned && after.error().contains("the source has no result");
+    if !rules.has_nonces && !has_undone && !is_beyond {
         let result = |bench: &Bench| {
             bench
                 .run
