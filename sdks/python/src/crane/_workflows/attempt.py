@@ -71,6 +71,8 @@ class Attempt:
         """The clock of `Turns` when a callback of the function was last scheduled."""
         self.ends = 0
         """How many calls of the function itself have ended."""
+        self.changes = 0
+        """How often steps have changed their arguments."""
         self.is_live = False
         """Whether it has gone beyond its record."""
         self.has_withheld = False
@@ -258,6 +260,8 @@ class Attempt:
         if scope.is_closed or not call:
             return False
         scope.outcome = outcome
+        if call.watch and not isinstance(outcome, bytes):
+            call.watch.given.note_failure()
         call.written, call.changed = outcome if isinstance(outcome, bytes) else None, scope.changes
         if is_with_caller and self._may_run_ahead(call):
             call.is_ahead, call.output = True, call.written
