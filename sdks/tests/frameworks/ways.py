@@ -141,7 +141,7 @@ class Way:
         for wait in self._client.waits():
             if wait.run_id == run["run_id"] and wait.kind == "diverged":
                 return run
-            if wait.run_id == run["run_id"] and not (self.replays and any(host.functions for host in hosts)):
+            if wait.run_id == run["run_id"] and not (self.replays and any(host.executions for host in hosts)):
                 self._client.approve(wait, wait.step)
         return run if run["status"] in ENDS else None
 

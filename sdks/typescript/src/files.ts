@@ -144,8 +144,8 @@ function store(source: Source, content: () => string, options: UploadOptions): P
 }
 
 function wayOfTask(): Way | undefined {
-  const pass = currentScope()?.pass
-  return pass ? { nodes: pass.surroundings.nodes, task: pass.task.task } : currentTool()
+  const attempt = currentScope()?.attempt
+  return attempt ? { nodes: attempt.surroundings.nodes, task: attempt.task.task } : currentTool()
 }
 
 /** Where the newest worker that serves is, or else the newest one that could. */

@@ -4,7 +4,7 @@
 //   instrument/relay    carries one request to the node and its answer back, across failures of the node
 //   instrument/escapes  warns of the requests outside of steps that go elsewhere, also without `instrument`
 //   instrument/mcp      each `callTool` of the MCP client as a step
-//   workflow/traffic    the state that the requests of one pass share
+//   workflow/traffic    the state that the requests of one attempt share
 
 import { CraneError } from './errors.js'
 import { patchFetch } from './instrument/fetch.js'
@@ -68,9 +68,9 @@ function address(caller: string): string {
       `${caller} is called outside of a workflow; call it in the function of worker.workflow, or in one of its steps`,
     )
   }
-  const traffic = Traffic.of(scope.pass)
+  const traffic = Traffic.of(scope.attempt)
   traffic.isExposed = true
-  const { url } = scope.pass.surroundings.nodes.current
+  const { url } = scope.attempt.surroundings.nodes.current
   givenOut.add(url)
   return `${url}/api/v1${traffic.address(scope)}`
 }

@@ -176,7 +176,7 @@ export class Link implements Starter {
   start(definition: Definition, input: unknown, options: RunOptions): Promise<Handle<unknown>> {
     const scope = recording()
     if (!scope) return this.#start(definition, input, options)
-    const { tenant, workflow: { tenant_label: label } = {} } = scope.pass.task
+    const { tenant, workflow: { tenant_label: label } = {} } = scope.attempt.task
     const labels = label && tenant ? { [label]: tenant, ...options.labels } : options.labels
     const start = async ({ key }: Errand) =>
       (await this.#start(definition, input, { ...options, key: options.key ?? key, labels })).runId
@@ -223,7 +223,7 @@ export class Link implements Starter {
     const scope = currentScope()
     if (!scope) return (this.#workOnly ??= (this.#own?.done ?? this.serveUntilSignal()).then(() => process.exit()))
     const problem = `a replay cannot start a run of "${name}"; start it in a step, which the record answers`
-    scope.pass.bodies.fail(scope, new Permanent(problem))
+    scope.attempt.bodies.fail(scope, new Permanent(problem))
     return new Promise(() => {})
   }
 
@@ -321,7 +321,7 @@ export class Link implements Starter {
         },
         workflows: {
           ...{ slots: workflowSlots, errors, logger, replays, log, shown: this.#shown },
-          code: (pass) => workflows.get(pass.task.tool)!.code(pass),
+          code: (attempt) => workflows.get(attempt.task.tool)!.code(attempt),
           onHeld: (task) => this.#onHeld(task),
           onThrow: (task, error) => this.#onThrow(task, error),
         },

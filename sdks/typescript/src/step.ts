@@ -113,8 +113,8 @@ function define(name: string, fn: AnyFunction, settings: Settings, origin?: Orig
   const fixed = members('step', name, undefined, options)
   let usesThis: boolean | undefined
 
-  function request({ pass }: Scope, self: unknown, args: unknown[]): Request {
-    const sorted = sortArguments(fn, args, ignore, pass.record.isOnOldGround)
+  function request({ attempt }: Scope, self: unknown, args: unknown[]): Request {
+    const sorted = sortArguments(fn, args, ignore, attempt.record.isOnOldGround)
     const input = inputOf(sorted, ignore, isStable)
     // To the person who approves a call, the id from a framework's context would look like an argument.
     const json = encodeArguments(needsApproval ? inputOf(sorted, ignore, () => false) : input, place)
@@ -176,7 +176,7 @@ function define(name: string, fn: AnyFunction, settings: Settings, origin?: Orig
 }
 
 function isStable(callId: string): boolean {
-  return currentScope()?.pass.traffic?.isStable(callId) ?? true
+  return currentScope()?.attempt.traffic?.isStable(callId) ?? true
 }
 
 function encodeArguments(input: object, place: string): string {

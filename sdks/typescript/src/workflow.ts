@@ -11,7 +11,7 @@ import { adoptCaller } from './workflow/frames.js'
 import { preloadClasses } from './workflow/langchain.js'
 import { recording } from './workflow/others.js'
 import { rebuild } from './workflow/outputs.js'
-import type { Pass } from './workflow/pass.js'
+import type { Attempt } from './workflow/attempt.js'
 import { type Budget, budgetOf, CALL_OPTIONS, type CallOptions, checkOptions } from './workflow/requests.js'
 import { make, register, remote, type Target } from './workflow/requests.js'
 import { keepOutput } from './workflow/results.js'
@@ -111,7 +111,7 @@ export interface Definition {
   hasInput: boolean
   output: z.ZodType | undefined
   declaration: Record<string, unknown>
-  code(pass: Pass): Code
+  code(attempt: Attempt): Code
 }
 
 /** Starts the runs of a worker's workflows. */
@@ -155,14 +155,14 @@ export function defineWorkflow(name: string, settings: Settings): Definition {
     rebuild(input, json ?? {}, 'invalid input: ').catch((error: Error) => Promise.reject(new Permanent(error.message)))
   const write = (value: unknown) => keepOutput(value, { what: `workflow "${name}"`, schema: output, isLast: true })
   adoptCaller()
-  const begin = async (pass: Pass) => {
-    pass.matchesExactly = match === 'exact'
-    pass.isStrict = !!strict
-    pass.quiet = quiet
+  const begin = async (attempt: Attempt) => {
+    attempt.matchesExactly = match === 'exact'
+    attempt.isStrict = !!strict
+    attempt.quiet = quiet
     if (preparation.run) await (preparation.done ??= outside(preparation.run))
     const loading = preloadClasses()
     if (loading) await loading
-    return run(await parse(pass.input), Flow.of(pass))
+    return run(await parse(attempt.input), Flow.of(attempt))
   }
   return {
     name,
@@ -188,7 +188,7 @@ export function defineWorkflow(name: string, settings: Settings): Definition {
         timeout: duration(settings.timeout),
       },
     },
-    code: (pass) => ({ run: () => begin(pass), write }),
+    code: (attempt) => ({ run: () => begin(attempt), write }),
   }
 }
 

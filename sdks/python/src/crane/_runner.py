@@ -96,7 +96,7 @@ class Runner:
             def unfinished() -> list[asyncio.Future[None]]:
                 return [*self._running.values(), *(one for one in functions if not one.done())]
 
-            if not (is_quiet or self._failure.done()) and (self._running or (self._host and self._host.functions)):
+            if not (is_quiet or self._failure.done()) and (self._running or (self._host and self._host.executions)):
                 log.info("waiting up to %gs for running tasks; press Ctrl-C again to stop now", grace)
             while unfinished() and self._loop.time() < deadline and not (hurry.done() or self._failure.done()):
                 await _first([*unfinished(), hurry, self._failure], deadline - self._loop.time())

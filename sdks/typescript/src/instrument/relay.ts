@@ -15,7 +15,7 @@ import { ApiError, CraneError, Unreachable } from '../errors.js'
 import { backoff, type Request } from '../http.js'
 import type { Nodes } from '../worker/nodes.js'
 import { type Arrival, Arrivals } from '../workflow/arrivals.js'
-import { forgotten, lateError, type Pass } from '../workflow/pass.js'
+import { forgotten, lateError, type Attempt } from '../workflow/attempt.js'
 import { outside, type Scope } from '../workflow/scope.js'
 import { type Exit, Traffic } from '../workflow/traffic.js'
 import { reportRequest } from './escapes.js'
@@ -36,8 +36,8 @@ const ID_CHARACTERS = 240
 const NOTHING = Buffer.alloc(0)
 
 const providers = new WeakMap<Nodes, { until: number; list: Provider[] }>()
-// The requests of a pass share one look at the list, and so keep their order.
-const looks = new WeakMap<Pass, Promise<string>>()
+// The requests of an attempt share one look at the list, and so keep their order.
+const looks = new WeakMap<Attempt, Promise<string>>()
 
 /** Ends the work on a request whose function is abandoned, or has to leave. */
 class Stuck extends Error {
@@ -74,7 +74,7 @@ export class Relay {
     /** The callers of the client. */
     readonly frames: NodeJS.CallSite[],
   ) {
-    this.#nodes = scope.pass.surroundings.nodes
+    this.#nodes = scope.attempt.surroundings.nodes
   }
 
   /**
@@ -83,13 +83,13 @@ export class Relay {
    */
   async send(url: URL, headers: Iterable<[string, string]>, body: Buffer): Promise<boolean> {
     const { scope } = this
-    if (!scope.isOver && !scope.pass.isClosed) this.#number = (this.#arrivals = Arrivals.of(scope)).beginRequest()
+    if (!scope.isOver && !scope.attempt.isClosed) this.#number = (this.#arrivals = Arrivals.of(scope)).beginRequest()
     try {
       const listed = await this.#providers()
       const route = ownRoute(url, listed) ?? configuredRoute(url, listed)
       if (!route) {
         this.#leaveOrder()
-        if (looksLikeModelCall(url, body)) scope.pass.reportUnrecorded(url.host + url.pathname)
+        if (looksLikeModelCall(url, body)) scope.attempt.reportUnrecorded(url.host + url.pathname)
         else reportRequest(scope, url.href, this.frames)
         return false
       }
@@ -111,7 +111,7 @@ export class Relay {
     let data = this.#pending
     this.#pending = NOTHING
     try {
-      if (!data.length && this.#pieces) data = await Traffic.of(this.scope.pass).during(this.#receive())
+      if (!data.length && this.#pieces) data = await Traffic.of(this.scope.attempt).during(this.#receive())
       if (this.#arrivals) data = await this.#untilLastEvent(data)
     } catch (error) {
       this.#stop(error)
@@ -135,7 +135,7 @@ export class Relay {
     if (at) return at < 0 ? data : data.subarray(0, at)
     // A client may read on to the end, which must not depend on the network any more.
     const pieces = [data]
-    while (this.#pieces) pieces.push(await Traffic.of(this.scope.pass).during(this.#receive()))
+    while (this.#pieces) pieces.push(await Traffic.of(this.scope.attempt).during(this.#receive()))
     await this.#takeTurn()
     return Buffer.concat(pieces)
   }
@@ -150,7 +150,7 @@ export class Relay {
         if (signal.aborted || arrivals.arrive(arrival)) deliver()
         else signal.addEventListener('abort', () => deliver())
       })
-      Traffic.of(this.scope.pass).activeAt = performance.now()
+      Traffic.of(this.scope.attempt).activeAt = performance.now()
     }
     this.#leaveOrder()
     this.#checkScope()
@@ -158,7 +158,7 @@ export class Relay {
 
   /** The node has the request, or will not get it. */
   #begin(): void {
-    const asking = this.scope.pass.traffic?.asking
+    const asking = this.scope.attempt.traffic?.asking
     if (asking?.get(this.#twin) === this.#request?.headers?.['x-crane-request']) asking?.delete(this.#twin)
     this.#arrivals?.answerBegins(this.#number)
   }
@@ -170,22 +170,22 @@ export class Relay {
   }
 
   async #providers(): Promise<Provider[]> {
-    const { pass } = this.scope
+    const { attempt } = this.scope
     const known = providers.get(this.#nodes)
     if (known && performance.now() < known.until) return known.list
     try {
       const request = { method: 'GET', path: '/proxy', timeoutMs: SILENCE_MS }
-      const look = () => this.#nodes.request(request, () => pass.isClosed)
-      if (!looks.has(pass)) looks.set(pass, outside(look))
-      const body = await looks.get(pass)!
-      looks.delete(pass)
+      const look = () => this.#nodes.request(request, () => attempt.isClosed)
+      if (!looks.has(attempt)) looks.set(attempt, outside(look))
+      const body = await looks.get(attempt)!
+      looks.delete(attempt)
       const list = (JSON.parse(body) as { providers: Provider[] }).providers
       providers.set(this.#nodes, { until: performance.now() + PROVIDERS_MS, list })
       return list
     } catch (error) {
       const isOld = error instanceof ApiError && error.status === 404
       const reason = isOld ? 'it has none; upgrade it, or do without instrument()' : (error as Error).message
-      pass.bodies.fail(pass.root, new CraneError(`cannot use the model proxy of the node: ${reason}`))
+      attempt.bodies.fail(attempt.root, new CraneError(`cannot use the model proxy of the node: ${reason}`))
       throw new Stuck()
     }
   }
@@ -195,17 +195,17 @@ export class Relay {
     if (waits.length) await nextTurn()
     const ignored = waits.find((call) => call.isForgotten)
     if (!ignored) return this.#checkScope()
-    this.scope.pass.bodies.fail(this.scope, forgotten(ignored))
+    this.scope.attempt.bodies.fail(this.scope, forgotten(ignored))
     throw new Stuck()
   }
 
   #open(route: Route, given: Iterable<[string, string]>, body: Buffer): Traffic {
-    const { pass, id } = this.scope
-    const traffic = Traffic.of(pass)
+    const { attempt, id } = this.scope
+    const traffic = Traffic.of(attempt)
     // A worker that stops begins nothing new, but lets its steps end.
-    if (pass.surroundings.isDraining && !id) {
+    if (attempt.surroundings.isDraining && !id) {
       traffic.hasWithheld = true
-      pass.wake()
+      attempt.wake()
       throw new Stuck()
     }
     const headers = sentHeaders(route, new Map(given))
@@ -293,7 +293,7 @@ export class Relay {
   }
 
   #noteIds(data: Buffer): void {
-    const traffic = Traffic.of(this.scope.pass)
+    const traffic = Traffic.of(this.scope.attempt)
     const text = this.#tail + data.toString('latin1')
     this.#tail = text.slice(-ID_CHARACTERS)
     for (const [, id = ''] of text.matchAll(IDS)) {
@@ -304,7 +304,7 @@ export class Relay {
 
   #checkScope(): void {
     const { scope } = this
-    if (scope.pass.isClosed || (scope.isOver && !scope.start)) throw new Stuck()
+    if (scope.attempt.isClosed || (scope.isOver && !scope.start)) throw new Stuck()
     this.#aborted.signal.throwIfAborted()
     if (scope.isOver) throw lateError(scope, 'a model')
   }
@@ -314,7 +314,7 @@ export class Relay {
     this.#disconnect()
     if (!(error instanceof Stuck)) throw error
     this.#isStuck = true
-    if (error.exit) Traffic.of(this.scope.pass).park(this.scope, error.exit)
+    if (error.exit) Traffic.of(this.scope.attempt).park(this.scope, error.exit)
   }
 
   #disconnect(): void {

@@ -5,10 +5,10 @@ import { ApiError } from '../errors.js'
 import { endpoints } from '../http.js'
 import { isReplayWorker, strayTask } from '../replay-worker.js'
 import { Channel } from '../workflow/channel.js'
-import { Executions, type Workflows } from '../workflow/executions.js'
+import { Host, type Workflows } from '../workflow/host.js'
 import { Nodes } from './nodes.js'
 import type { Command, Notice, Setup, Task } from './protocol.js'
-import { type Host, Runner } from './runner.js'
+import { Runner, type Tools } from './runner.js'
 import { Texts } from './texts.js'
 import { Wakeup } from './wakeup.js'
 
@@ -16,7 +16,7 @@ const CLEANUP_MS = 1_000
 const QUIET_MS = 250
 
 /** The functions that an instance calls. */
-export type Hooks = Pick<Host, 'call' | 'isIdempotent' | 'errors' | 'logger' | 'log'> & {
+export type Hooks = Pick<Tools, 'call' | 'isIdempotent' | 'errors' | 'logger' | 'log'> & {
   workflows: Workflows
   onReady?: () => void
 }
@@ -25,7 +25,7 @@ export type Hooks = Pick<Host, 'call' | 'isIdempotent' | 'errors' | 'logger' | '
 export class Instance {
   readonly #thread: Thread
   readonly #runner: Runner
-  readonly #executions: Executions | undefined
+  readonly #host: Host | undefined
   readonly #texts: Texts
   readonly #changed = new Wakeup()
   #stops = 0
@@ -47,7 +47,7 @@ export class Instance {
     const texts = (this.#texts = new Texts(nodes, setup.session, hooks.log))
     this.#runner = new Runner({ ...hooks, slots: setup.slots, texts, send, onIdle })
     if (!setup.workflowSlots) return
-    this.#executions = new Executions(hooks.workflows, new Channel(nodes, setup.session), texts, send, onIdle)
+    this.#host = new Host(hooks.workflows, new Channel(nodes, setup.session), texts, send, onIdle)
   }
 
   /** Runs tasks until `stop`. Running ones then get `graceMs`, or the time until a second `stop`. */
@@ -55,7 +55,7 @@ export class Instance {
     await this.#until(() => this.#stops > 0)
     const deadline = performance.now() + graceMs
     this.#send({ type: 'drain' })
-    this.#executions?.drain()
+    this.#host?.drain()
     // A workflow that only waits leaves within one request.
     if (this.#runner.isIdle) await this.#until(() => this.isIdle || this.#stops > 1, Math.min(graceMs, QUIET_MS))
     if (!this.isIdle && !this.#hasEnded) {
@@ -64,7 +64,7 @@ export class Instance {
     await this.#until(() => this.isIdle || this.#stops > 1, deadline - performance.now())
     this.#texts.close()
     this.#runner.close()
-    this.#executions?.close()
+    this.#host?.close()
     await this.#until(() => this.isIdle, CLEANUP_MS)
     this.#send({ type: 'close', timeoutMs: Math.max(this.#stops > 1 ? 0 : deadline - performance.now(), CLEANUP_MS) })
     await this.#changed.until(() => this.#hasEnded)
@@ -74,7 +74,7 @@ export class Instance {
 
   /** Whether all functions have returned. */
   get isIdle(): boolean {
-    return this.#runner.isIdle && (this.#executions?.isIdle ?? true)
+    return this.#runner.isIdle && (this.#host?.isIdle ?? true)
   }
 
   /** Begins to stop, or hurries. */
@@ -98,11 +98,11 @@ export class Instance {
       case 'tasks':
         return this.#start(notice.tasks, notice.receivedAt)
       case 'news':
-        return this.#executions?.news(notice.tasks)
+        return this.#host?.news(notice.tasks)
       case 'nodes':
         return this.#texts.nodes.succeeded(notice.urls)
       case 'stop':
-        this.#executions?.stop(notice.task, notice.reason)
+        this.#host?.stop(notice.task, notice.reason)
         return this.#runner.stop(notice.task, notice.reason)
       case 'log':
         return this.hooks.log(notice.message)
@@ -121,7 +121,7 @@ export class Instance {
     }
     const tasks = all.filter(({ workflow }) => !workflow)
     if (tasks.length) this.#runner.start(tasks, receivedAt)
-    this.#executions?.start(all.filter(({ workflow }) => workflow))
+    this.#host?.start(all.filter(({ workflow }) => workflow))
   }
 
   #end(error?: Error): void {

@@ -29,7 +29,7 @@ interface Job {
 }
 
 /** What a runner needs from its worker. */
-export interface Host {
+export interface Tools {
   slots: number
   call(task: Task, context: ToolContext, nodes: Nodes): Promise<unknown>
   isIdempotent(tool: string): boolean
@@ -48,7 +48,7 @@ export class Runner {
   readonly #queue: Job[] = []
   #isClosing = false
 
-  constructor(readonly host: Host) {}
+  constructor(readonly tools: Tools) {}
 
   /** Whether all functions have returned. */
   get isIdle(): boolean {
@@ -59,11 +59,11 @@ export class Runner {
   start(tasks: Task[], receivedAt: number): void {
     if (this.#isClosing) return
     const delay = Date.now() - receivedAt
-    if (delay > 1_000) this.host.log(`tasks start ${delay} ms late; check whether a tool blocks the event loop`)
+    if (delay > 1_000) this.tools.log(`tasks start ${delay} ms late; check whether a tool blocks the event loop`)
     for (const task of tasks) {
       const job = { task, deadline: receivedAt + task.timeout_ms, controller: new AbortController() }
       this.#jobs.set(task.task, job)
-      if (this.#jobs.size > this.host.slots) this.#queue.push(job)
+      if (this.#jobs.size > this.tools.slots) this.#queue.push(job)
       else void this.#run(job)
     }
   }
@@ -87,10 +87,10 @@ export class Runner {
     // Streamed text has to reach the node before the result that ends its attempt.
     if (job.text?.sent && !job.isCancelled) await job.text.sent
     this.#jobs.delete(job.task.task)
-    this.host.send({ type: 'finish', task: job.task.task, ...outcome })
+    this.tools.send({ type: 'finish', task: job.task.task, ...outcome })
     const next = this.#queue.shift()
     if (next) void this.#run(next)
-    if (this.isIdle) this.host.onIdle()
+    if (this.isIdle) this.tools.onIdle()
   }
 
   async #execute(job: Job): Promise<Outcome> {
@@ -98,7 +98,7 @@ export class Runner {
     if (job.isCancelled || left <= 0) return {}
     const timer = left > LONGEST_TIMER_MS ? undefined : setTimeout(cancel, left, job, 'timeout').unref()
     try {
-      const value = await this.host.call(job.task, this.#context(job), this.host.texts.nodes)
+      const value = await this.tools.call(job.task, this.#context(job), this.tools.texts.nodes)
       const ifLate = this.#ifLate(job.task, 'succeeded')
       // A cancelled tool may return half of its work. That is only safe to send when it can no longer count.
       return job.isCancelled && !job.isStoppedByServer
@@ -115,17 +115,17 @@ export class Runner {
   }
 
   #ifLate({ tool, step, run_id }: Task, ending: string): string {
-    const level = this.host.isIdempotent(tool) ? '' : 'warning: '
+    const level = this.tools.isIdempotent(tool) ? '' : 'warning: '
     return `${level}the call of ${tool} in step ${step} of run ${run_id} has ${ending}, but its result no longer counts`
   }
 
   #drop({ controller }: Job, message: string): Outcome {
-    this.host.log(`${message}: ${explain((controller.signal.reason as Error).message)}`)
+    this.tools.log(`${message}: ${explain((controller.signal.reason as Error).message)}`)
     return {}
   }
 
   #context(job: Job): ToolContext {
-    const [{ task, deadline, controller }, { logger, texts }] = [job, this.host]
+    const [{ task, deadline, controller }, { logger, texts }] = [job, this.tools]
     return {
       runId: task.run_id,
       step: task.step,
@@ -153,22 +153,22 @@ export class Runner {
     try {
       item = `{"task":${JSON.stringify(task)},"data":${encode(data, 'data') ?? 'null'}}`
     } catch (error) {
-      return this.host.log(`progress is not sent: ${describe(error)}`)
+      return this.tools.log(`progress is not sent: ${describe(error)}`)
     }
     const bytes = Buffer.byteLength(item)
-    if (bytes > PROGRESS_BYTES) this.host.log(`progress of ${bytes} bytes is not sent; the limit is 64 KiB`)
-    else this.host.send({ type: 'progress', task, item })
+    if (bytes > PROGRESS_BYTES) this.tools.log(`progress of ${bytes} bytes is not sent; the limit is 64 KiB`)
+    else this.tools.send({ type: 'progress', task, item })
   }
 
   #failure(job: Job, error: unknown): string {
     const { task, tool, step, run_id, called_by } = job.task
     if (error instanceof InvalidOutput) return invalidOutput(task, error.reason)
-    if (!isVerdict(error)) this.host.log(`step ${step} of run ${run_id} failed: ${inspect(error)}`)
+    if (!isVerdict(error)) this.tools.log(`step ${step} of run ${run_id} failed: ${inspect(error)}`)
     const failure = {
-      ...shortened(verdict(error, this.host.isIdempotent(tool))),
+      ...shortened(verdict(error, this.tools.isIdempotent(tool))),
       ...trace(job.task, error, job.logged),
     }
-    return JSON.stringify({ task, error: called_by ? { ...failure, ...details(error, this.host.errors) } : failure })
+    return JSON.stringify({ task, error: called_by ? { ...failure, ...details(error, this.tools.errors) } : failure })
   }
 }
 

@@ -68,12 +68,12 @@ export class Arrivals {
   #patience = PATIENCE_MS
 
   private constructor(readonly scope: Scope) {
-    const { record } = scope.pass
+    const { record } = scope.attempt
     for (let stored; (stored = record.get(valueId(scope, this.#values + 1))); this.#values++) {
       for (const row of stored.value as Row[]) this.#load(row)
     }
     this.#noted.reverse()
-    scope.pass.arrivals.add(this)
+    scope.attempt.arrivals.add(this)
   }
 
   /** Those of an open scope, which are made at the first need. */
@@ -83,7 +83,7 @@ export class Arrivals {
 
   /** Reads the notes of a scope that begins, if it has any. */
   static load(scope: Scope): void {
-    const { record } = scope.pass
+    const { record } = scope.attempt
     if (record.hasNotes && record.get(valueId(scope, 1))) Arrivals.of(scope)
   }
 
@@ -127,7 +127,7 @@ export class Arrivals {
 
   endRequest(request: number): void {
     this.#asking.delete(request)
-    if (this.#requests.delete(request)) this.scope.pass.wake()
+    if (this.#requests.delete(request)) this.scope.attempt.wake()
   }
 
   /** Gives a timer its number. */
@@ -136,7 +136,7 @@ export class Arrivals {
     this.#counts.set(timer.name, timer.number)
     this.#present.set(keyOf(timer), timer)
     if (this.#present.size > this.#mostPresent) this.#mostPresent = 16 + 2 * [...this.timers()].length
-    if (this.isReplaying) this.scope.pass.wake()
+    if (this.isReplaying) this.scope.attempt.wake()
   }
 
   /** The time of an arrival has come. Returns whether it may be delivered at once; if not, it waits for its turn. */
@@ -144,7 +144,7 @@ export class Arrivals {
     if (!this.isReplaying && !this.#ripe.size && !this.#isContended(arrival)) return !!this.#letThrough(arrival)
     this.#present.set(keyOf(arrival), arrival)
     this.#ripe.add(arrival)
-    this.scope.pass.wake()
+    this.scope.attempt.wake()
     return false
   }
 
@@ -163,7 +163,7 @@ export class Arrivals {
   take(): Arrival | undefined {
     const next = this.#noted.at(-1)
     const noted = next && this.#ready(next)
-    if (noted) return this.#pass(noted)
+    if (noted) return this.#letPass(noted)
     for (const one of this.#ripe) {
       if (one.isCancelled()) this.#remove(one)
       else if (!next) return this.#isContended(one) ? this.#note(one) : this.#letThrough(one)
@@ -176,7 +176,7 @@ export class Arrivals {
 
   /** How much longer the next note may hold the scope up, if it does. `holdsEnd` is whether an end waits. */
   patienceMs(holdsEnd: boolean): number | undefined {
-    const { record, traffic, unsent } = this.scope.pass
+    const { record, traffic, unsent } = this.scope.attempt
     const next = this.#noted.at(-1)
     const holdsCall = () => this.holdsCalls && [...unsent].some(({ scope }) => scope === this.scope)
     if (!next || !(holdsEnd || this.#ripe.size || holdsCall())) return (this.#heldSince = undefined)
@@ -191,11 +191,11 @@ export class Arrivals {
     const found = this.#find(next)
     this.#patience = LOST_MS
     this.#heldSince = undefined
-    if (found && (found.request || this.#hasMetRival(next))) return this.#pass(found)
+    if (found && (found.request || this.#hasMetRival(next))) return this.#letPass(found)
     // The timer belongs to new code, and the noted one may still come.
     if (found && this.#ripe.has(found)) return this.#letThrough(found)
     this.#noted.pop()
-    if (next.number && next.rival && this.scope.pass.hasRules) {
+    if (next.number && next.rival && this.scope.attempt.hasRules) {
       const id = `${this.scope.id ?? ''}/${next.name.slice(0, 40).replace(/[^ -~]/g, '?')}/${next.number}`
       const reason =
         `a timer that ${next.name} had set has fired in an earlier attempt, but this one sets no such timer, ` +
@@ -219,14 +219,14 @@ export class Arrivals {
     if (!isNeeded && (this.#written > EAGER_NOTES || !this.#unsent.some(decides))) return
     while (this.#unsent.length) {
       const rows = this.#unsent.splice(0, ROWS_PER_VALUE).map(rowOf)
-      this.scope.pass.remember(valueId(this.scope, ++this.#values), rows, this.scope.id)
+      this.scope.attempt.remember(valueId(this.scope, ++this.#values), rows, this.scope.id)
     }
-    this.scope.pass.record.hasNotes = true
+    this.scope.attempt.record.hasNotes = true
   }
 
   /** Lets all go that waits in a scope which has ended. Nothing depends on the notes that are left. */
   close(): void {
-    this.scope.pass.arrivals.delete(this)
+    this.scope.attempt.arrivals.delete(this)
     this.scope.arrivals = undefined
     if (!this.scope.isOver) for (const timer of this.timers()) timer.abandon?.()
     for (const one of this.#ripe) one.deliver()
@@ -235,7 +235,7 @@ export class Arrivals {
   #load(row: Row): void {
     if (typeof row === 'string') return void this.#added.add(row)
     const [after, name, number, count, oldest, begun, rival] = row
-    const seq = after ? this.scope.pass.record.get(after)?.seq : 0
+    const seq = after ? this.scope.attempt.record.get(after)?.seq : 0
     this.#written++
     // After a retry of the run, the end before it may be gone, and with it the place.
     if (seq === undefined) return
@@ -257,7 +257,7 @@ export class Arrivals {
   }
 
   #hasMetRival({ rival }: Note): boolean {
-    return typeof rival !== 'string' || !this.scope.pass.record.unreached.has(rival)
+    return typeof rival !== 'string' || !this.scope.attempt.record.unreached.has(rival)
   }
 
   #isDue(note: Note & { seq: number }): boolean {
@@ -273,7 +273,7 @@ export class Arrivals {
     return found && (found.request || (!this.#asking.size && this.#isContended(found))) ? found : undefined
   }
 
-  #pass(arrival: Arrival): Arrival {
+  #letPass(arrival: Arrival): Arrival {
     const next = this.#noted.at(-1)!
     next.number++
     if (!--next.count) this.#noted.pop()

@@ -1,4 +1,4 @@
-// Runs the user's code of one pass: the function itself, and the bodies of its steps.
+// Runs the user's code of one attempt: the function itself, and the bodies of its steps.
 
 import { inspect } from 'node:util'
 import { Transient } from '../errors.js'
@@ -12,7 +12,7 @@ import { Arrivals } from './arrivals.js'
 import { type Call, type Code, nameOf } from './call.js'
 import { details, isCutSignal, passedOn } from './failures.js'
 import { isSignal } from './langchain.js'
-import { forgotten, type Pass } from './pass.js'
+import { forgotten, type Attempt } from './attempt.js'
 import type { Start } from './protocol.js'
 import { checkLateFailure, warnOfDropped } from './remnants.js'
 import { Scope } from './scope.js'
@@ -22,7 +22,7 @@ import { warn } from './warnings.js'
 export type Outcome = { output: string } | { failure: Failure }
 
 /** An attempt of a step, until its result is in the outbox. */
-interface Attempt {
+interface Running {
   call: Call
   start: Start
   scope: Scope
@@ -33,21 +33,21 @@ interface Attempt {
   returned?: Promise<void>
 }
 
-/** The code that a pass runs. */
+/** The code that an attempt runs. */
 export class Bodies {
-  readonly #attempts = new Map<string, Attempt>()
-  #finished: Attempt[] = []
+  readonly #steps = new Map<string, Running>()
+  #finished: Running[] = []
 
-  constructor(readonly pass: Pass) {}
+  constructor(readonly attempt: Attempt) {}
 
   get size(): number {
-    return this.#attempts.size
+    return this.#steps.size
   }
 
   /** Whether a step must not be left now: it does work of its own, or is not idempotent. */
   get isWorking(): boolean {
-    for (const { scope, call } of this.#attempts.values()) {
-      if (call.request.body?.onlyWaits && this.pass.surroundings.isDraining) continue
+    for (const { scope, call } of this.#steps.values()) {
+      if (call.request.body?.onlyWaits && this.attempt.surroundings.isDraining) continue
       if (scope.isAtMostOnce || !(scope.open.size || scope.bodies)) return true
     }
     return false
@@ -55,7 +55,7 @@ export class Bodies {
 
   /** Whether a step that is not idempotent can still end, although the guard refuses some calls. */
   get isAtMostOnceWorking(): boolean {
-    for (const { scope } of this.#attempts.values()) {
+    for (const { scope } of this.#steps.values()) {
       if (scope.isAtMostOnce && !scope.bodies && ![...scope.open].some((call) => call.isRefused)) return true
     }
     return false
@@ -63,54 +63,54 @@ export class Bodies {
 
   /** Whether a step waits for something that would not end a suspension. */
   get hasWaiter(): boolean {
-    return [...this.#attempts.values()].some(({ call }) => call.request.body?.onlyWaits)
+    return [...this.#steps.values()].some(({ call }) => call.request.body?.onlyWaits)
   }
 
   /** Resolves when the steps that do work of their own have returned. */
   get returned(): Promise<unknown> {
-    return Promise.all([...this.#attempts.values()].map(({ scope, returned }) => scope.open.size || returned))
+    return Promise.all([...this.#steps.values()].map(({ scope, returned }) => scope.open.size || returned))
   }
 
   /** Whether a step that is not idempotent runs, besides those that cannot end. */
   hasAtMostOnce(stuck: Set<Scope>): boolean {
-    return [...this.#attempts.values()].some(({ scope }) => scope.isAtMostOnce && !scope.isOver && !stuck.has(scope))
+    return [...this.#steps.values()].some(({ scope }) => scope.isAtMostOnce && !scope.isOver && !stuck.has(scope))
   }
 
   has(id: string): boolean {
-    return this.#attempts.has(id)
+    return this.#steps.has(id)
   }
 
   runFunction(code: Code): void {
-    void this.#run(this.pass.root, code)
+    void this.#run(this.attempt.root, code)
   }
 
   runStep(call: Call, start: Start): void {
     const { body } = call.request
-    if (!body || this.#attempts.has(start.id)) return
-    const attempt: Attempt = { call, start, scope: new Scope(this.pass, call, start) }
-    this.#attempts.set(start.id, attempt)
+    if (!body || this.#steps.has(start.id)) return
+    const step: Running = { call, start, scope: new Scope(this.attempt, call, start) }
+    this.#steps.set(start.id, step)
     call.scope.bodies++
     call.step = start.step
     call.hasRun = true
     if (body.onlyWaits && !call.scope.open.has(call)) return this.stop(call)
-    Arrivals.load(attempt.scope)
+    Arrivals.load(step.scope)
     body.watch?.begin(call)
     const { timeoutMs } = body
     if (timeoutMs !== undefined && timeoutMs <= LONGEST_TIMER_MS) {
-      attempt.timer = setTimeout(() => {
-        this.#finish(attempt.scope, {
+      step.timer = setTimeout(() => {
+        this.#finish(step.scope, {
           failure: {
             kind: 'timeout',
             message: `timed out after ${timeoutMs}ms`,
-            ...trace(this.pass.task, undefined, attempt.scope.logged),
+            ...trace(this.attempt.task, undefined, step.scope.logged),
           },
         })
-        attempt.scope.abort('timeout')
+        step.scope.abort('timeout')
         // The changes of an attempt that is running include those of this one.
-        void attempt.returned?.then(() => this.#isRunning(call) || body.watch?.outlive(call))
+        void step.returned?.then(() => this.#isRunning(call) || body.watch?.outlive(call))
       }, timeoutMs)
     }
-    attempt.returned = call.context!.runInAsyncScope(() => this.#run(attempt.scope, body))
+    step.returned = call.context!.runInAsyncScope(() => this.#run(step.scope, body))
   }
 
   /** Notes that the caller no longer waits for a step, whose body may go on. */
@@ -120,7 +120,7 @@ export class Bodies {
 
   /** Ends the body of a step that only waits, for which nothing waits any more. */
   stop({ id }: Call): void {
-    const scope = this.#attempts.get(id)?.scope
+    const scope = this.#steps.get(id)?.scope
     if (!scope || scope.isOver) return
     this.#finish(scope, { failure: { kind: 'permanent', message: 'the workflow has stopped waiting for it' } })
     scope.abort('cancelled')
@@ -128,38 +128,38 @@ export class Bodies {
 
   /** Ends a scope as if its code had thrown. */
   fail(scope: Scope, error: unknown): void {
-    if (scope.isOver || this.pass.isClosed) return
+    if (scope.isOver || this.attempt.isClosed) return
     scope.thrown = error ?? true
     const failure = shortened(scope.start ? this.#stepFailure(scope, error) : this.#failure(error))
-    this.#finish(scope, { failure: { ...failure, ...trace(this.pass.task, error, scope.logged) } })
+    this.#finish(scope, { failure: { ...failure, ...trace(this.attempt.task, error, scope.logged) } })
   }
 
   /** Removes the steps that have ended. One waits for the steps inside it, whose results must come first. */
-  takeFinished(): (Attempt & { outcome: Outcome })[] {
-    const taken: Attempt[] = []
+  takeFinished(): (Running & { outcome: Outcome })[] {
+    const taken: Running[] = []
     // The loop also visits the parents that are added meanwhile.
-    for (const attempt of this.#finished) {
-      const parent = attempt.call.scope
-      if (attempt.scope.bodies || !this.#attempts.delete(attempt.start.id)) continue
-      taken.push(attempt)
-      if (!--parent.bodies && parent.isOver && parent.id) this.#finished.push(this.#attempts.get(parent.id)!)
+    for (const step of this.#finished) {
+      const parent = step.call.scope
+      if (step.scope.bodies || !this.#steps.delete(step.start.id)) continue
+      taken.push(step)
+      if (!--parent.bodies && parent.isOver && parent.id) this.#finished.push(this.#steps.get(parent.id)!)
     }
     this.#finished = []
-    return taken as Required<Attempt>[]
+    return taken as Required<Running>[]
   }
 
   /** Tells all code that nothing it does will be recorded. */
   abandon(reason: string): void {
-    for (const { scope, timer, call } of this.#attempts.values()) {
+    for (const { scope, timer, call } of this.#steps.values()) {
       clearTimeout(timer)
       // Aborting a step that only waits would run its `catch` and `finally` at a suspension.
       if (reason !== 'suspended' || call.request.body?.onlyWaits) scope.abort(reason)
     }
-    if (reason !== 'suspended') this.pass.root.abort(reason)
+    if (reason !== 'suspended') this.attempt.root.abort(reason)
   }
 
   #isRunning({ id }: Call): boolean {
-    return this.#attempts.get(id)?.scope.isOver === false
+    return this.#steps.get(id)?.scope.isOver === false
   }
 
   async #run(scope: Scope, code: Code): Promise<void> {
@@ -172,7 +172,7 @@ export class Bodies {
       const output = typeof written === 'string' ? written : await written
       // Streamed text has to reach the node before the result that ends its attempt.
       if (scope.text?.sent) await scope.text.sent
-      if (!scope.isOver && !this.pass.isClosed) this.#finish(scope, { output })
+      if (!scope.isOver && !this.attempt.isClosed) this.#finish(scope, { output })
       else if (scope.call?.request.body?.isIdempotent === false) {
         this.#log(scope, 'has succeeded, but its result no longer counts', 'warning: ')
       }
@@ -184,23 +184,23 @@ export class Bodies {
   }
 
   #finish(scope: Scope, outcome: Outcome): void {
-    const attempt = scope.id ? this.#attempts.get(scope.id) : undefined
-    if (attempt) {
-      clearTimeout(attempt.timer)
-      attempt.outcome = outcome
-      attempt.changes = attempt.call.request.body?.watch?.end(attempt.call, this.#attempts.values())
-      this.#finished.push(attempt)
-    } else this.pass.outcome = outcome
+    const step = scope.id ? this.#steps.get(scope.id) : undefined
+    if (step) {
+      clearTimeout(step.timer)
+      step.outcome = outcome
+      step.changes = step.call.request.body?.watch?.end(step.call, this.#steps.values())
+      this.#finished.push(step)
+    } else this.attempt.outcome = outcome
     for (const call of scope.open) {
       if (call.end ? call.end.error : call.hasFailed) checkLateFailure(call)
       else if ('output' in outcome && call.isNew && !call.isSent && call.request.kind !== 'wait') warnOfDropped(call)
     }
-    this.pass.leave(scope)
+    this.attempt.leave(scope)
   }
 
   #stepFailure(scope: Scope, error: unknown): Failure {
     const isIdempotent = scope.call?.request.body?.isIdempotent !== false
-    const more = details(error, this.pass.surroundings.errors)
+    const more = details(error, this.attempt.surroundings.errors)
     if (error instanceof InvalidOutput) return { ...invalid(error.reason, !isIdempotent), ...more }
     const known = passedOn(error)
     if (!known && isSignal(error)) {
@@ -213,7 +213,7 @@ export class Bodies {
   }
 
   #failure(error: unknown): Failure {
-    const { surroundings, task } = this.pass
+    const { surroundings, task } = this.attempt
     surroundings.onThrow(task, error)
     const known = passedOn(error)
     if (known) return known
@@ -223,7 +223,7 @@ export class Bodies {
   }
 
   #log(scope: Scope, what: string, level = ''): void {
-    const { task, surroundings } = this.pass
+    const { task, surroundings } = this.attempt
     const who = scope.start ? `step ${scope.start.step}` : `workflow ${task.tool}`
     surroundings.log(`${level}${who} of run ${task.run_id} ${what}`)
   }

@@ -97,7 +97,7 @@ export class Call {
   step: string | undefined
   /** The recorded changes of its arguments, until they are made. */
   changes: Change[] | undefined
-  /** Whether its body has run in this pass. */
+  /** Whether its body has run in this attempt. */
   hasRun = false
   /** Whether the latest attempt of its body has failed. */
   hasFailed = false

@@ -45,7 +45,7 @@ export class Watch {
 
   /** Takes the snapshot before the body first runs here, and goes on from where a failed attempt has ended. */
   begin(call: Call): void {
-    if (call.scope.pass.record.overlapped?.delete(call.id)) {
+    if (call.scope.attempt.record.overlapped?.delete(call.id)) {
       const problem = 'runs again after a step has recorded changes of the same objects, which may include its own'
       this.#warn(call, `${problem}; give each its own object, or let it return what it adds`)
     }
@@ -71,7 +71,7 @@ export class Watch {
       this.#warn(call, `makes a change that a replay will lack: ${reason}; return it, or list it in \`ignore\``)
     }
     if (!changes.length) return undefined
-    if (!call.scope.pass.hasRules) {
+    if (!call.scope.attempt.hasRules) {
       return void this.#warn(call, `changes ${general(changes[0]!)}, which this node cannot record; upgrade the node`)
     }
     this.#checkRivals(call, this.#last)
@@ -101,7 +101,7 @@ export class Watch {
     if (!this.#snapshot) return call.changes && this.#make(call)
     const last = this.#last
     const overwritten = last?.changes.find((change) => !change.if && !change.last && !isMade(change, this.roots, last))
-    if (!overwritten || this.#hasOverlapped || !call.scope.pass.hasRules) return
+    if (!overwritten || this.#hasOverlapped || !call.scope.attempt.hasRules) return
     const problem = `runs while other code changes ${general(overwritten)}, so a replay may see an older value there`
     this.#warn(call, `${problem}; ${IN_TURN}`)
   }

@@ -12,7 +12,7 @@ import { Call, type Request } from './call.js'
 import { keeping, type Logger } from './logger.js'
 import { type AgentOptions, ask, type LlmOptions } from './models.js'
 import type { Recorded } from './outputs.js'
-import type { Pass } from './pass.js'
+import type { Attempt } from './attempt.js'
 import { type CallOptions, make, remote, type Target, targetOf } from './requests.js'
 import { currentScope, type Scope } from './scope.js'
 import { type Approval, type ApprovalOptions, question, sleep, type SleepOptions, untilFit } from './waits.js'
@@ -25,41 +25,41 @@ export interface NamedCallOptions<O> extends CallOptions<object> {
 
 /** The running workflow. Inside a step, its calls are recorded under that step. */
 export class Flow {
-  readonly #pass: Pass
+  readonly #attempt: Attempt
   #logger: Logger | undefined
 
-  private constructor(pass: Pass) {
-    this.#pass = pass
+  private constructor(attempt: Attempt) {
+    this.#attempt = attempt
   }
 
   /** @internal */
-  static of(pass: Pass): Flow {
-    return (pass.context ??= new Flow(pass)) as Flow
+  static of(attempt: Attempt): Flow {
+    return (attempt.context ??= new Flow(attempt)) as Flow
   }
 
   /** The id of the run. In an evaluation, it is that of the run which is replayed. */
   get runId(): string {
-    return this.#pass.task.workflow?.replay_of ?? this.#pass.task.run_id
+    return this.#attempt.task.workflow?.replay_of ?? this.#attempt.task.run_id
   }
 
   /** The labels of the run. */
   get labels(): Readonly<Record<string, string>> {
-    return this.#pass.task.workflow?.labels ?? {}
+    return this.#attempt.task.workflow?.labels ?? {}
   }
 
   /** The value of the run's label that `[tenants]` names, if it has one. */
   get tenant(): string | undefined {
-    return this.#pass.task.tenant
+    return this.#attempt.task.tenant
   }
 
   /** Inside a step: the same for all its attempts. Pass it to other services as an idempotency key. */
   get key(): string {
-    return (this.#scope.start ?? this.#pass.task).key.replace(this.#pass.task.run_id, this.runId)
+    return (this.#scope.start ?? this.#attempt.task).key.replace(this.#attempt.task.run_id, this.runId)
   }
 
   /** Inside a step: the number of its attempt, from 1. */
   get attempt(): number {
-    return (this.#scope.start ?? this.#pass.task).attempt
+    return (this.#scope.start ?? this.#attempt.task).attempt
   }
 
   /** Aborted when the step or the function should stop. `reason.message` is such as 'timeout' or 'run_cancelled'. */
@@ -69,35 +69,35 @@ export class Flow {
 
   /** Whether a replay is repeating code that an earlier attempt has run. The body of a step never is. */
   get replaying(): boolean {
-    return this.#scope === this.#pass.root && this.#pass.isReplaying
+    return this.#scope === this.#attempt.root && this.#attempt.isReplaying
   }
 
   /** Logs like `console`, but is silent while the function is replayed. */
   get logger(): Logger {
     const lines = () => (this.replaying ? undefined : (this.#scope.logged ??= []))
-    return (this.#logger ??= keeping(this.#pass.surroundings.logger, lines))
+    return (this.#logger ??= keeping(this.#attempt.surroundings.logger, lines))
   }
 
   /** Streams text to the run's followers, as a model does. The pieces arrive in order, before the step ends. */
   text(piece: string): void {
-    const [scope, { isClosed, surroundings, task }] = [this.#scope, this.#pass]
+    const [scope, { isClosed, surroundings, task }] = [this.#scope, this.#attempt]
     if (!scope.isOver && !isClosed) surroundings.texts.add((scope.text ??= new Text(task, scope.id)), piece)
   }
 
   /** The time. A replay gets the same one. */
   now(): Date {
-    return new Date(this.#pass.value(this.#scope, 'now', () => new Date().toISOString()))
+    return new Date(this.#attempt.value(this.#scope, 'now', () => new Date().toISOString()))
   }
 
   /** A random UUID. A replay gets the same one. */
   uuid(): string {
-    return this.#pass.value(this.#scope, 'uuid', randomUUID)
+    return this.#attempt.value(this.#scope, 'uuid', randomUUID)
   }
 
   /** A random number from 0 up to 1. A replay gets the same one. */
   random(): number {
     // Digits, since a parser of JSON may change the last bit of a fraction.
-    return Number(this.#pass.value(this.#scope, 'random', () => String(Math.random())))
+    return Number(this.#attempt.value(this.#scope, 'random', () => String(Math.random())))
   }
 
   /** Runs a function as a step. The record sees only the name, so put into it what tells this call from others. */
@@ -169,7 +169,7 @@ export class Flow {
     } finally {
       const reason = Object.assign(new Error('the call has lost a race'), { name: 'AbortError' })
       for (const promise of calls) {
-        for (let call = Call.of(promise); call; call = call.successor) call.scope.pass.cancel(call, reason)
+        for (let call = Call.of(promise); call; call = call.successor) call.scope.attempt.cancel(call, reason)
       }
     }
   }
@@ -177,7 +177,7 @@ export class Flow {
   /** A library that queues callbacks can lose the caller's context, or bring that of another workflow. */
   get #scope(): Scope {
     const scope = currentScope()
-    return scope?.pass === this.#pass ? scope : this.#pass.root
+    return scope?.attempt === this.#attempt ? scope : this.#attempt.root
   }
 
   #make<T>(build: () => Request): Promise<T> {
@@ -208,7 +208,7 @@ export class Flow {
 /** Returns the `ctx` of the running workflow, from any depth. Throws outside of a workflow. */
 export function current(): Flow {
   const scope = currentScope()
-  if (scope) return Flow.of(scope.pass)
+  if (scope) return Flow.of(scope.attempt)
   throw new CraneError(
     'current() is called outside of a workflow; call it in the function of worker.workflow, or in one of its steps',
   )

@@ -10,11 +10,12 @@
 import { ApiError, Permanent } from '../errors.js'
 import { encode } from '../json/encode.js'
 import { invalid, type Task } from '../worker/protocol.js'
-import type { Call, Code } from './call.js'
-import type { Channel, Sender } from './channel.js'
+import type { Call } from './call.js'
+import type { Sender } from './channel.js'
+import type { Host } from './host.js'
 import { withoutNamesakes } from './origins.js'
 import { Entry, type Piece, type Result } from './outbox.js'
-import { type Holder, Pass, type Surroundings } from './pass.js'
+import { Attempt } from './attempt.js'
 import type { Answer } from './protocol.js'
 import { outside } from './scope.js'
 import { dropTimers, hasNearTimer } from './timers.js'
@@ -28,20 +29,10 @@ const REFUSED_MS = 5_000
 const CROWDED_MS = 1_000
 const IDLE_MS = { waits: 5_000, calls: 600_000 }
 
-/** What an execution needs from its worker. */
-export interface Host extends Surroundings, Holder {
-  readonly channel: Channel
-  /** Whether another workflow could use the slot. */
-  readonly isFull: boolean
-  code(pass: Pass): Code
-  /** The task has ended, or has to be released. */
-  onOver(execution: Execution, isReleased: boolean): void
-}
-
 /** Runs the function of one task until it ends, is suspended or is held. */
 export class Execution implements Sender {
   isOver = false
-  #pass!: Pass
+  #attempt!: Attempt
   readonly #taskJson: string
   readonly #warnings = new Unsent()
   #n = 0
@@ -71,7 +62,7 @@ export class Execution implements Sender {
 
   /** Resolves when the steps that are working have returned. */
   get returned(): Promise<unknown> {
-    return this.#pass.bodies.returned
+    return this.#attempt.bodies.returned
   }
 
   /** Whether it only holds its slot for calls elsewhere. */
@@ -97,14 +88,14 @@ export class Execution implements Sender {
     if (this.isOver) return
     this.isOver = true
     clearTimeout(this.#timer)
-    this.#pass.close(reason)
+    this.#attempt.close(reason)
     this.host.onOver(this, isReleased)
   }
 
   answered(answer: Answer): void {
     const entry = this.#entry!
     this.#entry = undefined
-    if (answer.unrecorded_tools) this.host.logUnrecorded(this.#pass, answer.unrecorded_tools)
+    if (answer.unrecorded_tools) this.host.logUnrecorded(this.#attempt, answer.unrecorded_tools)
     answer.warnings?.forEach((warning) => this.host.shown.log(this.task.run_id, warning))
     if (this.isOver) return
     if (answer.status === 'over') return this.#end(answer.reason ?? 'ended')
@@ -112,11 +103,11 @@ export class Execution implements Sender {
     this.#after = answer.after ?? this.#after
     this.#isReading = !!answer.more
     if (this.#hasBegun) this.#apply(entry, answer)
-    else for (const item of answer.record ?? []) this.#pass.record.load(item)
+    else for (const item of answer.record ?? []) this.#attempt.record.load(item)
     // After an output that was never stored, no request may leave.
     if (!this.#wantsReplay || this.host.replays) {
-      this.#pass.sending = []
-      this.#pass.traffic?.release()
+      this.#attempt.sending = []
+      this.#attempt.traffic?.release()
     }
     this.wake()
   }
@@ -140,8 +131,8 @@ export class Execution implements Sender {
   }
 
   #restart(isRecorded: boolean): void {
-    if (this.#hasBegun) this.#pass.close('suspended')
-    this.#pass = new Pass(this.task, this.host, this.wake, this.#warnings)
+    if (this.#hasBegun) this.#attempt.close('suspended')
+    this.#attempt = new Attempt(this.task, this.host, this.wake, this.#warnings)
     this.#after = 0
     this.#isReading = isRecorded
     this.#hasBegun = this.#wantsReplay = false
@@ -159,45 +150,45 @@ export class Execution implements Sender {
     this.#isScheduled = false
     if (this.isOver) return
     clearTimeout(this.#timer)
-    const [pass, idleSince] = [this.#pass, this.#idleSince]
+    const [attempt, idleSince] = [this.#attempt, this.#idleSince]
     this.#idleSince = undefined
     if (this.#isReading) return this.#entry ? undefined : this.#send(new Entry())
     if (!this.#hasBegun) {
       this.#hasBegun = true
-      pass.record.claimedAt = performance.now()
-      return pass.begin(this.host.code(pass))
+      attempt.record.claimedAt = performance.now()
+      return attempt.begin(this.host.code(attempt))
     }
     if (this.#wantsReplay && this.#canReplay()) return this.#restart(true)
     if (this.#entry?.suspends) return
-    if (pass.handOver()) return this.wake()
+    if (attempt.handOver()) return this.wake()
     if (this.#entry) return
-    if (pass.collect() || pass.substitute()) return this.wake()
+    if (attempt.collect() || attempt.substitute()) return this.wake()
     const entry = this.#fill()
     if (entry.pieces.length || this.#hasNews) this.#send(entry)
     else this.#rest(idleSince ?? performance.now())
   }
 
   #canReplay(): boolean {
-    const { bodies, outbox } = this.#pass
+    const { bodies, outbox } = this.#attempt
     return !this.#entry && !bodies.size && !outbox.some(({ list }) => list === 'results')
   }
 
   #fill(): Entry {
-    const pass = this.#pass
-    const entry = new Entry(this.#mostPieces, pass.record.claims)
+    const attempt = this.#attempt
+    const entry = new Entry(this.#mostPieces, attempt.record.claims)
     this.#addWarnings(entry)
-    if (pass.arrivals.size) pass.flushNotes()
+    if (attempt.arrivals.size) attempt.flushNotes()
     let count = 0
-    while (count < pass.outbox.length && entry.add(pass.outbox[count]!)) count++
-    pass.outbox.splice(0, count)
+    while (count < attempt.outbox.length && entry.add(attempt.outbox[count]!)) count++
+    attempt.outbox.splice(0, count)
     // What the function does after an output that was never stored must not count.
-    if (pass.outbox.length || (this.#wantsReplay && !this.host.replays)) return entry
-    let calls = [...pass.unsent]
+    if (attempt.outbox.length || (this.#wantsReplay && !this.host.replays)) return entry
+    let calls = [...attempt.unsent]
     // A worker that stops begins nothing new, but lets its steps end.
-    if (this.host.isDraining) calls = calls.filter(({ scope }) => scope !== pass.root)
-    const { outcome } = pass
-    const ends = !!outcome && !calls.length && pass.activity !== 'steps' && pass.activity !== 'calls'
-    if (this.#refusedAt !== undefined && (this.#refusedAt !== pass.record.claims || !(calls.length || ends))) {
+    if (this.host.isDraining) calls = calls.filter(({ scope }) => scope !== attempt.root)
+    const { outcome } = attempt
+    const ends = !!outcome && !calls.length && attempt.activity !== 'steps' && attempt.activity !== 'calls'
+    if (this.#refusedAt !== undefined && (this.#refusedAt !== attempt.record.claims || !(calls.length || ends))) {
       this.#refusedAt = undefined
       for (const call of calls) call.isRefused = false
     }
@@ -206,31 +197,31 @@ export class Execution implements Sender {
       // A step that is not idempotent must end before the run is held, and may need calls for that.
       const urgent = calls.filter(({ scope, isRefused }) => scope.isAtMostOnce && !isRefused)
       if (urgent.length) calls = urgent
-      else if (this.#guardMs() > 0 || pass.bodies.isAtMostOnceWorking) return entry
+      else if (this.#guardMs() > 0 || attempt.bodies.isAtMostOnceWorking) return entry
       else entry.isTentative = false
     }
     if (ends) {
       const json =
         'output' in outcome ? `{"output":${outcome.output}}` : `{"error":${encode(outcome.failure, 'error')}}`
-      if (entry.add({ list: 'end', json })) entry.unreached = pass.record.unreached
+      if (entry.add({ list: 'end', json })) entry.unreached = attempt.record.unreached
     }
     this.#addCalls(entry, calls)
     return entry
   }
 
   #addCalls(entry: Entry, calls: Call[]): void {
-    const pass = this.#pass
+    const attempt = this.#attempt
     const added: Call[] = []
     for (const call of calls) {
       if (call.scope.arrivals?.holdsCalls) continue
       if (!entry.add({ list: 'calls', json: call.json, call })) break
       call.isSent = true
-      pass.unsent.delete(call)
+      attempt.unsent.delete(call)
       added.push(call)
       for (let at: Call | undefined = call; at; at = at.scope.call) entry.missed ??= at.scope.arrivals?.missed
     }
     if (!added.length) return
-    entry.unreached = withoutNamesakes(pass, added)
+    entry.unreached = withoutNamesakes(attempt, added)
     this.#crowdedSince = undefined
   }
 
@@ -241,7 +232,7 @@ export class Execution implements Sender {
 
   /** How long the unreached calls may still be claimed. */
   #guardMs(): number {
-    const { record, traffic } = this.#pass
+    const { record, traffic } = this.#attempt
     if (!record.unreached.size) return 0
     // A branch that goes through its model calls claims nothing meanwhile.
     if (traffic?.isWorking) return GUARD_MS
@@ -250,30 +241,30 @@ export class Execution implements Sender {
 
   /** Nothing is to be sent now. */
   #rest(since: number): void {
-    const { activity, unsent, record, traffic, bodies } = this.#pass
+    const { activity, unsent, record, traffic, bodies } = this.#attempt
     const exit = traffic?.exit
     if (exit) {
       if (bodies.hasAtMostOnce(exit.stuck)) return
       return exit.how === 'suspend' ? this.#suspend() : this.stop('suspended', true)
     }
-    const heldMs = this.#pass.arrivals.size ? this.#pass.tend() : undefined
+    const heldMs = this.#attempt.arrivals.size ? this.#attempt.tend() : undefined
     if (heldMs !== undefined) return this.#wakeIn(heldMs)
     if (this.host.isDraining && activity !== 'steps') {
       const onlyWaits = activity !== 'none' && !unsent.size && !record.unreached.size && !traffic?.hasWithheld
       // Another worker sets its timers again.
-      return onlyWaits && !bodies.hasWaiter && !hasNearTimer(this.#pass)
+      return onlyWaits && !bodies.hasWaiter && !hasNearTimer(this.#attempt)
         ? this.#suspend()
         : this.stop('suspended', true)
     }
     if (this.#refusedAt !== undefined) {
       // The time may have run out since `#fill` looked.
-      if (!this.#pass.bodies.isAtMostOnceWorking) this.#wakeIn(this.#guardMs())
+      if (!this.#attempt.bodies.isAtMostOnceWorking) this.#wakeIn(this.#guardMs())
       return
     }
     if (activity === 'steps' || activity === 'none') return
     this.#idleSince = since
     // In an evaluation, the node may hold an end back behind a call that the new code never makes, until it leaves.
-    const idleMs = IDLE_MS[this.#pass.task.workflow?.replay_of ? 'waits' : activity]
+    const idleMs = IDLE_MS[this.#attempt.task.workflow?.replay_of ? 'waits' : activity]
     const left = this.host.isFull ? this.#guardMs() : since + idleMs - performance.now()
     const keptMs = left > 0 ? left : this.#keptMs()
     if (keptMs > 0) this.#wakeIn(keptMs)
@@ -282,7 +273,7 @@ export class Execution implements Sender {
 
   /** How long its timers keep an idle function in memory, before it is looked at again. */
   #keptMs(): number {
-    if (!hasNearTimer(this.#pass)) return 0
+    if (!hasNearTimer(this.#attempt)) return 0
     const now = performance.now()
     this.#crowdedSince = this.host.isFull ? (this.#crowdedSince ?? now) : undefined
     return (this.#crowdedSince ?? now) + CROWDED_MS - now
@@ -294,25 +285,25 @@ export class Execution implements Sender {
 
   #suspend(): void {
     const entry = new Entry(Infinity)
-    dropTimers(this.#pass)
+    dropTimers(this.#attempt)
     this.#addWarnings(entry)
-    for (const arrivals of this.#pass.arrivals) arrivals.flush()
-    entry.pieces.push(...this.#pass.outbox.splice(0))
+    for (const arrivals of this.#attempt.arrivals) arrivals.flush()
+    entry.pieces.push(...this.#attempt.outbox.splice(0))
     entry.suspends = true
-    entry.unreached = this.#pass.record.unreached
+    entry.unreached = this.#attempt.record.unreached
     this.#idleSince = undefined
     this.#send(entry)
   }
 
   #send(entry: Entry): void {
     this.#entry = entry
-    this.#pass.sending = entry.pieces
+    this.#attempt.sending = entry.pieces
     this.#hasNews = false
     this.host.channel.send(entry.encode(this.#taskJson, ++this.#n, this.#after), this)
   }
 
   #apply(entry: Entry, { status, record = [], start = [], ready = [] }: Answer): void {
-    const pass = this.#pass
+    const attempt = this.#attempt
     const calls = new Map<string, Call>()
     const results = new Map<string, Result>()
     for (const piece of entry.pieces) {
@@ -323,53 +314,53 @@ export class Execution implements Sender {
       const isUrgent = [...calls.values()].every(({ scope }) => scope.isAtMostOnce)
       for (const call of calls.values()) {
         call.isRefused = isUrgent
-        pass.returned(call)
+        attempt.returned(call)
       }
-      pass.outbox.unshift(...entry.pieces.filter(({ list }) => list === 'proxy' || list === 'unrecorded'))
+      attempt.outbox.unshift(...entry.pieces.filter(({ list }) => list === 'proxy' || list === 'unrecorded'))
       this.#refusedAt = entry.claims
     } else {
-      for (const call of calls.values()) pass.added(call)
+      for (const call of calls.values()) attempt.added(call)
       if (calls.size && !entry.isTentative) this.#refusedAt = undefined
     }
     for (const item of record) {
-      if (pass.update(item, results) && this.host.replays) this.#wantsReplay = true
+      if (attempt.update(item, results) && this.host.replays) this.#wantsReplay = true
     }
     for (const one of start) {
       const call = calls.get(one.id)
-      if (call) pass.start(call, one)
+      if (call) attempt.start(call, one)
     }
-    for (const id of ready) pass.ready(id)
+    for (const id of ready) attempt.ready(id)
   }
 
   #putBack(pieces: Piece[]): void {
-    const pass = this.#pass
-    for (const piece of pieces) if (piece.list === 'calls') pass.returned(piece.call)
-    pass.outbox = [...pieces.filter(({ list }) => list !== 'calls' && list !== 'end'), ...pass.outbox]
+    const attempt = this.#attempt
+    for (const piece of pieces) if (piece.list === 'calls') attempt.returned(piece.call)
+    attempt.outbox = [...pieces.filter(({ list }) => list !== 'calls' && list !== 'end'), ...attempt.outbox]
   }
 
   /** Puts a failure in the place of a piece that the node refuses. Returns whether there is one. */
   #replace(piece: Piece, reason: string): boolean {
-    const pass = this.#pass
-    if (piece.list === 'calls') pass.refuse(piece.call, `cannot send the call: ${reason}`)
+    const attempt = this.#attempt
+    if (piece.list === 'calls') attempt.refuse(piece.call, `cannot send the call: ${reason}`)
     else if (piece.list === 'warnings') return true
     else if (piece.list === 'results' && piece.changes) {
       // The step has had its effect, and must not fail for its changes.
       const json = piece.json.replace(`,"changes":${piece.changes}`, '')
-      pass.outbox.unshift({ ...piece, json, changes: undefined })
+      attempt.outbox.unshift({ ...piece, json, changes: undefined })
       const problem = `a step makes changes that a replay will lack, since they cannot be sent (${reason})`
-      warn(pass.root, 'unrecorded_change', `${problem}; let it return the new values`)
-    } else if (piece.list === 'end' && 'output' in pass.outcome!) {
-      pass.outcome = { failure: invalid(`cannot send it: ${reason}`, false) }
+      warn(attempt.root, 'unrecorded_change', `${problem}; let it return the new values`)
+    } else if (piece.list === 'end' && 'output' in attempt.outcome!) {
+      attempt.outcome = { failure: invalid(`cannot send it: ${reason}`, false) }
     } else if (piece.list === 'results' && piece.output !== undefined) {
-      const { id, attempt, isUnique } = piece
-      const json = encode({ id, attempt, error: invalid(`cannot send it: ${reason}`, isUnique) }, 'result')!
-      if (piece.isAhead) [pass.outbox, this.#wantsReplay] = [[], true]
-      pass.outbox.unshift({ list: 'results', json, id, attempt, isUnique })
+      const { id, attempt: number, isUnique } = piece
+      const json = encode({ id, attempt: number, error: invalid(`cannot send it: ${reason}`, isUnique) }, 'result')!
+      if (piece.isAhead) [attempt.outbox, this.#wantsReplay] = [[], true]
+      attempt.outbox.unshift({ list: 'results', json, id, attempt: number, isUnique })
     } else if (piece.list === 'end') return false
     else if (piece.list === 'proxy' || piece.list === 'unrecorded') {
       const problem = `cannot use the model proxy of the node, which may need an upgrade: ${reason}`
-      pass.bodies.fail(pass.root, new Permanent(problem))
-    } else pass.bodies.fail(pass.root, new Permanent(`cannot record what the workflow has done: ${reason}`))
+      attempt.bodies.fail(attempt.root, new Permanent(problem))
+    } else attempt.bodies.fail(attempt.root, new Permanent(`cannot record what the workflow has done: ${reason}`))
     return true
   }
 }

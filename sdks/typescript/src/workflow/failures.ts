@@ -1,4 +1,4 @@
-// Errors on their way into the record and back. The function gets what the record has, in the first pass as well.
+// Errors on their way into the record and back. The function gets what the record has, in the first attempt as well.
 
 import { ApiError, CallFailed, CraneError, type ErrorClass, OutcomeUnknown, Permanent } from '../errors.js'
 import { recorded, Rejected, RunFailed, Transient, Unreachable } from '../errors.js'

@@ -6,7 +6,7 @@
 import type { Call, Request } from './call.js'
 import { usersPlace } from './frames.js'
 import { hash } from './identity.js'
-import type { Pass } from './pass.js'
+import type { Attempt } from './attempt.js'
 import type { Recording } from './record.js'
 import type { Equals, Scope } from './scope.js'
 import { warn } from './warnings.js'
@@ -38,9 +38,9 @@ export class Origin {
   }
 }
 
-/** The first id for a call that this pass has not used, and that the record does not have for a namesake. */
+/** The first id for a call that this attempt has not used, and that the record does not have for a namesake. */
 export function freeId(scope: Scope, equals: Equals, origin: Origin): string {
-  const { record } = scope.pass
+  const { record } = scope.attempt
   const skipped = (equals.skipped ??= [])
   const at = skipped.findIndex((id) => record.unreached.has(id) && !origin.isOthers(record, id))
   if (at >= 0) return skipped.splice(at, 1)[0]!
@@ -52,15 +52,15 @@ export function freeId(scope: Scope, equals: Equals, origin: Origin): string {
 }
 
 /** Has the origin of a new call stored, unless the record implies it. */
-export function noteOrigin(pass: Pass, id: string, origin: Origin): void {
-  const general = pass.record.get(origin.key)
+export function noteOrigin(attempt: Attempt, id: string, origin: Origin): void {
+  const general = attempt.record.get(origin.key)
   // A value for the name would also speak for the calls of an earlier release.
-  if (!general && !pass.record.older) pass.remember(origin.key, origin.hash)
-  else if (general?.value !== origin.hash) pass.remember(`origin:${id}`, origin.hash)
+  if (!general && !attempt.record.older) attempt.remember(origin.key, origin.hash)
+  else if (general?.value !== origin.hash) attempt.remember(`origin:${id}`, origin.hash)
 }
 
 /** The guarded calls without those that only share their name with new ones, which would count as changed. */
-export function withoutNamesakes({ record, isStrict }: Pass, calls: Call[]): Iterable<string> {
+export function withoutNamesakes({ record, isStrict }: Attempt, calls: Call[]): Iterable<string> {
   const { guarded } = record
   if (!guarded.size || !calls.some(({ request }) => (request.origin?.namesakes.size ?? 0) > 1)) return guarded
   if (isStrict || calls.some(({ request }) => request.body?.isIdempotent === false)) return guarded

@@ -23,7 +23,7 @@ export interface Errand {
 /** The scope of the calling code, if its requests about runs are recorded. */
 export function recording(): Scope | undefined {
   const scope = currentScope()
-  return scope && !scope.start && !scope.isOver && !scope.pass.record.isOnOldGround ? scope : undefined
+  return scope && !scope.start && !scope.isOver && !scope.attempt.record.isOnOldGround ? scope : undefined
 }
 
 /** Makes a request once for the run. `read` gets the recorded JSON of what it has returned. */

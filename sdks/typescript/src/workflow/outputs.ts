@@ -1,4 +1,4 @@
-// Outputs on their way into the record and back. The function gets what the record has, in the first pass as well.
+// Outputs on their way into the record and back. The function gets what the record has, in the first attempt as well.
 
 import type { z } from 'zod'
 import { files, withFiles } from '../files/value.js'

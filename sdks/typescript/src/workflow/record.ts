@@ -12,7 +12,7 @@ interface Candidates {
 }
 
 /**
- * The record, as one pass of the function sees it.
+ * The record, as one attempt of the function sees it.
  *
  * The calls under a step count as reached unless the step's body runs: only then can they be made.
  */
@@ -29,7 +29,7 @@ export class Recording {
   overlapped: Set<string> | undefined
   /** How many calls of the function itself were recorded under the first rules. */
   older = 0
-  /** How many calls the function itself has made in this pass. */
+  /** How many calls the function itself has made in this attempt. */
   made = 0
   readonly #items = new Map<string, Item>()
   readonly #children = new Map<string, string[]>()
@@ -51,7 +51,7 @@ export class Recording {
     return this.#items.get(id)
   }
 
-  /** Adds an item of an earlier pass. */
+  /** Adds an item of an earlier attempt. */
   load(item: Item): void {
     this.add(item)
     this.#unreach(item)
@@ -59,7 +59,7 @@ export class Recording {
     for (const id of item.changes?.[0]?.beside ?? []) (this.overlapped ??= new Set()).add(id)
   }
 
-  /** Adds an item that this pass has made inside a step, whose next attempt will ask for it. */
+  /** Adds an item that this attempt has made inside a step, whose next attempt will ask for it. */
   add(item: Item): void {
     if (item.parent && !this.#items.has(item.id)) {
       const siblings = this.#children.get(item.parent)
@@ -115,7 +115,7 @@ export class Recording {
     })
   }
 
-  /** Frees a call that this pass cannot ask for again, with all under it. */
+  /** Frees a call that this attempt cannot ask for again, with all under it. */
   forget(id: string): void {
     for (const child of this.#children.get(id) ?? []) this.forget(child)
     this.#children.delete(id)

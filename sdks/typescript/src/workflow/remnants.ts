@@ -64,16 +64,16 @@ function onUnhandled(error: unknown, promise: Promise<unknown>): void {
     if (process.listenerCount('unhandledRejection') === 1) throw error
     return
   }
-  const { pass } = scope
+  const { attempt } = scope
   const call = calls.get(error as object)
   if (call) {
     // A step's promise may be handled by the function, after the step has ended.
-    const owner = scope.isOver ? pass.root : scope
+    const owner = scope.isOver ? attempt.root : scope
     scopes.set(promise, owner)
     ;(owner.unhandled ??= new Map()).set(promise, call)
-  } else if (!pass.isClosed && !pass.isReplaying) {
-    const { tool, run_id } = pass.task
-    pass.surroundings.log(
+  } else if (!attempt.isClosed && !attempt.isReplaying) {
+    const { tool, run_id } = attempt.task
+    attempt.surroundings.log(
       `warning: nothing awaits a failed promise in workflow ${tool} of run ${run_id}: ${inspect(error)}`,
     )
   }

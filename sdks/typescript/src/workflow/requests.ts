@@ -134,7 +134,7 @@ export function checkApprovers(
 /** Makes a call. A request that cannot be built rejects the promise, as in an async function. */
 export function make<T>(scope: Scope, build: () => Request): Promise<T> {
   try {
-    return scope.pass.make(scope, build()) as Promise<T>
+    return scope.attempt.make(scope, build()) as Promise<T>
   } catch (error) {
     return Promise.reject(error)
   }

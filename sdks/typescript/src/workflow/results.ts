@@ -54,7 +54,7 @@ export function lenientReader(source: Source): (json: unknown) => unknown {
   if (!source.schema)
     return source.mayPack ? (json) => (isPacked(json) ? unpacked(json.$packed) : withFiles(json)) : withFiles
   const strict = reader(source.schema, source.what)
-  return (json) => (currentScope()?.pass.record.isOnOldGround ? strict(json) : readOrWarn(json, source))
+  return (json) => (currentScope()?.attempt.record.isOnOldGround ? strict(json) : readOrWarn(json, source))
 }
 
 function readOrWarn(json: unknown, source: Source): Promise<unknown> {

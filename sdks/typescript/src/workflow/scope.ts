@@ -7,7 +7,7 @@ import type { Text } from '../worker/texts.js'
 import type { Arrivals } from './arrivals.js'
 import type { Call } from './call.js'
 import type { Origin } from './origins.js'
-import type { Pass } from './pass.js'
+import type { Attempt } from './attempt.js'
 import type { Start } from './protocol.js'
 
 const storage = new AsyncLocalStorage<Scope | Way | undefined>()
@@ -57,7 +57,7 @@ export class Scope {
   #abortReason: Error | undefined
 
   constructor(
-    readonly pass: Pass,
+    readonly attempt: Attempt,
     readonly call?: Call,
     readonly start?: Start,
   ) {

@@ -10,7 +10,7 @@ import promises from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { type Arrival, Arrivals } from './arrivals.js'
 import { callers, ownerOf, placeOf } from './frames.js'
-import type { Pass } from './pass.js'
+import type { Attempt } from './attempt.js'
 import { currentScope, type Scope } from './scope.js'
 import { warn } from './warnings.js'
 
@@ -75,7 +75,7 @@ class Timer implements Arrival {
   get #arrivals(): Arrivals | undefined {
     const { scope } = this.setter
     // The handle of a faked timer does not show whether it was cleared.
-    const isOrdered = !scope.isOver && !scope.pass.isClosed && '_onTimeout' in Object(this.handle)
+    const isOrdered = !scope.isOver && !scope.attempt.isClosed && '_onTimeout' in Object(this.handle)
     return isOrdered ? Arrivals.of(scope) : undefined
   }
 
@@ -105,14 +105,14 @@ class Timer implements Arrival {
 }
 
 /** Whether a timer keeps the function in memory. */
-export function hasNearTimer(pass: Pass): boolean {
-  for (const timer of timersOf(pass)) if (!isFar(timer)) return true
+export function hasNearTimer(attempt: Attempt): boolean {
+  for (const timer of timersOf(attempt)) if (!isFar(timer)) return true
   return false
 }
 
 /** Warns of the timers that a suspension leaves behind. */
-export function dropTimers(pass: Pass): void {
-  for (const timer of timersOf(pass)) {
+export function dropTimers(attempt: Attempt): void {
+  for (const timer of timersOf(attempt)) {
     const why = isFar(timer) ? 'it is more than an hour away' : 'the worker could not keep it, as for lack of slots'
     const problem = `may never fire: the function was suspended, since ${why}`
     warn(timer.setter.scope, 'local_timer', `the timer at ${placeOf(timer.setter.frame)} ${problem}; ${ADVICE}`)
@@ -187,7 +187,7 @@ function paused<T>(setter: Setter, delay: number | undefined, value: T, options:
 /** Nothing unless the first frame above the hook that is not Node's belongs to the user's code in a workflow. */
 function setterOf(hook: (...args: never[]) => unknown): Setter | undefined {
   const scope = currentScope()
-  if (!scope || scope.isOver || scope.pass.isClosed) return undefined
+  if (!scope || scope.isOver || scope.attempt.isClosed) return undefined
   const frames = callers(hook, 4)
   const at = frames.findIndex((frame) => ownerOf(frame) !== 'node')
   const frame = frames[at]
@@ -197,8 +197,8 @@ function setterOf(hook: (...args: never[]) => unknown): Setter | undefined {
   return { scope, frame, name: frames[isExecutor ? at + 2 : at]?.getFunctionName() || 'an anonymous function' }
 }
 
-function* timersOf(pass: Pass): Generator<Timer> {
-  for (const arrivals of pass.arrivals) yield* arrivals.timers() as Generator<Timer>
+function* timersOf(attempt: Attempt): Generator<Timer> {
+  for (const arrivals of attempt.arrivals) yield* arrivals.timers() as Generator<Timer>
 }
 
 function isFar({ due }: Timer): boolean {

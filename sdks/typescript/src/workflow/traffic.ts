@@ -1,14 +1,14 @@
-// What a pass knows about its requests to the model proxy. They do not travel in entries.
+// What an attempt knows about its requests to the model proxy. They do not travel in entries.
 
 import { createHash, randomBytes } from 'node:crypto'
 import type { Piece } from './outbox.js'
-import type { Pass } from './pass.js'
+import type { Attempt } from './attempt.js'
 import type { Scope } from './scope.js'
 
 /** How a function leaves its worker: until the node starts it again, or to run from the top at once. */
 export type Exit = 'suspend' | 'release'
 
-/** The key of one pass, and its requests. Making it tells the node the key. */
+/** The key of one attempt, and its requests. Making it tells the node the key. */
 export class Traffic {
   /** When a request has last got further. */
   activeAt = performance.now()
@@ -28,22 +28,22 @@ export class Traffic {
   readonly #parked = new Map<Scope, Exit>()
   #working = 0
 
-  private constructor(readonly pass: Pass) {
+  private constructor(readonly attempt: Attempt) {
     const key = randomBytes(16).toString('hex')
-    this.#token = `${key}.${base64(pass.task.task)}`
+    this.#token = `${key}.${base64(attempt.task.task)}`
     const opening = {
       key_sha256: createHash('sha256').update(key).digest('hex'),
-      started_ms: pass.startedAt,
+      started_ms: attempt.startedAt,
       utc_offset_s: -60 * new Date().getTimezoneOffset(),
-      exact: pass.matchesExactly,
+      exact: attempt.matchesExactly,
     }
-    pass.outbox.push({ list: 'proxy', json: JSON.stringify(opening).slice(1, -1) })
-    pass.wake()
+    attempt.outbox.push({ list: 'proxy', json: JSON.stringify(opening).slice(1, -1) })
+    attempt.wake()
   }
 
-  /** That of a pass, which is made at the first need. */
-  static of(pass: Pass): Traffic {
-    return (pass.traffic ??= new Traffic(pass))
+  /** That of an attempt, which is made at the first need. */
+  static of(attempt: Attempt): Traffic {
+    return (attempt.traffic ??= new Traffic(attempt))
   }
 
   /** Whether a request waits for the node. */
@@ -65,9 +65,9 @@ export class Traffic {
     return `/proxy/${this.#token}/${scope.id ? base64(scope.id) : '-'}`
   }
 
-  /** Resolves when the node has all that a request could depend on, or when the pass is abandoned. */
+  /** Resolves when the node has all that a request could depend on, or when the attempt is abandoned. */
   durable(): Promise<void> | undefined {
-    for (const arrivals of this.pass.arrivals) arrivals.flush()
+    for (const arrivals of this.attempt.arrivals) arrivals.flush()
     return this.#isAhead() ? new Promise((resolve) => this.#waiters.push(resolve)) : undefined
   }
 
@@ -79,20 +79,20 @@ export class Traffic {
   /** Counts as work of the function while it is awaited. */
   async during<T>(work: Promise<T>): Promise<T> {
     this.#working++
-    this.pass.wake()
+    this.attempt.wake()
     try {
       return await work
     } finally {
       this.#working--
       this.activeAt = performance.now()
-      this.pass.wake()
+      this.attempt.wake()
     }
   }
 
   /** Notes a request that cannot go on. */
   park(scope: Scope, exit: Exit): void {
     if (this.#parked.get(scope) !== 'suspend') this.#parked.set(scope, exit)
-    this.pass.wake()
+    this.attempt.wake()
   }
 
   /** A framework invents a random id for a call that has none, which a replay would not repeat. */
@@ -101,7 +101,7 @@ export class Traffic {
   }
 
   #isAhead(): boolean {
-    const { isClosed, outbox, sending } = this.pass
+    const { isClosed, outbox, sending } = this.attempt
     return !isClosed && (outbox.some(mustPrecede) || sending.some(mustPrecede))
   }
 }

@@ -105,7 +105,7 @@ export function untilFit(scope: Scope, build: () => Request): Promise<unknown> {
     const request = build()
     const passOver = (error: Error) => {
       const call = Call.of(promise)!
-      if (call.isCancelled || scope.pass.record.isOnOldGround) throw error
+      if (call.isCancelled || scope.attempt.record.isOnOldGround) throw error
       const problem = `has dropped a signal that fails a check of its schema, and waits anew (${error?.message})`
       warn(scope, 'unfit_signal', `the wait for ${request.target.slice('signal:'.length)} ${problem}`, call.step)
       const next = untilFit(scope, build)

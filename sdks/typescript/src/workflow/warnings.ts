@@ -87,13 +87,13 @@ export class Unsent {
 }
 
 /** Gives a run a warning. The message says what was seen, where, and what to do, and is the same for one place. */
-export function warn({ pass, start }: Scope, kind: WarningKind, text: string, step?: string): void {
-  if (pass.isClosed || pass.quiet.includes(kind)) return
+export function warn({ attempt, start }: Scope, kind: WarningKind, text: string, step?: string): void {
+  if (attempt.isClosed || attempt.quiet.includes(kind)) return
   const message = hidden(text).slice(0, MESSAGE_CHARACTERS).toWellFormed()
-  pass.surroundings.shown.log(pass.task.run_id, { kind, message })
-  if (!pass.hasRules) return
-  pass.warnings.add(kind, message, step ?? (start ?? pass.task).step)
-  pass.wake()
+  attempt.surroundings.shown.log(attempt.task.run_id, { kind, message })
+  if (!attempt.hasRules) return
+  attempt.warnings.add(kind, message, step ?? (start ?? attempt.task).step)
+  attempt.wake()
 }
 
 /** Gives the warning for an error in using Crane, since a framework may show that only to its model. */

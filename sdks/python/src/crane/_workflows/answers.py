@@ -10,12 +10,12 @@ from .outbox import Entry
 from .warnings import warn
 
 if TYPE_CHECKING:
-    from .host import Function
+    from .host import Execution
 
 
-def apply(function: "Function", entry: Entry, answer: dict[str, Any]) -> None:
+def apply(execution: "Execution", entry: Entry, answer: dict[str, Any]) -> None:
     """Applies an answer with any status but `later`."""
-    attempt, status = function.attempt, answer["status"]
+    attempt, status = execution.attempt, answer["status"]
     outbox = attempt.outbox
     attempt.entry = None
     if "unrecorded_tools" in answer:
@@ -23,10 +23,10 @@ def apply(function: "Function", entry: Entry, answer: dict[str, Any]) -> None:
     for warning in answer.get("warnings", ()):
         attempt.host.hosting.shown.log(attempt.task["run_id"], warning["kind"], warning["message"])
     if status == "over":
-        attempt.host.dismiss(function, answer.get("reason", "stale"))
+        attempt.host.dismiss(execution, answer.get("reason", "stale"))
         return
     if status == "replay":
-        function.restart()
+        execution.restart()
         return
     outbox.after = answer.get("after", 0)
     if status == "diverges":
@@ -38,25 +38,25 @@ def apply(function: "Function", entry: Entry, answer: dict[str, Any]) -> None:
             if call.scope.id:
                 attempt.record.add(call)
     if answer.get("more") or attempt.is_reading:
-        function.pages.append(answer)
+        execution.pages.append(answer)
         attempt.is_reading = outbox.wants_news = bool(answer.get("more"))
         if attempt.is_reading:
             attempt.push()
             return
-        pages, function.pages = function.pages, []
+        pages, execution.pages = execution.pages, []
         answer = {part: [one for page in pages for one in page.get(part, ())] for part in ("record", "start", "ready")}
-    _read(function, answer)
+    _read(execution, answer)
 
 
-def _read(function: "Function", answer: dict[str, Any]) -> None:
-    attempt = function.attempt
+def _read(execution: "Execution", answer: dict[str, Any]) -> None:
+    attempt = execution.attempt
     items = answer.get("record", ())
-    if not function.has_begun:
+    if not execution.has_begun:
         for item in items:
             attempt.record.update(item)
-        function.begin()
-    elif (attempt.host.replays or any("error" in item for item in items)) and _starts_over(function, answer):
-        function.restart()
+        execution.begin()
+    elif (attempt.host.replays or any("error" in item for item in items)) and _starts_over(execution, answer):
+        execution.restart()
         return
     else:
         for item in items:
@@ -79,9 +79,9 @@ def _read(function: "Function", answer: dict[str, Any]) -> None:
         attempt.traffic.answered(attempt)
 
 
-def _starts_over(function: "Function", answer: dict[str, Any]) -> bool:
+def _starts_over(execution: "Execution", answer: dict[str, Any]) -> bool:
     """Whether the function has an output that does not count, or the testing kit wants a replay."""
-    attempt = function.attempt
+    attempt = execution.attempt
     ends = attempt.ends
     for item in answer.get("record", ()):
         if "seq" in item and (call := attempt.calls.get(item["id"])):
@@ -89,11 +89,11 @@ def _starts_over(function: "Function", answer: dict[str, Any]) -> bool:
                 return True
             ends += not call.scope.id
     # Counting keeps a function whose pure calls differ in each attempt from being replayed for ever.
-    if not attempt.host.replays or ends <= max(attempt.ends, function.replayed_ends) or attempt.root.is_closed:
+    if not attempt.host.replays or ends <= max(attempt.ends, execution.replayed_ends) or attempt.root.is_closed:
         return False
     if attempt.bodies or attempt.outbox.results or attempt.outbox.values or answer.get("start"):
         return False
-    function.replayed_ends = ends
+    execution.replayed_ends = ends
     return True
 
 

@@ -53,7 +53,7 @@ class Hosting:
     shown: Shown = field(default_factory=Shown)
 
 
-class Function:
+class Execution:
     """The task of a workflow, with its current attempt and what the clock remembers about that."""
 
     def __init__(self, host: "Host", task: dict[str, Any]) -> None:
@@ -106,7 +106,7 @@ class Host:
         self.lock = threading.Lock()
         self.link = Link(self, nodes, session)
         self.pool = Pool()
-        self.functions: dict[str, Function] = {}
+        self.executions: dict[str, Execution] = {}
         self.blocking: Call | None = None
         """The call that the loop's thread is blocked in."""
         self.is_draining = False
@@ -126,20 +126,20 @@ class Host:
         """Applies a response to a poll. Takes the lock."""
         with self.lock:
             self._is_batching = True
-            if not self.functions:
+            if not self.executions:
                 self._has_work.notify()
             for task in tasks if not self._is_closed else ():
-                function = self.functions[task["task"]] = Function(self, task)
+                execution = self.executions[task["task"]] = Execution(self, task)
                 if task["workflow"].get("recorded"):
-                    function.read()
+                    execution.read()
                 else:
-                    function.begin()
+                    execution.begin()
             for stop in stops:
-                if function := self.functions.get(stop["task"]):
-                    self.dismiss(function, stop["reason"])
+                if execution := self.executions.get(stop["task"]):
+                    self.dismiss(execution, stop["reason"])
             for name in news:
-                if function := self.functions.get(name):
-                    function.read()
+                if execution := self.executions.get(name):
+                    execution.read()
             self._is_batching = False
             self._wake_loop()
 
@@ -153,8 +153,8 @@ class Host:
     def has_effect_under_way(self) -> bool:
         """Whether stopping now would leave a step with an unknown outcome. Takes the lock."""
         with self.lock:
-            for function in self.functions.values():
-                attempt = function.attempt
+            for execution in self.executions.values():
+                attempt = execution.attempt
                 results = attempt.outbox.results + (attempt.entry.results if attempt.entry else [])
                 if any(call.form.is_once for call in (*attempt.bodies, *(result.call for result in results))):
                     return True
@@ -164,17 +164,17 @@ class Host:
         """Abandons the remaining functions, whose tasks the session releases. Takes the lock."""
         with self.lock:
             self._is_closed = True
-            for function in list(self.functions.values()):
-                self.dismiss(function, "shutdown")
+            for execution in list(self.executions.values()):
+                self.dismiss(execution, "shutdown")
             self._ended.clear()
             self.link.close()
             self._has_work.notify()
         self.pool.close()
         hosts.discard(self)
 
-    def dismiss(self, function: Function, reason: str) -> None:
+    def dismiss(self, execution: Execution, reason: str) -> None:
         """Ends a task."""
-        attempt = function.attempt
+        attempt = execution.attempt
         for call, scope in attempt.bodies.items():
             if call.form.is_once and not scope.is_closed:
                 message = "step %s of run %s is still running, but its result no longer counts: %s"
@@ -183,7 +183,7 @@ class Host:
             message = "run %s is held, because its code does not make the calls that it has recorded; see `crane waits`"
             log.warning(message, attempt.task["run_id"])
         attempt.abandon()
-        del self.functions[attempt.task["task"]]
+        del self.executions[attempt.task["task"]]
         (self._released if reason == "released" else self._ended).append(attempt.task["task"])
 
     def failure(self, attempt: Attempt, error: BaseException) -> dict[str, Any]:
@@ -281,14 +281,14 @@ class Host:
             action(*args)
 
     def _note_drained(self) -> None:
-        if not self.functions and not self._drained.done():
+        if not self.executions and not self._drained.done():
             self._drained.set_result(None)
 
     def _keep_time(self) -> None:
         try:
             while not self._is_closed:
                 with self.lock:
-                    self._has_work.wait_for(lambda: self.functions or self._is_closed or self._ended)
+                    self._has_work.wait_for(lambda: self.executions or self._is_closed or self._ended)
                 time.sleep(_TICK_SECONDS)
                 self.batch(self._tick)
         except Exception as error:
@@ -297,24 +297,24 @@ class Host:
     def _tick(self) -> None:
         now = time.monotonic()
         self.link.tick(now)
-        quiet = [function for function in list(self.functions.values()) if upkeep.tend(function, now)]
+        quiet = [execution for execution in list(self.executions.values()) if upkeep.tend(execution, now)]
         if self.is_draining:
-            for function in quiet:
-                self._give_back(function)
-        elif len(self.functions) >= self.hosting.slots:
-            idle = [function.attempt for function in quiet if upkeep.is_idle(function.attempt)]
+            for execution in quiet:
+                self._give_back(execution)
+        elif len(self.executions) >= self.hosting.slots:
+            idle = [execution.attempt for execution in quiet if upkeep.is_idle(execution.attempt)]
             idle = [attempt for attempt in idle if not timers.keeping(attempt)] or idle
             for attempt in [attempt for attempt in idle if upkeep.only_waits(attempt)] or idle:
                 upkeep.suspend(attempt)
 
-    def _give_back(self, function: Function) -> None:
-        attempt = function.attempt
+    def _give_back(self, execution: Execution) -> None:
+        attempt = execution.attempt
         is_idle = upkeep.is_idle(attempt)
         if is_idle and not timers.keeping(attempt):
             upkeep.suspend(attempt)
         # Another worker sets its timers again.
         elif is_idle or (attempt.has_withheld and upkeep.can_leave(attempt)):
-            self.dismiss(function, "released")
+            self.dismiss(execution, "released")
 
 
 def _resolve(future: "asyncio.Future[None]") -> None:

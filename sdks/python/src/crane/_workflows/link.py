@@ -260,7 +260,7 @@ class Link:
             if answer["status"] == "later":
                 self._later[attempt] = time.monotonic() + _LATER_SECONDS
             else:
-                answers.apply(self._host.functions[attempt.task["task"]], entry, answer)
+                answers.apply(self._host.executions[attempt.task["task"]], entry, answer)
 
 
 def _exchange(connection: Connection, body: bytes, count: int) -> list[dict[str, Any]]:

@@ -106,6 +106,6 @@ def suspect() -> Scope | None:
     starter = _starters.get(threading.current_thread())
     if starter and (attempt := starter()) and not attempt.is_over:
         return attempt.root
-    functions = [one for host in hosts.copy() for one in host.functions.copy().values()]
+    functions = [one for host in hosts.copy() for one in host.executions.copy().values()]
     is_alone = len(functions) == 1 and threading.current_thread() is not threading.main_thread()
     return functions[0].attempt.root if is_alone else None

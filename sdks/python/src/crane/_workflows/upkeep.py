@@ -14,16 +14,16 @@ from .traffic import Traffic
 from .warnings import warn
 
 if TYPE_CHECKING:
-    from .host import Function
+    from .host import Execution
 
 GUARD_SECONDS = 1.0
 WAITS_SECONDS = 5.0
 CALLS_SECONDS = 600.0
 
 
-def tend(function: "Function", now: float) -> bool:
+def tend(execution: "Execution", now: float) -> bool:
     """Does what is due for a function. Returns whether it has done nothing since the last time."""
-    attempt = function.attempt
+    attempt = execution.attempt
     outbox = attempt.outbox
     if attempt.bodies:
         _time_out(attempt, now)
@@ -31,23 +31,23 @@ def tend(function: "Function", now: float) -> bool:
         arrivals.tend(attempt, now)
     traffic = attempt.traffic
     if outbox.doubted is not None:
-        _insist(function, now)
-    if traffic and traffic.parked and _leave(function, traffic):
+        _insist(execution, now)
+    if traffic and traffic.parked and _leave(execution, traffic):
         return False
     activity = (outbox.n, attempt.stirred, len(attempt.record.reached), traffic and traffic.activity)
-    if activity != function.activity or attempt.entry:
-        function.activity, function.quiet_since = activity, now
+    if activity != execution.activity or attempt.entry:
+        execution.activity, execution.quiet_since = activity, now
         # Only an output that ran ahead and values are not sent at once. A busy function must not keep them.
-        if outbox.n == function.lingering:
+        if outbox.n == execution.lingering:
             attempt.push()
-        function.lingering = -1 if outbox.is_empty else outbox.n
+        execution.lingering = -1 if outbox.is_empty else outbox.n
         return False
     attempt.release_started()
     if not outbox.is_empty:
         attempt.push()
         return False
     if attempt.open:
-        _suspend_if_due(function, now)
+        _suspend_if_due(execution, now)
     return True
 
 
@@ -81,9 +81,9 @@ def suspend(attempt: Attempt) -> None:
     attempt.push()
 
 
-def _leave(function: "Function", traffic: Traffic) -> bool:
+def _leave(execution: "Execution", traffic: Traffic) -> bool:
     """Ends an attempt in which a model request cannot go on. Returns whether there is such a request."""
-    attempt = function.attempt
+    attempt = execution.attempt
     traffic.release_parked()
     exits = {parked.exit for parked in traffic.parked if parked.exit}
     if not exits or attempt.root.is_closed:
@@ -99,7 +99,7 @@ def _leave(function: "Function", traffic: Traffic) -> bool:
     elif "suspend" in exits:
         suspend(attempt)
     else:
-        attempt.host.dismiss(function, "released")
+        attempt.host.dismiss(execution, "released")
     return True
 
 
@@ -113,9 +113,9 @@ def _is_waiting(scope: Scope) -> bool:
     return any(call.is_watched for call in scope.open)
 
 
-def _suspend_if_due(function: "Function", now: float) -> None:
-    attempt = function.attempt
-    quiet = now - function.quiet_since
+def _suspend_if_due(execution: "Execution", now: float) -> None:
+    attempt = execution.attempt
+    quiet = now - execution.quiet_since
     blocking = attempt.host.blocking
     if blocking and blocking.scope.attempt is attempt and _awaits_approval(attempt, blocking):
         _free_loop(attempt, blocking)
@@ -158,15 +158,15 @@ def _time_out(attempt: Attempt, now: float) -> None:
             attempt.host.interrupt(scope)
 
 
-def _insist(function: "Function", now: float) -> None:
+def _insist(execution: "Execution", now: float) -> None:
     """Lets the guard hold the run, once no other branch seems to be on its way to the unreached calls."""
-    attempt = function.attempt
+    attempt = execution.attempt
     traffic = attempt.traffic
     # A branch that goes through its model calls claims nothing meanwhile.
     state = (attempt.outbox.doubted, traffic and traffic.activity)
-    if not attempt.outbox.is_doubted or function.doubted != state or (traffic and traffic.working):
-        function.doubted, function.doubted_since = state, now
-    elif now >= function.doubted_since + GUARD_SECONDS:
+    if not attempt.outbox.is_doubted or execution.doubted != state or (traffic and traffic.working):
+        execution.doubted, execution.doubted_since = state, now
+    elif now >= execution.doubted_since + GUARD_SECONDS:
         working = [call for call, scope in attempt.bodies.items() if call.form.is_once and not _is_waiting(scope)]
         # An async body cannot end while the doubted call blocks its loop.
         is_blocking = attempt.host.blocking in attempt.outbox.calls

@@ -2,7 +2,7 @@
 
 import { writeFileSync } from 'node:fs'
 import { createInterface } from 'node:readline'
-import type { Pass } from '../../../dist/workflow/pass.js'
+import type { Attempt } from '../../../dist/workflow/attempt.js'
 import { data } from './data.js'
 import { settings, way, worker, workflow, write } from './kit.js'
 import { outside } from './outside.js'
@@ -22,17 +22,17 @@ const program = workflow('', ({ run, body, fault = '' }) => {
 /** The worker counts as full, and so suspends a function that waits, unless it would have to drop a timer for that. */
 async function suspendSoon(): Promise<void> {
   const { Arrivals } = await import('../../../dist/workflow/arrivals.js')
-  const { Executions } = await import('../../../dist/workflow/executions.js')
+  const { Host } = await import('../../../dist/workflow/host.js')
   const { hasNearTimer } = await import('../../../dist/workflow/timers.js')
-  const [passes, { set }] = [new Set<Pass>(), Arrivals.prototype]
+  const [attempts, { set }] = [new Set<Attempt>(), Arrivals.prototype]
   Arrivals.prototype.set = function (timer) {
-    passes.add(this.scope.pass)
+    attempts.add(this.scope.attempt)
     set.call(this, timer)
   }
-  Object.defineProperty(Executions.prototype, 'isFull', {
+  Object.defineProperty(Host.prototype, 'isFull', {
     get() {
-      for (const pass of passes) if (pass.isClosed || !hasNearTimer(pass)) passes.delete(pass)
-      return !passes.size
+      for (const attempt of attempts) if (attempt.isClosed || !hasNearTimer(attempt)) attempts.delete(attempt)
+      return !attempts.size
     },
   })
 }

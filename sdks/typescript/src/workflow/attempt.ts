@@ -1,5 +1,5 @@
-// One pass of a workflow's function, from the top: its calls, their match with the record, and the order of their ends.
-// No network is used here. `Execution` drives a pass whenever the function is idle.
+// One run of a workflow's function from the top: its calls, their match with the record, and the order of their ends.
+// No network is used here. `Execution` drives an attempt whenever the function is idle.
 
 import { type ErrorClass, CraneError, Permanent } from '../errors.js'
 import { decode } from '../json/decode.js'
@@ -27,7 +27,7 @@ import { misused, type Shown, type Unsent } from './warnings.js'
 const AHEAD_CHARACTERS = 100_000
 const MOST_UNRECORDED = 1_000
 
-/** What a pass needs from its worker. */
+/** What an attempt needs from its worker. */
 export interface Surroundings {
   /** The classes of errors that come back as themselves. */
   errors: ErrorClass[]
@@ -42,21 +42,21 @@ export interface Surroundings {
   onHeld(task: Task): void
 }
 
-/** What a pass needs from the session that holds its task. */
+/** What an attempt needs from the session that holds its task. */
 export interface Holder {
   readonly nodes: Nodes
   readonly texts: Texts
   /** Whether the worker stops. */
   readonly isDraining: boolean
   /** Warns of tools that no step records, and of providers that are called past the node. */
-  logUnrecorded(pass: Pass, names: string[]): void
+  logUnrecorded(attempt: Attempt, names: string[]): void
 }
 
 /** What keeps a function from ending: its own steps, calls elsewhere, only waits, or nothing that Crane knows of. */
 export type Activity = 'steps' | 'calls' | 'waits' | 'none'
 
 /** The state of the function, from its start until it ends or is abandoned. */
-export class Pass {
+export class Attempt {
   readonly record = new Recording()
   readonly root = new Scope(this)
   readonly bodies = new Bodies(this)
@@ -90,7 +90,7 @@ export class Pass {
   #rules: object | undefined
   /** How many awaited calls are neither steps nor waits. */
   #elsewhere = 0
-  /** Whether a call has been added or has ended during this pass. */
+  /** Whether a call has been added or has ended during this attempt. */
   #hasNews = false
   #unrecorded: Set<string> | undefined
 
@@ -107,12 +107,12 @@ export class Pass {
     return !!this.task.workflow?.rules
   }
 
-  /** The workflow's input. An earlier pass of the same task may have changed the objects that it got. */
+  /** The workflow's input. An earlier attempt of the same task may have changed the objects that it got. */
   get input(): unknown {
     return structuredClone(this.task.input)
   }
 
-  /** Whether the function is still going through what an earlier pass has done. */
+  /** Whether the function is still going through what an earlier attempt has done. */
   get isReplaying(): boolean {
     return !this.#hasNews && (this.record.unreached.size > 0 || this.#ended.size > 0)
   }
@@ -456,6 +456,6 @@ export function forgotten({ request }: Call): Error {
 
 /** The error of code that goes on after its step or its attempt has ended. */
 export function lateError(scope: Scope, what: string): Error {
-  const place = scope.start ? `step ${scope.start.step}` : `this attempt of workflow ${scope.pass.task.tool}`
+  const place = scope.start ? `step ${scope.start.step}` : `this attempt of workflow ${scope.attempt.task.tool}`
   return new CraneError(`${what} is called after ${place} has ended; await all work before you return`)
 }

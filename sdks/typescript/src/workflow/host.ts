@@ -7,22 +7,22 @@ import type { Command, Task } from '../worker/protocol.js'
 import type { Texts } from '../worker/texts.js'
 import type { Code } from './call.js'
 import type { Channel } from './channel.js'
-import { Execution, type Host } from './execution.js'
+import { Execution } from './execution.js'
 import type { Logger } from './logger.js'
-import type { Pass, Surroundings } from './pass.js'
+import type { Attempt, Holder, Surroundings } from './attempt.js'
 import { watchRejections } from './remnants.js'
 import type { Shown } from './warnings.js'
 
 /** What the workflows of a worker are, and how they run. */
 export interface Workflows extends Surroundings {
   slots: number
-  code(pass: Pass): Code
+  code(attempt: Attempt): Code
 }
 
 const MOST_UNRECORDED = 1_000
 
 /** Runs the tasks of workflows. */
-export class Executions implements Host {
+export class Host implements Surroundings, Holder {
   isDraining = false
   readonly errors: ErrorClass[]
   readonly logger: Logger
@@ -64,6 +64,7 @@ export class Executions implements Host {
     return !this.#all.size && !this.#leftovers
   }
 
+  /** Whether another workflow could use the slot. */
   get isFull(): boolean {
     return this.#all.size >= this.#slots
   }
@@ -72,7 +73,7 @@ export class Executions implements Host {
     return this.channel.nodes
   }
 
-  logUnrecorded({ task: { tool, run_id }, quiet }: Pass, names: string[]): void {
+  logUnrecorded({ task: { tool, run_id }, quiet }: Attempt, names: string[]): void {
     if (quiet.includes('unrecorded_tools')) return
     for (const name of names) {
       const key = `${tool} ${name}`
@@ -122,6 +123,7 @@ export class Executions implements Host {
     this.channel.close()
   }
 
+  /** The task has ended, or has to be released. */
   onOver({ task }: Execution, isReleased: boolean): void {
     this.#all.delete(task.task)
     this.send({ type: 'leave', task: task.task, isReleased })
