@@ -79,7 +79,7 @@ class Runner:
         self._failure: asyncio.Future[Exception] = self._loop.create_future()
         session = str(ledger.identity["session"])
         self._texts = Texts(nodes, session)
-        self._host = Host(hosting, nodes, session, self, self._texts) if hosting else None
+        self._host = Host(hosting, nodes, session, self, self._texts, threads) if hosting else None
 
     async def serve(
         self, stop: asyncio.Future[None], hurry: asyncio.Future[None], grace: float, is_quiet: bool

@@ -1,4 +1,4 @@
-"""Threads for blocking calls. Unlike those of `ThreadPoolExecutor`, one that hangs lets the process exit."""
+"""Threads for all that blocks: tools, functions and steps without `async`, and the worker's own transfers."""
 
 import asyncio
 import contextvars
@@ -11,53 +11,73 @@ from typing import Any, TypeVar
 T = TypeVar("T")
 _Outcome = tuple[Any, BaseException | None]
 
+_IDLE_SECONDS = 30
+
 
 class Threads:
-    """A pool that grows to the number of simultaneous calls. Only the event loop's thread may use it."""
+    """Grows to the number of simultaneous jobs, and shrinks again. Unlike in `ThreadPoolExecutor`, one that hangs
+    lets the process exit.
+    """
 
     def __init__(self) -> None:
-        self._loop = asyncio.get_running_loop()
-        self._calls: queue.SimpleQueue[tuple[Callable[[], object], asyncio.Future[_Outcome]] | None] = (
-            queue.SimpleQueue()
-        )
-        self._started: int = 0
-        self._busy: int = 0
+        self._jobs: queue.SimpleQueue[tuple[Callable[..., object], tuple[Any, ...]] | None] = queue.SimpleQueue()
+        self._lock = threading.Lock()
+        self._idle = 0
+        self._is_closed = False
+
+    def submit(self, job: Callable[..., object], *args: Any) -> None:
+        """Runs a job, which must not raise, in a thread. Any thread may call it."""
+        with self._lock:
+            has_thread = self._idle > 0
+            self._idle -= has_thread
+        self._jobs.put((job, args))
+        if not has_thread:
+            threading.Thread(target=self._work, name="crane-thread", daemon=True).start()
 
     async def run(self, function: Callable[[], T]) -> T:
         """Calls a function in a thread, with the caller's context variables."""
-        if self._busy == self._started:
-            threading.Thread(target=self._work, name="crane-tool", daemon=True).start()
-            self._started += 1
-        self._busy += 1
-        future: asyncio.Future[_Outcome] = self._loop.create_future()
-        variables = contextvars.copy_context()
-        self._calls.put((lambda: variables.run(function), future))
+        future: asyncio.Future[_Outcome] = asyncio.get_running_loop().create_future()
+        self.submit(contextvars.copy_context().run, _call, function, future)
         value, error = await future
         if error is not None:
             raise error
         return value
 
     def close(self) -> None:
-        """Lets each thread end after its current call."""
-        for _ in range(self._started):
-            self._calls.put(None)
+        """Lets each thread end after its job."""
+        with self._lock:
+            self._is_closed = True
+            for _ in range(self._idle):
+                self._jobs.put(None)
+            self._idle = 0
 
     def _work(self) -> None:
-        while call := self._calls.get():
-            self._call(*call)
+        while job := self._next():
+            job[0](*job[1])
             # An idle thread must not keep a large input or output alive.
-            del call
+            del job
+            with self._lock:
+                if self._is_closed:
+                    return
+                self._idle += 1
 
-    def _call(self, function: Callable[[], object], future: asyncio.Future[_Outcome]) -> None:
-        try:
-            outcome = (function(), None)
-        except BaseException as error:
-            outcome = (None, error)
-        # The loop is closed if the worker has ended meanwhile.
-        with suppress(RuntimeError):
-            self._loop.call_soon_threadsafe(self._settle, future, outcome)
+    def _next(self) -> tuple[Callable[..., object], tuple[Any, ...]] | None:
+        while True:
+            try:
+                return self._jobs.get(timeout=_IDLE_SECONDS)
+            except queue.Empty:
+                with self._lock:
+                    # Otherwise a job that counts on this thread is about to arrive.
+                    if self._idle:
+                        self._idle -= 1
+                        return None
 
-    def _settle(self, future: asyncio.Future[_Outcome], outcome: _Outcome) -> None:
-        self._busy -= 1
-        if not future.done():
-            future.set_result(outcome)
+
+def _call(function: Callable[[], object], future: asyncio.Future[_Outcome]) -> None:
+    try:
+        outcome = (function(), None)
+    except BaseException as error:
+        outcome = (None, error)
+    # The loop is closed if the worker has ended meanwhile.
+    with suppress(RuntimeError):
+        future.get_loop().call_soon_threadsafe(lambda: future.done() or future.set_result(outcome))

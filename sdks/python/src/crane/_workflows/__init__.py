@@ -27,7 +27,7 @@ What makes a replay the first attempt again, or gives `warnings`:
 
 What keeps that going:
 
-    host        the functions of one session; its clock calls `upkeep`, and its `pool` has their threads
+    host        the functions of one session; its clock calls `upkeep`
     turns       tells when a function on a shared event loop is idle
     embedded    the node of a program that has no server
 

@@ -13,10 +13,10 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from .._nodes import Nodes
 from .._texts import Texts
+from .._threads import Threads
 from . import bodies, remnants, threads, timers, unawaited, upkeep
 from .attempt import Attempt
 from .link import Link
-from .pool import Pool
 from .scope import Call, Scope, hosts, running_loop
 from .turns import Turns
 from .warnings import Shown
@@ -90,7 +90,7 @@ class Execution:
 class Host:
     """Made on the worker's loop. Methods that do not take the lock expect their caller to hold it."""
 
-    def __init__(self, hosting: Hosting, nodes: Nodes, session: str, owner: Owner, texts: Texts) -> None:
+    def __init__(self, hosting: Hosting, nodes: Nodes, session: str, owner: Owner, texts: Texts, pool: Threads) -> None:
         self.hosting = hosting
         self.replays = hosting.replays
         self.nodes = nodes
@@ -105,7 +105,7 @@ class Host:
         threads.watch()
         self.lock = threading.Lock()
         self.link = Link(self, nodes, session)
-        self.pool = Pool()
+        self.pool = pool
         self.executions: dict[str, Execution] = {}
         self.blocking: Call | None = None
         """The call that the loop's thread is blocked in."""
@@ -169,7 +169,6 @@ class Host:
             self._ended.clear()
             self.link.close()
             self._has_work.notify()
-        self.pool.close()
         hosts.discard(self)
 
     def dismiss(self, execution: Execution, reason: str) -> None:
