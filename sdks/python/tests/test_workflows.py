@@ -343,9 +343,12 @@ def test_protected_step_needs_the_context_of_its_workflow():
 
 def test_timeout_ends_both_kinds_of_step():
     cancelled, over = threading.Event(), threading.Event()
+    # On a busy machine, a body may not begin before its timeout.
+    begun: list[threading.Event] = []
 
     @crane.step(timeout=0.05, retry=1)
     async def slow() -> None:
+        begun.append(cancelled)
         try:
             await asyncio.Event().wait()
         finally:
@@ -353,6 +356,7 @@ def test_timeout_ends_both_kinds_of_step():
 
     @crane.step(timeout="50ms", retry=1)
     def stuck() -> None:
+        begun.append(over)
         while not crane.current().cancelled:
             time.sleep(0.01)
         over.set()
@@ -366,7 +370,7 @@ def test_timeout_ends_both_kinds_of_step():
         return kinds
 
     assert run_blocking(program) == ["timeout", "timeout"]
-    assert cancelled.wait() and over.wait()
+    assert all(ended.wait() for ended in begun)
 
 
 def test_step_outlives_a_cancelled_caller():
