@@ -10,6 +10,7 @@ import { type Connection, endpoints, path, query, type Response } from './http.j
 import { decode } from './json/decode.js'
 import { encode } from './json/encode.js'
 import { isYaml, readYaml, type YamlPlan } from './plans.js'
+import { clients, start } from './starter.js'
 import { type Call, Transport } from './transport.js'
 import type { Delta, Duration, Event, Message, OpenWait, Plan, Progress, Run, RunSummary, Step } from './values.js'
 import { type BulkPreview, type ForkPreview, type Schedule, type TextEvent, duration, isPayload } from './values.js'
@@ -175,6 +176,7 @@ export class Client extends Administration {
     const transport = new Transport(endpoints(options), options.retryForMs ?? 15_000)
     super(transport)
     this.#transport = transport
+    clients.areUsed = true
   }
 
   /** Starts a run. It is on disk when the promise resolves. */
@@ -183,7 +185,7 @@ export class Client extends Administration {
     if (steps && plan) throw new TypeError('invalid submission with both steps and plan; pass one of them')
     const target = `/runs${query({ wait: duration(wait) })}`
     if (!isYaml(plan)) {
-      return this.#json('POST', target, { data: { ...rest, plan: steps ? { steps } : plan, plan_name: planName }, key })
+      return this.#start(target, { ...rest, plan: steps ? { steps } : plan, plan_name: planName }, key)
     }
     const yaml = await readYaml(plan)
     const others = Object.entries({ ...rest, planName }).filter(
@@ -428,7 +430,7 @@ export class Client extends Administration {
     name: string,
     { key, ...data }: Pick<Submission, 'input' | 'labels' | 'priority' | 'key'> = {},
   ): Promise<Run> {
-    return this.#json('POST', path('plans', name, 'run'), { data, key })
+    return this.#start(path('plans', name, 'run'), data, key)
   }
 
   /** Returns all schedules, by name. */
@@ -517,6 +519,11 @@ export class Client extends Administration {
     // Without `since`, the repeat of a request that has arrived could answer the step's next question.
     const repeat = typeof since === 'string'
     return this.#json('POST', runPath(run, 'steps', step, verb) + query({ since }), { data, repeat })
+  }
+
+  #start<D extends Pick<Submission, 'labels'>>(target: string, data: D, key: string | undefined): Promise<Run> {
+    const send = (labels?: Submission['labels']) => this.#json<Run>('POST', target, { data: { ...data, labels }, key })
+    return start(this.#transport, send, data.labels, key)
   }
 
   async #json<T>(method: string, path: string, call?: Call): Promise<T> {

@@ -15,6 +15,7 @@ import { Questions, word } from './link/questions.js'
 import { explainKey, headerKey, isDeclared, note, retryAdvice, runWithSameFiles, submission } from './link/runs.js'
 import { Serving } from './link/serving.js'
 import { isReplayWorker, replayConnection, replayGroup, withoutTriggers } from './replay-worker.js'
+import { clients } from './starter.js'
 import { hidden } from './tokens.js'
 import type { Tool } from './tool.js'
 import { Transport } from './transport.js'
@@ -102,6 +103,7 @@ export class Link implements Starter {
   }
 
   async client(): Promise<Client> {
+    clients.areUsed = true
     return (await this.#connect()).client
   }
 
@@ -176,10 +178,8 @@ export class Link implements Starter {
   start(definition: Definition, input: unknown, options: RunOptions): Promise<Handle<unknown>> {
     const scope = recording()
     if (!scope) return this.#start(definition, input, options)
-    const { tenant, workflow: { tenant_label: label } = {} } = scope.attempt.task
-    const labels = label && tenant ? { [label]: tenant, ...options.labels } : options.labels
     const start = async ({ key }: Errand) =>
-      (await this.#start(definition, input, { ...options, key: options.key ?? key, labels })).runId
+      (await this.#start(definition, input, { ...options, key: options.key ?? key })).runId
     const read = async (runId: unknown) => this.#handle(await this.#connect(), definition, runId as string)
     return recordRequest(scope, 'start', { workflow: definition.name, input, key: options.key }, start, { read })
   }
@@ -252,7 +252,10 @@ export class Link implements Starter {
 
   #at({ server, token, proxy }: Connection, embedded?: Embedded, isTest = false): Server {
     const connection = { server, token, proxy }
+    const { areUsed } = clients
     const client = new Client(connection)
+    // Tools can reach this one only through `client`.
+    clients.areUsed = areUsed
     const { dataDir } = this.options
     const flag = embedded ? dataDir && ` --data-dir ${word(dataDir)}` : server && ` --server ${word(server)}`
     const place = { client, flag: flag ?? '', isPrivate: !!embedded || isTest, isTest }
@@ -308,8 +311,9 @@ export class Link implements Starter {
       return new Instance(hasWorkflows ? { ...setup, workflowSlots } : setup, {
         call(task, context, nodes) {
           const call = () => tools.get(task.tool)!(task.input as never, context)
-          // Tracking the context slows all promises down, so a worker without workflows and files does without.
-          return hasWorkflows || files.isUsed ? inTool({ nodes, task: task.task }, call) : call()
+          // Tracking the context slows all promises down, so it is left out where nothing would use it.
+          const isTracked = hasWorkflows || files.isUsed || clients.areUsed || task.labels
+          return isTracked ? inTool({ nodes, task: task.task, calling: task }, call) : call()
         },
         isIdempotent: (tool) => tools.get(tool)?.declaration.idempotent !== false,
         errors,

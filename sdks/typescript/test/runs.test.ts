@@ -22,7 +22,7 @@ const inbox = worker.workflow('inbox', {
     return { got, at: new Date(0) }
   },
 })
-const parent = worker.workflow('parent', { run: async () => (await (await inbox.start()).get()).labels })
+const parent = worker.workflow('parent', { run: async () => (await (await inbox.start()).get()).labels.customer })
 const { node, client, waitOf } = await serve({ replay: true, config: '[tenants]\nlabel = "customer"' })
 const watch = watching(client, start)
 const options = { concurrency: true, timeout: 60_000 }
@@ -64,7 +64,7 @@ describe('what a workflow does with another run', options, () => {
   })
 
   it("gives a new run its starter's tenant", async () =>
-    assert.deepEqual(await parent.options({ labels: { customer: 'acme' } }).run(), { customer: 'acme' }))
+    assert.deepEqual(await parent.options({ labels: { customer: 'acme' } }).run(), 'acme'))
 })
 
 describe('a wait', options, () => {

@@ -14,7 +14,7 @@ from urllib.parse import urlencode
 
 from pydantic import BaseModel
 
-from . import _transfers
+from . import _starter, _transfers
 from ._administration import Administration
 from ._channel import AsyncChannel, Channel
 from ._errors import ApiError
@@ -110,8 +110,7 @@ class Client(Administration):
         others = present(plan_name=plan_name, prompt=prompt, input=input, labels=labels, priority=priority)
         others |= present(workflow=workflow, budget=budget, timeout=None if timeout is None else duration(timeout))
         if not isinstance(plan, str | os.PathLike):
-            body = encode(present(plan=document(plan), **others))
-            return Run.model_validate(await self._json("POST", target, body, key))
+            return await self._start(target, present(plan=document(plan), **others), key)
         body = read_yaml(plan)
         if names := [name for name, value in others.items() if value != {}]:
             raise TypeError(
@@ -438,8 +437,9 @@ class Client(Administration):
         priority: Priority | None = None,
     ) -> Run:
         """Runs a stored plan now. Raises `ApiError` (409) if the `overlap` of its schedule refuses that."""
-        body = encode(present(input=input, labels=labels, priority=priority))
-        return Run.model_validate(await self._json("POST", path("plans", name, "run"), body, key))
+        return await self._start(
+            path("plans", name, "run"), present(input=input, labels=labels, priority=priority), key
+        )
 
     async def schedules(self) -> builtins.list[Schedule]:
         """Returns all schedules, by name."""
@@ -458,6 +458,12 @@ class Client(Administration):
     async def resume_schedule(self, name: str) -> Schedule:
         """Resumes a schedule with its next tick."""
         return Schedule.model_validate(await self._json("POST", path("plans", name, "resume")))
+
+    async def _start(self, target: str, members: dict[str, Any], key: str | None) -> Run:
+        async def send(labels: Mapping[str, str] | None) -> Any:
+            return await self._json("POST", target, encode(members | present(labels=labels)), key)
+
+        return Run.model_validate(await _starter.start(self._transport, send, members.get("labels"), key))
 
     async def _search(self, query: str) -> tuple[bytes, dict[str, str]]:
         """Reads a page of runs, and spares the server the count of all matches. An older node refuses that option."""

@@ -1,5 +1,6 @@
 """What a worker holds and still has to report, and the requests that follow from it. No threads, no network."""
 
+from collections.abc import Collection
 from dataclasses import dataclass
 from typing import Any
 
@@ -58,6 +59,8 @@ class Ledger:
         self.running: set[str] = set()
         self._overdue: set[str] = set()
         """Stopped tasks whose functions still run. They keep their permits on the server while requests name them."""
+        self.working: Collection[str] = ()
+        """The same for the tasks of workflows whose steps still run. The host changes it."""
         self.results: dict[str, bytes] = {}
         self.progress: dict[str, bytes] = {}
         self._suspects: set[str] = set()
@@ -80,7 +83,8 @@ class Ledger:
         if self.released:
             members.setdefault("release", self.released)
         self._overdue &= self.running
-        named = self.held | self._overdue if self._overdue and "closing" not in members else self.held
+        overdue = self._overdue | (set(self.working) - self.released) if self.working else self._overdue
+        named = self.held | overdue if overdue and "closing" not in members else self.held
         room = _REQUEST_BYTES - len(encode(members)) - sum(map(len, named)) - 3 * len(named)
         suspect = next((task for task in self._suspects if task in self.results), None)
         if suspect:

@@ -22,6 +22,7 @@ from ._ledger import INLINE_BYTES, Ledger, invalid_output, success
 from ._nodes import Nodes
 from ._outputs import Unwritable
 from ._session import Session
+from ._starter import calling_tool
 from ._texts import Text, Texts
 from ._threads import Threads
 from ._tool import Tool
@@ -80,6 +81,8 @@ class Runner:
         session = str(ledger.identity["session"])
         self._texts = Texts(nodes, session)
         self._host = Host(hosting, nodes, session, self, self._texts, threads) if hosting else None
+        if self._host:
+            ledger.working = self._host.overdue.tasks
 
     async def serve(
         self, stop: asyncio.Future[None], hurry: asyncio.Future[None], grace: float, is_quiet: bool
@@ -119,6 +122,10 @@ class Runner:
     def dismiss(self, ended: list[str], released: list[str]) -> None:
         """Frees the slots of functions."""
         self._session.dismiss(ended, released)
+
+    def report(self) -> None:
+        """Tells the node now which tasks are held."""
+        self._session.report()
 
     def has_effect_under_way(self) -> bool:
         """Whether a call runs that must not be repeated. Any thread may ask."""
@@ -179,6 +186,7 @@ class Runner:
         result = None
         is_in_tool.set(True)
         tool_task.set((self._nodes, job.id))
+        calling_tool.set(job.task)
         try:
             async with self._slots:
                 result = await self._execute(job)

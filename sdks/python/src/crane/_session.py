@@ -98,6 +98,12 @@ class Session:
             if self._has_workflow_report():
                 self._wake_reporter.notify()
 
+    def report(self) -> None:
+        """Sends the next heartbeat now."""
+        with self._lock:
+            self._report_at = 0
+            self._wake_reporter.notify()
+
     def progress(self, task: str, data: object) -> None:
         """Replaces the progress that waits to be sent for a task."""
         item = encode({"task": task, "data": data})

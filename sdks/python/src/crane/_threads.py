@@ -32,7 +32,7 @@ class Threads:
             self._idle -= has_thread
         self._jobs.put((job, args))
         if not has_thread:
-            threading.Thread(target=self._work, name="crane-thread", daemon=True).start()
+            threading.Thread(target=self._work, name="crane-tool", daemon=True).start()
 
     async def run(self, function: Callable[[], T]) -> T:
         """Calls a function in a thread, with the caller's context variables."""

@@ -314,6 +314,7 @@ export class Relay {
     this.#disconnect()
     if (!(error instanceof Stuck)) throw error
     this.#isStuck = true
+    this.scope.attempt.overdue.halt(this.scope)
     if (error.exit) Traffic.of(this.scope.attempt).park(this.scope, error.exit)
   }
 

@@ -30,6 +30,8 @@ export class Ledger {
   readonly #suspects = new Set<string>()
   /** Stopped tasks whose functions still run. They keep their permits on the server while requests name them. */
   readonly #overdue = new Set<string>()
+  /** The same for the tasks of workflows whose steps may still run. */
+  readonly working = new Set<string>()
 
   constructor(
     readonly identity: object,
@@ -57,7 +59,8 @@ export class Ledger {
     const suspect = [...this.#suspects].find((task) => this.results.has(task))
     let room = REQUEST_BYTES - Buffer.byteLength(head)
     for (const task of this.#overdue) if (!this.running.has(task) || 'closing' in members) this.#overdue.delete(task)
-    const named = [...this.held, ...this.#overdue]
+    if ('closing' in members) this.working.clear()
+    const named = [...this.held, ...this.#overdue, ...[...this.working].filter((task) => !this.held.has(task))]
     for (const task of named) room -= task.length + 3
     const take = (waiting: Map<string, string>) => {
       const taken = new Map<string, string>()
@@ -90,7 +93,9 @@ export class Ledger {
       if (workflow) this.functions.add(task)
       else this.running.add(task)
     }
-    for (const { task } of response.stop ?? []) if (this.held.delete(task)) this.#overdue.add(task)
+    for (const { task } of response.stop ?? []) {
+      if (this.held.delete(task)) (this.functions.has(task) ? this.working : this.#overdue).add(task)
+    }
     for (const task of [...batch.results.keys(), ...batch.released]) this.forget(task)
     return tasks
   }

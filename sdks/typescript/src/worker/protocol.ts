@@ -34,7 +34,7 @@ export interface Task {
   called_by?: string
   labels?: Record<string, string>
   tenant?: string
-  /** What the node takes for it: 'details' of errors, and 'text'. */
+  /** What the node takes for it: 'details' of errors, 'text', and 'overdue' in entries. */
   accepts?: string[]
 }
 
@@ -94,7 +94,8 @@ export interface Outcome {
 export type Command =
   | ({ type: 'finish'; task: string } & Outcome)
   | { type: 'progress'; task: string; item: string }
-  | { type: 'leave'; task: string; isReleased: boolean }
+  | { type: 'leave'; task: string; isReleased: boolean; isWorking?: boolean }
+  | { type: 'returned'; task: string }
   | { type: 'drain' }
   | { type: 'close'; timeoutMs: number }
 

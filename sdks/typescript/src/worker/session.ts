@@ -70,11 +70,20 @@ export class Session {
   }
 
   /** Frees the slot of a workflow's function, whose task has ended or is to be released. */
-  leave(task: string, isReleased: boolean): void {
+  leave(task: string, isReleased: boolean, isWorking = false): void {
+    if (isWorking) this.ledger.working.add(task)
+    else this.returned(task)
     this.ledger.functions.delete(task)
     if (isReleased && this.ledger.held.has(task)) this.ledger.released.add(task)
     else this.ledger.forget(task)
     if (isReleased || this.#hasNewOffer()) this.#wakeReporter.notify()
+  }
+
+  /** Stops naming the task of a function that has ended, since none of its steps runs any more. */
+  returned(task: string): void {
+    if (!this.ledger.working.delete(task)) return
+    this.#reportAt = 0
+    this.#wakeReporter.notify()
   }
 
   /** Replaces the progress that waits to be sent for a task. */

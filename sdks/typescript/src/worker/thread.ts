@@ -22,7 +22,9 @@ function handle(session: Session, command: Command): void {
     case 'progress':
       return session.progress(command.task, command.item)
     case 'leave':
-      return session.leave(command.task, command.isReleased)
+      return session.leave(command.task, command.isReleased, command.isWorking)
+    case 'returned':
+      return session.returned(command.task)
     case 'drain':
       return session.drain()
     case 'close':

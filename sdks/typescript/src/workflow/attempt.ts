@@ -16,6 +16,7 @@ import type { Logger } from './logger.js'
 import { Order } from './order.js'
 import { checkNamesake, freeId, noteOrigin } from './origins.js'
 import type { Piece, Result } from './outbox.js'
+import type { Overdue } from './overdue.js'
 import type { Item, Start } from './protocol.js'
 import { Recording } from './record.js'
 import { checkLateFailure, noteFailure, review } from './remnants.js'
@@ -100,6 +101,7 @@ export class Attempt {
     /** Asks to be driven when the function is idle. */
     readonly wake: () => void,
     readonly warnings: Unsent,
+    readonly overdue: Overdue,
   ) {}
 
   /** Whether the node takes warnings and changes. */
@@ -131,7 +133,10 @@ export class Attempt {
 
   /** Makes a call. The promise of an abandoned function is never settled, so no `catch` or `finally` of it runs. */
   make(scope: Scope, request: Request): Promise<unknown> {
-    if (this.isClosed) return new Promise(() => {})
+    if (this.isClosed) {
+      this.overdue.halt(scope)
+      return new Promise(() => {})
+    }
     if (scope.isOver && scope.start) throw lateError(scope, request.target)
     request.signal?.throwIfAborted()
     const equals = scope.equals(request.target, request.name, request.identity)

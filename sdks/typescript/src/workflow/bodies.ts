@@ -98,6 +98,7 @@ export class Bodies {
     const { timeoutMs } = body
     if (timeoutMs !== undefined && timeoutMs <= LONGEST_TIMER_MS) {
       step.timer = setTimeout(() => {
+        this.attempt.overdue.add(step.scope)
         this.#finish(step.scope, {
           failure: {
             kind: 'timeout',
@@ -152,6 +153,7 @@ export class Bodies {
   abandon(reason: string): void {
     for (const { scope, timer, call } of this.#steps.values()) {
       clearTimeout(timer)
+      this.attempt.overdue.add(scope)
       // Aborting a step that only waits would run its `catch` and `finally` at a suspension.
       if (reason !== 'suspended' || call.request.body?.onlyWaits) scope.abort(reason)
     }
@@ -180,6 +182,8 @@ export class Bodies {
       if (scope.errands) await scope.errands
       if (scope.text?.sent) await scope.text.sent
       this.fail(scope, error)
+    } finally {
+      this.attempt.overdue.halt(scope)
     }
   }
 

@@ -16,6 +16,7 @@ import type { Host } from './host.js'
 import { withoutNamesakes } from './origins.js'
 import { Entry, type Piece, type Result } from './outbox.js'
 import { Attempt } from './attempt.js'
+import { Overdue } from './overdue.js'
 import type { Answer } from './protocol.js'
 import { outside } from './scope.js'
 import { dropTimers, hasNearTimer } from './timers.js'
@@ -32,6 +33,10 @@ const IDLE_MS = { waits: 5_000, calls: 600_000 }
 /** Runs the function of one task until it ends, is suspended or is held. */
 export class Execution implements Sender {
   isOver = false
+  readonly overdue: Overdue = new Overdue(() => {
+    if (this.isOver) this.host.letGo(this)
+    else if (this.#takesOverdue) this.news()
+  })
   #attempt!: Attempt
   readonly #taskJson: string
   readonly #warnings = new Unsent()
@@ -68,6 +73,10 @@ export class Execution implements Sender {
   /** Whether it only holds its slot for calls elsewhere. */
   get isIdle(): boolean {
     return this.#idleSince !== undefined
+  }
+
+  get #takesOverdue(): boolean {
+    return !!this.task.accepts?.includes('overdue')
   }
 
   /** Looks at the function when it is idle. */
@@ -132,7 +141,7 @@ export class Execution implements Sender {
 
   #restart(isRecorded: boolean): void {
     if (this.#hasBegun) this.#attempt.close('suspended')
-    this.#attempt = new Attempt(this.task, this.host, this.wake, this.#warnings)
+    this.#attempt = new Attempt(this.task, this.host, this.wake, this.#warnings, this.overdue)
     this.#after = 0
     this.#isReading = isRecorded
     this.#hasBegun = this.#wantsReplay = false
@@ -299,6 +308,7 @@ export class Execution implements Sender {
     this.#entry = entry
     this.#attempt.sending = entry.pieces
     this.#hasNews = false
+    if (this.overdue.isUsed && this.#takesOverdue) entry.overdue = this.overdue.ids
     this.host.channel.send(entry.encode(this.#taskJson, ++this.#n, this.#after), this)
   }
 

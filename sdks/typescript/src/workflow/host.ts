@@ -124,9 +124,16 @@ export class Host implements Surroundings, Holder {
   }
 
   /** The task has ended, or has to be released. */
-  onOver({ task }: Execution, isReleased: boolean): void {
+  onOver(execution: Execution, isReleased: boolean): void {
+    const { task, overdue } = execution
     this.#all.delete(task.task)
-    this.send({ type: 'leave', task: task.task, isReleased })
+    this.send({ type: 'leave', task: task.task, isReleased, isWorking: overdue.isUsed })
+    if (overdue.isUsed) this.letGo(execution)
     if (this.isIdle) this.onIdle()
+  }
+
+  /** Has the session stop naming a task that has ended, unless one of its steps still runs. */
+  letGo({ task, overdue }: Execution): void {
+    if (!overdue.ids.length) this.send({ type: 'returned', task: task.task })
   }
 }

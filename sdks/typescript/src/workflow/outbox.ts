@@ -33,6 +33,8 @@ export class Entry {
   unreached: Iterable<string> | undefined
   /** The JSON of the member `missed`. */
   missed: string | undefined
+  /** The calls whose bodies go on after their timeouts. */
+  overdue: string[] | undefined
   isTentative = false
   suspends = false
   #bytes = 0
@@ -64,6 +66,7 @@ export class Entry {
     if (lists.proxy) json += `,"proxy":{${lists.proxy},"now_ms":${Date.now() + 1}}`
     const unreached = this.unreached && [...this.unreached]
     if (unreached?.length) json += `,"unreached":${JSON.stringify(unreached)}`
+    if (this.overdue?.length) json += `,"overdue":${JSON.stringify(this.overdue)}`
     if (this.missed) json += `,"missed":${this.missed}`
     if (this.isTentative) json += ',"tentative":true'
     if (this.suspends) json += ',"suspend":true'

@@ -3,6 +3,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { Way } from '../files/transfers.js'
 import { hash } from './identity.js'
+import type { Task } from '../worker/protocol.js'
 import type { Text } from '../worker/texts.js'
 import type { Arrivals } from './arrivals.js'
 import type { Call } from './call.js'
@@ -10,7 +11,10 @@ import type { Origin } from './origins.js'
 import type { Attempt } from './attempt.js'
 import type { Start } from './protocol.js'
 
-const storage = new AsyncLocalStorage<Scope | Way | undefined>()
+const storage = new AsyncLocalStorage<Scope | InTool | undefined>()
+
+/** The way of a tool to its node, and its whole task. */
+type InTool = Way & { calling: Task }
 
 /** The calls of a scope that have the same content. */
 export interface Equals {
@@ -46,6 +50,8 @@ export class Scope {
   /** How many of its steps have a body that runs. */
   bodies = 0
   isOver = false
+  /** Whether its code has returned, or waits for ever. */
+  isHalted = false
   text: Text | undefined
   /** The last lines of `ctx.logger`. */
   logged: string[] | undefined
@@ -117,7 +123,7 @@ export function currentScope(): Scope | undefined {
 }
 
 /** The node and the task of the tool that the calling code belongs to, if that is tracked. */
-export function currentTool(): Way | undefined {
+export function currentTool(): InTool | undefined {
   const store = storage.getStore()
   return store instanceof Scope ? undefined : store
 }
@@ -128,7 +134,7 @@ export function isInTask(): boolean {
 }
 
 /** Calls the function of a tool. */
-export function inTool<T>(way: Way, fn: () => T): T {
+export function inTool<T>(way: InTool, fn: () => T): T {
   return storage.run(way, fn)
 }
 

@@ -28,6 +28,7 @@ What makes a replay the first attempt again, or gives `warnings`:
 What keeps that going:
 
     host        the functions of one session; its clock calls `upkeep`
+    overdue     bodies that go on after their timeouts, and keep their places under caps
     turns       tells when a function on a shared event loop is idle
     embedded    the node of a program that has no server
 

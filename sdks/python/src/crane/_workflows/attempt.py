@@ -85,6 +85,11 @@ class Attempt:
         """Whether the function is passing code that an earlier attempt has passed."""
         return not self.is_live and bool(self.record.unreached or self.ended)
 
+    @property
+    def takes_overdue(self) -> bool:
+        """Whether entries may name the bodies that go on after their timeouts."""
+        return "overdue" in self.task.get("accepts", ())
+
     def open_record(self) -> None:
         """Takes note of a record that is complete, before the function runs."""
         if not self.record.read_rules():
@@ -256,6 +261,7 @@ class Attempt:
         """Reports the end of a body. Returns whether its caller, which runs in this thread, can go on with it."""
         call = scope.call
         if scope.is_closed or not call:
+            self.host.returned(scope)
             return False
         scope.outcome = outcome
         call.written, call.changed = outcome if isinstance(outcome, bytes) else None, scope.changes

@@ -168,6 +168,7 @@ def start_task(call: Call, scope: Scope) -> None:
 
 async def _await_body(call: Call, scope: Scope) -> None:
     current.set(scope)
+    scope.is_working = True
     attempt, variables = scope.attempt, contextvars.copy_context()
     if call.watch:
         call.watch.begin(call)
@@ -183,7 +184,7 @@ async def _await_body(call: Call, scope: Scope) -> None:
         raise
     except BaseException as error:
         outcome = _failure(call, scope, error)
-    scope.task = None
+    scope.task, scope.is_working = None, False
     _look_back(call, scope, variables)
     with attempt.host.lock:
         is_ahead = attempt.finish(scope, outcome, call.is_ordered)
@@ -201,7 +202,7 @@ def run(call: Call, scope: Scope, is_with_caller: bool) -> None:
     """Runs a body without `async` in this thread."""
     if scope.is_closed:
         return
-    scope.outer_loop = running_loop()
+    scope.outer_loop, scope.is_working = running_loop(), True
     token, variables = current.set(scope), contextvars.copy_context()
     if call.watch:
         call.watch.begin(call)
@@ -218,6 +219,7 @@ def run(call: Call, scope: Scope, is_with_caller: bool) -> None:
     except BaseException as error:
         outcome = _failure(call, scope, error)
     finally:
+        scope.is_working = False
         _look_back(call, scope, variables)
         current.reset(token)
     with scope.attempt.host.lock:

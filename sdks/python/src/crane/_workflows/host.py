@@ -17,6 +17,7 @@ from .._threads import Threads
 from . import bodies, remnants, threads, timers, unawaited, upkeep
 from .attempt import Attempt
 from .link import Link
+from .overdue import Overdue
 from .scope import Call, Scope, hosts, running_loop
 from .turns import Turns
 from .warnings import Shown
@@ -35,6 +36,9 @@ class Owner(Protocol):
 
     def dismiss(self, ended: list[str], released: list[str]) -> None:
         """Frees the slots of functions. The released ones are offered to other workers."""
+
+    def report(self) -> None:
+        """Tells the node now which tasks are held."""
 
     def fail(self, error: Exception) -> None:
         """Ends the worker."""
@@ -107,13 +111,14 @@ class Host:
         self.link = Link(self, nodes, session)
         self.pool = pool
         self.executions: dict[str, Execution] = {}
+        self.overdue = Overdue()
         self.blocking: Call | None = None
         """The call that the loop's thread is blocked in."""
         self.is_draining = False
         self._drained = Future[None]()
         self._owner = owner
         self._deferred: list[tuple[Callable[..., object], tuple[Any, ...]]] = []
-        self._is_batching = self._is_scheduled = self._is_closed = False
+        self._is_batching = self._is_scheduled = self._is_closed = self._has_let_go = False
         self._ended: list[str] = []
         self._released: list[str] = []
         self._unrecorded: set[tuple[str, str]] = set()
@@ -184,6 +189,16 @@ class Host:
         attempt.abandon()
         del self.executions[attempt.task["task"]]
         (self._released if reason == "released" else self._ended).append(attempt.task["task"])
+        self._let_go(attempt.task["task"])
+
+    def returned(self, scope: Scope) -> None:
+        """Frees the places of a body that has returned after its scope was closed."""
+        if self.overdue.remove(scope):
+            task = scope.attempt.task["task"]
+            if not (execution := self.executions.get(task)):
+                self._let_go(task)
+            elif execution.attempt.takes_overdue:
+                execution.read()
 
     def failure(self, attempt: Attempt, error: BaseException) -> dict[str, Any]:
         """The error with which an exception ends a workflow."""
@@ -223,10 +238,13 @@ class Host:
                 if not (is_on_loop := running_loop() is self.loop):
                     self._wake_loop()
             ended, released, self._ended, self._released = self._ended, self._released, [], []
+            has_let_go, self._has_let_go = self._has_let_go, False
         if is_on_loop:
             self._run_deferred()
         if ended or released:
             self._owner.dismiss(ended, released)
+        if has_let_go:
+            self._owner.report()
         if self.is_draining:
             with self.lock:
                 self._note_drained()
@@ -247,6 +265,8 @@ class Host:
 
     def interrupt(self, scope: Scope) -> None:
         """Cancels the task of a function or a body. A thread ends at its next call."""
+        if scope.is_working:
+            self.overdue.add(scope)
         if scope.task:
             self._on_loop(scope.task.get_loop(), scope.task.cancel)
 
@@ -279,6 +299,11 @@ class Host:
         for action, args in deferred:
             action(*args)
 
+    def _let_go(self, task: str) -> None:
+        if self.overdue.forget(task):
+            self._has_let_go = True
+            self._has_work.notify()
+
     def _note_drained(self) -> None:
         if not self.executions and not self._drained.done():
             self._drained.set_result(None)
@@ -287,7 +312,9 @@ class Host:
         try:
             while not self._is_closed:
                 with self.lock:
-                    self._has_work.wait_for(lambda: self.executions or self._is_closed or self._ended)
+                    self._has_work.wait_for(
+                        lambda: self.executions or self._is_closed or self._ended or self._has_let_go
+                    )
                 time.sleep(_TICK_SECONDS)
                 self.batch(self._tick)
         except Exception as error:

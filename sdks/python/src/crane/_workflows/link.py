@@ -207,7 +207,7 @@ class Link:
         waiting = list(self._waiting)
         for attempt in waiting:
             if not attempt.is_over and (attempt.entry or not attempt.outbox.is_empty):
-                entry = attempt.entry = attempt.entry or attempt.outbox.take(attempt.is_reading)
+                entry = attempt.entry = attempt.entry or attempt.outbox.take(attempt.is_reading, self._overdue(attempt))
                 if batch and (len(entry.body) > room or len(batch) == _MOST_ENTRIES):
                     break
                 batch.append((attempt, entry))
@@ -215,6 +215,10 @@ class Link:
             seen += 1
         self._waiting, self._was_left = dict.fromkeys(waiting[seen:]), False
         return batch
+
+    def _overdue(self, attempt: Attempt) -> list[str]:
+        overdue = self._host.overdue
+        return overdue.ids(attempt.task["task"]) if overdue.tasks and attempt.takes_overdue else []
 
     def _deliver(self, connection: Connection, batch: Batch) -> Connection:
         body = self._body(batch)

@@ -92,12 +92,14 @@ class Outbox:
             return False
         return not (self.calls or self.end) or self.is_doubted
 
-    def take(self, is_reading: bool) -> Entry:
+    def take(self, is_reading: bool, overdue: list[str]) -> Entry:
         """Writes the next entry. While the function `is_reading` the rest of its record, it says nothing."""
         self.n += 1
         self.wants_news = False
         entry = Entry(b"", [], [], [], False, self._record.claims)
         parts = [b'{"task":%b,"n":%d,"after":%d' % (self._task, self.n, self.after)]
+        if overdue:
+            parts.append(b'"overdue":' + encode(overdue))
         if self.warnings and self.warnings.waiting:
             parts.append(b'"warnings":' + self.warnings.take())
         if self.notes and not is_reading:

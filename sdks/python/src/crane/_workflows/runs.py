@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from pydantic_core import from_json
 
-from .. import _replay_worker
+from .. import _replay_worker, _starter
 from .._channel import finish
 from .._errors import ApiError, Error
 from .._http import path
@@ -27,7 +27,7 @@ from .identity import digest
 from .options import with_durations
 from .outcomes import Outcome
 from .prompts import say
-from .scope import Abandoned, Scope, current, running_loop
+from .scope import Abandoned, current, running_loop
 from .serving import serving, serving_async
 
 if TYPE_CHECKING:
@@ -71,9 +71,9 @@ class Launch:
             self._serve_and_exit()
         place, key = self.place(), self._key(input[1])
         if not (scope := others.recording()):
-            return SyncRunHandle(self, finish(self._start(place, place.blocking, self._body(input[0], None), key)))
-        body, shown = self._started_by(scope, input[0])
-        run_id = others.block(scope, "start", shown, lambda: finish(self._start(place, place.blocking, body, key)))
+            return SyncRunHandle(self, finish(self._start(place, place.blocking, input[0], key)))
+        shown = self._shown(input[0])
+        run_id = others.block(scope, "start", shown, lambda: finish(self._start(place, place.blocking, input[0], key)))
         return SyncRunHandle(self, run_id)
 
     async def start_async(self, args: _Arguments, kwargs: dict[str, Any]) -> RunHandle[Any]:
@@ -84,9 +84,9 @@ class Launch:
         place = await self.place_async()
         key = self._key(input[1])
         if not (scope := others.recording()):
-            return RunHandle(self, await self._start(place, place.asynchronous, self._body(input[0], None), key))
-        body, shown = self._started_by(scope, input[0])
-        run_id = await others.wait(scope, "start", shown, lambda: self._start(place, place.asynchronous, body, key))
+            return RunHandle(self, await self._start(place, place.asynchronous, input[0], key))
+        shown = self._shown(input[0])
+        run_id = await others.wait(scope, "start", shown, lambda: self._start(place, place.asynchronous, input[0], key))
         return RunHandle(self, run_id)
 
     def place(self) -> Place:
@@ -114,14 +114,9 @@ class Launch:
         input, hashed = parameters.encode(parameters.bind(args, kwargs), _ADVICE)
         return input, digest("", name.encode(), by_content(hashed))
 
-    def _started_by(self, scope: Scope, input: bytes) -> tuple[bytes, dict[str, Any]]:
-        """The request of a workflow for a new run, which has its tenant, and the input of the call for that."""
-        task = scope.attempt.task
-        label: str | None = task["workflow"].get("tenant_label")
-        given: Mapping[str, str] = self.options.get("labels") or {}
-        labels = {label: str(task["tenant"]), **given} if label else None
-        shown = present(workflow=self.definition.name, input=from_json(input), key=self.options.get("key"))
-        return self._body(input, None, labels), shown
+    def _shown(self, input: bytes) -> dict[str, Any]:
+        """The input of the call with which a workflow starts a run."""
+        return present(workflow=self.definition.name, input=from_json(input), key=self.options.get("key"))
 
     def _body(self, input: bytes, group: str | None, labels: Mapping[str, str] | None = None) -> bytes:
         budget, timeout = self.options.get("budget"), self.options.get("timeout")
@@ -144,27 +139,31 @@ class Launch:
             return scope.next_id(digest(scope.key, b"run", content.encode()))
         return uuid.uuid4().hex
 
-    async def _start(self, place: Place, transport: Transport, body: bytes, key: str) -> str:
+    async def _start(self, place: Place, transport: Transport, input: bytes, key: str) -> str:
         is_declared = service_of(self.worker) is not None
         if place.node and not is_declared:
             is_declared = await self._declare(transport)
         try:
-            run = await self._submit(transport, "", body, key)
+            run = await self._submit(transport, "", input, None, key)
         except ApiError as error:
             # A program that only starts runs may be older than the workers, so it replaces no declaration.
             if is_declared or error.status not in (400, 404, 422) or not await self._declare_if_unknown(transport):
                 raise
-            run = await self._submit(transport, "", body, key)
+            run = await self._submit(transport, "", input, None, key)
         return run["run_id"]
 
     async def _submit(
-        self, transport: Transport, query: str, body: bytes, key: str, is_noted: bool = False
+        self, transport: Transport, query: str, input: bytes, group: str | None, key: str, is_noted: bool = False
     ) -> dict[str, Any]:
-        try:
+        async def send(labels: Mapping[str, str] | None) -> Any:
+            body = self._body(input, group, labels)
             return from_json((await transport.request("POST", f"/runs{query}", body, key=key))[0])
+
+        try:
+            return await _starter.start(transport, send, self.options.get("labels"), key)
         except ApiError as error:
             # The program has uploaded the same files again, and they have got new ids.
-            if error.status == 409 and is_noted and b'"$file"' in body and (run_id := error.details.get("run_id")):
+            if error.status == 409 and is_noted and b'"$file"' in input and (run_id := error.details.get("run_id")):
                 return from_json((await transport.request("GET", path("runs", run_id)))[0])
             # The server names a header that the caller has never seen.
             if error.status == 409 and "Idempotency-Key" in error.detail and (given := self.options.get("key")):
@@ -196,15 +195,16 @@ class Launch:
         # A key belongs to one request, so other labels or another budget make another note.
         noted = digest(content, self._body(b"{}", None), b"")
         key = node.note(name, noted) if node else self._key(content)
-        body = self._body(input, place.group)
         with Outcome(self.definition, service, place, transport) as outcome:
             # A run that is joined says so before its steps write anything.
             may_join, outcome.is_noted = node is not None and node.is_resumed, node is not None
             query = "" if may_join else "?wait=200ms" if outcome.is_attended else "?wait=10s"
             try:
-                run = await self._submit(transport, query, body, key, is_noted=node is not None)
+                run = await self._submit(transport, query, input, place.group, key, is_noted=node is not None)
                 while node and may_join and await _is_given_up(transport, run):
-                    run = await self._submit(transport, query, body, node.note(name, noted), is_noted=True)
+                    run = await self._submit(
+                        transport, query, input, place.group, node.note(name, noted), is_noted=True
+                    )
                 if node and may_join and Run.model_validate(run).created_at < node.since:
                     state = "has ended" if run["status"] in Outcome.ENDS else "continues"
                     say(f"crane: joining run {run['run_id']} of {name} from an interrupted start; it {state}\n")

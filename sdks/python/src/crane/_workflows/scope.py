@@ -52,6 +52,7 @@ class Scope:
         "holds_loop",
         "id",
         "is_closed",
+        "is_working",
         "key",
         "last",
         "logged",
@@ -81,6 +82,8 @@ class Scope:
         self.running = 0
         """How many bodies run directly inside."""
         self.is_closed = False
+        self.is_working = False
+        """Whether the code of a body has begun and not returned."""
         self.outcome: bytes | dict[str, Any] | None = None
         """The output or the error of a body or a function that has ended."""
         self.changes: bytes | None = None
