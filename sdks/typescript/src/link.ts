@@ -178,8 +178,8 @@ export class Link implements Starter {
   start(definition: Definition, input: unknown, options: RunOptions): Promise<Handle<unknown>> {
     const scope = recording()
     if (!scope) return this.#start(definition, input, options)
-    const start = async ({ key }: Errand) =>
-      (await this.#start(definition, input, { ...options, key: options.key ?? key })).runId
+    const start = async ({ key, input: recorded }: Errand) =>
+      (await this.#start(definition, recorded.input, { ...options, key: options.key ?? key })).runId
     const read = async (runId: unknown) => this.#handle(await this.#connect(), definition, runId as string)
     return recordRequest(scope, 'start', { workflow: definition.name, input, key: options.key }, start, { read })
   }

@@ -94,7 +94,7 @@ export class Bodies {
     call.hasRun = true
     if (body.onlyWaits && !call.scope.open.has(call)) return this.stop(call)
     Arrivals.load(step.scope)
-    body.watch?.begin(call)
+    body.watch?.begin(call, this.#steps.values())
     const { timeoutMs } = body
     if (timeoutMs !== undefined && timeoutMs <= LONGEST_TIMER_MS) {
       step.timer = setTimeout(() => {
@@ -193,6 +193,7 @@ export class Bodies {
       clearTimeout(step.timer)
       step.outcome = outcome
       step.changes = step.call.request.body?.watch?.end(step.call, this.#steps.values())
+      if ('failure' in outcome) step.call.request.body?.watch?.given.noteFailure()
       this.#finished.push(step)
     } else this.attempt.outcome = outcome
     for (const call of scope.open) {
