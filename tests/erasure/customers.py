@@ -1,10 +1,13 @@
-"""A customer whose data are in every place that Crane has, and the search for them."""
+"""What the tests of this folder do with a node."""
 
+import hmac
 import json
 import os
-import signal
+import re
 import subprocess
-from dataclasses import dataclass
+import sys
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -13,6 +16,11 @@ from nodes import PATIENCE, Node, Response, eventually
 SETTINGS = 'tenants.label = "customer"\nnode.drain_timeout = "1s"\n'
 ASK = {"id": "ask", "wait": {"ask": "Which day?"}}
 LIST_TODOS = {"id": "list", "tool": "todo_store", "input": {"action": "list"}}
+ENDS = ("completed", "failed", "cancelled")
+REPLAY_GROUP = "replay:shop"
+HOOK = {"verify": {"hmac": "x-signature"}, "secrets": ["HOOK"]}
+HOOK_SECRET = "what the sender signs with"
+HOOK_SETTINGS = 'secrets.HOOK = { env = "HOOK_SECRET", hooks = ["paid"] }\n'
 
 
 def echo(value: object) -> dict[str, object]:
@@ -25,7 +33,8 @@ def todo(name: str, text: str) -> dict[str, object]:
 
 def send(node: Node, tenant: str, *steps: object, key: str | None = None) -> Response:
     body = json.dumps({"plan": {"steps": steps}, "labels": {"customer": tenant}})
-    headers = {"content-type": "application/json", **({"idempotency-key": key} if key else {})}
+    headers = {"content-type": "application/json", "authorization": f"Bearer {node.token}"}
+    headers |= {"idempotency-key": key} if key else {}
     return node.send("POST", "/api/v1/runs", body, headers)
 
 
@@ -36,8 +45,9 @@ def start(node: Node, tenant: str, status: str, *steps: object, key: str | None 
     return node.until(response.json["run_id"], status)["run_id"]
 
 
-def upload(node: Node, tenant: str, text: str) -> Any:
-    response = node.send("POST", f"/api/v1/files?name={text}.txt&tenant={tenant}", text, {"content-type": "text/plain"})
+def upload(node: Node, tenant: str, text: str, name: str | None = None) -> Any:
+    path = f"/api/v1/files?name={name or text}.txt&tenant={tenant}"
+    response = node.send("POST", path, text, {"content-type": "text/plain", "authorization": f"Bearer {node.token}"})
     assert response.status == 201, response
     return response.json
 
@@ -50,32 +60,44 @@ def runs_of(node: Node, query: str) -> list[str]:
     return [run["run_id"] for run in node.api("GET", f"/runs?{query}")]
 
 
-@dataclass
-class Customer:
-    """A tenant with the marker in events, a payload, children, a fork, files and a todo, and with an unfinished run."""
+def submit(node: Node, path: str, body: object, status: str = "completed") -> Any:
+    """Starts a run with any route, and returns it when it has this status."""
+    run = node.api("POST", f"{path}?wait={PATIENCE // 2}s" if status in ENDS else path, body)
+    assert run["status"] == status or run["status"] not in ENDS, run
+    return run if run["status"] == status else node.until(run["run_id"], status)
 
-    name: str
-    marker: str
 
-    def fill(self, node: Node) -> "Customer":
-        name, marker = self.name, self.marker
-        self.files = [upload(node, name, marker), upload(node, name, marker)]
-        children = {**echo("${item}"), "id": "each", "for_each": [marker, marker], "child_runs": True}
-        steps = [echo([marker * 2000, self.files[0]]), children, todo("note", marker)]
-        ended = start(node, name, "completed", *steps, key="first")
-        fork = node.until(node.api("POST", f"/runs/{ended}/fork", {})["run_id"], "completed")["run_id"]
-        waiting = start(node, name, "waiting", echo(marker), {**ASK, "depends_on": ["say"]})
-        self.runs = [ended, fork, waiting, *runs_of(node, f"parent={ended}")]
-        assert len(self.runs) == 5
-        return self
+def tokens(**named: tuple[str, str]) -> str:
+    """The settings for tokens, each given with its role."""
+    lines = []
+    for name, (token, role) in named.items():
+        printed = subprocess.check_output(
+            [os.environ["CRANE_BIN"], "config", "token", "--stdin"], input=token, text=True
+        )
+        [hash] = set(re.findall(r"blake3:\w+", printed))
+        lines.append(f'api.tokens.{name} = {{ hash = "{hash}", role = "{role}" }}\n')
+    return "".join(lines)
 
-    def is_shown_by(self, node: Node) -> bool:
-        """Whether a node returns the runs and files. It must return all of them or none."""
-        shown = {node.ask("GET", f"/runs/{run}").status == 200 for run in self.runs}
-        shown |= {has_file(node, file) for file in self.files}
-        shown.add(bool(runs_of(node, f"label=customer={self.name}")))
-        assert len(shown) == 1
-        return shown.pop()
+
+def send_hook(node: Node, name: str, body: object) -> Response:
+    text = json.dumps(body)
+    signature = hmac.new(HOOK_SECRET.encode(), text.encode(), "sha256").hexdigest()
+    return node.send("POST", f"/hooks/{name}", text, {"content-type": "application/json", "x-signature": signature})
+
+
+@contextmanager
+def workers(node: Node) -> Iterator[None]:
+    """Runs shop.py twice: as an ordinary worker, and as the replay worker of `REPLAY_GROUP`."""
+    with ExitStack() as stack:
+        for own in ({}, {"CRANE_REPLAY_GROUP": REPLAY_GROUP}):
+            log = stack.enter_context((node.folder / "workers.log").open("ab"))
+            variables = {**node.variables, "CRANE_SERVER": node.url, **own}
+            program = [sys.executable, Path(__file__).with_name("shop.py")]
+            process = subprocess.Popen(program, cwd=node.folder, env=variables, stdout=log, stderr=log)
+            stack.enter_context(process)
+            stack.callback(process.kill)
+        eventually(lambda: len(node.api("GET", "/workers")) >= 2, (node.folder / "workers.log").read_text)
+        yield
 
 
 def erase_tenant(node: Node, name: str) -> Any:
@@ -100,17 +122,3 @@ def command(node: Node, *words: str, code: int = 0) -> str:
     )
     assert ended.returncode == code, ended
     return ended.stdout + ended.stderr
-
-
-def scrub_and_restart(node: Node, gone: str, kept: str) -> None:
-    """Stops a node, and shows that only the scrub removes the one marker, and that it leaves the other."""
-    folder = node.folder / "crane-data"
-    node.kill(signal.SIGTERM)
-    assert "journal" in parts_with(folder, gone)
-    command(node, "store", "scrub")
-    assert parts_with(folder, gone) == set()
-    assert {"history", "payloads"} <= parts_with(folder, kept)
-    command(node, "check")
-    node.start()
-    node.ready()
-    eventually(lambda: node.ask("GET", "/runs").status == 200)

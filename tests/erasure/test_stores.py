@@ -1,57 +1,139 @@
-"""Nothing of an erased tenant stays in any store, and all of another tenant does."""
+"""Nothing of an erased tenant stays in any route or store, and all of another tenant does."""
 
+import signal
 import subprocess
+import time
+from collections.abc import Iterator
 from contextlib import ExitStack, closing
 from pathlib import Path
 
+import pytest
 from compare.postgres import database
-from customers import SETTINGS, Customer, echo, erase_tenant, scrub_and_restart, send
+from customers import HOOK_SECRET, command, echo, erase_tenant, parts_with, send, workers
+from everywhere import KEPT, Customer, prepare, settings
+from known import POSTGRESQL_TABLES, assert_known
 from nodes import PORTS, Node, cluster, eventually
+from racing import large_run, repeating
+from search import API, Findings, Routes
+from service import Service, service
+
+GONE, STAYS = "private4f1c", "private9b3e"
+VARIABLES = {"HOOK_SECRET": HOOK_SECRET}
+REMEMBERING = tuple(f"{API}/{route}" for route in ("tools", "tools/{name}", "models", "subscriptions", "runs/events"))
 
 
-def erase_one_of_two(nodes: list[Node]) -> tuple[Customer, Customer]:
-    gone, kept = Customer("acme", "private-4f1c").fill(nodes[0]), Customer("zenith", "private-9b3e").fill(nodes[0])
-    assert gone.is_shown_by(nodes[-1])
-    result = erase_tenant(nodes[-1], "acme")
-    assert (result["stopped"], result["files"]) == (1, 2), result
-    for node in nodes:
-        assert not gone.is_shown_by(node) and kept.is_shown_by(node)
-    assert send(nodes[0], "acme", echo(gone.marker), key="first").status == 410
-    return gone, kept
+@pytest.fixture
+def model() -> Iterator[Service]:
+    with service() as model:
+        yield model
 
 
-def test_embedded(tmp_path: Path) -> None:
-    with closing(Node(tmp_path, SETTINGS)) as node:
-        gone, kept = erase_one_of_two([node.ready()])
-        scrub_and_restart(node, gone.marker, kept.marker)
-        assert not gone.is_shown_by(node) and kept.is_shown_by(node)
-        assert send(node, "acme", echo(1), key="first").status == 410
+def erase_one_of_two(nodes: list[Node], model: Service) -> tuple[Routes, Findings]:
+    """Two customers use everything, and one is erased while it goes on. Returns what the routes show afterwards."""
+    routes = Routes(nodes[0])
+    with workers(nodes[0]), service() as first, service() as second:
+        prepare(nodes[0])
+        Customer("zenith", STAYS, nodes, routes, model, first).use_everything()
+        routes.search(nodes[0], Findings(), only=(f"{API}/runs",))
+        routes.unsuspected.update(routes.steps)
+        gone = Customer("acme", GONE, nodes, routes, model, second)
+        gone.use_everything()
+        routes.learn(nodes[0])
+        with repeating(nodes, gone.uses_of_runs(large_run(nodes[0], "acme", GONE))):
+            job = nodes[-1].api("POST", "/tenants/acme/erase")["run_id"]
+            statuses = gone.knock(nodes[-1])
+            result = nodes[-1].until(job, "completed")["result"]
+        if statuses != {409}:
+            # The job was faster, so these runs are rightly those of a new tenant of that name.
+            erase_tenant(nodes[-1], "acme")
+        assert result["stopped"] >= 5 and result["files"] == 3, result
+        if len(nodes) > 1:
+            let_forget(nodes, routes)
+        found = Findings(GONE, STAYS)
+        routes.search(nodes[0], found)
+        for node in nodes[1:]:
+            routes.search(node, found, only=routes.of_each_node())
+    assert_key_is_spent(nodes[0])
+    return routes, found
 
 
-def test_replicated(tmp_path: Path) -> None:
-    with cluster(tmp_path, SETTINGS) as nodes:
-        gone, kept = erase_one_of_two(nodes)
+def let_forget(nodes: list[Node], routes: Routes) -> None:
+    """The nodes of a cluster have five seconds to clear their memory. The search reports what stays longer."""
+    deadline = time.monotonic() + 15
+    while time.monotonic() < deadline:
+        found = Findings(GONE)
         for node in nodes:
-            scrub_and_restart(node, gone.marker, kept.marker)
-        for node in nodes:
-            assert not gone.is_shown_by(node) and kept.is_shown_by(node)
-        eventually(lambda: send(nodes[0], "acme", echo(1), key="first").status == 410)
+            routes.search(node, found, only=REMEMBERING)
+        if not found.report(GONE):
+            return
+        time.sleep(0.5)
 
 
-def test_postgresql(tmp_path: Path) -> None:
+def assert_key_is_spent(node: Node) -> None:
+    eventually(lambda: send(node, "acme", echo(1), key=f"{GONE}-idempotency-key").status == 410)
+
+
+def scrub(node: Node) -> Findings:
+    """Returns what the files of a node have after a scrub, and starts it again."""
+    folder, found = node.folder / "crane-data", Findings(GONE, STAYS)
+    node.kill(signal.SIGTERM)
+    assert "journal" in parts_with(folder, GONE)
+    command(node, "store", "scrub")
+    found.read_folder(folder)
+    command(node, "check")
+    node.start()
+    node.ready()
+    eventually(lambda: node.ask("GET", "/runs").status == 200)
+    return found
+
+
+def assert_only_one_is_gone(*searches: Findings) -> None:
+    """Reports all that any search has found. The control: each must find every place of the other customer."""
+    leaks = Findings(GONE)
+    for found in searches:
+        for place, where in found.of[GONE].items():
+            leaks.of[GONE][place] |= where
+    # In a file, the bytes that follow a marker can look like more letters.
+    missed = {place for found in searches for place in KEPT if not any(at.startswith(place) for at in found.of[STAYS])}
+    assert not missed, f"a search has missed these places of the customer who stays: {sorted(missed)}"
+    if report := leaks.report(GONE):
+        pytest.fail(f"the erased customer's data from these places are still there:{report}", pytrace=False)
+
+
+def test_embedded(tmp_path: Path, model: Service) -> None:
+    with closing(Node(tmp_path, settings(model), VARIABLES)) as node:
+        routes, shown = erase_one_of_two([node.ready()], model)
+        stored = scrub(node)
+        routes.search(node, shown, only=routes.of_each_node())
+        assert_key_is_spent(node)
+        assert_only_one_is_gone(shown, stored)
+
+
+def test_replicated(tmp_path: Path, model: Service) -> None:
+    with cluster(tmp_path, settings(model), VARIABLES) as nodes:
+        _, shown = erase_one_of_two(nodes, model)
+        stored = [scrub(node) for node in nodes]
+        assert_key_is_spent(nodes[0])
+        assert_only_one_is_gone(shown, *stored)
+
+
+def test_postgresql(tmp_path: Path, model: Service) -> None:
     addresses = [f"127.0.0.1:{next(PORTS)}" for _ in range(2)]
     with database() as url, ExitStack() as stack:
         nodes = []
         for number, address in enumerate(addresses):
             own = {
+                **VARIABLES,
                 "CRANE__STORE__URL": url,
                 "CRANE__NODE__NAME": f"node{number}",
                 "CRANE__CLUSTER__LISTEN": address,
                 "CRANE__CLUSTER__SEEDS": ",".join(addresses),
             }
-            nodes.append(stack.enter_context(closing(Node(tmp_path / f"node{number}", SETTINGS, own))).ready())
-        gone, kept = erase_one_of_two(nodes)
-        dump = subprocess.check_output(["pg_dump", url], text=True)
-        # Events, payloads and files are dumped in hexadecimal.
-        for form in (str, lambda marker: marker.encode().hex()):
-            assert form(kept.marker) in dump and form(gone.marker) not in dump
+            nodes.append(stack.enter_context(closing(Node(tmp_path / f"node{number}", settings(model), own))).ready())
+        _, shown = erase_one_of_two(nodes, model)
+        dumped = Findings(GONE, STAYS)
+        dumped.read_dump(url)
+        query = "SELECT tablename FROM pg_tables WHERE schemaname = 'crane'"
+        tables = subprocess.check_output(["psql", "--no-psqlrc", "-Atc", query, url], text=True).split()
+        assert_known("tables of PostgreSQL", set(tables), POSTGRESQL_TABLES)
+        assert_only_one_is_gone(shown, dumped)
