@@ -22,6 +22,7 @@ from ._ledger import INLINE_BYTES, Ledger, invalid_output, success
 from ._nodes import Nodes
 from ._outputs import Unwritable
 from ._session import Session
+from ._starter import calling_tool
 from ._texts import Text, Texts
 from ._threads import Threads
 from ._tool import Tool
@@ -79,7 +80,9 @@ class Runner:
         self._failure: asyncio.Future[Exception] = self._loop.create_future()
         session = str(ledger.identity["session"])
         self._texts = Texts(nodes, session)
-        self._host = Host(hosting, nodes, session, self, self._texts) if hosting else None
+        self._host = Host(hosting, nodes, session, self, self._texts, threads) if hosting else None
+        if self._host:
+            ledger.working = self._host.overdue.tasks
 
     async def serve(
         self, stop: asyncio.Future[None], hurry: asyncio.Future[None], grace: float, is_quiet: bool
@@ -96,7 +99,7 @@ class Runner:
             def unfinished() -> list[asyncio.Future[None]]:
                 return [*self._running.values(), *(one for one in functions if not one.done())]
 
-            if not (is_quiet or self._failure.done()) and (self._running or (self._host and self._host.functions)):
+            if not (is_quiet or self._failure.done()) and (self._running or (self._host and self._host.executions)):
                 log.info("waiting up to %gs for running tasks; press Ctrl-C again to stop now", grace)
             while unfinished() and self._loop.time() < deadline and not (hurry.done() or self._failure.done()):
                 await _first([*unfinished(), hurry, self._failure], deadline - self._loop.time())
@@ -119,6 +122,10 @@ class Runner:
     def dismiss(self, ended: list[str], released: list[str]) -> None:
         """Frees the slots of functions."""
         self._session.dismiss(ended, released)
+
+    def report(self) -> None:
+        """Tells the node now which tasks are held."""
+        self._session.report()
 
     def has_effect_under_way(self) -> bool:
         """Whether a call runs that must not be repeated. Any thread may ask."""
@@ -179,6 +186,7 @@ class Runner:
         result = None
         is_in_tool.set(True)
         tool_task.set((self._nodes, job.id))
+        calling_tool.set(job.task)
         try:
             async with self._slots:
                 result = await self._execute(job)

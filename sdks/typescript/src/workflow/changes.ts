@@ -56,7 +56,7 @@ export class Watch {
 
   /** Takes the snapshot before the body first runs here, and goes on from where a failed attempt has ended. */
   begin(call: Call, running: Iterable<{ scope: Scope }>): void {
-    if (call.scope.pass.record.overlapped?.delete(call.id)) {
+    if (call.scope.attempt.record.overlapped?.delete(call.id)) {
       const problem = 'runs again after a step has recorded changes of the same objects, which may include its own'
       this.#warn(call, `${problem}; give each its own object, or let it return what it adds`)
     }
@@ -77,12 +77,12 @@ export class Watch {
     }
     const { lost } = this.#last
     const changes = (this.#recorded = [...earlier, ...this.#last.changes])
-    if (changes.length || lost.length) call.scope.pass.changes++
+    if (changes.length || lost.length) call.scope.attempt.changes++
     for (const reason of lost.length ? [...new Set(lost)].slice(0, MOST_REASONS) : lost) {
       this.#warn(call, `makes a change that a replay will lack: ${reason}; return it, or list it in \`ignore\``)
     }
     if (!changes.length) return undefined
-    if (!call.scope.pass.hasRules) {
+    if (!call.scope.attempt.hasRules) {
       return void this.#warn(call, `changes ${general(changes[0]!)}, which this node cannot record; upgrade the node`)
     }
     this.#checkRivals(call, this.#last)
@@ -112,7 +112,7 @@ export class Watch {
     if (!this.#snapshot) return call.changes && this.#make(call)
     const last = this.#last
     const overwritten = last?.changes.find((change) => !change.if && !change.last && !isMade(change, this.roots, last))
-    if (!overwritten || this.#hasOverlapped || !call.scope.pass.hasRules) return
+    if (!overwritten || this.#hasOverlapped || !call.scope.attempt.hasRules) return
     const problem = `runs while other code changes ${general(overwritten)}, so a replay may see an older value there`
     this.#warn(call, `${problem}; ${IN_TURN}`)
   }
@@ -152,7 +152,7 @@ export class Watch {
   #make(call: Call, snapshot?: Snapshot): void {
     const changes = call.changes ?? []
     call.changes = undefined
-    if (changes.length) call.scope.pass.changes++
+    if (changes.length) call.scope.attempt.changes++
     let assignments: Assignments | undefined
     for (const change of changes) {
       try {

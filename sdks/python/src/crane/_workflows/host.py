@@ -13,10 +13,11 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from .._nodes import Nodes
 from .._texts import Texts
+from .._threads import Threads
 from . import bodies, remnants, threads, timers, unawaited, upkeep
 from .attempt import Attempt
 from .link import Link
-from .pool import Pool
+from .overdue import Overdue
 from .scope import Call, Scope, hosts, running_loop
 from .turns import Turns
 from .warnings import Shown
@@ -36,6 +37,9 @@ class Owner(Protocol):
     def dismiss(self, ended: list[str], released: list[str]) -> None:
         """Frees the slots of functions. The released ones are offered to other workers."""
 
+    def report(self) -> None:
+        """Tells the node now which tasks are held."""
+
     def fail(self, error: Exception) -> None:
         """Ends the worker."""
 
@@ -53,7 +57,7 @@ class Hosting:
     shown: Shown = field(default_factory=Shown)
 
 
-class Function:
+class Execution:
     """The task of a workflow, with its current attempt and what the clock remembers about that."""
 
     def __init__(self, host: "Host", task: dict[str, Any]) -> None:
@@ -90,7 +94,7 @@ class Function:
 class Host:
     """Made on the worker's loop. Methods that do not take the lock expect their caller to hold it."""
 
-    def __init__(self, hosting: Hosting, nodes: Nodes, session: str, owner: Owner, texts: Texts) -> None:
+    def __init__(self, hosting: Hosting, nodes: Nodes, session: str, owner: Owner, texts: Texts, pool: Threads) -> None:
         self.hosting = hosting
         self.replays = hosting.replays
         self.nodes = nodes
@@ -105,15 +109,16 @@ class Host:
         threads.watch()
         self.lock = threading.Lock()
         self.link = Link(self, nodes, session)
-        self.pool = Pool()
-        self.functions: dict[str, Function] = {}
+        self.pool = pool
+        self.executions: dict[str, Execution] = {}
+        self.overdue = Overdue()
         self.blocking: Call | None = None
         """The call that the loop's thread is blocked in."""
         self.is_draining = False
         self._drained = Future[None]()
         self._owner = owner
         self._deferred: list[tuple[Callable[..., object], tuple[Any, ...]]] = []
-        self._is_batching = self._is_scheduled = self._is_closed = False
+        self._is_batching = self._is_scheduled = self._is_closed = self._has_let_go = False
         self._ended: list[str] = []
         self._released: list[str] = []
         self._unrecorded: set[tuple[str, str]] = set()
@@ -126,20 +131,20 @@ class Host:
         """Applies a response to a poll. Takes the lock."""
         with self.lock:
             self._is_batching = True
-            if not self.functions:
+            if not self.executions:
                 self._has_work.notify()
             for task in tasks if not self._is_closed else ():
-                function = self.functions[task["task"]] = Function(self, task)
+                execution = self.executions[task["task"]] = Execution(self, task)
                 if task["workflow"].get("recorded"):
-                    function.read()
+                    execution.read()
                 else:
-                    function.begin()
+                    execution.begin()
             for stop in stops:
-                if function := self.functions.get(stop["task"]):
-                    self.dismiss(function, stop["reason"])
+                if execution := self.executions.get(stop["task"]):
+                    self.dismiss(execution, stop["reason"])
             for name in news:
-                if function := self.functions.get(name):
-                    function.read()
+                if execution := self.executions.get(name):
+                    execution.read()
             self._is_batching = False
             self._wake_loop()
 
@@ -153,8 +158,8 @@ class Host:
     def has_effect_under_way(self) -> bool:
         """Whether stopping now would leave a step with an unknown outcome. Takes the lock."""
         with self.lock:
-            for function in self.functions.values():
-                attempt = function.attempt
+            for execution in self.executions.values():
+                attempt = execution.attempt
                 results = attempt.outbox.results + (attempt.entry.results if attempt.entry else [])
                 if any(call.form.is_once for call in (*attempt.bodies, *(result.call for result in results))):
                     return True
@@ -164,17 +169,16 @@ class Host:
         """Abandons the remaining functions, whose tasks the session releases. Takes the lock."""
         with self.lock:
             self._is_closed = True
-            for function in list(self.functions.values()):
-                self.dismiss(function, "shutdown")
+            for execution in list(self.executions.values()):
+                self.dismiss(execution, "shutdown")
             self._ended.clear()
             self.link.close()
             self._has_work.notify()
-        self.pool.close()
         hosts.discard(self)
 
-    def dismiss(self, function: Function, reason: str) -> None:
+    def dismiss(self, execution: Execution, reason: str) -> None:
         """Ends a task."""
-        attempt = function.attempt
+        attempt = execution.attempt
         for call, scope in attempt.bodies.items():
             if call.form.is_once and not scope.is_closed:
                 message = "step %s of run %s is still running, but its result no longer counts: %s"
@@ -183,8 +187,18 @@ class Host:
             message = "run %s is held, because its code does not make the calls that it has recorded; see `crane waits`"
             log.warning(message, attempt.task["run_id"])
         attempt.abandon()
-        del self.functions[attempt.task["task"]]
+        del self.executions[attempt.task["task"]]
         (self._released if reason == "released" else self._ended).append(attempt.task["task"])
+        self._let_go(attempt.task["task"])
+
+    def returned(self, scope: Scope) -> None:
+        """Frees the places of a body that has returned after its scope was closed."""
+        if self.overdue.remove(scope):
+            task = scope.attempt.task["task"]
+            if not (execution := self.executions.get(task)):
+                self._let_go(task)
+            elif execution.attempt.takes_overdue:
+                execution.read()
 
     def failure(self, attempt: Attempt, error: BaseException) -> dict[str, Any]:
         """The error with which an exception ends a workflow."""
@@ -224,10 +238,13 @@ class Host:
                 if not (is_on_loop := running_loop() is self.loop):
                     self._wake_loop()
             ended, released, self._ended, self._released = self._ended, self._released, [], []
+            has_let_go, self._has_let_go = self._has_let_go, False
         if is_on_loop:
             self._run_deferred()
         if ended or released:
             self._owner.dismiss(ended, released)
+        if has_let_go:
+            self._owner.report()
         if self.is_draining:
             with self.lock:
                 self._note_drained()
@@ -248,6 +265,8 @@ class Host:
 
     def interrupt(self, scope: Scope) -> None:
         """Cancels the task of a function or a body. A thread ends at its next call."""
+        if scope.is_working:
+            self.overdue.add(scope)
         if scope.task:
             self._on_loop(scope.task.get_loop(), scope.task.cancel)
 
@@ -280,15 +299,22 @@ class Host:
         for action, args in deferred:
             action(*args)
 
+    def _let_go(self, task: str) -> None:
+        if self.overdue.forget(task):
+            self._has_let_go = True
+            self._has_work.notify()
+
     def _note_drained(self) -> None:
-        if not self.functions and not self._drained.done():
+        if not self.executions and not self._drained.done():
             self._drained.set_result(None)
 
     def _keep_time(self) -> None:
         try:
             while not self._is_closed:
                 with self.lock:
-                    self._has_work.wait_for(lambda: self.functions or self._is_closed or self._ended)
+                    self._has_work.wait_for(
+                        lambda: self.executions or self._is_closed or self._ended or self._has_let_go
+                    )
                 time.sleep(_TICK_SECONDS)
                 self.batch(self._tick)
         except Exception as error:
@@ -297,24 +323,24 @@ class Host:
     def _tick(self) -> None:
         now = time.monotonic()
         self.link.tick(now)
-        quiet = [function for function in list(self.functions.values()) if upkeep.tend(function, now)]
+        quiet = [execution for execution in list(self.executions.values()) if upkeep.tend(execution, now)]
         if self.is_draining:
-            for function in quiet:
-                self._give_back(function)
-        elif len(self.functions) >= self.hosting.slots:
-            idle = [function.attempt for function in quiet if upkeep.is_idle(function.attempt)]
+            for execution in quiet:
+                self._give_back(execution)
+        elif len(self.executions) >= self.hosting.slots:
+            idle = [execution.attempt for execution in quiet if upkeep.is_idle(execution.attempt)]
             idle = [attempt for attempt in idle if not timers.keeping(attempt)] or idle
             for attempt in [attempt for attempt in idle if upkeep.only_waits(attempt)] or idle:
                 upkeep.suspend(attempt)
 
-    def _give_back(self, function: Function) -> None:
-        attempt = function.attempt
+    def _give_back(self, execution: Execution) -> None:
+        attempt = execution.attempt
         is_idle = upkeep.is_idle(attempt)
         if is_idle and not timers.keeping(attempt):
             upkeep.suspend(attempt)
         # Another worker sets its timers again.
         elif is_idle or (attempt.has_withheld and upkeep.can_leave(attempt)):
-            self.dismiss(function, "released")
+            self.dismiss(execution, "released")
 
 
 def _resolve(future: "asyncio.Future[None]") -> None:

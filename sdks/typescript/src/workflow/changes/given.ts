@@ -22,7 +22,7 @@ export class Given {
   #refusal: string | undefined
   readonly #approved: string | undefined
 
-  /** `changes` is the count of the pass. `shown` is for a step that needs an approval. */
+  /** `changes` is the count of the attempt. `shown` is for a step that needs an approval. */
   constructor(
     args: unknown[],
     roots: Map<string, unknown>,
@@ -43,7 +43,7 @@ export class Given {
 
   /** Prepares `args` for the next attempt. `isShared` tells whether a running step has some of the objects. */
   restore(call: Call, isShared: () => boolean): void {
-    const mayStay = () => !this.shown && (call.scope.pass.changes !== this.changes || isShared())
+    const mayStay = () => !this.shown && (call.scope.attempt.changes !== this.changes || isShared())
     let lost: string | undefined
     try {
       const needsCopies = this.#held.originals.size || (this.#hasChanged() && !mayStay())

@@ -1,5 +1,5 @@
-// One pass of a workflow's function, from the top: its calls, their match with the record, and the order of their ends.
-// No network is used here. `Execution` drives a pass whenever the function is idle.
+// One run of a workflow's function from the top: its calls, their match with the record, and the order of their ends.
+// No network is used here. `Execution` drives an attempt whenever the function is idle.
 
 import { type ErrorClass, CraneError, Permanent } from '../errors.js'
 import { decode } from '../json/decode.js'
@@ -16,6 +16,7 @@ import type { Logger } from './logger.js'
 import { Order } from './order.js'
 import { checkNamesake, freeId, noteOrigin } from './origins.js'
 import type { Piece, Result } from './outbox.js'
+import type { Overdue } from './overdue.js'
 import type { Item, Start } from './protocol.js'
 import { Recording } from './record.js'
 import { checkLateFailure, noteFailure, review } from './remnants.js'
@@ -27,7 +28,7 @@ import { misused, type Shown, type Unsent } from './warnings.js'
 const AHEAD_CHARACTERS = 100_000
 const MOST_UNRECORDED = 1_000
 
-/** What a pass needs from its worker. */
+/** What an attempt needs from its worker. */
 export interface Surroundings {
   /** The classes of errors that come back as themselves. */
   errors: ErrorClass[]
@@ -42,21 +43,21 @@ export interface Surroundings {
   onHeld(task: Task): void
 }
 
-/** What a pass needs from the session that holds its task. */
+/** What an attempt needs from the session that holds its task. */
 export interface Holder {
   readonly nodes: Nodes
   readonly texts: Texts
   /** Whether the worker stops. */
   readonly isDraining: boolean
   /** Warns of tools that no step records, and of providers that are called past the node. */
-  logUnrecorded(pass: Pass, names: string[]): void
+  logUnrecorded(attempt: Attempt, names: string[]): void
 }
 
 /** What keeps a function from ending: its own steps, calls elsewhere, only waits, or nothing that Crane knows of. */
 export type Activity = 'steps' | 'calls' | 'waits' | 'none'
 
 /** The state of the function, from its start until it ends or is abandoned. */
-export class Pass {
+export class Attempt {
   readonly record = new Recording()
   readonly root = new Scope(this)
   readonly bodies = new Bodies(this)
@@ -92,7 +93,7 @@ export class Pass {
   #rules: object | undefined
   /** How many awaited calls are neither steps, waits nor child runs. */
   #elsewhere = 0
-  /** Whether a call has been added or has ended during this pass. */
+  /** Whether a call has been added or has ended during this attempt. */
   #hasNews = false
   #unrecorded: Set<string> | undefined
 
@@ -102,6 +103,7 @@ export class Pass {
     /** Asks to be driven when the function is idle. */
     readonly wake: () => void,
     readonly warnings: Unsent,
+    readonly overdue: Overdue,
   ) {}
 
   /** Whether the node takes warnings and changes. */
@@ -109,12 +111,12 @@ export class Pass {
     return !!this.task.workflow?.rules
   }
 
-  /** The workflow's input. An earlier pass of the same task may have changed the objects that it got. */
+  /** The workflow's input. An earlier attempt of the same task may have changed the objects that it got. */
   get input(): unknown {
     return structuredClone(this.task.input)
   }
 
-  /** Whether the function is still going through what an earlier pass has done. */
+  /** Whether the function is still going through what an earlier attempt has done. */
   get isReplaying(): boolean {
     return !this.#hasNews && (this.record.unreached.size > 0 || this.#ended.size > 0)
   }
@@ -133,7 +135,10 @@ export class Pass {
 
   /** Makes a call. The promise of an abandoned function is never settled, so no `catch` or `finally` of it runs. */
   make(scope: Scope, request: Request): Promise<unknown> {
-    if (this.isClosed) return new Promise(() => {})
+    if (this.isClosed) {
+      this.overdue.halt(scope)
+      return new Promise(() => {})
+    }
     if (scope.isOver && scope.start) throw lateError(scope, request.target)
     request.signal?.throwIfAborted()
     const equals = scope.equals(request.target, request.name, request.identity)
@@ -459,6 +464,6 @@ export function forgotten({ request }: Call): Error {
 
 /** The error of code that goes on after its step or its attempt has ended. */
 export function lateError(scope: Scope, what: string): Error {
-  const place = scope.start ? `step ${scope.start.step}` : `this attempt of workflow ${scope.pass.task.tool}`
+  const place = scope.start ? `step ${scope.start.step}` : `this attempt of workflow ${scope.attempt.task.tool}`
   return new CraneError(`${what} is called after ${place} has ended; await all work before you return`)
 }
