@@ -92,6 +92,9 @@ pub struct UpdateReply {
     /// Whether the node takes tracebacks and text, and reads runs that have them; earlier versions do not.
     #[serde(default)]
     pub takes_details: bool,
+    /// Whether the node takes `overdue` in entries; earlier versions refuse it.
+    #[serde(default)]
+    pub takes_overdue: bool,
     /// Set if the node sends hints for the session.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub relay: Option<RelayReply>,
@@ -192,6 +195,9 @@ pub struct GivenTask {
     /// Whether all nodes [take details](UpdateReply::takes_details), since any of them may get its run or its worker.
     #[serde(default)]
     pub takes_details: bool,
+    /// Whether it is a function, and all nodes [take `overdue`](UpdateReply::takes_overdue).
+    #[serde(default)]
+    pub takes_overdue: bool,
 }
 
 /// Text of one worker's tasks.

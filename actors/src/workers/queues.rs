@@ -46,7 +46,7 @@ pub(crate) use due::{TaskUpdate, unavailable};
 use hints::{Listeners, Outbox};
 use lanes::{Lane, Lanes};
 use local_calls::LocalQueue;
-use overdue::Overdue;
+use overdue::{Overdue, OverdueSteps};
 use session::Session;
 use task::{AttemptEnd, Task};
 use tool::TaskQueue;
@@ -118,6 +118,7 @@ pub(crate) struct TaskQueues {
     /// The order of the waiting tasks of all tools, so that it is also fair among the tools of one worker.
     waiting: Waiting,
     overdue: HashMap<TaskId, Overdue>,
+    overdue_steps: HashMap<TaskId, OverdueSteps>,
     local: LocalQueue,
     /// By frontend.
     outboxes: HashMap<NodeName, Arc<Outbox>>,
@@ -159,6 +160,7 @@ impl TaskQueues {
             tasks: BTreeMap::new(),
             waiting: FairQueue::default(),
             overdue: HashMap::new(),
+            overdue_steps: HashMap::new(),
             local: LocalQueue::new(waker(me, Self::grant_local)),
             outboxes: HashMap::new(),
             wanted: Arc::default(),
@@ -331,6 +333,9 @@ impl TaskQueues {
         let Some(mut task) = self.remove(id) else {
             return;
         };
+        if task.is_function {
+            self.begin_overdue_steps(&task, end.stop());
+        }
         let session = task.session().and_then(|id| self.sessions.get_mut(id));
         match (end.stop(), session, &task.token) {
             (None, ..) if end.outcome == TaskOutcome::Completed || task.is_function => {

@@ -113,6 +113,7 @@ impl TaskService {
             news: queues.news(&update.session),
             progress,
             takes_details: true,
+            takes_overdue: true,
             relay,
         }))
     }

@@ -64,6 +64,10 @@ pub struct WorkflowEntry {
     /// Holds the new calls of this entry that have an effect. Only with `rules` 2.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub missed: Option<Missed>,
+    /// The id of each local call whose body goes on after its result. It keeps its place under caps until an entry
+    /// omits it. Only if the task accepts `overdue`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub overdue: Vec<String>,
 }
 
 /// Something that the record notes and a replay has not met, such as a timer that has fired.

@@ -149,8 +149,9 @@ impl WorkerFrontend {
             mut stop,
             mut news,
         } = claimed;
-        if replies.iter().any(|(_, reply)| !reply.takes_details) {
-            tasks.iter_mut().for_each(|task| task.takes_details = false);
+        for task in &mut tasks {
+            task.takes_details &= replies.iter().all(|(_, reply)| reply.takes_details);
+            task.takes_overdue &= replies.iter().all(|(_, reply)| reply.takes_overdue);
         }
         let heartbeat = heartbeat(&replies);
         // The news of this node is read anew, since entries may have fetched some during the poll.

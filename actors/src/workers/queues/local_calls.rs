@@ -55,6 +55,8 @@ pub(crate) struct LocalCalls {
     /// Those that do not wait, so that an answer does not look at the others.
     active: BTreeSet<Arc<str>>,
     borrowers: Borrowers,
+    /// The places of bodies that go on after their results.
+    overdue: Vec<(Arc<str>, Arc<Place>)>,
 }
 
 impl LocalCalls {
@@ -68,6 +70,25 @@ impl LocalCalls {
     fn take(&mut self, call: &str) -> Option<State> {
         self.active.remove(call);
         self.calls.remove(call)
+    }
+
+    /// Keeps an overdue place for each time that an entry names its call, and frees the others.
+    fn keep_overdue(&mut self, named: &[Arc<str>]) {
+        let mut named = Vec::from_iter(named);
+        self.overdue.retain(|(call, _)| {
+            let position = named.iter().position(|one| *one == call);
+            position.map(|at| named.swap_remove(at)).is_some()
+        });
+    }
+
+    /// The places of the bodies that may outlive the task. Those that run do so only if it `is_stopped`.
+    pub(super) fn outliving(&self, is_stopped: bool) -> Vec<Arc<Place>> {
+        let running = self.calls.values().filter_map(|state| match state {
+            State::Running(place) if is_stopped => place.as_ref(),
+            _ => None,
+        });
+        let overdue = self.overdue.iter().map(|(_, place)| place);
+        overdue.chain(running).cloned().collect()
     }
 
     /// Whether the function has to send one of those again that it has reached, now or later.
@@ -174,9 +195,14 @@ impl TaskQueues {
             if running
                 .and_then(|step| run.step(step))
                 .is_some_and(|state| state.attempt == result.attempt)
+                && let Some(State::Running(Some(place))) = local.take(&result.id)
+                && entry.overdue.contains(&result.id)
             {
-                local.take(&result.id);
+                local.overdue.push((result.id.clone(), place));
             }
+        }
+        if entry.n >= task.last_entry {
+            local.keep_overdue(&entry.overdue);
         }
         for call in &entry.cancel {
             if run.running_local(id.step, call).is_none()

@@ -1,6 +1,7 @@
 //! Calls that go on after a timeout or a cancellation has ended their attempts, as a function in a thread does. They
 //! keep their places under `max_parallel` and under caps for as long as their workers name them.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use crane_core::tenant::Tenant;
@@ -10,8 +11,8 @@ use super::TaskQueues;
 use super::lanes::Lane;
 use super::task::Task;
 use crate::admission::Request;
-use crate::caps::CapPermit;
-use crate::workers::messages::SessionId;
+use crate::caps::{CapPermit, Place};
+use crate::workers::messages::{SessionId, StopReason};
 use crate::workers::token::TaskId;
 
 /// The places of one such call. Its breaker has its verdict already.
@@ -25,7 +26,31 @@ pub(super) struct Overdue {
     _caps: Option<CapPermit>,
 }
 
+/// The places of the local calls of a function whose task has ended.
+#[derive(Debug)]
+pub(super) struct OverdueSteps {
+    session: SessionId,
+    lease: Duration,
+    _places: Vec<Arc<Place>>,
+}
+
 impl TaskQueues {
+    /// Keeps the places of the bodies that may go on after their function's task.
+    pub(super) fn begin_overdue_steps(&mut self, task: &Task, stop: Option<StopReason>) {
+        let is_stopped = stop.is_some_and(|reason| reason != StopReason::Stale);
+        let places = task.local.outliving(is_stopped);
+        if let Some((session, holder)) = task.session().zip(task.holder.as_ref())
+            && !places.is_empty()
+        {
+            let steps = OverdueSteps {
+                session: session.clone(),
+                lease: holder.lease.length,
+                _places: places,
+            };
+            self.overdue_steps.insert(task.id, steps);
+        }
+    }
+
     /// Keeps the places of a task whose worker is told to stop it. Call this before its permit is given back.
     pub(super) fn begin_overdue(&mut self, task: &Task) -> Option<()> {
         let (session, lease) = (task.session()?.clone(), task.holder.as_ref()?.lease.length);
@@ -69,6 +94,8 @@ impl TaskQueues {
         is_poll: bool,
         may_hold: impl Fn(&TaskId) -> bool,
     ) {
+        self.overdue_steps
+            .retain(|id, steps| steps.session != *session || may_hold(id));
         let Some(session) = self.sessions.get(session) else {
             return;
         };
@@ -82,16 +109,21 @@ impl TaskQueues {
 
     /// The same for those whose workers are gone.
     pub(super) fn sweep_overdue(&mut self, now: Timestamp) {
-        let is_gone = |overdue: &Overdue| {
-            self.sessions.get(&overdue.session).is_none_or(|session| {
-                let silence = now.since(session.seen_at.max(self.awake_since));
-                let is_cut = |at| now.since(at).min(silence) >= limits::SHORTEST_LEASE;
-                silence >= overdue.lease + session.delay() || session.cut_at.is_some_and(is_cut)
-            }) || self.is_dismissed(&overdue.session, now)
-        };
-        let gone = self.overdue.iter().filter(|(_, overdue)| is_gone(overdue));
+        let mut steps = std::mem::take(&mut self.overdue_steps);
+        steps.retain(|_, steps| !self.is_gone(&steps.session, steps.lease, now));
+        self.overdue_steps = steps;
+        let gone = self.overdue.iter();
+        let gone = gone.filter(|(_, overdue)| self.is_gone(&overdue.session, overdue.lease, now));
         for id in Vec::from_iter(gone.map(|(id, _)| *id)) {
             self.end_overdue(id);
         }
+    }
+
+    fn is_gone(&self, id: &SessionId, lease: Duration, now: Timestamp) -> bool {
+        self.sessions.get(id).is_none_or(|session| {
+            let silence = now.since(session.seen_at.max(self.awake_since));
+            let is_cut = |at| now.since(at).min(silence) >= limits::SHORTEST_LEASE;
+            silence >= lease + session.delay() || session.cut_at.is_some_and(is_cut)
+        }) || self.is_dismissed(id, now)
     }
 }

@@ -237,6 +237,7 @@ impl Task {
             labels: content.labels.clone(),
             tenant: self.share.tenant.name().map(str::to_owned),
             takes_details: true,
+            takes_overdue: self.is_function,
         })
     }
 }

@@ -44,6 +44,9 @@ pub struct Entry {
     pub n: u64,
     /// The `after` of the last answer.
     pub after: Seq,
+    /// The id of each local call whose body goes on after its result. The run does not read it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub overdue: Vec<Arc<str>>,
     /// What its SDK has noticed. They are taken whatever becomes of the rest.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<Warning>,

@@ -35,6 +35,7 @@ impl WorkerFrontend {
         replies.map(|(_, reply)| reply).reduce(|mut sum, reply| {
             sum.heartbeat = sum.heartbeat.min(reply.heartbeat);
             sum.takes_details &= reply.takes_details;
+            sum.takes_overdue &= reply.takes_overdue;
             sum.stop.extend(reply.stop);
             sum.news.extend(reply.news);
             sum

@@ -273,9 +273,10 @@ fn task(given: GivenTask) -> Task {
         called_by: given.called_by.map(|workflow| workflow.to_string()),
         labels: given.labels,
         tenant: given.tenant,
-        accepts: match given.takes_details {
-            true => vec!["details".to_owned(), "text".to_owned()],
-            false => Vec::new(),
+        accepts: match (given.takes_details, given.takes_overdue) {
+            (true, true) => vec!["details".into(), "text".into(), "overdue".into()],
+            (true, false) => vec!["details".into(), "text".into()],
+            (false, _) => Vec::new(),
         },
     }
 }
