@@ -70,4 +70,5 @@ def test_finds_run_that_earlier_release_has_started(site: Site, where: str, own:
     with site.server.client() as client:
         earlier = client.submit(workflow="starting_other", key=key)
     assert start(site, where, "retried", own, key=key).result() == earlier.run_id
-    assert labels_of_started(start(site, where, "retried", own, key=f"new-{key}")).items() > own.items()
+    tenant = {name: value for name, value in own.items() if name == "customer"}
+    assert labels_of_started(start(site, where, "retried", own, key=f"new-{key}")) == tenant

@@ -23,7 +23,7 @@ export async function start<T>(
 ): Promise<T> {
   const scope = currentScope()
   const task = scope?.attempt.task ?? currentTool()?.calling
-  const labels = task ? inherited(task, given ?? {}) : given
+  const labels = task ? inherited(task, given ?? {}, key) : given
   const mayRepeat = ((scope?.start ?? task)?.attempt ?? 1) > 1
   if (task?.tenant && key && mayRepeat && (await isUsedWithoutTenant(transport, key))) {
     try {
@@ -35,20 +35,22 @@ export async function start<T>(
   try {
     return await send(labels)
   } catch (error) {
-    const earlier = await labelsOfRun(transport, error)
-    if (!earlier || !(task || STARTED_BY in earlier) || !includes(earlier, given)) throw error
+    const earlier = task && (await labelsOfRun(transport, error))
+    if (!earlier || !includes(earlier, given)) throw error
     // The node still compares the rest of the request.
     return send(earlier)
   }
 }
 
-function inherited({ run_id, tenant: name, workflow, labels }: Task, given: Labels): Labels {
+function inherited({ run_id, tenant: name, workflow, labels }: Task, given: Labels, key?: string): Labels {
   const own = workflow?.labels ?? labels ?? {}
   // The task of a tool does not say which label has its tenant.
   const tenant = Object.entries(own).filter(([one, value]) => value === name && one === (workflow?.tenant_label ?? one))
   if (tenant.length && tenant.every(([one, value]) => (given[one] ?? value) !== value)) return given
   // A label that is `undefined` is not sent, and must not take the tenant away.
   given = Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined))
+  // Any other client may send the same request with this key, and would be refused for other labels.
+  if (key && !key.includes(run_id)) return { ...Object.fromEntries(tenant), ...given }
   const choices = [
     { ...own, [STARTED_BY]: run_id, ...given },
     { ...own, ...given },

@@ -26,7 +26,7 @@ async def start(
 ) -> Any:
     """Returns what `send` makes of the new run's labels. A key finds its run whoever has started that."""
     task, may_repeat = _starter()
-    labels = _inherited(task, given or {}) if task else given
+    labels = _inherited(task, given or {}, key) if task else given
     if task and task.get("tenant") and key and may_repeat and await _is_used_without_tenant(transport, key):
         try:
             return await send(given)
@@ -36,8 +36,8 @@ async def start(
     try:
         return await send(labels)
     except ApiError as error:
-        earlier = await _labels_of_run(transport, error)
-        if earlier is None or earlier == (labels or {}) or not (task or _STARTED_BY in earlier):
+        earlier = await _labels_of_run(transport, error) if task else None
+        if earlier is None or earlier == (labels or {}):
             raise
         if not (given or {}).items() <= earlier.items():
             raise
@@ -55,13 +55,16 @@ def _starter() -> tuple[dict[str, Any] | None, bool]:
     return task, task is not None and task["attempt"] > 1
 
 
-def _inherited(task: dict[str, Any], given: Labels) -> Labels:
+def _inherited(task: dict[str, Any], given: Labels, key: str | None) -> Labels:
     own: Labels = task.get("workflow", task).get("labels") or {}
     # The task of a tool does not say which label has its tenant.
     name: str | None = task.get("workflow", {}).get("tenant_label")
     tenant = {one: value for one, value in own.items() if value == task.get("tenant") and name in (None, one)}
     if tenant and all(given.get(one, value) != value for one, value in tenant.items()):
         return given
+    if key and task["run_id"] not in key:
+        # Any other client may send the same request with this key, and would be refused for other labels.
+        return {**tenant, **given}
     choices = ({**own, _STARTED_BY: task["run_id"], **given}, {**own, **given})
     return next((labels for labels in choices if len(labels) <= _MOST_LABELS), {**tenant, **given})
 
