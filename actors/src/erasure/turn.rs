@@ -3,10 +3,11 @@
 use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 
+use crane_core::bulk::BulkAction;
 use crane_core::file::FileId;
 use crane_core::tenant::Tenant;
 use crane_core::tool::ToolError;
-use crane_core::{RunId, RunStatus, limits};
+use crane_core::{RunId, RunStatus, evaluation, limits};
 use crane_store::{Error, LabelQuery, LabeledRun, RowQuery, RowWrite, Table, Write, commit, files};
 use futures_util::future::try_join_all;
 use tokio::time::Instant;
@@ -141,6 +142,9 @@ impl<'a> Turn<'a> {
             }
             let page = self.find(query(false, limits::ERASED_RUNS)).await?;
             if page.is_empty() {
+                if !self.erase_jobs(label, name).await? {
+                    return Ok(false);
+                }
                 self.remove_rest(name, job).await.map_err(failed)?;
                 return Ok(true);
             }
@@ -157,6 +161,35 @@ impl<'a> Turn<'a> {
             }
         }
         Ok(false)
+    }
+
+    /// Erases the bulk actions and evaluations whose filters name a tenant, since these may have more of its data.
+    async fn erase_jobs(&mut self, label: &str, name: &str) -> Result<bool, ToolError> {
+        let kinds = BulkAction::ALL.map(|action| ("bulk", action.as_str()));
+        let kinds = kinds.into_iter().chain([evaluation::LABEL]);
+        let query = LabelQuery {
+            labels: kinds
+                .map(|(key, value)| (key.to_owned(), value.to_owned()))
+                .collect(),
+            is_unfinished: false,
+            limit: usize::MAX,
+        };
+        let mut jobs = Vec::new();
+        for found in self.find(query).await? {
+            let run = self.services.load(found.run).await.map_err(failed)?;
+            // Any run can have these labels.
+            let Some(accepted) = run
+                .filter(|run| !run.traits().has_tenant)
+                .and_then(|run| run.accepted.clone())
+            else {
+                continue;
+            };
+            let input = self.services.payloads.whole(&accepted.input).await;
+            let input = input.map_err(failed)?.to_value();
+            let asked = input.get("request").unwrap_or(&input);
+            jobs.extend((asked["filter"]["labels"][label] == name).then_some(found));
+        }
+        self.erase_family(&jobs).await
     }
 
     /// Removes what a tenant has beside its runs, and lets it start runs again.

@@ -6,9 +6,8 @@ use std::collections::BTreeMap;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use crane_core::payload::{Fragment, Payload, PayloadHash, fragments};
-use crane_core::run::RunKind;
 use crane_core::run::view::Lineage;
-use crane_core::{Event, Json, Record, RunId, limits};
+use crane_core::{Event, Json, Record, Run, RunId, limits};
 use crane_store::{Append, Encoded, Filter, Page, Write, codec};
 use serde::{Deserialize, Serialize};
 
@@ -109,9 +108,9 @@ impl Runtime {
             bytes += image.events.bytes.len();
             let mut records = codec::decode(&image.events)?;
             let run = self.services.fold_records(id, &records);
-            let kind = run.map_err(ReadError::from)?.kind();
+            let run = run.map_err(ReadError::from)?;
             for record in &mut records {
-                self.hide_credentials(&mut record.event, kind).await?;
+                self.hide_credentials(&mut record.event, &run).await?;
             }
             for (hash, size) in named_payloads(&records) {
                 bytes += named.insert(hash, size).map_or(size, |_| 0);
@@ -133,12 +132,12 @@ impl Runtime {
     }
 
     /// A replay calls no tool, so it does not need them. A value that has had any is no longer stored apart.
-    async fn hide_credentials(&self, event: &mut Event, kind: RunKind) -> Result<(), ReadError> {
+    async fn hide_credentials(&self, event: &mut Event, run: &Run) -> Result<(), ReadError> {
         let mut whole = event.clone();
         if let Some(value) = whole.value_mut() {
             *value = self.payloads().whole(value).await?;
         }
-        if let Cow::Owned(hidden) = whole.without_credentials(kind) {
+        if let Cow::Owned(hidden) = whole.without_credentials(run.id, run.plan.as_deref()) {
             *event = hidden;
         }
         Ok(())

@@ -15,7 +15,7 @@ import { Questions, word } from './link/questions.js'
 import { explainKey, headerKey, isDeclared, note, retryAdvice, runWithSameFiles, submission } from './link/runs.js'
 import { Serving } from './link/serving.js'
 import { isReplayWorker, replayConnection, replayGroup, withoutTriggers } from './replay-worker.js'
-import { clients } from './starter.js'
+import { clients, privateKey } from './starter.js'
 import { hidden } from './tokens.js'
 import type { Tool } from './tool.js'
 import { Transport } from './transport.js'
@@ -153,7 +153,7 @@ export class Link implements Starter {
     const server = await this.#connect()
     const { embedded } = server
     const notes = isNoted ? embedded : undefined
-    const nextKey = () => headerKey(options) ?? (notes ? note(notes, definition, input, options) : randomUUID())
+    const nextKey = () => headerKey(options) ?? (notes ? note(notes, definition, input, options) : privateKey())
     const firstKey = nextKey()
     return this.#whileServing(definition, async () => {
       const mayJoin = notes?.resumed
@@ -189,7 +189,7 @@ export class Link implements Starter {
     const server = await this.#connect()
     const { client, connection, embedded } = server
     const submit = () =>
-      client.submit({ ...submission(definition, input, options), key: headerKey(options) ?? randomUUID() })
+      client.submit({ ...submission(definition, input, options), key: headerKey(options) ?? privateKey() })
     const declare = () =>
       new Transport(endpoints(connection), 15_000).request('PUT', path('tools', definition.name), {
         data: definition.declaration,

@@ -1,5 +1,7 @@
 // A run that a workflow, a step or a tool starts has the labels of the starting run, and so belongs to its tenant.
 
+import { randomUUID } from 'node:crypto'
+
 import { ApiError } from './errors.js'
 import { path } from './http.js'
 import type { Transport } from './transport.js'
@@ -14,7 +16,16 @@ const MOST_LABELS = 64
 /** Whether the program has made a client, with which a tool could start a run. */
 export const clients = { areUsed: false }
 
-/** Returns what `send` makes of the new run's labels. A key finds its run whoever has started that. */
+/** A key that only lets one request be repeated. Like that of a step, it names the calling run. */
+export function privateKey(): string {
+  return `${callingTask()?.run_id ?? ''}${randomUUID()}`
+}
+
+function callingTask(): Task | undefined {
+  return currentScope()?.attempt.task ?? currentTool()?.calling
+}
+
+/** Returns what `send` makes of the new run's labels. */
 export async function start<T>(
   transport: Transport,
   send: (labels: Labels | undefined) => Promise<T>,
@@ -22,7 +33,7 @@ export async function start<T>(
   key: string | undefined,
 ): Promise<T> {
   const scope = currentScope()
-  const task = scope?.attempt.task ?? currentTool()?.calling
+  const task = callingTask()
   const labels = task ? inherited(task, given ?? {}, key) : given
   const mayRepeat = ((scope?.start ?? task)?.attempt ?? 1) > 1
   if (task?.tenant && key && mayRepeat && (await isUsedWithoutTenant(transport, key))) {

@@ -135,7 +135,10 @@ pub fn run_view_as<'a>(run: &'a Run, status: RunStatus, node: &'a str) -> RunVie
             .plan
             .as_ref()
             .map(|plan| ShownPlan::Built(PlanView(Plan::without_forms(plan)))),
-        input: accepted.map(|accepted| run.shown_input(&accepted.input)),
+        input: accepted.map(|accepted| match run.hides_in_input() {
+            true => hide::json(&accepted.input),
+            false => Cow::Borrowed(&accepted.input),
+        }),
         execution_log: ExecutionLog(run),
         waiting_for: run_waits_for(run, status),
         unused_signals: run.unused_signals(),
@@ -166,7 +169,7 @@ impl Serialize for PlanView<'_> {
             .as_object()
             .is_some_and(|input| !input.is_empty())
         {
-            map.serialize_entry("input", &self.0.input)?;
+            map.serialize_entry("input", &hide::input(&self.0.input))?;
         }
         if let Some(budget) = &self.0.budget {
             map.serialize_entry("budget", budget)?;
@@ -394,11 +397,7 @@ pub fn event_view_with<'a>(
                 let duration_us = *duration_us;
                 Data::Done(GroupDone { duration_us })
             }
-            _ => Data::Event(
-                record
-                    .event
-                    .without_credentials(super::RunKind::of(run_id, plan)),
-            ),
+            _ => Data::Event(record.event.without_credentials(run_id, plan)),
         },
     }
 }

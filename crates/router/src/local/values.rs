@@ -102,21 +102,19 @@ impl Local {
             Err(error) => return Ok(Response::Refused(error)),
         };
         let (payloads, start) = (self.runtime.payloads(), query.offset);
-        let piece = match query.value {
+        let may_hide = match query.value {
+            RunValue::Input => run.hides_in_input(),
+            _ => matches!(query.value, RunValue::StepInput(_)),
+        };
+        let piece = match may_hide {
             // Credentials can only be found in the whole of it, so that it is one piece.
-            RunValue::StepInput(_) => {
+            true => {
                 let input = payloads.whole(value).await?;
                 payloads
                     .range(&without_credentials(&input), start..usize::MAX)
                     .await?
             }
-            RunValue::Input if run.traits().has_plans_in_input => {
-                let input = payloads.whole(value).await?;
-                payloads
-                    .range(&run.shown_input(&input), start..usize::MAX)
-                    .await?
-            }
-            _ => {
+            false => {
                 let end = start.saturating_add(DOWNLOAD_PIECE_BYTES);
                 payloads.range(value, start..end).await?
             }

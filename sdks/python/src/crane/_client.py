@@ -463,7 +463,7 @@ class Client(Administration):
         async def send(labels: Mapping[str, str] | None) -> Any:
             return await self._json("POST", target, encode(members | present(labels=labels)), key)
 
-        return Run.model_validate(await _starter.start(self._transport, send, members.get("labels"), key))
+        return Run.model_validate(await _starter.start(self._transport, send, members.get("labels"), key, bool(key)))
 
     async def _search(self, query: str) -> tuple[bytes, dict[str, str]]:
         """Reads a page of runs, and spares the server the count of all matches. An older node refuses that option."""

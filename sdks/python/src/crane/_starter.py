@@ -22,11 +22,15 @@ _MOST_LABELS = 64
 
 
 async def start(
-    transport: Transport, send: Callable[[Labels | None], Awaitable[Any]], given: Labels | None, key: str | None
+    transport: Transport,
+    send: Callable[[Labels | None], Awaitable[Any]],
+    given: Labels | None,
+    key: str | None,
+    is_shared: bool,
 ) -> Any:
-    """Returns what `send` makes of the new run's labels. A key finds its run whoever has started that."""
+    """Returns what `send` makes of the new run's labels. `is_shared` tells whether the key is the user's."""
     task, may_repeat = _starter()
-    labels = _inherited(task, given or {}, key) if task else given
+    labels = _inherited(task, given or {}, is_shared) if task else given
     if task and task.get("tenant") and key and may_repeat and await _is_used_without_tenant(transport, key):
         try:
             return await send(given)
@@ -55,14 +59,14 @@ def _starter() -> tuple[dict[str, Any] | None, bool]:
     return task, task is not None and task["attempt"] > 1
 
 
-def _inherited(task: dict[str, Any], given: Labels, key: str | None) -> Labels:
+def _inherited(task: dict[str, Any], given: Labels, is_shared: bool) -> Labels:
     own: Labels = task.get("workflow", task).get("labels") or {}
     # The task of a tool does not say which label has its tenant.
     name: str | None = task.get("workflow", {}).get("tenant_label")
     tenant = {one: value for one, value in own.items() if value == task.get("tenant") and name in (None, one)}
     if tenant and all(given.get(one, value) != value for one, value in tenant.items()):
         return given
-    if key and task["run_id"] not in key:
+    if is_shared:
         # Any other client may send the same request with this key, and would be refused for other labels.
         return {**tenant, **given}
     choices = ({**own, _STARTED_BY: task["run_id"], **given}, {**own, **given})

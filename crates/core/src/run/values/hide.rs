@@ -10,6 +10,7 @@ use serde_json::{Map, Value};
 use crate::event::{Accepted, Event, RecordedCall, RememberedCall};
 use crate::json::Json;
 use crate::run::{Run, RunKind};
+use crate::{Plan, RunId};
 
 /// What stands in place of a credential.
 pub(in crate::run) const MASK: &str = "***";
@@ -77,22 +78,25 @@ pub(in crate::run) fn json(text: &Json) -> Cow<'_, Json> {
     hidden(text).map_or(Cow::Borrowed(text), Cow::Owned)
 }
 
+/// Whether the input of a run has plans, or a credential from the defaults of its own plan.
+fn has_plan_in_input(id: RunId, plan: Option<&Plan>) -> bool {
+    RunKind::of(id, plan).traits().has_plans_in_input
+        || plan.is_some_and(|plan| has_credentials(&plan.input))
+}
+
 impl Run {
-    /// The input of the run, which may have been loaded apart, as users see it.
-    pub fn shown_input<'i>(&self, input: &'i Json) -> Cow<'i, Json> {
-        match self.traits().has_plans_in_input {
-            true => json(input),
-            false => Cow::Borrowed(input),
-        }
+    /// Whether users see its input [without credentials](crate::run::view::without_credentials).
+    pub fn hides_in_input(&self) -> bool {
+        has_plan_in_input(self.id, self.plan.as_deref())
     }
 }
 
 impl Event {
-    /// The event of such a run without the credentials in its plans and in the inputs of its steps.
-    pub fn without_credentials(&self, kind: RunKind) -> Cow<'_, Self> {
+    /// The event of a run without the credentials in its plans and in the inputs of its steps.
+    pub fn without_credentials(&self, id: RunId, plan: Option<&Plan>) -> Cow<'_, Self> {
         let mut shown = event(self);
         if let Self::RunAccepted(accepted) = self
-            && kind.traits().has_plans_in_input
+            && has_plan_in_input(id, plan)
             && let Some(input) = hidden(&accepted.input)
             && let Self::RunAccepted(shown) = shown.to_mut()
         {

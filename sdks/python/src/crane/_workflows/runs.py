@@ -160,7 +160,7 @@ class Launch:
             return from_json((await transport.request("POST", f"/runs{query}", body, key=key))[0])
 
         try:
-            return await _starter.start(transport, send, self.options.get("labels"), key)
+            return await _starter.start(transport, send, self.options.get("labels"), key, bool(self.options.get("key")))
         except ApiError as error:
             # The program has uploaded the same files again, and they have got new ids.
             if error.status == 409 and is_noted and b'"$file"' in input and (run_id := error.details.get("run_id")):
