@@ -1,4 +1,4 @@
-//! Whether a run or a call may start, and if not, why. Nothing here waits or writes.
+//! Whether a run or a call may start, and if not, why. Only `caps`, `tenants` and `quarantine` wait or write.
 //!
 //! ```text
 //!   a run ───> Slots ──────────────────────────────────> caps ──> RunPermit
@@ -10,15 +10,18 @@
 //! Architecture Invariant: the caps are asked last, and only from here. So whatever waits holds no permit of any kind.
 
 mod calls;
+pub(crate) mod caps;
 pub(crate) mod gate;
 pub(crate) mod gates;
 mod load;
 pub(crate) mod places;
+pub(crate) mod quarantine;
 pub(crate) mod queue;
 mod quota;
 mod rate;
 mod request;
 pub(crate) mod slots;
+pub(crate) mod tenants;
 pub(crate) mod throttle;
 
 use std::sync::Arc;
@@ -27,9 +30,9 @@ use crane_core::event::{Accepted, Labels};
 use crane_core::tenant::{Priority, Share, Tenant};
 use crane_core::{Limits, Run, StepIndex};
 
-use crate::caps::{CapBlocked, CapPermit, CapWaker, Caps, Lender, Line, Place};
-use crate::clock::Clock;
-use crate::tenants::Tenants;
+use crate::admission::caps::{CapBlocked, CapPermit, CapWaker, Caps, Lender, Line, Place};
+use crate::admission::tenants::Tenants;
+use crate::support::clock::Clock;
 pub(crate) use load::Loads;
 pub use load::TenantLoad;
 use places::Places;

@@ -12,6 +12,26 @@
 //!            `- StepActor per running step
 //! ```
 //!
+//! A folder uses only those below it, and `tests/it/architecture/layout.rs` checks that.
+//!
+//! ```text
+//!   the handle     runtime
+//!   the tree       node > shard > run > step                       and, further down, tools
+//!   features       jobs        bulk actions, erasures, evaluations
+//!                  workers     the service that workers poll
+//!                  triggers    requests, stored plans, schedules, hooks, subscriptions, concurrency keys
+//!   in between     mail        messages and addresses of the actors; readers of a run's events
+//!   calls          models      calls of models, the proxy, planning
+//!                  tools       the tools' actors, their calls, task queues
+//!   the base       observe     metrics, activity
+//!                  admission   slots, gates, caps, tenants, the quarantine
+//!                  ports       traits and options that other crates fill
+//!                  support     clock, memory, payloads, files, terms
+//! ```
+//!
+//! Shared state is layered in the same way. The `Services` in a folder's `services.rs` holds that folder's state and
+//! dereferences to the layer below, so a function takes the lowest layer that it needs.
+//!
 //! What this crate guarantees, beside what the store does:
 //! * No effect, reply or published event before its events are durable (but pure steps: see `run`).
 //! * A panic of a tool, a step, a run or a shard is contained by its supervisor; only a failing
@@ -23,70 +43,48 @@
 //! Architecture Invariant: no message of this crate is remotable; the cluster's gateway is the
 //! only actor other nodes can reach.
 
-pub mod activity;
 pub mod admission;
-pub mod caps;
-pub mod clock;
-pub mod erasure;
-pub mod files;
-pub mod follow;
-pub mod follow_links;
-pub mod hooks;
-pub mod links;
-pub mod memory;
-pub mod metrics;
+mod jobs;
+mod mail;
 pub mod models;
-pub mod notify;
-pub mod planner;
-pub mod probe;
-pub mod proxy;
-pub mod runs;
+mod node;
+mod observe;
+mod ports;
+mod run;
 pub mod runtime;
-pub mod schedules;
-pub mod secrets;
-pub mod spans;
-pub mod stored_plans;
-pub mod submit;
-pub mod supervision;
-mod texts;
-pub mod tool;
+mod shard;
+mod step;
+mod support;
 pub mod tools;
+mod triggers;
 pub mod workers;
 
-mod alarms;
-mod background;
-mod bulk;
-mod concurrency;
-pub mod conversations;
-mod error;
-mod evaluation;
-mod hub;
-mod job;
-mod journal;
-mod large_input;
-mod lease;
-mod mailbox;
-mod options;
-pub mod payloads;
-mod planning;
-mod plans;
-mod quarantine;
-mod queued;
-mod random;
-mod run;
-mod services;
-mod shard;
-mod shards;
-mod shared_rows;
-mod sleeping;
-mod step;
-mod supervisor;
-pub mod tenants;
-mod term;
-mod viewer;
-mod waiting;
-
+pub use jobs::erasure;
+pub use mail::{follow, follow_links, runs, submit};
+pub use node::probe;
+pub use observe::{activity, metrics, supervision};
+pub use ports::{links, planner, secrets, spans, tool};
+pub use run::conversations;
 pub use runtime::{Leased, Options, Owning, Restore, Runtime};
+pub use support::{clock, files, memory, payloads};
+pub use triggers::{hooks, notify, schedules, stored_plans};
+
+// These stand in public folders, where `pub mod` would give each a second public path.
+
+/// Limits on calls that hold for a whole cluster.
+pub mod caps {
+    pub use crate::admission::caps::*;
+}
+
+/// The model proxy: requests in a provider's own format become model calls of a workflow.
+pub mod proxy {
+    pub use crate::models::proxy::*;
+}
+
+/// Which tenant a run belongs to, and the tenants' weights and costs.
+pub mod tenants {
+    pub use crate::admission::tenants::*;
+}
 
 #[cfg(test)]
 mod tests;

@@ -10,14 +10,16 @@
 //! goes the whole way again in the form that was learned from that; only the run repeats anything else.
 
 mod call;
-pub(crate) mod entry;
+mod files;
 mod forward;
 pub(crate) mod ledger;
-pub(crate) mod port;
+pub(crate) mod planning;
+pub(crate) mod proxy;
+pub(crate) mod services;
 
-pub(crate) use call::{Calling, ModelCalled, call};
-pub(crate) use forward::forward;
-pub use port::{
+pub use crate::ports::model::{
     LabelBudget, Model, ModelContext, ModelHeaders, ModelLocation, ModelOptions, ModelSettings,
     OnText,
 };
+pub(crate) use call::{Calling, ModelCalled, call};
+pub(crate) use forward::forward;

@@ -22,12 +22,12 @@
 
 mod barrier;
 mod children;
+pub mod conversations;
 mod driver;
 mod effects;
 mod functions;
 mod loading;
 mod memory;
-mod pending_ack;
 mod proxy;
 mod steps;
 mod tasks;
@@ -44,65 +44,25 @@ use ractor::actor::messages::BoxedState;
 use ractor::{Actor, ActorId, ActorProcessingErr, ActorRef, SupervisionEvent};
 use tokio::sync::oneshot;
 
-use crate::alarms::Alarm;
-use crate::background::background;
-use crate::mailbox::{Mail, Mailbox};
-use crate::metrics::ActorKind;
-use crate::notify::Outbox;
-use crate::proxy::calls::ProxyCalls;
-use crate::queued::{Queued, Reply};
-use crate::services::{ActorGuard, Services};
-use crate::shards::{ShardMsg, Shards};
+use crate::mail::queued::{Queued, Reply};
+use crate::mail::run::RunMsg;
+use crate::mail::shards::{ShardMsg, Shards};
+use crate::mail::viewer::{Listing, Viewer};
+use crate::models::proxy::calls::ProxyCalls;
+use crate::observe::mailbox::{Mail, Mailbox};
+use crate::observe::metrics::ActorKind;
+use crate::ports::tool::Audience;
+use crate::step::services::{ActorGuard, Services};
 use crate::step::{self, StepWorker};
-use crate::term::ShardTerm;
-use crate::tool::Audience;
+use crate::support::alarms::Alarm;
+use crate::support::background::background;
+use crate::support::term::ShardTerm;
 use crate::tools::registry::KnownTools;
-use crate::viewer::{Listing, Viewer};
-use pending_ack::PendingAck;
+use crate::triggers::notify::Outbox;
 
 /// The actor that carries out one run.
 #[derive(Debug)]
 pub(crate) struct RunActor;
-
-/// A message to a run actor.
-#[derive(Debug)]
-pub(crate) enum RunMsg {
-    /// Something arrived for the run.
-    Input(Queued),
-    /// A batch up to this event is durable, or was refused.
-    Durable(Seq, Result<(), crane_store::Error>, PendingAck),
-    /// Events have been held for long enough.
-    Save,
-    /// This step actor has left its reports, and may take other attempts.
-    StepEnded(ActorId),
-    /// The attempt of this step actor has to wait, and the actor has reports or further attempts.
-    StepWaits(ActorId),
-    /// This step actor reports on the call that it is about to make.
-    StepInput(ActorId, Queued),
-    /// The response to an order for a child run.
-    ChildResponded(Input),
-    /// Stop if there is nothing to do until the next timer.
-    Passivate,
-    /// The shard is closing: start no step, stop when none is running.
-    Drain,
-    /// The shard is closing and does not wait any longer: cut off what runs.
-    Interrupt,
-    /// The lease is back: start what was put off.
-    Leased,
-    /// Its time in the quarantine is over.
-    Released,
-    /// The actor has stayed for a while though it could sleep.
-    Lingered,
-    /// There is room in memory for the payloads of these references.
-    Room(Vec<Json>),
-    /// The run has had its large values in memory for another while.
-    MemoryTurn,
-    /// Tell how the run stands, once that is durable.
-    Describe(Viewer),
-    /// Panic, for tests of supervision.
-    #[cfg(test)]
-    Panic,
-}
 
 /// What a run actor is given.
 #[derive(Debug)]

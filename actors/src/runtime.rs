@@ -41,21 +41,24 @@ use futures_util::future::BoxFuture;
 use ractor::Actor;
 use tokio::sync::{oneshot, watch};
 
-use crate::follow::{Follower, ProgressReader, Tail};
-use crate::mailbox::Mailbox;
-use crate::metrics::ActorKind;
-use crate::notify::listing;
-use crate::payloads::PayloadReader;
-use crate::probe::Prober;
-use crate::runs::Runs;
-use crate::services::Services;
-use crate::shards::{ShardMsg, Shards};
-use crate::supervisor::{NodeArgs, NodeMsg, NodeSupervisor, unfinished_by_shard};
+use crate::mail::follow::{Follower, ProgressReader, Tail};
+use crate::mail::runs::Runs;
+use crate::mail::shards::{ShardMsg, Shards};
+use crate::node::probe::Prober;
+use crate::node::wiring;
+use crate::node::{NodeArgs, NodeMsg, NodeSupervisor, unfinished_by_shard};
+use crate::observe::mailbox::Mailbox;
+use crate::observe::metrics::ActorKind;
+use crate::step::services::Services;
+use crate::support::payloads::PayloadReader;
+use crate::triggers::notify::listing;
 use crate::workers::{catalog, service::TaskService, sweeper::Sweeper};
 
-pub use crate::error::{ChangeError, Occupied, ReadError, StartError};
-pub use crate::metrics::planner::PlannerFigures;
-pub use crate::options::{Leased, Options, Owning, Restore};
+pub use crate::node::error::StartError;
+pub use crate::observe::metrics::planner::PlannerFigures;
+pub use crate::ports::options::{Options, Owning, Restore};
+pub use crate::support::error::{ChangeError, Occupied, ReadError};
+pub use crate::support::lease::Leased;
 pub use evaluations::EvaluationProgress;
 pub use journals::{Journal, JournalError};
 pub use models::{ModelTried, ModelView};
@@ -92,7 +95,7 @@ impl Runtime {
     async fn start_tree(options: Options) -> Result<Self, StartError> {
         let restore = options.restore.clone();
         let shards = Arc::new(Shards::new(options.shards));
-        let services = Arc::new(Services::new(options)?);
+        let services = Arc::new(wiring::services(options)?);
         tenant_label::agree(services.store.as_ref(), services.tenants.label()).await?;
         if services.lease.is_none() {
             let all = (0..SHARD_COUNT).map(ShardId).collect();
@@ -106,12 +109,12 @@ impl Runtime {
             .start(move |tenant| weak.upgrade().map_or(1, |it| it.tenants.weight(tenant)));
         catalog::restore(&services, None).await?;
         Sweeper::new(&services, &shards).start();
-        crate::files::start_sweeping(&services);
+        crate::jobs::file_sweeper::start_sweeping(&services);
         if restore == Restore::All {
-            crate::notify::start_sweeping(&services);
+            crate::triggers::notify::start_sweeping(&services);
         }
         tools::restore_breakers(&services).await?;
-        crate::erasure::clear_last_errors(&services).await?;
+        crate::jobs::erasure::clear_last_errors(&services).await?;
         let mut unfinished = unfinished_by_shard(&services, shards.count()).await?;
         let count = unfinished.iter().map(Vec::len).sum();
         let runs = unfinished.iter().flatten();
@@ -173,7 +176,7 @@ impl Runtime {
     pub async fn keep_shared_rows(&self) {
         loop {
             let refreshed = self.services.refresh_shared_rows().await;
-            let cleared = crate::erasure::clear_last_errors(&self.services).await;
+            let cleared = crate::jobs::erasure::clear_last_errors(&self.services).await;
             if let Err(error) = refreshed.and(cleared) {
                 tracing::debug!(%error, "shared rows were not read");
             }
@@ -228,12 +231,12 @@ impl Runtime {
     }
 
     /// The files of the node's store.
-    pub fn files(&self) -> crate::files::Files {
+    pub fn files(&self) -> crate::support::files::Files {
         self.services.files()
     }
 
     /// The node's memory for large values.
-    pub fn memory(&self) -> &crate::memory::Memory {
+    pub fn memory(&self) -> &crate::support::memory::Memory {
         &self.services.memory
     }
 
@@ -266,10 +269,10 @@ impl Runtime {
     /// # Errors
     /// When the store fails, or the run is not here.
     pub async fn follow(&self, id: RunId, after: Seq) -> Result<Option<Follower>, ReadError> {
-        Follower::open(self.services.clone(), id, after).await
+        Follower::open(Arc::clone(&self.services), id, after).await
     }
 
-    /// Follows what the steps of a run report while they run, see [`crate::tool::CallContext::progress`].
+    /// Follows what the steps of a run report while they run, see [`crate::ports::tool::CallContext::progress`].
     /// Only of a run on this node, and only from now on.
     pub fn progress(&self, id: RunId) -> ProgressReader {
         ProgressReader(self.services.progress.subscribe(id))
@@ -281,7 +284,7 @@ impl Runtime {
     /// # Errors
     /// When the store fails, or the run is not here.
     pub async fn tail(&self, id: RunId, after: Seq) -> Result<Option<Tail>, ReadError> {
-        Tail::open(self.services.clone(), id, after).await
+        Tail::open(Arc::clone(&self.services), id, after).await
     }
 
     /// The events of a run that are stored, behind `after`: to be read to their end with
@@ -290,7 +293,7 @@ impl Runtime {
     /// # Errors
     /// When the store fails.
     pub async fn stored(&self, id: RunId, after: Seq) -> Result<Option<Tail>, ReadError> {
-        Tail::stored(self.services.clone(), id, after).await
+        Tail::stored(Arc::clone(&self.services), id, after).await
     }
 
     /// Waits until the run has ended; `None` when there is no such run.

@@ -1,6 +1,6 @@
 //! A run shard: carries the runs of many logical shards.
 //!
-//! Which of these the node owns, and in which epoch, is written in [`crate::term::ShardTerms`]; the
+//! Which of these the node owns, and in which epoch, is written in [`crate::support::term::ShardTerms`]; the
 //! shard follows that table, also when messages are lost or reordered ([`ownership`]).
 //!
 //! It admits runs to slots, spawns and restarts their actors, keeps their timers, puts waiting
@@ -34,13 +34,13 @@ use crane_store::Unfinished;
 use ractor::{Actor, ActorId, ActorProcessingErr, ActorRef, SupervisionEvent};
 
 use crate::admission::slots::{Need, RunPermit};
-use crate::mailbox::{Mail, Mailbox};
-use crate::metrics::ActorKind;
-use crate::queued::Queued;
-use crate::run::RunMsg;
-use crate::services::{ActorGuard, Services};
-use crate::shards::{ShardMsg, Shards};
-use crate::term::{ShardTerm, UnderWay};
+use crate::mail::queued::Queued;
+use crate::mail::run::RunMsg;
+use crate::mail::shards::{ShardMsg, Shards};
+use crate::observe::mailbox::{Mail, Mailbox};
+use crate::observe::metrics::ActorKind;
+use crate::step::services::{ActorGuard, Services};
+use crate::support::term::{ShardTerm, UnderWay};
 use closing::Closing;
 use queue::Queue;
 use timers::Timers;

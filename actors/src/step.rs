@@ -15,12 +15,14 @@
 //! longer than such a call, so they share one. If one of them waits or takes long after all, the actor leaves the
 //! rest to the run actor, which gives each its own.
 
+pub(crate) mod services;
 mod tray;
 mod work;
 
 use std::collections::VecDeque;
 use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use crane_core::plan::Delivery;
 use crane_core::run::{Outcome, StartStep};
@@ -29,13 +31,12 @@ use crane_core::{Address, Attempt, Json, Round, RunId, StepIndex, ToolName};
 use futures_util::future::poll_immediate;
 use ractor::{Actor, ActorId, ActorProcessingErr, ActorRef};
 
-use crate::mailbox::Mailbox;
-use crate::metrics::ActorKind;
-use crate::probe;
-use crate::run::RunMsg;
-use crate::services::{ActorGuard, Services};
-use crate::tool::Followers;
-use crate::waiting::WaitRecorder;
+use crate::mail::run::RunMsg;
+use crate::observe::mailbox::Mailbox;
+use crate::observe::metrics::ActorKind;
+use crate::ports::tool::Followers;
+use crate::step::services::{ActorGuard, Services};
+use crate::tools::waiting::WaitRecorder;
 use tray::Tray;
 pub(crate) use tray::{AttemptId, Attempts, Found};
 pub(crate) use work::{Report, Work};
@@ -241,7 +242,7 @@ pub(crate) fn report_of_panic(reason: &str) -> Report {
 
 /// Sends an attempt of a step that calls nothing through an actor, as every attempt goes. Whether it
 /// came to its end in time.
-pub(crate) async fn self_test(services: Arc<Services>) -> bool {
+pub(crate) async fn self_test(services: Arc<Services>, deadline: Duration) -> bool {
     let id = "self_test";
     let work = Box::new(Work {
         lenders: Vec::new(),
@@ -278,7 +279,7 @@ pub(crate) async fn self_test(services: Arc<Services>) -> bool {
     let Ok((actor, ended)) = StepActor::spawn(None, StepActor, state).await else {
         return false;
     };
-    let in_time = tokio::time::timeout(probe::DEADLINE, ended).await;
+    let in_time = tokio::time::timeout(deadline, ended).await;
     if in_time.is_err() {
         actor.kill();
     }

@@ -48,10 +48,10 @@ use crane_store::memory::MemoryStore;
 use futures_util::future::BoxFuture;
 use serde_json::{Value, json};
 
-use crate::clock::Clock;
-use crate::planner::Planner;
+use crate::mail::submit::Request;
+use crate::ports::planner::Planner;
 use crate::runtime::{Options, Owning, Restore, Runtime};
-use crate::submit::Request;
+use crate::support::clock::Clock;
 use world::{World, test_tools};
 
 /// When the tests begin.

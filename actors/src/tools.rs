@@ -12,12 +12,19 @@
 pub(crate) mod actor;
 pub(crate) mod call;
 pub(crate) mod entry;
+pub(crate) mod large_input;
+pub(crate) mod model;
 pub(crate) mod outage;
+pub(crate) mod plans;
 pub(crate) mod registry;
 pub(crate) mod rows;
 pub(crate) mod schema;
+pub(crate) mod services;
+pub(crate) mod sleeping;
 pub(crate) mod supervisor;
+pub(crate) mod tasks;
 mod wait_limit;
+pub(crate) mod waiting;
 
 pub use crate::admission::Cause;
 pub use crate::admission::gate::{EndpointView, LastError};

@@ -14,22 +14,19 @@
 //! What never lives here: HTTP, and which node has a run.
 
 pub(crate) mod catalog;
-pub mod declaration;
 mod entries;
 mod files;
 mod hiding;
 pub(crate) mod intake;
-pub mod messages;
-pub(crate) mod queues;
-pub mod relay;
+mod proxy;
 mod relayed;
 pub(crate) mod results;
 pub mod service;
 pub(crate) mod sweeper;
 mod text;
-pub(crate) mod token;
 pub(crate) mod trial;
-pub mod workflow;
+
+pub use crate::tools::tasks::{declaration, messages, relay, workflow};
 
 /// Another path of [`service`].
 pub mod desk {

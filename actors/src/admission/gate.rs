@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use super::rate::Rate;
 use super::request::{Blocked, Cause};
 use super::throttle::{Throttle, round_up};
-use crate::caps::{CapBlocked, CapPermit};
+use crate::admission::caps::{CapBlocked, CapPermit};
 
 /// What a call has taken at a gate.
 #[derive(Debug)]

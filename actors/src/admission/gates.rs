@@ -21,7 +21,7 @@ use super::rate::Rate;
 pub(crate) use super::request::Endpoint;
 use super::request::{Blocked, Request};
 use super::throttle::Throttle;
-use crate::caps::{CapBlocked, CapPermit};
+use crate::admission::caps::{CapBlocked, CapPermit};
 pub(crate) use holdups::{Holdup, Holdups};
 
 /// The gates of one tool.

@@ -8,7 +8,7 @@ use crane_core::fair::Scarce;
 use crane_core::tenant::Share;
 use crane_core::{Run, StepIndex, Timestamp, ToolName};
 
-use crate::caps::{CapBlocked, Lender};
+use crate::admission::caps::{CapBlocked, Lender};
 
 /// Which endpoint a call reaches; `None` is the tool itself.
 pub(crate) type Endpoint = Option<Arc<str>>;

@@ -13,8 +13,8 @@ use crane_core::tenant::{Share, Tenant};
 use crane_core::{RunId, Timestamp};
 
 use super::load::Loads;
-use crate::caps::{CapWaker, Caps};
-use crate::tenants::Tenants;
+use crate::admission::caps::{CapWaker, Caps};
+use crate::admission::tenants::Tenants;
 
 /// Who comes first among the runs of one tenant and priority.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -11,19 +11,19 @@ use crane_core::tool::{ErrorKind, ToolError};
 use crane_core::trace::TraceContext;
 use tokio::time::Instant;
 
-use super::entry::ModelEntry;
 use super::ledger::LabelReservation;
-use super::port::OnText;
 use crate::admission::Request;
-use crate::caps::Lender;
-use crate::conversations::files;
-use crate::secrets::Credentials;
-use crate::services::Services;
-use crate::term::ShardTerm;
-use crate::tool::Origin;
+use crate::admission::caps::Lender;
+use crate::models::files;
+use crate::models::services::Services;
+use crate::ports::model::OnText;
+use crate::ports::secrets::Credentials;
+use crate::ports::tool::Origin;
+use crate::support::term::ShardTerm;
 use crate::tools::call::{admit, verdict_of};
 use crate::tools::entry::{CallPermit, PutOff, Refused, WaitLimit};
-use crate::waiting::WaitRecorder;
+use crate::tools::model::ModelEntry;
+use crate::tools::waiting::WaitRecorder;
 
 /// On whose behalf a model is called, and how long that may take.
 #[derive(Clone, Copy, Debug)]

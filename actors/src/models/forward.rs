@@ -11,13 +11,13 @@ use crane_core::tool::{ErrorKind, ToolError};
 use tokio::time::Instant;
 
 use super::call::{Calling, admit_and_reserve, named, report};
-use super::port::OnText;
-use crate::proxy::caller::own_secrets;
-use crate::proxy::calls::ProxyWork;
-use crate::proxy::relay::{Relayed, relay};
-use crate::proxy::{Refusal, RefusalKind, ResponseHead};
-use crate::services::Services;
-use crate::term::ShardTerm;
+use crate::models::proxy::caller::own_secrets;
+use crate::models::proxy::calls::ProxyWork;
+use crate::models::proxy::relay::{Relayed, relay};
+use crate::models::proxy::{Refusal, RefusalKind, ResponseHead};
+use crate::models::services::Services;
+use crate::ports::model::OnText;
+use crate::support::term::ShardTerm;
 use crate::tools::entry::{PutOff, Refused};
 
 /// Waits until the model may be called, and relays the request. Returns the outcome, and the time of the request.

@@ -31,10 +31,10 @@ use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 use self::tables::Tables;
-use super::port::LabelBudget;
-use crate::background::background;
-use crate::clock::Clock;
-use crate::tool::Origin;
+use crate::ports::model::LabelBudget;
+use crate::ports::tool::Origin;
+use crate::support::background::background;
+use crate::support::clock::Clock;
 use crate::tools::entry::WaitLimit;
 
 /// The main table, with the version of its rows.

@@ -7,10 +7,11 @@ use crane_core::{Record, Seq};
 use crane_store::{Append, Error};
 use ractor::ActorProcessingErr;
 
-use super::pending_ack::PendingAck;
-use super::{Batch, Replies, RunMsg, RunState, Waiting};
-use crate::mailbox::Mail;
-use crate::notify;
+use super::{Batch, Replies, RunState, Waiting};
+use crate::mail::pending_ack::PendingAck;
+use crate::mail::run::RunMsg;
+use crate::observe::mailbox::Mail;
+use crate::triggers::notify;
 
 impl RunState {
     /// Keeps events for the next batch, for [`crane_core::limits::UNSEEN_DELAY`] at most.

@@ -4,10 +4,11 @@ use crane_core::StepIndex;
 use crane_core::run::{ChildOrder, ChildReport, Input};
 use tokio::time::Instant;
 
-use super::{RunMsg, RunState};
-use crate::background::background;
-use crate::queued::Queued;
-use crate::services::Services;
+use super::RunState;
+use crate::mail::queued::Queued;
+use crate::mail::run::RunMsg;
+use crate::step::services::Services;
+use crate::support::background::background;
 
 impl RunState {
     /// The actor stays until the response has come.

@@ -9,17 +9,18 @@ use crane_core::{Limits, Run, RunStatus, limits};
 use crane_store::Error;
 use ractor::ActorProcessingErr;
 
-use super::{Ending, Replies, RunMsg, RunState, Waiting};
-use crate::background::background;
-use crate::concurrency::keeper;
-use crate::error::ChangeError;
-use crate::lease::is_loss;
-use crate::memory::is_large;
-use crate::notify::Outbox;
-use crate::queued::{Queued, Reply};
-use crate::shards::ShardMsg;
-use crate::submit::SubmitError;
-use crate::viewer::LongRun;
+use super::{Ending, Replies, RunState, Waiting};
+use crate::mail::queued::{Queued, Reply};
+use crate::mail::run::RunMsg;
+use crate::mail::shards::ShardMsg;
+use crate::mail::submit::SubmitError;
+use crate::mail::viewer::LongRun;
+use crate::support::background::background;
+use crate::support::error::ChangeError;
+use crate::support::lease::is_loss;
+use crate::support::memory::is_large;
+use crate::triggers::concurrency::keeper;
+use crate::triggers::notify::Outbox;
 
 /// The failure of a run actor whose events the store does not take.
 #[derive(Debug, thiserror::Error)]

@@ -11,18 +11,19 @@ use futures_util::future::BoxFuture;
 use ractor::ActorProcessingErr;
 use tokio::sync::oneshot;
 
-use super::{RunMsg, RunState};
-use crate::background::background;
-use crate::error::ChangeError;
-use crate::large_input::LargeInput;
-use crate::mailbox::Mailbox;
-use crate::metrics::StepCounts;
-use crate::metrics::count::Count;
-use crate::planning;
-use crate::queued::{Queued, Reply};
-use crate::shards::ShardMsg;
+use super::RunState;
+use crate::mail::queued::{Queued, Reply};
+use crate::mail::run::RunMsg;
+use crate::mail::shards::ShardMsg;
+use crate::models::planning;
+use crate::observe::mailbox::Mailbox;
+use crate::observe::metrics::StepCounts;
+use crate::observe::metrics::count::Count;
+use crate::ports::tool::Followers;
 use crate::step::{Report, Work};
-use crate::tool::Followers;
+use crate::support::background::background;
+use crate::support::error::ChangeError;
+use crate::tools::large_input::LargeInput;
 use crate::workers::sweeper::Sweeper;
 
 impl RunState {

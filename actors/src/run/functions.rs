@@ -7,9 +7,9 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::RunState;
-use crate::queued::{Queued, Reply};
-use crate::workers::queues::text::TextPlace;
-use crate::workers::token::TaskId;
+use crate::mail::queued::{Queued, Reply};
+use crate::tools::tasks::queues::text::TextPlace;
+use crate::tools::tasks::token::TaskId;
 
 impl RunState {
     /// Gives the entries among the first `count` inputs the leases of their tasks. One for a running attempt that its

@@ -8,10 +8,10 @@ use crane_store::Error;
 use ractor::ActorProcessingErr;
 
 use super::{Refused, RunState};
-use crate::conversations;
-use crate::error::ReadError;
-use crate::payloads::DAMAGED;
-use crate::queued::Queued;
+use crate::mail::queued::Queued;
+use crate::run::conversations;
+use crate::support::error::ReadError;
+use crate::support::payloads::DAMAGED;
 
 impl RunState {
     /// Reads payloads now, or when there is room for them.

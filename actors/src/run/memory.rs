@@ -1,4 +1,4 @@
-//! The share of a run in the node's [memory](crate::memory).
+//! The share of a run in the node's [memory](crate::support::memory).
 //!
 //! A turn cannot wait, so a run that has large values in memory also holds room for one copy of the largest. It waits
 //! before it loads values, and takes other inputs meanwhile. While other work waits, it drops its values after
@@ -8,11 +8,12 @@ use crane_core::{Json, limits};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::{RunMsg, RunState, Waiting};
-use crate::background::background;
-use crate::mailbox::Mail;
-use crate::memory::{COPIES, Hold, is_large};
-use crate::queued::Queued;
+use super::{RunState, Waiting};
+use crate::mail::queued::Queued;
+use crate::mail::run::RunMsg;
+use crate::observe::mailbox::Mail;
+use crate::support::background::background;
+use crate::support::memory::{COPIES, Hold, is_large};
 
 /// What a run with large values has of the memory.
 #[derive(Debug)]

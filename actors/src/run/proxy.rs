@@ -4,7 +4,7 @@ use crane_core::run::Turn;
 use tokio::time::Instant;
 
 use super::{Replies, RunState};
-use crate::queued::Reply;
+use crate::mail::queued::Reply;
 
 impl RunState {
     /// Keeps the requests among the first `count` inputs, since the run may answer one in a later turn.

@@ -7,8 +7,8 @@ use crane_core::run::{Input, Outcome};
 use ractor::{ActorId, ActorProcessingErr};
 
 use super::RunState;
-use crate::metrics::{ActorKind, Failure};
-use crate::queued::Queued;
+use crate::mail::queued::Queued;
+use crate::observe::metrics::{ActorKind, Failure};
 use crate::step::{AttemptId, Attempts, Found, Report, StepWorker, Work};
 
 impl RunState {

@@ -8,15 +8,16 @@ use crane_core::tool::{ErrorKind, ToolError};
 use crane_core::{Event, Record, ToolName, limits};
 use tokio::time::Instant;
 
-use super::{RunMsg, RunState};
-use crate::mailbox::Mail;
-use crate::metrics::tasks::TaskOutcome;
-use crate::queued::Queued;
+use super::RunState;
+use crate::mail::queued::Queued;
+use crate::mail::run::RunMsg;
+use crate::observe::mailbox::Mail;
+use crate::observe::metrics::tasks::TaskOutcome;
+use crate::tools::tasks::declaration::DeclaredTool;
+use crate::tools::tasks::queues::task::AttemptEnd;
+use crate::tools::tasks::token::TaskId;
 use crate::workers::catalog;
-use crate::workers::declaration::DeclaredTool;
-use crate::workers::queues::task::AttemptEnd;
 use crate::workers::sweeper::Sweeper;
-use crate::workers::token::TaskId;
 
 impl RunState {
     /// The declaration of a tool that this node does not know: another node may have stored it just now.

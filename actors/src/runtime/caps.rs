@@ -8,7 +8,7 @@ use crane_core::cap::{Cap, Resource, Settings};
 use crane_core::{Timestamp, limits};
 
 use super::{ReadError, Runtime};
-use crate::caps::Caps;
+use crate::admission::caps::Caps;
 
 impl Runtime {
     /// This node's part in the caps.

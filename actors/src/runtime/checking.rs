@@ -14,7 +14,7 @@ use futures_util::{StreamExt as _, stream};
 use serde_json::json;
 
 use super::{ChangeError, ReadError, Runtime};
-use crate::activity::{AuditKind, AuditNote};
+use crate::observe::activity::{AuditKind, AuditNote};
 
 const TABLE: &str = "crane.checks";
 

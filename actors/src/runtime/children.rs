@@ -4,9 +4,9 @@ use crane_core::run::{ChildOrder, ChildReport, Input, NewChild};
 use crane_core::{Address, RunId};
 
 use super::{ChangeError, Restore, Runtime};
-use crate::queued::Queued;
-use crate::shards::ShardMsg;
-use crate::submit::{Derived, Request, SubmitError};
+use crate::mail::queued::Queued;
+use crate::mail::shards::ShardMsg;
+use crate::mail::submit::{Derived, Request, SubmitError};
 
 impl Runtime {
     /// Brings a child run into the state that its parent wants, and reports how it stands.

@@ -8,9 +8,9 @@ use crane_core::{Address, Json, Run, RunCommand, RunId, limits};
 
 use super::signal::{asking_call, check_signal, edits_call};
 use super::{ChangeError, ReadError, Runtime};
-use crate::queued::{Queued, Reply};
-use crate::shards::ShardMsg;
-use crate::viewer::Viewer;
+use crate::mail::queued::{Queued, Reply};
+use crate::mail::shards::ShardMsg;
+use crate::mail::viewer::Viewer;
 
 impl Runtime {
     /// Applies a command to a run; that is durable when this returns. Its events name `by`, the person or client
@@ -147,7 +147,7 @@ impl Runtime {
             false => None,
         };
         // Webhooks often contain the URL that they are sent to.
-        if let Some(hidden) = crate::links::hidden(signal.data.as_str()) {
+        if let Some(hidden) = crate::ports::links::hidden(signal.data.as_str()) {
             signal.data = Json::from_trusted(hidden);
         }
         Ok(signal)

@@ -8,9 +8,10 @@ use crane_core::run::{Input, Run};
 use crane_core::{Round, RunId};
 
 use super::{ChangeError, ReadError, Runtime};
-use crate::concurrency::entry;
-use crate::runs::Hint;
-use crate::submit::{Request, SubmitError, finding};
+use crate::mail::runs::Hint;
+use crate::mail::submit::{Request, SubmitError};
+use crate::support::error::finding;
+use crate::triggers::concurrency::entry;
 
 impl Runtime {
     /// Acts on a hint of another node.

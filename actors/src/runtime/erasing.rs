@@ -4,9 +4,9 @@ use crane_core::RunId;
 use crane_core::event::Labels;
 
 use super::{ReadError, Restore, Runtime};
-use crate::activity::{AuditKind, AuditNote};
-use crate::erasure::Subject;
-use crate::submit::SubmitError;
+use crate::jobs::erasure::Subject;
+use crate::mail::submit::SubmitError;
+use crate::observe::activity::{AuditKind, AuditNote};
 
 impl Runtime {
     /// Refuses the new runs of a tenant from now until `job` has ended, which the caller submits next. Returns that job,

@@ -6,8 +6,9 @@ use crane_core::{RunId, RunStatus};
 use serde_json::Value;
 
 use super::{ReadError, Runtime};
-use crate::evaluation::{StoredInput, finished_tasks, is_evaluation};
-use crate::submit::{Checker, finding};
+use crate::jobs::evaluation::{StoredInput, finished_tasks, is_evaluation};
+use crate::support::error::finding;
+use crate::triggers::submit::Checker;
 
 /// How far an evaluation is.
 #[derive(Clone, Debug)]
@@ -118,7 +119,10 @@ impl Runtime {
     pub async fn is_case(&self, id: RunId) -> Result<Option<bool>, ReadError> {
         let run = self.services.load(id).await?;
         Ok(run.map(|run| {
-            let is_job = run.accepted.as_deref().is_some_and(crate::bulk::is_job);
+            let is_job = run
+                .accepted
+                .as_deref()
+                .is_some_and(crate::jobs::bulk::is_job);
             !(is_job || run.is_trial() || id.is_delivery())
         }))
     }

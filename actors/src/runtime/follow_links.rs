@@ -3,7 +3,7 @@
 use crane_core::{Run, RunId};
 
 use super::{ReadError, Runtime};
-use crate::follow_links::{Grant, PATH, QUESTION, QuestionGrant, decode, encode};
+use crate::mail::follow_links::{Grant, PATH, QUESTION, QuestionGrant, decode, encode};
 
 const FOLLOW_PURPOSE: &str = "follow ";
 const QUESTION_PURPOSE: &str = "question ";

@@ -4,17 +4,18 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crane_core::event::Labels;
-use crane_core::payload::Payload;
 use crane_core::run::{ChildSource, Forgotten, Inheritance, Preview, Submission};
 use crane_core::tool::ToolCatalog;
 use crane_core::{Json, Run, RunId, limits};
 use serde_json::{Map, Value};
 
 use super::Runtime;
-use super::submitting::read_to_submit;
-use crate::bulk;
-use crate::services::Services;
-use crate::submit::{self, Checker, Derived, ForkGuard, Request, SubmitError, finding};
+use crate::jobs::bulk;
+use crate::mail::submit::read_to_submit;
+use crate::mail::submit::{Derived, ForkGuard, Request, SubmitError};
+use crate::support::error::finding;
+use crate::triggers::source::{Source, invalid_from};
+use crate::triggers::submit::{self, Checker};
 
 impl Runtime {
     /// Checks a request that may be [`Derived`].
@@ -32,12 +33,12 @@ impl Runtime {
                 *first,
                 hash,
             )),
-            Some(Derived::Evaluation(order)) => Ok(crate::evaluation::submission(
+            Some(Derived::Evaluation(order)) => Ok(crate::jobs::evaluation::submission(
                 order,
                 request.input.as_ref(),
                 hash,
             )),
-            Some(Derived::Erase(subject)) => Ok(crate::erasure::submission(subject)),
+            Some(Derived::Erase(subject)) => Ok(crate::jobs::erasure::submission(subject)),
             Some(Derived::Child { sources }) => {
                 let mut submission = submit::check(&self.services, request, hash)?;
                 let _permit = self.forks.acquire().await;
@@ -181,22 +182,7 @@ fn require_named(guard: &ForkGuard, unknown: Vec<String>) -> Result<(), SubmitEr
     }
 }
 
-/// A copy of the run that is forked.
-pub(super) struct Source<'a> {
-    services: &'a Services,
-    pub(super) run: Run,
-}
-
-impl<'a> Source<'a> {
-    pub(super) async fn read(services: &'a Services, id: RunId) -> Result<Self, SubmitError> {
-        let run = services
-            .load(id)
-            .await
-            .map_err(|error| read_to_submit(error.into()))?;
-        let run = run.ok_or(SubmitError::NoSource(id))?;
-        Ok(Self { services, run })
-    }
-
+impl Source<'_> {
     /// The checked submission of a fork that forgets the steps `from`.
     async fn fork(
         &mut self,
@@ -215,15 +201,6 @@ impl<'a> Source<'a> {
         let from = self.steps_named(from, &fork)?;
         fork.inheritance = Some(Box::new(self.inheritance(&from, None, &mut 0).await?));
         Ok(fork)
-    }
-
-    /// The value itself, or that of a reference.
-    async fn whole(&self, value: &Json) -> Result<Json, SubmitError> {
-        self.services
-            .payloads
-            .whole(value)
-            .await
-            .map_err(read_to_submit)
     }
 
     /// The request for an ordinary run like the source, with the edits of the fork.
@@ -369,39 +346,4 @@ impl<'a> Source<'a> {
         self.with_payloads(bytes, |run| run.inheritance(from, items))
             .await
     }
-
-    /// What `read` makes of the run once it has the payloads that it asks for.
-    pub(super) async fn with_payloads<T>(
-        &mut self,
-        bytes: &mut usize,
-        mut read: impl FnMut(&mut Run) -> Result<T, Vec<Json>>,
-    ) -> Result<T, SubmitError> {
-        loop {
-            let missing = match read(&mut self.run) {
-                Ok(read) => return Ok(read),
-                Err(missing) => missing,
-            };
-            *bytes += missing.iter().map(Json::size).sum::<usize>();
-            if *bytes > limits::FORK_PAYLOAD_BYTES {
-                let limit = limits::FORK_PAYLOAD_BYTES;
-                return Err(invalid_from(format!(
-                    "the fork would copy {bytes} bytes, more than the limit of {limit}; fork from an earlier step"
-                )));
-            }
-            for reference in missing {
-                let value = self.whole(&reference).await?;
-                self.run
-                    .lend(Vec::from_iter(reference.reference().map(|payload| {
-                        Payload {
-                            hash: payload.hash,
-                            value,
-                        }
-                    })));
-            }
-        }
-    }
-}
-
-fn invalid_from(message: String) -> SubmitError {
-    SubmitError::Invalid(vec![finding("from", message)])
 }

@@ -8,11 +8,13 @@ use crane_core::{Json, RunId, ToolName};
 use serde_json::{Value, json};
 
 use super::{ReadError, Runtime};
-use crate::activity::{AuditKind, AuditNote};
-use crate::hooks::{Headers, NamedHook, Refusal, RefusalReason, Verdict, Verified, signature};
-use crate::schedules::state::is_name;
-use crate::stored_plans;
-use crate::submit::{Request, WorkflowRun};
+use crate::mail::submit::{Request, WorkflowRun};
+use crate::observe::activity::{AuditKind, AuditNote};
+use crate::triggers::hooks::{
+    Headers, NamedHook, Refusal, RefusalReason, Verdict, Verified, signature,
+};
+use crate::triggers::schedules::state::is_name;
+use crate::triggers::stored_plans;
 
 /// Who has started the run of a webhook, as events name it.
 const BY: &str = "hook";
@@ -216,7 +218,7 @@ impl Runtime {
 fn compile(name: &str, plan: &Value) -> Result<Option<Arc<Hook>>, ReadError> {
     let written = plan.get("hook").filter(|hook| !hook.is_null());
     let hook = written.map(Hook::read).transpose().map_err(|findings| {
-        let problems = crate::plans::summary(&findings);
+        let problems = crate::support::error::summary(&findings);
         ReadError::Damaged(format!("the hook of {name} cannot be read: {problems}"))
     })?;
     Ok(hook.map(Arc::new))

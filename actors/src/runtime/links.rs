@@ -5,7 +5,7 @@ use crane_core::run::view::{LinkView, link_view};
 use crane_core::run::{LinkTarget, Signal, SignalKind, SignalTo};
 
 use super::{ChangeError, ReadError, Runtime};
-use crate::links::LinkAnswer;
+use crate::ports::links::LinkAnswer;
 
 /// Who has answered, as events name those who come through a link.
 const BY: &str = "link";

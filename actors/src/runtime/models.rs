@@ -44,7 +44,7 @@ pub struct ModelTried {
 
 impl Runtime {
     #[cfg(test)]
-    pub(crate) fn services(&self) -> &crate::services::Services {
+    pub(crate) fn services(&self) -> &crate::step::services::Services {
         &self.services
     }
 
@@ -96,7 +96,7 @@ impl Runtime {
     }
 
     /// The formats of the providers, if the node has a model proxy.
-    pub fn wires(&self) -> Option<&dyn crate::proxy::Wires> {
+    pub fn wires(&self) -> Option<&dyn crate::models::proxy::Wires> {
         self.services.proxy.wires.as_deref()
     }
 

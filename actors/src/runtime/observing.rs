@@ -8,11 +8,11 @@ use crane_core::{Record, Run, RunId, RunStatus, Timestamp, limits};
 use crane_store::codec;
 
 use super::{ReadError, Runtime};
-use crate::activity::Activity;
-use crate::metrics::ActorKind;
-use crate::metrics::planner::PlannerFigures;
-use crate::probe::Probed;
-use crate::supervision::{KindView, Tree};
+use crate::node::probe::Probed;
+use crate::observe::activity::Activity;
+use crate::observe::metrics::ActorKind;
+use crate::observe::metrics::planner::PlannerFigures;
+use crate::observe::supervision::{KindView, Tree};
 
 /// What a node has done since it started.
 #[derive(Clone, Debug, PartialEq)]
@@ -82,7 +82,7 @@ impl Runtime {
         self.started.elapsed()
     }
 
-    /// Asks whether shards and journal do their work; see [`crate::probe`].
+    /// Asks whether shards and journal do their work; see [`crate::node::probe`].
     pub async fn probe(&self) -> Probed {
         let shards = self.shards.each();
         self.prober

@@ -16,9 +16,9 @@ use crane_store::Fence;
 use tokio::sync::oneshot;
 
 use super::Runtime;
-use crate::shards::{ShardMsg, Shards};
+use crate::mail::shards::{ShardMsg, Shards};
 use crate::step;
-use crate::term::ShardTerm;
+use crate::support::term::ShardTerm;
 use crate::tools::entry::ToolMsg;
 use crate::tools::{EndpointView, rows};
 
@@ -92,7 +92,7 @@ impl Runtime {
                 return false;
             }
         }
-        let stepped = step::self_test(self.services.clone()).await;
+        let stepped = step::self_test(self.services.clone(), crate::node::probe::DEADLINE).await;
         if !stepped {
             tracing::warn!("self-test failed: no attempt of a step came to its end");
         }

@@ -6,10 +6,11 @@ use crane_store::Error;
 use serde_json::Value;
 
 use super::{ReadError, Runtime};
-use crate::hooks;
-use crate::schedules::{state, ticker};
-use crate::stored_plans::{self, PlanHead, PutPlanError, StoredPlan};
-use crate::submit::{self, Checker, Derived, NamedPlan, Request, UsedPlans};
+use crate::mail::submit::{Derived, NamedPlan, Request, UsedPlans};
+use crate::triggers::hooks;
+use crate::triggers::schedules::{state, ticker};
+use crate::triggers::stored_plans::{self, PlanHead, PutPlanError, StoredPlan};
+use crate::triggers::submit::{self, Checker};
 use crate::workers::catalog;
 
 /// No more names of stored plans than this are listed where one is unknown.
@@ -163,7 +164,7 @@ impl Runtime {
         let compiled = self.services.load_plan(&Json::from_value(&plan));
         let wrong = compiled.map(|plan| plan.check_secrets(|name, tool| secrets.check(name, tool)));
         Ok(match wrong.filter(|wrong| !wrong.is_empty()) {
-            Some(wrong) => Err(crate::plans::summary(&wrong)),
+            Some(wrong) => Err(crate::support::error::summary(&wrong)),
             None => Ok(used),
         })
     }

@@ -10,7 +10,7 @@ use crane_core::{Address, Run, RunId, RunStatus, StepIndex, Timestamp, limits};
 use crane_store::{Filter, Page};
 
 use super::{ReadError, Restore, Runtime};
-use crate::background::background;
+use crate::support::background::background;
 use crate::tools::EndpointView;
 use crate::tools::entry::{ToolEntry, ToolMsg};
 

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use crane_core::limits;
 
 use super::{ReadError, Runtime};
-use crate::background::background;
-use crate::concurrency::keeper;
-use crate::runs::Hint;
-use crate::schedules::state::{self, ScheduleState};
-use crate::schedules::ticker::{self, PlanReader};
-use crate::submit::{Request, Trigger};
+use crate::mail::runs::Hint;
+use crate::mail::submit::{Request, Trigger};
+use crate::support::background::background;
+use crate::triggers::concurrency::keeper;
+use crate::triggers::schedules::state::{self, ScheduleState};
+use crate::triggers::schedules::ticker::{self, PlanReader};
 
 impl Runtime {
     /// Starts the runs of schedules, and sweeps the lines of concurrency keys, until it is dropped. Only a node that

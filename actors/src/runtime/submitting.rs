@@ -10,13 +10,15 @@ use crane_core::{Plan, Round, Run, RunId, limits};
 use tokio::sync::oneshot;
 
 use super::{ReadError, Runtime};
-use crate::concurrency::entry;
-use crate::metrics::Rejection;
-use crate::planner::NoPlan;
-use crate::planning;
-use crate::shards::ShardMsg;
-use crate::submit::{self, ParsedPlan, Request, Submit, SubmitError, Submitted};
-use crate::viewer::Viewer;
+use crate::mail::shards::ShardMsg;
+use crate::mail::submit::read_to_submit;
+use crate::mail::submit::{ParsedPlan, Request, Submit, SubmitError, Submitted};
+use crate::mail::viewer::Viewer;
+use crate::models::planning;
+use crate::observe::metrics::Rejection;
+use crate::ports::planner::NoPlan;
+use crate::triggers::concurrency::entry;
+use crate::triggers::submit;
 
 impl Runtime {
     /// Checks and accepts a run; it is durable when this returns. With `watch`, the answer can be
@@ -202,19 +204,11 @@ impl Runtime {
     /// A new id. Its shard may be another node's, where shards have owners.
     pub fn random_id(&self) -> RunId {
         let mut random = [0; 10];
-        if let Err(error) = crate::random::fill(&mut random) {
+        if let Err(error) = crate::support::random::fill(&mut random) {
             // Without the system's random numbers, the clock's microseconds and a counter differ.
             tracing::warn!(%error, "no random numbers from the system");
             random[..8].copy_from_slice(&self.services.clock.now().0.to_be_bytes());
         }
         RunId::from_time(self.services.clock.now().as_millis(), random)
-    }
-}
-
-pub(super) fn read_to_submit(error: ReadError) -> SubmitError {
-    match error {
-        ReadError::Store(error) => SubmitError::Store(error),
-        ReadError::NotOwner(shard) => SubmitError::NotOwner(shard),
-        ReadError::Damaged(detail) => SubmitError::Store(crane_store::Error::Fatal(detail.into())),
     }
 }

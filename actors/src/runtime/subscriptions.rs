@@ -8,12 +8,14 @@ use crane_core::plan::{Finding, check_id};
 use crane_core::run::Submission;
 use serde_json::{Map, Value};
 
-use super::submitting::read_to_submit;
 use super::{ReadError, Runtime};
-use crate::notify::delivery::{self, NewDelivery};
-use crate::notify::signature::{SigningKey, new_seed};
-use crate::notify::subscription::{Draft, Receiver, Subscription, SubscriptionError};
-use crate::submit::{self, Checker, Request, SubmitError, finding};
+use crate::mail::submit::read_to_submit;
+use crate::mail::submit::{Request, SubmitError};
+use crate::support::error::finding;
+use crate::triggers::notify::delivery::{self, NewDelivery};
+use crate::triggers::notify::signature::{SigningKey, new_seed};
+use crate::triggers::notify::subscription::{Draft, Receiver, Subscription, SubscriptionError};
+use crate::triggers::submit::{self, Checker};
 
 /// A subscription that was written.
 #[derive(Clone)]
@@ -218,27 +220,5 @@ impl Runtime {
         }
         request.stored_plan = Some(named);
         submit::check(&self.services, &request, None)
-    }
-}
-
-impl crate::services::Services {
-    /// Deletes the subscriptions whose `labels` have this one, such as those of a tenant.
-    pub(crate) async fn remove_subscriptions_with(
-        &self,
-        key: &str,
-        value: &str,
-    ) -> Result<(), ReadError> {
-        let has_label = |one: &Subscription| one.labels.get(key).is_some_and(|own| own == value);
-        let rows = &self.notifier.subscriptions;
-        rows.refresh().await?;
-        for (name, one) in rows.current().iter() {
-            if has_label(one) {
-                let delete = |old: Option<&Subscription>| {
-                    Ok::<_, ReadError>(old.filter(|old| !has_label(old)).cloned())
-                };
-                rows.update(name, delete).await??;
-            }
-        }
-        Ok(())
     }
 }

@@ -4,7 +4,7 @@ use crane_core::Json;
 use crane_store::{Error, RowWrite, RunStore, Table, Write, commit};
 use serde_json::json;
 
-use crate::error::StartError;
+use crate::node::error::StartError;
 
 /// The shared table with the label, and the key of its only row.
 const TABLE: &str = "crane.tenant-label.1";

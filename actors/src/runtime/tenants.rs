@@ -9,8 +9,8 @@ use crane_store::{Error, Filter, Page};
 use serde::{Deserialize, Serialize};
 
 use super::{ReadError, Runtime};
-use crate::submit::{Derived, Request, SubmitError};
-use crate::tenants::{DailyCost, TenantSettings};
+use crate::admission::tenants::{DailyCost, TenantSettings};
+use crate::mail::submit::{Derived, Request, SubmitError};
 
 /// What a tenant has on a node, or on several. Sent to other nodes as it stands here.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -198,20 +198,5 @@ impl Runtime {
         }
         all.retain(|tenant, _| only.is_none_or(|only| only == tenant));
         all.into_iter().collect()
-    }
-}
-
-impl crate::services::Services {
-    /// Removes the weight and the costs of a tenant whose runs are gone.
-    pub(crate) async fn forget_tenant(&self, tenant: &Tenant) -> Result<(), crane_store::Error> {
-        if let Some(name) = tenant.name() {
-            let Ok(_) = self
-                .tenants
-                .settings
-                .update(name, |_| Ok::<_, std::convert::Infallible>(None))
-                .await?;
-        }
-        self.tenants.forget_runs();
-        self.tenants.costs.forget(tenant).await
     }
 }

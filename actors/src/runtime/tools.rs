@@ -15,15 +15,15 @@ use serde_json::Value;
 use tokio::sync::oneshot;
 
 use super::{ChangeError, Runtime};
-use crate::background::background;
-use crate::lease::is_loss;
-use crate::services::Services;
-use crate::tool::{Followers, Origin, Outcome, Tool};
+use crate::ports::tool::{Followers, Origin, Outcome, Tool};
+use crate::step::services::Services;
+use crate::support::background::background;
+use crate::support::lease::is_loss;
 use crate::tools::call::{self, Call};
 use crate::tools::entry::{ToolEntry, WaitLimit};
+use crate::tools::tasks::declaration::ToolRecord;
+use crate::tools::tasks::messages::Staffing;
 use crate::tools::{self, EndpointView, rows};
-use crate::workers::declaration::ToolRecord;
-use crate::workers::messages::Staffing;
 use crate::workers::trial;
 
 /// A tool as operators see it.

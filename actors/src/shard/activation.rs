@@ -12,14 +12,15 @@ use tokio::sync::oneshot;
 
 use super::{Hold, ShardState, Slot};
 use crate::admission::slots::{Need, Rank};
-use crate::error::{ChangeError, LoadError};
-use crate::mailbox::{Mail, Mailbox};
-use crate::metrics::ActorKind;
-use crate::queued::{Queued, Reply};
-use crate::run::{RunActor, RunArgs, RunMsg};
-use crate::services::Services;
-use crate::shards::{LoadedRun, ShardMsg};
-use crate::viewer::Viewer;
+use crate::mail::queued::{Queued, Reply};
+use crate::mail::run::RunMsg;
+use crate::mail::shards::{LoadedRun, ShardMsg};
+use crate::mail::viewer::Viewer;
+use crate::observe::mailbox::{Mail, Mailbox};
+use crate::observe::metrics::ActorKind;
+use crate::run::{RunActor, RunArgs};
+use crate::step::services::Services;
+use crate::support::error::{ChangeError, LoadError};
 use crate::workers::sweeper::Sweeper;
 
 /// A run that is about to get an actor.

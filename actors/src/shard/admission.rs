@@ -12,13 +12,13 @@ use super::activation::Activation;
 use super::{Hold, ShardState, Slot};
 use crate::admission::places::Place;
 use crate::admission::slots::{Need, Rank, RunPermit, Wish};
-use crate::background::background;
-use crate::lease::is_loss;
-use crate::notify::{self, Outbox};
-use crate::queued::{Queued, Reply};
-use crate::shards::{LoadedRun, ShardMsg};
-use crate::submit::{Submit, SubmitError};
-use crate::term::ShardTerm;
+use crate::mail::queued::{Queued, Reply};
+use crate::mail::shards::{LoadedRun, ShardMsg};
+use crate::mail::submit::{Submit, SubmitError};
+use crate::support::background::background;
+use crate::support::lease::is_loss;
+use crate::support::term::ShardTerm;
+use crate::triggers::notify::{self, Outbox};
 
 impl ShardState {
     /// Takes a new run in: into a slot if there is one, else into the durable queue.
@@ -43,7 +43,7 @@ impl ShardState {
         }
         let admission = &self.services.admission;
         let share = admission.share_of(Some(&submit.submission.accepted));
-        let permit = match crate::bulk::is_job(&submit.submission.accepted) {
+        let permit = match crate::jobs::bulk::is_job(&submit.submission.accepted) {
             // A slot of its own: it must not queue behind the runs that it cancels.
             true => Some(RunPermit::extra()),
             false => admission.slots.try_take(Need::of_new(run), &share),

@@ -16,8 +16,8 @@ use crane_core::{RunId, ShardId};
 use tokio::sync::oneshot;
 
 use super::{ShardState, Slot};
-use crate::run::RunMsg;
-use crate::term::ShardTerm;
+use crate::mail::run::RunMsg;
+use crate::support::term::ShardTerm;
 
 /// Shards that are being closed, for somebody who waits for that.
 #[derive(Debug)]

@@ -23,12 +23,12 @@ use futures_util::StreamExt;
 
 use super::{Hold, ShardState, Slot};
 use crate::admission::slots::Rank;
-use crate::background::background;
-use crate::lease::is_loss;
-use crate::mailbox::Mailbox;
-use crate::services::Services;
-use crate::shards::ShardMsg;
-use crate::term::ShardTerm;
+use crate::mail::shards::ShardMsg;
+use crate::observe::mailbox::Mailbox;
+use crate::step::services::Services;
+use crate::support::background::background;
+use crate::support::lease::is_loss;
+use crate::support::term::ShardTerm;
 
 impl ShardState {
     /// The term of a logical shard of this actor; `None` when the node does not own it.

@@ -11,16 +11,16 @@ use ractor::{ActorId, ActorProcessingErr};
 
 use super::{Hold, ShardState, Slot};
 use crate::admission::slots::{Rank, Wish};
-use crate::background::background;
-use crate::error::LoadError;
-use crate::mailbox::Mail;
-use crate::metrics::{ActorKind, Failure, FailureKind};
-use crate::notify::{self, Outbox};
+use crate::mail::shards::ShardMsg;
+use crate::observe::mailbox::Mail;
+use crate::observe::metrics::{ActorKind, Failure, FailureKind};
 use crate::run::{self, Ending, Refused};
-use crate::services::Services;
-use crate::shards::ShardMsg;
-use crate::term::ShardTerm;
-use crate::workers::token::TaskId;
+use crate::step::services::Services;
+use crate::support::background::background;
+use crate::support::error::LoadError;
+use crate::support::term::ShardTerm;
+use crate::tools::tasks::token::TaskId;
+use crate::triggers::notify::{self, Outbox};
 
 impl ShardState {
     /// An actor stopped without a failure: its run has ended or sleeps, its shard closes, or it could not

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use crate::clock::Clock;
-use crate::mailbox::{Mail, Mailbox};
-use crate::shards::ShardMsg;
+use crate::mail::shards::ShardMsg;
+use crate::observe::mailbox::{Mail, Mailbox};
+use crate::support::clock::Clock;
 use crane_core::tenant::Share;
 use crane_core::{RunId, Timestamp};
 

@@ -11,17 +11,17 @@ use crane_core::trace::{SpanKey, TraceContext};
 use crane_core::{Json, RunId, Timestamp, limits};
 
 use super::AttemptId;
-use crate::caps::Lender;
-use crate::large_input::{self, LargeInput};
+use crate::admission::caps::Lender;
+use crate::models::proxy::calls::ProxyWork;
 use crate::models::{self, Calling};
-use crate::proxy::calls::ProxyWork;
-use crate::services::Services;
-use crate::term::ShardTerm;
-use crate::tool::{self, Followers, Origin};
+use crate::ports::tool::{self, Followers, Origin};
+use crate::step::services::Services;
+use crate::support::term::ShardTerm;
 use crate::tools::call::{self, Call};
 use crate::tools::entry::{ToolEntry, WaitLimit};
+use crate::tools::large_input::{self, LargeInput};
 use crate::tools::outage;
-use crate::waiting::WaitRecorder;
+use crate::tools::waiting::WaitRecorder;
 
 /// The longest call that is quick, in microseconds.
 const QUICK_MICROS: u64 = 100;
@@ -200,18 +200,26 @@ impl Work {
     async fn without_tool(&self, services: &Services) -> Report {
         let output = match self.start.tool.as_str() {
             crane_core::notify::TOOL => {
-                let outcome = Box::pin(crate::notify::attempt(services, self.run, &self.start));
+                let outcome = Box::pin(crate::triggers::notify::attempt(
+                    services,
+                    self.run,
+                    &self.start,
+                ));
                 let mut report = Report::not_called(outcome.await);
                 let took = self.scheduled.elapsed().as_micros();
                 report.duration_us = u64::try_from(took).unwrap_or(u64::MAX);
                 return report;
             }
-            crate::erasure::TOOL => Box::pin(crate::erasure::call(services, &self.start)).await,
+            crate::jobs::erasure::TOOL => {
+                Box::pin(crate::jobs::erasure::call(services, &self.start)).await
+            }
             crane_core::evaluation::TOOL => {
                 let run = (self.run, self.accepted.as_deref());
-                Box::pin(crate::evaluation::call(services, run, &self.start)).await
+                Box::pin(crate::jobs::evaluation::call(services, run, &self.start)).await
             }
-            crate::bulk::TOOL => Box::pin(crate::bulk::call(services.runs(), &self.start)).await,
+            crate::jobs::bulk::TOOL => {
+                Box::pin(crate::jobs::bulk::call(services.runs(), &self.start)).await
+            }
             _ => {
                 let (tools, now) = (services.tools.current(), services.clock.now());
                 return Report::not_called(outage::missing(&tools, &self.start, now));

@@ -8,10 +8,10 @@ use serde_json::json;
 
 use super::member::{Member, id, with_id};
 use super::{Node, chain, one, request};
-use crate::metrics::ActorKind;
+use crate::mail::shards::ShardMsg;
+use crate::mail::submit::{Request, SubmitError};
+use crate::observe::metrics::ActorKind;
 use crate::runtime::ChangeError;
-use crate::shards::ShardMsg;
-use crate::submit::{Request, SubmitError};
 
 fn small(active_runs: usize, pending_runs: usize) -> Limits {
     Limits {

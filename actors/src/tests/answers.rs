@@ -8,7 +8,7 @@ use futures_util::future::join_all;
 use serde_json::json;
 
 use super::{Node, one};
-use crate::metrics::ActorKind;
+use crate::observe::metrics::ActorKind;
 
 /// As many calls of `block` may run at the same time.
 const SLOTS: u64 = 2;

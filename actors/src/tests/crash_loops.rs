@@ -18,9 +18,9 @@ use tokio::time::{Instant, sleep, timeout};
 use super::member::{SHARD, id, with_id};
 use super::world::spec;
 use super::{NoPlanner, START};
-use crate::clock::Clock;
+use crate::ports::tool::{CallContext, Outcome, Tool};
 use crate::runtime::{Leased, Options, Owning, Restore, Runtime};
-use crate::tool::{CallContext, Outcome, Tool};
+use crate::support::clock::Clock;
 
 /// One life of a node: its store, and its only tool.
 struct Life {

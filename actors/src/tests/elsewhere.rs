@@ -7,9 +7,9 @@ use crane_core::tool::{ErrorKind, ToolError};
 use serde_json::{Value, json};
 
 use super::{Node, request};
+use crate::mail::submit::Request;
+use crate::ports::tool::Origin;
 use crate::runtime::ChangeError;
-use crate::submit::Request;
-use crate::tool::Origin;
 
 const TOOK: Duration = Duration::from_secs(2);
 

@@ -11,8 +11,8 @@ use crane_core::{RunId, RunStatus};
 use serde_json::{Value, json};
 
 use super::{Node, START};
+use crate::ports::tool::Followers;
 use crate::runtime::ToolView;
-use crate::tool::Followers;
 use crate::tools::call::Call;
 use crate::tools::entry::WaitLimit;
 

@@ -7,8 +7,8 @@ use crane_core::tenant::{Priority, Tenant};
 
 use super::*;
 use crate::admission::TenantLoad;
-use crate::submit::SubmitError;
-use crate::tenants::TenantSettings;
+use crate::admission::tenants::TenantSettings;
+use crate::mail::submit::SubmitError;
 
 const LABEL: &str = "customer";
 

@@ -7,7 +7,8 @@ use crane_store::files::{CHUNK_BYTES, SweepTimes};
 use futures_util::TryStreamExt as _;
 
 use super::*;
-use crate::files::{FileError, NewFile, sweep};
+use crate::jobs::file_sweeper::sweep;
+use crate::support::files::{FileError, NewFile};
 
 impl Node {
     async fn upload(&self, content: &[u8]) -> FileRef {

@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 
 use super::member::{Member, id};
 use super::{Node, chain, one, request};
-use crate::follow::{Tail, TailItem};
-use crate::shards::ShardMsg;
+use crate::mail::follow::{Tail, TailItem};
+use crate::mail::shards::ShardMsg;
 
 #[tokio::test]
 async fn followers_see_the_same_gap_free_sequence_whenever_they_come() {

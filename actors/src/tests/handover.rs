@@ -9,8 +9,8 @@ use serde_json::json;
 
 use super::member::{Member, SHARD, id, two_steps, with_id};
 use super::{chain, one};
+use crate::mail::submit::SubmitError;
 use crate::runtime::{ChangeError, ReadError};
-use crate::submit::SubmitError;
 
 /// Closes the shard; the answer comes when it is closed.
 fn closing(member: &Member, fence: crane_store::Fence, grace: Duration) -> Closing {

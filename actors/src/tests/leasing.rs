@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::member::{Member, SHARD, id, with_id};
 use super::{chain, one};
-use crate::submit::SubmitError;
+use crate::mail::submit::SubmitError;
 
 #[tokio::test(start_paused = true)]
 async fn without_a_lease_no_step_starts_and_with_it_they_go_on() {
@@ -116,7 +116,7 @@ async fn a_node_tests_itself_and_says_when_it_cannot_write() {
     let refused = member.node.runtime.submit(request, false).await;
     assert!(matches!(refused, Err(SubmitError::Store(_))), "{refused:?}");
     // What was found out just now is good for a while.
-    tokio::time::sleep(crate::probe::FRESH).await;
+    tokio::time::sleep(crate::node::probe::FRESH).await;
     assert!(!member.node.runtime.self_test().await);
     assert_eq!(member.keeper.wrote(), [false]);
 }

@@ -4,7 +4,7 @@ use crane_core::run::LINK;
 use crane_core::{Json, RunStatus};
 
 use super::*;
-use crate::links::LinkAnswer;
+use crate::ports::links::LinkAnswer;
 use crate::runtime::ChangeError;
 
 const HOME: &str = "https://crane.example";

@@ -14,9 +14,9 @@ use tokio::sync::Semaphore;
 use super::shared::SharedStore;
 use super::world::World;
 use super::{Node, request};
-use crate::metrics::ActorKind;
+use crate::mail::submit::Request;
+use crate::observe::metrics::ActorKind;
 use crate::runtime::{Leased, Owning};
-use crate::submit::Request;
 
 /// The shard that the tests own.
 pub(super) const SHARD: ShardId = ShardId(7);

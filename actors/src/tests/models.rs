@@ -22,8 +22,8 @@ use crate::models::{
     self, Calling, LabelBudget, Model, ModelCalled, ModelContext, ModelLocation, ModelOptions,
     ModelSettings, OnText,
 };
-use crate::secrets::{Secret, Secrets, Source};
-use crate::tool::{CallContext, Outcome, Tool};
+use crate::ports::secrets::{Secret, Secrets, Source};
+use crate::ports::tool::{CallContext, Outcome, Tool};
 use crate::tools::entry::WaitLimit;
 
 const SECOND: Duration = Duration::from_secs(1);

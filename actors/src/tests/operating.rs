@@ -8,11 +8,11 @@ use serde_json::json;
 use tokio::sync::oneshot;
 
 use super::{Node, chain, one, request};
-use crate::metrics::ActorKind;
-use crate::probe::{DEADLINE, FRESH, Probed};
-use crate::shards::ShardMsg;
-use crate::submit::Request;
-use crate::supervision::{KindView, Tree};
+use crate::mail::shards::ShardMsg;
+use crate::mail::submit::Request;
+use crate::node::probe::{DEADLINE, FRESH, Probed};
+use crate::observe::metrics::ActorKind;
+use crate::observe::supervision::{KindView, Tree};
 
 fn kind(tree: &Tree, kind: ActorKind) -> &KindView {
     tree.kinds.iter().find(|view| view.kind == kind).unwrap()

@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::member::{Member, SHARD, asleep, id, two_steps};
 use super::{Node, one};
-use crate::shards::ShardMsg;
+use crate::mail::shards::ShardMsg;
 
 #[tokio::test]
 async fn a_shard_that_is_opened_goes_on_where_another_node_was() {
@@ -94,7 +94,7 @@ async fn a_shard_may_be_opened_again_at_once_undisturbed_by_the_past() {
         ShardMsg::Loaded(
             run,
             old.epoch,
-            Box::new(Ok(late.map(|run| crate::shards::LoadedRun {
+            Box::new(Ok(late.map(|run| crate::mail::shards::LoadedRun {
                 run,
                 was_on_trial: false,
             }))),

@@ -3,8 +3,8 @@
 use crane_store::RowQuery;
 
 use super::*;
-use crate::stored_plans::PutPlanError;
-use crate::submit::SubmitError;
+use crate::mail::submit::SubmitError;
+use crate::triggers::stored_plans::PutPlanError;
 
 /// A plan whose only step has this input.
 fn saying(text: &str) -> Value {

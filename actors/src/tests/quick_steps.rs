@@ -5,8 +5,8 @@ use crane_core::{RunStatus, StepStatus};
 use tokio::sync::Barrier;
 
 use super::*;
-use crate::metrics::ActorKind;
-use crate::tool::{CallContext, Outcome, Tool};
+use crate::observe::metrics::ActorKind;
+use crate::ports::tool::{CallContext, Outcome, Tool};
 
 /// A pure tool that returns at once, unless its input asks for something else. On the paused clock of these tests, a
 /// call that does not wait takes no time.

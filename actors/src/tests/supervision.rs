@@ -8,8 +8,8 @@ use crane_core::tool::ErrorKind;
 use serde_json::json;
 
 use super::{Node, chain, one};
-use crate::shards::ShardMsg;
-use crate::submit::SubmitError;
+use crate::mail::shards::ShardMsg;
+use crate::mail::submit::SubmitError;
 
 #[tokio::test]
 async fn a_panicking_tool_fails_its_attempt_and_nothing_else() {

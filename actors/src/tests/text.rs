@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 
 use super::Node;
 use super::world::{World, spec};
-use crate::follow::{Tail, TailItem};
-use crate::tool::{CallContext, Outcome, Tool};
+use crate::mail::follow::{Tail, TailItem};
+use crate::ports::tool::{CallContext, Outcome, Tool};
 
 /// Its first attempt writes, waits, writes many pieces and fails; its second one writes and ends at once.
 struct Writer(Arc<World>);

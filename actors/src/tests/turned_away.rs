@@ -7,9 +7,9 @@ use crane_core::{RunId, RunStatus, Seq};
 
 use super::member::{Member, SHARD, asleep, id, with_id};
 use super::{chain, one};
+use crate::mail::shards::ShardMsg;
+use crate::mail::submit::{Request, SubmitError};
 use crate::runtime::{ChangeError, ReadError, Runtime};
-use crate::shards::ShardMsg;
-use crate::submit::{Request, SubmitError};
 
 #[tokio::test]
 async fn a_fenced_write_stops_the_shard_and_tells() {

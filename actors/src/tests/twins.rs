@@ -10,8 +10,8 @@ use tokio::sync::oneshot;
 
 use super::member::{Member, id, with_id};
 use super::one;
-use crate::shards::ShardMsg;
-use crate::submit::{Request, SubmitError};
+use crate::mail::shards::ShardMsg;
+use crate::mail::submit::{Request, SubmitError};
 
 #[tokio::test]
 async fn a_run_is_taken_up_when_it_is_submitted_again_meanwhile() {

@@ -11,7 +11,7 @@ use futures_util::future::BoxFuture;
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 
-use crate::tool::{CallContext, Origin, Outcome, Tool};
+use crate::ports::tool::{CallContext, Origin, Outcome, Tool};
 
 /// What a test tool does with a call.
 type Behavior =

@@ -11,12 +11,12 @@ use ractor::{Actor, ActorProcessingErr, ActorRef};
 
 use super::entry::{ToolEntry, ToolMsg};
 use super::rows;
-use crate::activity::{AuditKind, AuditNote};
 use crate::admission::gates::Change;
-use crate::lease::is_loss;
-use crate::mailbox::{Mail, Mailbox};
-use crate::metrics::ActorKind;
-use crate::services::{ActorGuard, Services};
+use crate::observe::activity::{AuditKind, AuditNote};
+use crate::observe::mailbox::{Mail, Mailbox};
+use crate::observe::metrics::ActorKind;
+use crate::support::lease::is_loss;
+use crate::tools::services::{ActorGuard, Services};
 
 /// The actor that guards one tool.
 #[derive(Debug)]

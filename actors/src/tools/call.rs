@@ -15,15 +15,15 @@ use tokio::time::Instant;
 
 use super::entry::{CallPermit, PutOff, Refused, ToolEntry, WaitLimit};
 use crate::admission::Request;
+use crate::admission::caps::Lender;
 use crate::admission::gate::Verdict;
-use crate::caps::Lender;
-use crate::large_input::LargeInput;
-use crate::metrics::{CallEnd, Refusal};
-use crate::secrets::GivenSecret;
-use crate::services::Services;
-use crate::term::ShardTerm;
-use crate::tool::{CallContext, Downloaded, Downloader, Followers, Origin, Outcome};
-use crate::waiting::WaitRecorder;
+use crate::observe::metrics::{CallEnd, Refusal};
+use crate::ports::secrets::GivenSecret;
+use crate::ports::tool::{CallContext, Downloaded, Downloader, Followers, Origin, Outcome};
+use crate::support::term::ShardTerm;
+use crate::tools::large_input::LargeInput;
+use crate::tools::services::Services;
+use crate::tools::waiting::WaitRecorder;
 
 /// What a call is made with.
 pub(crate) struct Call<'a> {

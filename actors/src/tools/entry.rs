@@ -28,15 +28,15 @@ use tokio::time::Instant;
 
 use super::schema::Schema;
 pub(crate) use super::wait_limit::WaitLimit;
+use crate::admission::caps::CapWaker;
 use crate::admission::gates::{Endpoint, Gates};
 use crate::admission::queue::CallQueue;
 use crate::admission::{Admission, Blocked, Cause, Request};
-use crate::caps::CapWaker;
-use crate::clock::Clock;
-use crate::mailbox::Mailbox;
-use crate::metrics::{Refusal, ToolMetrics};
-use crate::models::entry::GATE_PREFIX;
-use crate::tool::Tool;
+use crate::observe::mailbox::Mailbox;
+use crate::observe::metrics::{Refusal, ToolMetrics};
+use crate::ports::tool::Tool;
+use crate::support::clock::Clock;
+use crate::tools::model::GATE_PREFIX;
 pub(crate) use permit::CallPermit;
 pub(crate) use refused::{PutOff, Refused};
 

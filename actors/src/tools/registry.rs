@@ -16,10 +16,10 @@ use tokio::sync::watch;
 
 use super::entry::ToolEntry;
 use super::schema::Schema;
-use crate::metrics::models::ModelMetrics;
-use crate::models::entry::{GATE_PREFIX, ModelEntry, ModelGate};
-use crate::models::port::ModelOptions;
-use crate::tool::Tool;
+use crate::observe::metrics::models::ModelMetrics;
+use crate::ports::model::ModelOptions;
+use crate::ports::tool::Tool;
+use crate::tools::model::{GATE_PREFIX, ModelEntry, ModelGate};
 
 /// Why a tool cannot be used.
 #[derive(Debug, thiserror::Error)]

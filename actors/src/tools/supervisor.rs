@@ -10,9 +10,9 @@ use ractor::{Actor, ActorCell, ActorId, ActorProcessingErr, ActorRef, Supervisio
 
 use super::actor::{ToolActor, ToolArgs};
 use super::entry::ToolEntry;
-use crate::background::background;
-use crate::metrics::{ActorKind, Failure, FailureKind};
-use crate::services::{ActorGuard, Services};
+use crate::observe::metrics::{ActorKind, Failure, FailureKind};
+use crate::support::background::background;
+use crate::tools::services::{ActorGuard, Services};
 
 /// The parent of the tool actors.
 #[derive(Debug)]

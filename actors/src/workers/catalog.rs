@@ -13,12 +13,12 @@ use crane_core::{Json, ToolName, limits};
 use crane_store::{Error, RowQuery, RowWrite, Table, Write};
 use serde_json::Value;
 
-use super::declaration::{Declaration, DeclareError, DeclaredTool, ToolRecord};
-use crate::plans::ParsedPlan;
-use crate::services::Services;
-use crate::tool::Tool as _;
+use crate::ports::tool::Tool as _;
 use crate::tools::entry::ToolEntry;
+use crate::tools::plans::ParsedPlan;
 use crate::tools::schema::Schema;
+use crate::tools::tasks::declaration::{Declaration, DeclareError, DeclaredTool, ToolRecord};
+use crate::triggers::services::Services;
 
 const TABLE: &str = "crane.tools";
 

@@ -13,14 +13,14 @@ use futures_util::future::join_all;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
-use super::messages::{Entries, SessionId};
 use super::service::TaskService;
-use super::token::TaskId;
 use super::{catalog, hiding};
-use crate::error::ReadError;
-use crate::queued::{Queued, Reply};
-use crate::schedules::state::is_name;
-use crate::shards::ShardMsg;
+use crate::mail::queued::{Queued, Reply};
+use crate::mail::shards::ShardMsg;
+use crate::support::error::ReadError;
+use crate::tools::tasks::messages::{Entries, SessionId};
+use crate::tools::tasks::token::TaskId;
+use crate::triggers::schedules::state::is_name;
 
 impl TaskService {
     /// Has the runs of this node decide entries; one answer for each, in order. An entry that is not durable in time
@@ -119,7 +119,7 @@ impl TaskService {
     pub(crate) fn note_unreadable(&self, id: TaskId, error: &ReadError) {
         tracing::warn!(run_id = %id.run, %error, "the record of a workflow cannot be read");
         if error.is_damage() {
-            let poison = Queued::silent(Input::Poison(crate::payloads::DAMAGED.into()));
+            let poison = Queued::silent(Input::Poison(crate::support::payloads::DAMAGED.into()));
             self.0
                 .shards
                 .send(id.run.shard(), ShardMsg::Deliver(id.run, poison));

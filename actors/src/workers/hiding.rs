@@ -7,7 +7,7 @@ use crane_core::tool::INVALID_OUTPUT;
 use crane_core::workflow::{Call, Entry, RaisedError, RaisedKind};
 use crane_core::{Json, json, limits, number};
 
-use crate::secrets::Secrets;
+use crate::ports::secrets::Secrets;
 
 /// Changes all that the journal would keep of an entry.
 pub(super) fn hide_in(secrets: &Secrets, entry: &mut Entry) {

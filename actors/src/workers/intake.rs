@@ -9,19 +9,19 @@ use crane_core::trace::SpanKey;
 use crane_core::{Json, Run, StepIndex, StepStatus, limits};
 use serde_json::Value;
 
-use super::declaration::DeclaredTool;
-use super::messages::GivenFunction;
-use super::queues::TaskUpdate;
-use super::queues::task::{Holder, Task, TaskContent};
 use super::sweeper::Sweeper;
-use super::token::TaskId;
 use crate::admission::Request;
-use crate::background::background;
-use crate::large_input::{self, LargeInput};
-use crate::metrics::Refusal;
-use crate::services::Services;
-use crate::term::ShardTerm;
-use crate::tool::Origin;
+use crate::observe::metrics::Refusal;
+use crate::ports::tool::Origin;
+use crate::support::background::background;
+use crate::support::term::ShardTerm;
+use crate::tools::large_input::{self, LargeInput};
+use crate::tools::tasks::declaration::DeclaredTool;
+use crate::tools::tasks::messages::GivenFunction;
+use crate::tools::tasks::queues::TaskUpdate;
+use crate::tools::tasks::queues::task::{Holder, Task, TaskContent};
+use crate::tools::tasks::token::TaskId;
+use crate::triggers::services::Services;
 
 impl Sweeper {
     /// Offers an attempt whose start is durable to the workers of its tool.

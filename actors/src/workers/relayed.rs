@@ -7,9 +7,9 @@ use crane_store::Error;
 use futures_util::future::try_join_all;
 use tokio::time::{Instant, sleep_until};
 
-use super::messages::{Claimed, PollId, SessionId, UpdateReply, WorkerUpdate};
-use super::relay::{Hint, RelayBatch, RelayedClaim};
 use super::service::TaskService;
+use crate::tools::tasks::messages::{Claimed, PollId, SessionId, UpdateReply, WorkerUpdate};
+use crate::tools::tasks::relay::{Hint, RelayBatch, RelayedClaim};
 
 impl TaskService {
     /// The node that has got the last poll of a session, and whether it relays the session to this one.

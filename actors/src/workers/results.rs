@@ -12,13 +12,13 @@ use serde_json::Value;
 use tokio::sync::OnceCell;
 
 use super::hiding;
-use super::messages::{Acknowledgment, TaskEnd, TaskProgress};
-use super::queues::task::AttemptEnd;
 use super::sweeper::Sweeper;
-use super::token::{TaskId, parts_of};
-use crate::error::ChangeError;
-use crate::memory::is_large;
-use crate::metrics::tasks::TaskOutcome;
+use crate::observe::metrics::tasks::TaskOutcome;
+use crate::support::error::ChangeError;
+use crate::support::memory::is_large;
+use crate::tools::tasks::messages::{Acknowledgment, TaskEnd, TaskProgress};
+use crate::tools::tasks::queues::task::AttemptEnd;
+use crate::tools::tasks::token::{TaskId, parts_of};
 
 /// How the attempts of a run have ended by its journal; `None` if the store has no such run.
 struct StoredEnds(Option<HashMap<TaskId, TaskOutcome>>);

@@ -9,17 +9,17 @@ use serde_json::Value;
 use tokio::sync::oneshot;
 
 use super::catalog;
-use super::declaration::{Declaration, DeclareError, ToolRecord};
-use super::messages::{
+use super::results::Journals;
+use super::sweeper::Sweeper;
+use crate::support::background::background;
+use crate::support::hub::StepProgress;
+use crate::tools::tasks::declaration::{Declaration, DeclareError, ToolRecord};
+use crate::tools::tasks::messages::{
     Acknowledgment, Claimed, Dismissal, PollId, SessionId, SessionView, StopReason, Taken, TaskEnd,
     TaskProgress, TaskToken, UpdateReply, WorkerUpdate,
 };
-use super::queues::Offer;
-use super::results::Journals;
-use super::sweeper::Sweeper;
-use super::token::{TaskId, TaskSeal};
-use crate::background::background;
-use crate::hub::StepProgress;
+use crate::tools::tasks::queues::Offer;
+use crate::tools::tasks::token::{TaskId, TaskSeal};
 
 /// What one node does for workers. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -271,7 +271,7 @@ impl TaskService {
     }
 
     /// A hold for the output of a task. If the task is on this node, waiting for room does not use up its timeout.
-    pub fn hold_for(&self, token: &str) -> crate::memory::Hold {
+    pub fn hold_for(&self, token: &str) -> crate::support::memory::Hold {
         let services = &self.0.services;
         let is_here = |id: &TaskId| {
             let queues = services.tasks.lock();

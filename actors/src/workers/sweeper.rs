@@ -8,16 +8,16 @@ use crane_core::run::{Input, Outcome};
 use futures_util::future::join_all;
 use tokio::sync::oneshot;
 
-use super::queues::{TaskQueues, TaskUpdate};
-use super::token::TaskId;
-use crate::background::background;
-use crate::error::ChangeError;
-use crate::large_input::LargeInput;
-use crate::memory::{COPIES, Hold, is_large};
-use crate::queued::{Queued, Reply};
-use crate::services::Services;
-use crate::shards::{ShardMsg, Shards};
-use crate::term::ShardTerm;
+use crate::mail::queued::{Queued, Reply};
+use crate::mail::shards::{ShardMsg, Shards};
+use crate::support::background::background;
+use crate::support::error::ChangeError;
+use crate::support::memory::{COPIES, Hold, is_large};
+use crate::support::term::ShardTerm;
+use crate::tools::large_input::LargeInput;
+use crate::tools::tasks::queues::{TaskQueues, TaskUpdate};
+use crate::tools::tasks::token::TaskId;
+use crate::triggers::services::Services;
 
 /// The way from the queues to the runs of this node.
 #[derive(Clone, Debug)]
@@ -168,7 +168,7 @@ impl Sweeper {
     /// Records that a task waits, or who holds it. Returns whether that is durable and still so.
     pub(super) async fn record(&self, id: TaskId) -> bool {
         let clock = &self.services.clock;
-        let lease = |task: &super::queues::task::Task| {
+        let lease = |task: &crate::tools::tasks::queues::task::Task| {
             task.holder
                 .as_ref()
                 .map(|holder| (holder.lease.clone(), holder.until))

@@ -6,13 +6,13 @@ use crane_core::run::Input;
 use crane_store::Error;
 use tokio::sync::oneshot;
 
-use super::messages::{SessionId, TaskText, TaskTexts};
-use super::queues::text::{Streamed, TextPlace};
 use super::results::Journals;
 use super::service::TaskService;
-use super::token::TaskId;
-use crate::queued::{Queued, Reply};
-use crate::shards::ShardMsg;
+use crate::mail::queued::{Queued, Reply};
+use crate::mail::shards::ShardMsg;
+use crate::tools::tasks::messages::{SessionId, TaskText, TaskTexts};
+use crate::tools::tasks::queues::text::{Streamed, TextPlace};
+use crate::tools::tasks::token::TaskId;
 
 impl TaskService {
     /// Streams pieces of text in their order; those of attempts that have ended are dropped. Returns false if one has

@@ -10,11 +10,11 @@ use crane_core::{Address, Attempt, Event, Json, RunId, StepIndex, limits};
 use serde_json::Value;
 use tokio::sync::oneshot;
 
-use super::declaration::DeclaredTool;
-use super::queues::task::{Task, TaskContent, Trial};
-use super::queues::{TaskQueues, unavailable};
-use super::token::TaskId;
-use crate::services::Services;
+use crate::tools::services::Services;
+use crate::tools::tasks::declaration::DeclaredTool;
+use crate::tools::tasks::queues::task::{Task, TaskContent, Trial};
+use crate::tools::tasks::queues::{TaskQueues, unavailable};
+use crate::tools::tasks::token::TaskId;
 
 /// Lets a worker call the tool once. `new_id` returns ids that no run has.
 pub(crate) async fn try_out(

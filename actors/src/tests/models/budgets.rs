@@ -5,7 +5,7 @@ use crane_store::RowQuery;
 
 use super::*;
 use crate::models::ledger::{Ledger, TABLE};
-use crate::tool::Origin;
+use crate::ports::tool::Origin;
 
 const ACME: &[(&str, &str)] = &[("customer", "acme")];
 

@@ -7,12 +7,12 @@ use crane_core::breaker::CallOutcome;
 use tokio::time::Instant;
 
 use super::{ToolEntry, ToolMsg};
+use crate::admission::caps::{CapPermit, Lender, Place};
 use crate::admission::gate::Verdict;
 use crate::admission::gates::{Admitted, Endpoint};
 use crate::admission::queue::InUse;
 use crate::admission::{Admission, Request};
-use crate::caps::{CapPermit, Lender, Place};
-use crate::clock::Clock;
+use crate::support::clock::Clock;
 
 /// The right to make one call; given back when dropped.
 pub(crate) struct CallPermit {

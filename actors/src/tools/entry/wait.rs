@@ -12,7 +12,7 @@ use super::{CallPermit, Refused, ToolEntry, ToolMsg, WaitLimit};
 use crate::admission::gates::Endpoint;
 use crate::admission::queue::{Decided, Ticket};
 use crate::admission::{Admission, Blocked, Cause, Request};
-use crate::metrics::Refusal;
+use crate::observe::metrics::Refusal;
 
 /// A call in the queue, which it leaves when this is dropped.
 struct Waiting<'a> {

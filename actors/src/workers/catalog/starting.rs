@@ -5,15 +5,16 @@ use crane_core::{Json, Plan, ToolName};
 use crane_store::{RowWrite, Table, Write};
 use serde_json::{Value, json};
 
-use crate::error::ReadError;
-use crate::runs::Hint;
-use crate::schedules::{state, ticker};
-use crate::services::Services;
-use crate::stored_plans;
-use crate::submit::{Checker, finding};
+use crate::mail::runs::Hint;
+use crate::support::error::ReadError;
+use crate::support::error::finding;
 use crate::tools::schema::Schema;
-use crate::workers::declaration::DeclareError;
-use crate::workers::workflow::{Workflow, as_setting};
+use crate::tools::tasks::declaration::DeclareError;
+use crate::tools::tasks::workflow::{Workflow, as_setting};
+use crate::triggers::schedules::{state, ticker};
+use crate::triggers::services::Services;
+use crate::triggers::stored_plans;
+use crate::triggers::submit::Checker;
 
 /// Refuses settings that a plan could not have, and a schedule whose ticks could not start a run.
 pub(super) async fn check(
@@ -30,7 +31,7 @@ pub(super) async fn check(
                 .findings
                 .extend(plan.budget.and_then(|budget| budget.above(most)));
             ticker::check(services, name.as_str(), &plan, &mut checker);
-            crate::hooks::check::check(services, name.as_str(), &plan, &mut checker);
+            crate::triggers::hooks::check::check(services, name.as_str(), &plan, &mut checker);
         }
         Err(findings) => checker.findings = findings,
     }

@@ -1,0 +1,252 @@
+//! This node's part in the caps of its cluster. [`crane_core::cap`] decides; this adds a lock, a clock and a task.
+//!
+//! ```text
+//!   admission ── take ──> Holder ──┬── this node owns the caps: a call ──> Owner <── other nodes
+//!       ^                          └── otherwise: the router's link ──> the node that does
+//!       └── the task wakes waiters when grants arrive
+//! ```
+//!
+//! Nothing is called while the lock is held, so permits may be taken and dropped under any other lock.
+
+mod link;
+mod loan;
+mod permit;
+mod state;
+#[cfg(test)]
+mod tests;
+
+use std::fmt;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+
+use crane_core::Timestamp;
+use crane_core::cap::{self, Cap, Demand, Obstacle, Resource, Shortage, Subject};
+use crane_core::limits;
+use crane_core::tenant::{Share, Tenant};
+use crane_store::RunStore;
+use metrics::{Counter, counter, gauge};
+use tokio::sync::Notify;
+use tokio::time::Instant;
+
+use crate::support::background::background;
+use crate::support::clock::Clock;
+use crate::support::shared_rows::SharedRows;
+use crate::support::term::ShardTerm;
+pub(crate) use loan::{Lender, Line, Place};
+use loan::{Loan, Places};
+pub(crate) use permit::CapPermit;
+pub(crate) use state::CapWaker;
+use state::State;
+
+/// The shared table, with the version of its rows.
+const TABLE: &str = "crane.caps.1";
+
+/// The cap that keeps a call from starting. Its time is the time of day.
+pub type CapBlocked = Obstacle;
+
+type Weights = Box<dyn Fn(&Tenant) -> u32 + Send + Sync>;
+
+/// The caps, as one node has them. Clones share it.
+#[derive(Clone)]
+pub struct Caps(Arc<Inner>);
+
+struct Inner {
+    rows: SharedRows<Cap>,
+    state: Mutex<State>,
+    places: Mutex<Places>,
+    clock: Clock,
+    /// The time of day may be corrected, so grants and buckets count from here.
+    started: Instant,
+    weights: OnceLock<Weights>,
+    /// For the task.
+    has_work: Arc<Notify>,
+    /// For the link: a report may be due.
+    has_report: Notify,
+    /// For the link: other nodes may have to be asked for theirs.
+    has_nudges: Notify,
+    permits: Counter,
+    expired: Counter,
+    reports: Counter,
+}
+
+impl Caps {
+    pub(crate) fn new(store: Arc<dyn RunStore>, clock: Clock) -> Self {
+        let session = getrandom::u64().unwrap_or_else(|_| clock.now().0.unsigned_abs());
+        Self(Arc::new(Inner {
+            rows: SharedRows::new(TABLE, store),
+            state: Mutex::new(State::new(session)),
+            places: Mutex::default(),
+            clock,
+            started: Instant::now(),
+            weights: OnceLock::new(),
+            has_work: Arc::default(),
+            has_report: Notify::new(),
+            has_nudges: Notify::new(),
+            permits: counter!("crane_cap_permits_total"),
+            expired: counter!("crane_cap_permits_expired_total"),
+            reports: counter!("crane_cap_reports_total"),
+        }))
+    }
+
+    /// Starts the task, which ends with the last clone. It sets a timer only while calls run or wait under a cap.
+    pub(crate) fn start(&self, weights: impl Fn(&Tenant) -> u32 + Send + Sync + 'static) {
+        let _ = self.0.weights.set(Box::new(weights));
+        let (weak, has_work) = (Arc::downgrade(&self.0), self.0.has_work.clone());
+        let mut changes = self.0.rows.changes();
+        background(async move {
+            while let Some(next) = weak.upgrade().map(|inner| Self(inner).step()) {
+                let alarm = async {
+                    match next {
+                        Some(at) => tokio::time::sleep_until(at).await,
+                        None => std::future::pending().await,
+                    }
+                };
+                tokio::select! {
+                    () = has_work.notified() => {}
+                    () = alarm => {}
+                    changed = changes.changed() => if changed.is_err() { return },
+                }
+            }
+        });
+    }
+
+    /// Does what is due, and wakes waiters. Returns when time alone makes more due.
+    fn step(&self) -> Option<Instant> {
+        let (mut state, now) = self.lock();
+        state.holder.advance(now);
+        let is_owner = state.exchange_here(now);
+        let (woken, next) = (state.take_woken(), state.next_change(now));
+        self.0.expired.increment(state.holder.take_expired());
+        let has_report = !is_owner && state.holder.has_news();
+        drop(state);
+        if is_owner {
+            self.0.has_nudges.notify_one();
+        } else if has_report {
+            self.0.has_report.notify_one();
+        }
+        for (tenant, wakers) in woken {
+            wakers.iter().for_each(|waker| waker(&tenant));
+        }
+        next.map(|at| self.0.started + at.since(Timestamp::default()))
+    }
+
+    /// The state with the present caps, and its time. Both are read under the lock, so neither goes back.
+    fn lock(&self) -> (MutexGuard<'_, State>, Timestamp) {
+        let mut state = self.0.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let now = Timestamp::default().after(self.0.started.elapsed());
+        state.follow(self.0.rows.current(), now);
+        (state, now)
+    }
+
+    pub(crate) fn rows(&self) -> &SharedRows<Cap> {
+        &self.0.rows
+    }
+
+    /// This node has begun to own a shard.
+    pub(crate) fn own(&self, term: Arc<ShardTerm>) {
+        if term.shard() == cap::SHARD {
+            let (mut state, now) = self.lock();
+            state.own(term, self.0.clock.now(), now);
+            self.0.has_work.notify_one();
+        }
+    }
+
+    /// Whether there are no caps. It takes no lock.
+    pub fn is_empty(&self) -> bool {
+        self.0.rows.is_empty()
+    }
+
+    /// Whether any cap applies to `resource`.
+    pub(crate) fn applies(&self, resource: Resource<'_>) -> bool {
+        let applies = |cap: &Arc<Cap>| cap.settings.applies(resource);
+        !self.is_empty() && self.0.rows.current().values().any(applies)
+    }
+
+    /// Lets one call pass all caps that apply to it, or none. `None` if none applies.
+    ///
+    /// # Errors
+    /// The cap that is in the way. The call has asked for its turn then, and `waker` is called once when it should
+    /// try again.
+    #[inline]
+    pub(crate) fn take(
+        &self,
+        resource: Resource<'_>,
+        share: &Share,
+        tokens: u64,
+        waker: &CapWaker,
+    ) -> Result<Option<CapPermit>, CapBlocked> {
+        self.take_with((resource, &[]), share, tokens, waker)
+    }
+
+    fn take_or_ask(
+        &self,
+        resource: Resource<'_>,
+        share: &Share,
+        tokens: u64,
+        loans: Vec<Loan>,
+        waker: &CapWaker,
+    ) -> Result<Option<CapPermit>, CapBlocked> {
+        let weight = (self.0.weights.get()).map_or(1, |weights| weights(&share.tenant));
+        let (mut state, now) = self.lock();
+        let Some(subject) = state.subject(resource, &share.tenant) else {
+            return Ok(None);
+        };
+        let subject = state.holder.borrowing(subject, &loan::lent(&loans));
+        let counts_tokens = state.limits_tokens(&subject);
+        let demand = Demand {
+            tokens: if counts_tokens { tokens } else { 0 },
+            priority: share.priority,
+            weight,
+            is_remote: !state.is_owner(),
+        };
+        let taken = state.take(&subject, demand, waker, now);
+        let taken = taken.ok_or_else(|| self.blocked(&state, &subject, now));
+        drop(state);
+        self.0.has_work.notify_one();
+        let permit = CapPermit::new(self.0.clone(), taken?, demand.tokens, loans);
+        self.0.permits.increment(1);
+        Ok(Some(permit))
+    }
+
+    fn blocked(&self, state: &State, subject: &Subject, now: Timestamp) -> CapBlocked {
+        let obstacle = state.holder.obstacle(subject).unwrap_or_else(|| Obstacle {
+            cap: subject.caps.first().cloned().unwrap_or_default(),
+            shortage: Shortage::Owner,
+            until: None,
+        });
+        let ahead = obstacle.until.filter(|until| *until > now);
+        Obstacle {
+            until: ahead.map(|until| self.0.clock.now().after(until.since(now))),
+            ..obstacle
+        }
+    }
+
+    /// The cap for which such calls wait at the moment, if they do.
+    pub(crate) fn obstacle(&self, resource: Resource<'_>, tenant: &Tenant) -> Option<CapBlocked> {
+        if !self.applies(resource) {
+            return None;
+        }
+        let (state, now) = self.lock();
+        let subject = state.subject(resource, tenant)?;
+        state.holder.obstacle(&subject)?;
+        Some(self.blocked(&state, &subject, now))
+    }
+
+    /// Brings the gauges up to date.
+    pub(crate) fn show_metrics(&self) {
+        let (state, now) = self.lock();
+        let is_orphan = |(shortage, since): (Shortage, Timestamp)| {
+            shortage == Shortage::Owner && now.since(since) > limits::CAP_HEARTBEAT
+        };
+        let has_orphans = state.holder.waiting().any(is_orphan);
+        let waiting = state.holder.waiting().count();
+        drop(state);
+        gauge!("crane_caps_without_owner").set(u8::from(has_orphans));
+        gauge!("crane_caps_waiting").set(waiting as f64);
+    }
+}
+
+impl fmt::Debug for Caps {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Caps").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,9 @@
+//! Work on many runs: bulk actions, erasures and evaluations, which are runs themselves, and the retention of files.
+
+pub(crate) mod bulk;
+mod case_record;
+pub mod erasure;
+pub(crate) mod evaluation;
+pub(crate) mod file_sweeper;
+pub(crate) mod job;
+pub(crate) mod services;

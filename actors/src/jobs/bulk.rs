@@ -1,0 +1,125 @@
+//! A bulk action is a run: two loops over the selected runs, in batches, and a step that counts the results.
+//!
+//! Architecture Invariant: its tool is in no catalog and cannot be declared, so no plan of a user passes the check with
+//! it. Only [`submission`] makes a run that can change other runs.
+
+use std::sync::{Arc, LazyLock};
+
+use crane_core::bulk::BulkAction;
+use crane_core::event::Accepted;
+use crane_core::run::{StartStep, Submission};
+use crane_core::tool::ToolError;
+use crane_core::{Json, RunId, Seq, limits};
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::mail::runs::Runs;
+
+/// The tool of all steps.
+pub(crate) const TOOL: &str = "crane:bulk";
+
+static PLAN: LazyLock<Json> = LazyLock::new(|| {
+    let apply = |id: &str, batches: &str, depends_on: &[&str]| {
+        json!({
+            "id": id, "tool": TOOL, "for_each": batches, "max_parallel": 4, "depends_on": depends_on,
+            "retry": { "max_attempts": 2 * limits::BULK_ATTEMPTS },
+            "input": { "action": "${input.action}", "by": "${input.by}", "runs": "${item}" },
+        })
+    };
+    Json::from_value(&json!({
+        "name": "bulk",
+        // The default budget of the node is not meant for it.
+        "budget": { "tool_calls": 10 * limits::BULK_BATCHES, "time": "24h" },
+        "steps": [
+            apply("first", "${input.first_batches}", &[]),
+            apply("runs", "${input.batches}", &["first"]),
+            { "id": "report", "tool": TOOL, "input": { "results": "${steps.first.output + steps.runs.output}" } },
+        ],
+    }))
+});
+
+/// The input of a step.
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum Job {
+    Apply {
+        action: BulkAction,
+        by: Option<Arc<str>>,
+        runs: Vec<(RunId, Seq)>,
+    },
+    Report {
+        results: Vec<Vec<Value>>,
+    },
+}
+
+/// The run that applies the `action` in `input` to these runs: to the `first` of them, then to the others.
+pub(crate) fn submission(
+    input: Option<&Value>,
+    by: Option<&str>,
+    runs: &[(RunId, Seq)],
+    first: usize,
+    request_hash: Option<u128>,
+) -> Submission {
+    let mut input = Value::Object(
+        input
+            .and_then(Value::as_object)
+            .cloned()
+            .unwrap_or_default(),
+    );
+    input["by"] = json!(by);
+    let size = runs.len().div_ceil(limits::BULK_BATCHES).max(1);
+    let (first, others) = runs.split_at(first.min(runs.len()));
+    input["first_batches"] = json!(Vec::from_iter(first.chunks(size)));
+    input["batches"] = json!(Vec::from_iter(others.chunks(size)));
+    let action = input["action"].as_str().unwrap_or_default();
+    crate::jobs::job::submission(&PLAN, ("bulk", action), &input, request_hash)
+}
+
+/// Whether a run with this beginning works on other runs: a bulk action, an erasure or an evaluation.
+pub(crate) fn is_job(accepted: &Accepted) -> bool {
+    accepted.plan.as_ref() == Some(&*PLAN)
+        || crate::jobs::erasure::is_job(accepted)
+        || crate::jobs::evaluation::is_evaluation(accepted)
+}
+
+/// Carries out an attempt of one of its steps.
+pub(crate) async fn call(
+    port: Option<Arc<dyn Runs>>,
+    start: &StartStep,
+) -> Result<Json, ToolError> {
+    let job = serde_json::from_str(start.input.as_str())
+        .map_err(|error| ToolError::invalid_input(error.to_string()))?;
+    let output = match job {
+        Job::Report { results } => {
+            let results = results.concat();
+            let (total, failed) = (
+                results.len(),
+                results.iter().filter(|result| result["ok"] != true).count(),
+            );
+            json!({ "total": total, "succeeded": total - failed, "failed": failed, "results": results })
+        }
+        Job::Apply { action, by, runs } => {
+            let (port, by) = (
+                &port.ok_or_else(|| ToolError::transient("the node is still starting"))?,
+                &by,
+            );
+            let results = stream::iter(runs).map(|(id, seen)| async move {
+                match port.apply(action, id, seen, by.clone()).await {
+                    Ok(()) => Ok(json!({ "run_id": id, "ok": true })),
+                    Err(error) if error.is_retryable && start.attempt.0 < limits::BULK_ATTEMPTS => {
+                        Err(ToolError::transient(format!("run {id}: {error}")))
+                    }
+                    Err(error) => Ok(json!({ "run_id": id, "ok": false, "error": format!("{:.300}", error.message) })),
+                }
+            });
+            Value::Array(
+                results
+                    .buffered(limits::BULK_PARALLEL)
+                    .try_collect()
+                    .await?,
+            )
+        }
+    };
+    Ok(Json::from_value(&output))
+}

@@ -1,0 +1,117 @@
+//! Erasing a run or a tenant. The job is a run, like a bulk action: a loop whose turns each erase for a while.
+//!
+//! ```text
+//!   find the runs ──> abort the unfinished ones, parents first ──> erase pages of them ──> a tenant's rows and files
+//! ```
+//!
+//! A turn keeps no state but its counts. It finds what is left, so it can be repeated on any node.
+//!
+//! Architecture Invariant: its tool is in no catalog and cannot be declared, so only `submission` makes a run that
+//! erases others.
+
+mod breakers;
+pub(crate) mod jobs;
+mod turn;
+
+use std::sync::LazyLock;
+
+use crane_core::event::Accepted;
+use crane_core::run::{StartStep, Submission};
+use crane_core::tool::ToolError;
+use crane_core::{Json, RunId, limits};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use crate::jobs::services::Services;
+
+pub use crate::mail::submit::subject::Subject;
+pub(crate) use breakers::clear_last_errors;
+use turn::Turn;
+
+/// The tool of its step.
+pub(crate) const TOOL: &str = "crane:erase";
+
+const NOTE: &str = "backups, logs, traces and PostgreSQL's WAL are not changed";
+const NOTE_TO_SCRUB: &str = "the bytes stay in the data directory of each node until `crane store scrub` rewrites \
+     it; backups, logs and traces are not changed";
+
+static PLAN: LazyLock<Json> = LazyLock::new(|| {
+    let total = |name: &str| format!("${{steps.turns.output.{name}}}");
+    Json::from_value(&json!({
+        "name": "erase",
+        // The default budget of the node is not meant for it.
+        "budget": { "tool_calls": 10 * limits::ERASURE_TURNS, "time": "24h" },
+        "steps": [{
+            "id": "turns", "until": "${output.done}", "max_turns": limits::ERASURE_TURNS,
+            "steps": [{
+                "id": "erase", "tool": TOOL,
+                "retry": { "max_attempts": limits::ERASURE_ATTEMPTS, "max": "10s" },
+                "input": { "subject": "${input.erase}", "job": "${run.id}", "before": "${last}" },
+            }],
+        }],
+        "output": { "runs": total("runs"), "stopped": total("stopped"), "files": total("files"), "note": total("note") },
+    }))
+});
+
+/// What a job has done so far. A turn that a crash has interrupted is missing.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+struct Counts {
+    runs: usize,
+    /// Those of the runs that had not ended.
+    stopped: usize,
+    files: usize,
+}
+
+/// The input of a turn.
+#[derive(Deserialize)]
+struct Input {
+    subject: Subject,
+    job: RunId,
+    before: Counts,
+}
+
+/// The job that erases `subject`.
+pub(crate) fn submission(subject: &Subject) -> Submission {
+    let input = json!({ "erase": subject });
+    crate::jobs::job::submission(&PLAN, ("bulk", "erase"), &input, None)
+}
+
+/// Whether a run with this beginning is such a job.
+pub(crate) fn is_job(accepted: &Accepted) -> bool {
+    accepted.plan.as_ref() == Some(&*PLAN)
+}
+
+/// Carries out an attempt of a turn.
+pub(crate) async fn call(services: &Services, start: &StartStep) -> Result<Json, ToolError> {
+    let input: Input = serde_json::from_str(start.input.as_str())
+        .map_err(|error| ToolError::invalid_input(error.to_string()))?;
+    let mut turn = Turn::new(services, input.before)?;
+    if start.attempt.0 > 1 {
+        turn.finish_files().await?;
+    }
+    let is_done = match &input.subject {
+        Subject::Run(run) => turn.erase_run(*run).await?,
+        Subject::Tenant(name) => turn.erase_tenant(name, input.job).await?,
+    };
+    if is_done {
+        turn.finish(input.job).await?;
+    }
+    let mut output = json!(turn.counts);
+    output["done"] = json!(is_done);
+    output["note"] = json!(match services.store.needs_scrub() {
+        true => NOTE_TO_SCRUB,
+        false => NOTE,
+    });
+    Ok(Json::from_value(&output))
+}
+
+#[cfg(test)]
+mod tests {
+    use crane_core::Plan;
+
+    #[test]
+    fn the_plan_of_the_job_is_valid() {
+        Plan::load(&super::PLAN).unwrap();
+    }
+}

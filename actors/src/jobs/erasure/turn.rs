@@ -1,0 +1,277 @@
+//! One turn of the job that erases.
+
+use std::collections::{BTreeSet, HashSet};
+use std::sync::Arc;
+
+use crane_core::file::FileId;
+use crane_core::tenant::Tenant;
+use crane_core::tool::ToolError;
+use crane_core::{RunId, RunStatus, limits};
+use crane_store::{Error, LabelQuery, LabeledRun, RowQuery, RowWrite, Table, Write, commit, files};
+use futures_util::future::try_join_all;
+use tokio::time::Instant;
+
+use super::Counts;
+use crate::jobs::services::Services;
+use crate::mail::runs::Runs;
+use crate::observe::activity::AuditNote;
+use crate::support::error::ReadError;
+
+/// The tools that keep a table for each tenant.
+const TOOLS_WITH_TABLES: [&str; 1] = ["todo_store"];
+
+/// A turn in progress.
+pub(super) struct Turn<'a> {
+    services: &'a Services,
+    runs: Arc<dyn Runs>,
+    until: Instant,
+    pub(super) counts: Counts,
+}
+
+impl<'a> Turn<'a> {
+    pub(super) fn new(services: &'a Services, counts: Counts) -> Result<Self, ToolError> {
+        let runs = services.runs();
+        Ok(Self {
+            services,
+            runs: runs.ok_or_else(|| ToolError::transient("the node is still starting"))?,
+            until: Instant::now() + limits::ERASURE_TURN,
+            counts,
+        })
+    }
+
+    /// Removes the files whose runs an earlier attempt has erased.
+    pub(super) async fn finish_files(&mut self) -> Result<(), ToolError> {
+        let condemned = files::condemned(self.services.store.as_ref()).await;
+        self.remove_files(&condemned.map_err(failed)?).await
+    }
+
+    /// Has all nodes forget what they may have kept of the erased runs, and this one at once.
+    pub(super) async fn finish(&self, job: RunId) -> Result<(), ToolError> {
+        self.services.erasures.announce(job).await.map_err(failed)?;
+        super::clear_last_errors(self.services)
+            .await
+            .map_err(failed)
+    }
+
+    /// Erases a run and all that were made from it. Returns whether none is left.
+    pub(super) async fn erase_run(&mut self, root: RunId) -> Result<bool, ToolError> {
+        let mut known = vec![root];
+        loop {
+            let summary = self.services.store.summary(root).await.map_err(failed)?;
+            let mut family = Vec::from_iter(summary.map(|summary| LabeledRun {
+                run: root,
+                status: summary.status,
+                parent: None,
+            }));
+            // Also from those that are gone: one of them may have been forked just before.
+            family.extend(self.descendants(known.clone()).await?);
+            if family.is_empty() {
+                return Ok(true);
+            }
+            if !self.stop(&family).await? {
+                return Ok(false);
+            }
+            // The last generation first, so that another attempt finds the rest from the root.
+            for page in family.rchunks(limits::ERASED_RUNS) {
+                if self.is_over() {
+                    return Ok(false);
+                }
+                self.erase(page).await?;
+            }
+            known.extend(family.iter().map(|member| member.run));
+            known.sort_unstable();
+            known.dedup();
+        }
+    }
+
+    /// The runs that were made from these, generation by generation.
+    async fn descendants(&self, mut generation: Vec<RunId>) -> Result<Vec<LabeledRun>, ToolError> {
+        let (mut all, mut seen) = (Vec::new(), HashSet::new());
+        while !generation.is_empty() {
+            let mut next = self.find(LabelQuery::derived_from(&generation)).await?;
+            next.retain(|found| seen.insert(found.run));
+            generation = next.iter().map(|found| found.run).collect();
+            all.append(&mut next);
+        }
+        Ok(all)
+    }
+
+    /// Erases the runs of a tenant, and then all else that it has. Returns whether nothing is left.
+    pub(super) async fn erase_tenant(&mut self, name: &str, job: RunId) -> Result<bool, ToolError> {
+        let services = self.services;
+        let label = services.tenants.label();
+        let label = label.ok_or_else(|| ToolError::permanent("tenants.label is not set"))?;
+        // Again, for a job that is retried.
+        services.erasures.begin(name, job).await.map_err(failed)?;
+        services
+            .remove_subscriptions_with(label, name)
+            .await
+            .map_err(failed)?;
+        // Children, forks and deliveries keep the label.
+        let query = |is_unfinished, limit| LabelQuery {
+            labels: vec![(label.to_owned(), name.to_owned())],
+            is_unfinished,
+            limit,
+        };
+        let mut may_be_active = true;
+        while !self.is_over() {
+            if may_be_active {
+                let unfinished = self.find(query(true, usize::MAX)).await?;
+                if !self.stop(&unfinished).await? {
+                    return Ok(false);
+                }
+            }
+            let page = self.find(query(false, limits::ERASED_RUNS)).await?;
+            if page.is_empty() {
+                self.remove_rest(name, job).await.map_err(failed)?;
+                return Ok(true);
+            }
+            may_be_active = page.iter().any(|found| !found.status.is_ended());
+            if !may_be_active {
+                self.erase(&page).await?;
+            }
+        }
+        Ok(false)
+    }
+
+    /// Removes what a tenant has beside its runs, and lets it start runs again.
+    async fn remove_rest(&mut self, name: &str, job: RunId) -> Result<(), Error> {
+        let (store, tenant) = (self.services.store.as_ref(), Tenant::new(name));
+        self.counts.files += files::remove_of_tenant(store, name).await?;
+        for tool in TOOLS_WITH_TABLES {
+            self.empty(&Table::shared(tenant.table(tool))).await?;
+        }
+        self.services.forget_tenant(&tenant).await?;
+        let subject = format!("tenant {name}");
+        let is_about_it = |note: &AuditNote| note.subject == subject && note.run.is_none();
+        self.services.activity.audit.forget(is_about_it).await?;
+        self.services.erasures.end(name, job).await
+    }
+
+    async fn empty(&self, table: &Table) -> Result<(), Error> {
+        let store = self.services.store.as_ref();
+        loop {
+            let page = RowQuery::page(table.name.clone(), "", None, limits::WRITE_ROWS);
+            let rows = store.rows(page).await?;
+            if rows.is_empty() {
+                return Ok(());
+            }
+            let rows = rows.into_iter().map(|row| (row.key, None)).collect();
+            commit(store, Write::Rows(RowWrite::new(table.clone(), rows))).await?;
+        }
+    }
+
+    /// Aborts those of the runs that have not ended. Returns whether the turn had the time for all.
+    async fn stop(&mut self, runs: &[LabeledRun]) -> Result<bool, ToolError> {
+        let waves = waves(runs);
+        for wave in &waves {
+            for some in wave.chunks(limits::ABORTED_RUNS) {
+                if self.is_over() {
+                    return Ok(false);
+                }
+                let aborted = try_join_all(some.iter().map(|run| self.runs.abort(*run))).await;
+                aborted
+                    .map_err(|error| ToolError::transient(format!("cannot stop a run: {error}")))?;
+                self.counts.stopped += some.len();
+            }
+        }
+        if !waves.is_empty() {
+            // For the deliveries that report these ends, which must be found as well.
+            tokio::time::sleep(limits::ABORT_PAUSE).await;
+        }
+        Ok(true)
+    }
+
+    /// Erases ended runs with all that belongs to them alone. What can be found only through them goes first.
+    async fn erase(&mut self, page: &[LabeledRun]) -> Result<(), ToolError> {
+        let store = self.services.store.as_ref();
+        let runs: Vec<RunId> = page.iter().map(|found| found.run).collect();
+        let mut named = store.files().named_by(runs.clone()).await.map_err(failed)?;
+        named.sort_unstable();
+        named.dedup();
+        files::condemn(store, &named).await.map_err(failed)?;
+        let audit = &self.services.activity.audit;
+        // The reason of a failure may quote a run's data.
+        let ids: HashSet<RunId> = runs.iter().copied().collect();
+        let is_about_one = |note: &AuditNote| note.run.is_some_and(|run| ids.contains(&run));
+        audit.forget(is_about_one).await.map_err(failed)?;
+        store.erase(runs).await.map_err(failed)?;
+        self.counts.runs += page.len();
+        self.services.metrics.erased.increment(page.len() as u64);
+        // A store in memory responds without a pause.
+        tokio::task::yield_now().await;
+        self.remove_files(&named).await
+    }
+
+    async fn remove_files(&mut self, condemned: &[FileId]) -> Result<(), ToolError> {
+        if condemned.is_empty() {
+            return Ok(());
+        }
+        let store = self.services.store.as_ref();
+        let kept: BTreeSet<FileId> = crate::jobs::file_sweeper::files_of_plans(store)
+            .await
+            .map_err(failed)?;
+        let removed = files::remove_unnamed(store, condemned, &kept).await;
+        self.counts.files += removed.map_err(failed)?;
+        Ok(())
+    }
+
+    async fn find(&self, query: LabelQuery) -> Result<Vec<LabeledRun>, ToolError> {
+        self.services.store.labeled(query).await.map_err(failed)
+    }
+
+    fn is_over(&self) -> bool {
+        Instant::now() >= self.until
+    }
+}
+
+/// The unfinished runs in the order in which they are aborted. A parent comes in an earlier wave than its children,
+/// since it would undo its steps when a child ends. Pending runs come first, or the freed slots would start them.
+fn waves(runs: &[LabeledRun]) -> Vec<Vec<RunId>> {
+    let mut left = Vec::from_iter(runs.iter().filter(|found| !found.status.is_ended()));
+    left.sort_by_key(|found| found.status != RunStatus::Pending);
+    let mut waves = Vec::new();
+    while !left.is_empty() {
+        let ids: HashSet<RunId> = left.iter().map(|found| found.run).collect();
+        let is_next =
+            |found: &&LabeledRun| found.parent.is_none_or(|parent| !ids.contains(&parent));
+        let (wave, rest): (Vec<&LabeledRun>, _) = left.into_iter().partition(is_next);
+        waves.push(wave.iter().map(|found| found.run).collect());
+        left = rest;
+    }
+    waves
+}
+
+/// The failure of a turn. The store's own words name files of the node, so they go to the log.
+fn failed(error: impl Into<ReadError>) -> ToolError {
+    match error.into() {
+        ReadError::Store(Error::Unsuitable(problem)) => ToolError::permanent(problem),
+        error => {
+            tracing::warn!(%error, "erasing has failed, and is tried again");
+            ToolError::transient("the store has failed; the log of the node has the reason")
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parents_are_aborted_before_their_children_and_pending_runs_before_others() {
+        let id = |number: u8| RunId::from_bytes([number; 16]);
+        let run = |number, status, parent: Option<u8>| LabeledRun {
+            run: id(number),
+            status,
+            parent: parent.map(id),
+        };
+        let runs = [
+            run(1, RunStatus::Pending, Some(2)),
+            run(2, RunStatus::Running, Some(3)),
+            run(3, RunStatus::Waiting, None),
+            run(4, RunStatus::Pending, Some(5)),
+            run(5, RunStatus::Failed, None),
+        ];
+        assert_eq!(waves(&runs), [vec![id(4), id(3)], vec![id(2)], vec![id(1)]]);
+    }
+}

@@ -1,0 +1,176 @@
+//! Places the text of attempts between the events that one reader gets: after the start, and before the end.
+
+use std::collections::BTreeMap;
+
+use crane_core::delta::StepDelta;
+use crane_core::{Event, Record, RunId, Seq, StepIndex, limits};
+use serde::{Deserialize, Serialize};
+
+use crate::ports::texts::Texts;
+use crate::support::hub::Subscription;
+
+/// How much a reader has of the text of each running attempt, by the number of its `step_started`. Other nodes send it
+/// with each poll, so that a lost response leaves no gap.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TextCursor(BTreeMap<u64, TextOffset>);
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct TextOffset {
+    bytes: usize,
+    chars: usize,
+    /// The first piece of the text that `bytes` counts in.
+    #[serde(default)]
+    first: u64,
+}
+
+/// The part of a reader that follows text.
+#[derive(Debug)]
+pub(super) struct TextReader {
+    run: RunId,
+    /// The steps that run after the reader's last event, each with its `step_started`.
+    running: BTreeMap<StepIndex, Seq>,
+    cursor: TextCursor,
+    /// Attempts that have ended up to this event have no text for the reader.
+    since: Seq,
+    /// `None` while the reader wants no text.
+    changes: Option<Subscription<()>>,
+}
+
+impl TextReader {
+    pub(super) fn new(run: RunId) -> Self {
+        Self {
+            run,
+            running: BTreeMap::new(),
+            cursor: TextCursor::default(),
+            since: Seq(0),
+            changes: None,
+        }
+    }
+
+    /// Continues from `cursor`; without one the reader gets no text.
+    pub(super) fn set(&mut self, texts: &Texts, cursor: Option<TextCursor>, since: Seq) {
+        let changes = self.changes.take();
+        self.changes = cursor
+            .is_some()
+            .then(|| changes.unwrap_or_else(|| texts.subscribe(self.run)));
+        self.cursor = cursor.unwrap_or_default();
+        self.since = since;
+    }
+
+    pub(super) fn cursor(&self) -> Option<TextCursor> {
+        self.changes.is_some().then(|| self.cursor.clone())
+    }
+
+    /// The reader has this event now.
+    pub(super) fn note(&mut self, record: &Record) {
+        let ended = match (&record.event, record.step) {
+            (Event::StepStarted { .. }, Some((step, _))) => self.running.insert(step, record.seq),
+            _ => ended_step(record).and_then(|step| self.running.remove(&step)),
+        };
+        if let Some(started) = ended {
+            self.cursor.0.remove(&started.0);
+        }
+    }
+
+    /// The position of the first of these events that text may have to precede.
+    pub(super) fn first_end(&self, texts: &Texts, records: &[Record]) -> Option<usize> {
+        if self.changes.is_none() || !texts.has_any(self.run) {
+            return None;
+        }
+        records.iter().position(|record| {
+            let step = ended_step(record).filter(|_| record.seq > self.since);
+            step.is_some_and(|step| texts.find(self.run, step, Seq(0)..=record.seq).is_some())
+        })
+    }
+
+    /// The rest of the text of the attempt that the reader's `next` event ends.
+    pub(super) fn before(&mut self, texts: &Texts, next: &Record, seen: Seq) -> Option<StepDelta> {
+        self.first_end(texts, std::slice::from_ref(next))?;
+        self.take(texts, ended_step(next)?, seen)
+    }
+
+    /// Waits for text of the attempts that run after event `seen`. Dropping the future loses nothing.
+    pub(super) async fn next(&mut self, texts: &Texts, seen: Seq) -> Vec<StepDelta> {
+        while let Some(changes) = &mut self.changes {
+            changes.skip();
+            let deltas = self.take_all(texts, seen);
+            match &mut self.changes {
+                // To have missed changes means the same as one change.
+                Some(changes) if deltas.is_empty() => _ = changes.recv().await,
+                _ => return deltas,
+            }
+        }
+        std::future::pending().await
+    }
+
+    fn take_all(&mut self, texts: &Texts, seen: Seq) -> Vec<StepDelta> {
+        let (mut deltas, mut bytes) = (Vec::new(), 0);
+        if !texts.has_any(self.run) {
+            return deltas;
+        }
+        for step in self.running.keys().copied().collect::<Vec<_>>() {
+            if bytes < limits::STREAM_PIECE_BYTES
+                && let Some(delta) = self.take(texts, step, seen)
+            {
+                bytes += delta.text.len();
+                deltas.push(delta);
+            }
+        }
+        deltas
+    }
+
+    fn take(&mut self, texts: &Texts, step: StepIndex, seen: Seq) -> Option<StepDelta> {
+        let started = *self.running.get(&step)?;
+        let source = texts.find(self.run, step, started..=seen)?;
+        let offset = self.cursor.0.entry(started.0).or_default();
+        if std::mem::replace(&mut offset.first, source.first) != source.first {
+            offset.bytes = 0;
+        }
+        let (text, from) = (source.after(offset.bytes)?, offset.chars);
+        offset.bytes += text.len();
+        offset.chars += text.chars().count();
+        Some(StepDelta {
+            step: source.step.clone(),
+            attempt: source.attempt,
+            from,
+            text,
+        })
+    }
+}
+
+/// The step whose attempt this event ends.
+fn ended_step(record: &Record) -> Option<StepIndex> {
+    let (step, _) = record.step?;
+    StepDelta::ENDED_BY
+        .contains(&record.event.name())
+        .then_some(step)
+}
+
+#[cfg(test)]
+mod tests {
+    use crane_core::event::WaitKind;
+    use crane_core::{Attempt, Json, Timestamp};
+
+    use super::*;
+
+    #[test]
+    fn follows_an_attempt_when_it_has_waited() {
+        let (step, input) = (StepIndex(0), Json::null());
+        let waiting = Event::StepWaiting {
+            kind: WaitKind::Rate,
+            text: Some("llm".into()),
+            until: None,
+        };
+        let mut reader = TextReader::new(RunId::from_bytes([0; 16]));
+        for (seq, event) in [(1, Event::StepStarted { input }), (2, waiting)] {
+            reader.note(&Record {
+                seq: Seq(seq),
+                at: Timestamp(0),
+                step: Some((step, Attempt(1))),
+                by: None,
+                event,
+            });
+        }
+        assert_eq!(reader.running.get(&step), Some(&Seq(1)));
+    }
+}

@@ -1,0 +1,89 @@
+//! An input for a run on its way through the actors, with the caller who waits for its verdict.
+
+use std::sync::Arc;
+
+use crane_core::run::Input;
+use crane_core::workflow::Answer;
+use crane_core::{Run, ShardId};
+use tokio::sync::oneshot;
+
+use crate::mail::submit::SubmitError;
+use crate::mail::viewer::Viewer;
+use crate::models::proxy::calls::{Asking, Decided};
+use crate::support::error::ChangeError;
+use crate::tools::tasks::queues::text::TextPlace;
+use crate::tools::tasks::token::TaskId;
+
+/// An input and who waits for its verdict.
+#[derive(Debug)]
+pub(crate) struct Queued {
+    pub(crate) input: Input,
+    /// The person or client that it comes from, if it has a name.
+    pub(crate) by: Option<Arc<str>>,
+    pub(crate) reply: Reply,
+}
+
+impl Queued {
+    pub(crate) fn silent(input: Input) -> Self {
+        Self {
+            input,
+            by: None,
+            reply: Reply::None,
+        }
+    }
+
+    /// Answers that this node does not own the shard any more.
+    pub(crate) fn turn_away(self, shard: ShardId) {
+        self.reply.turn_away(shard);
+    }
+}
+
+/// Who waits for the verdict on an input; answered once it is durable.
+#[derive(Debug)]
+pub(crate) enum Reply {
+    /// Nobody.
+    None,
+    /// Somebody who asked for a change.
+    Verdict(Viewer),
+    /// The task queues, which need no copy of the run.
+    Durable(oneshot::Sender<Result<(), ChangeError>>),
+    /// Somebody who submitted the run.
+    Accepted(oneshot::Sender<Result<Run, SubmitError>>),
+    /// The function with this task, whose entry is not decided yet.
+    Entry(TaskId, oneshot::Sender<Answer>),
+    /// The same once it is.
+    Answer(TaskId, oneshot::Sender<Answer>, Box<Answer>),
+    /// The same function, which streams text for the local call with this id.
+    Place(TaskId, Arc<str>, oneshot::Sender<Option<TextPlace>>),
+    /// A client of the model proxy, whose request the run has not got yet.
+    Proxy(Box<Asking>),
+    /// The same once the run has answered.
+    Proxied(oneshot::Sender<Decided>, Box<Decided>),
+}
+
+impl Reply {
+    /// Answers a caller that wants a change why it is not made. The caller may have gone.
+    pub(crate) fn refuse(self, error: ChangeError) {
+        match self {
+            Self::Verdict(viewer) => viewer.show(Err(error)),
+            Self::Durable(sender) => drop(sender.send(Err(error))),
+            Self::Entry(_, sender) | Self::Answer(_, sender, _) => {
+                drop(sender.send(Answer::later()))
+            }
+            Self::Proxy(asking) => asking.send_elsewhere(),
+            Self::None | Self::Accepted(_) | Self::Place(..) | Self::Proxied(..) => {}
+        }
+    }
+
+    /// Answers that this node does not own the shard any more. The caller may have gone.
+    pub(crate) fn turn_away(self, shard: ShardId) {
+        match self {
+            Self::None | Self::Place(..) | Self::Proxied(..) => {}
+            Self::Proxy(asking) => asking.send_elsewhere(),
+            Self::Verdict(_) | Self::Durable(_) | Self::Entry(..) | Self::Answer(..) => {
+                self.refuse(ChangeError::NotOwner(shard))
+            }
+            Self::Accepted(sender) => drop(sender.send(Err(SubmitError::NotOwner(shard)))),
+        }
+    }
+}

@@ -1,0 +1,61 @@
+//! The messages of a run actor.
+
+use crane_core::run::Input;
+use crane_core::{Json, Seq};
+use ractor::ActorId;
+
+use super::pending_ack::PendingAck;
+use super::queued::{Queued, Reply};
+use super::viewer::Viewer;
+use crate::observe::mailbox::Mailbox;
+use crate::tools::waiting::{RunInputs, Verdict};
+
+/// A message to a run actor.
+#[derive(Debug)]
+pub(crate) enum RunMsg {
+    /// Something arrived for the run.
+    Input(Queued),
+    /// A batch up to this event is durable, or was refused.
+    Durable(Seq, Result<(), crane_store::Error>, PendingAck),
+    /// Events have been held for long enough.
+    Save,
+    /// This step actor has left its reports, and may take other attempts.
+    StepEnded(ActorId),
+    /// The attempt of this step actor has to wait, and the actor has reports or further attempts.
+    StepWaits(ActorId),
+    /// This step actor reports on the call that it is about to make.
+    StepInput(ActorId, Queued),
+    /// The response to an order for a child run.
+    ChildResponded(Input),
+    /// Stop if there is nothing to do until the next timer.
+    Passivate,
+    /// The shard is closing: start no step, stop when none is running.
+    Drain,
+    /// The shard is closing and does not wait any longer: cut off what runs.
+    Interrupt,
+    /// The lease is back: start what was put off.
+    Leased,
+    /// Its time in the quarantine is over.
+    Released,
+    /// The actor has stayed for a while though it could sleep.
+    Lingered,
+    /// There is room in memory for the payloads of these references.
+    Room(Vec<Json>),
+    /// The run has had its large values in memory for another while.
+    MemoryTurn,
+    /// Tell how the run stands, once that is durable.
+    Describe(Viewer),
+    /// Panic, for tests of supervision.
+    #[cfg(test)]
+    Panic,
+}
+
+impl RunInputs for Mailbox<RunMsg> {
+    fn send_input(&self, actor: ActorId, input: Input, verdict: Option<Verdict>) {
+        let queued = Queued {
+            reply: verdict.map_or(Reply::None, Reply::Durable),
+            ..Queued::silent(input)
+        };
+        self.send(RunMsg::StepInput(actor, queued));
+    }
+}

@@ -1,0 +1,92 @@
+//! The port through which actors reach runs of all shards, on whichever node they are: a run that
+//! starts another one, for example.
+//!
+//! The router implements it and connects itself ([`Runtime::connect`]). The runtime does not keep it
+//! alive, because the router holds the runtime.
+//!
+//! [`Runtime::connect`]: crate::Runtime::connect
+
+use std::fmt;
+
+use crane_core::model::{Conversation, EarlierStep};
+use crane_core::run::{ChildOrder, ChildReport, Signal};
+use crane_core::{Address, RunId, ShardId};
+use futures_util::future::BoxFuture;
+
+use crate::mail::submit::Request;
+
+/// Why a request about a run was refused or has failed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
+pub struct Unreached {
+    /// What is wrong, as users read it.
+    pub message: String,
+    /// Whether a repetition may succeed.
+    pub is_retryable: bool,
+    /// Whether there is no such run, as after its retention.
+    pub is_gone: bool,
+}
+
+/// A message that saves another node from waiting for its timer; it may be lost.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Hint {
+    /// A schedule has changed.
+    Schedules,
+    /// This line has a free place.
+    Line(RunId),
+}
+
+/// How a run stands that somebody waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Standing {
+    /// It has ended.
+    Ended,
+    /// It waits for a worker, and none that could serve it is connected.
+    WithoutWorker,
+    /// It is unfinished for another reason.
+    Unfinished,
+}
+
+/// Runs of all shards and nodes. All requests are durable when they return, and harmless to repeat.
+pub trait Runs: fmt::Debug + Send + Sync + 'static {
+    /// Makes sure that the run `id` exists: creates it from `request` unless an earlier attempt did.
+    fn ensure(&self, id: RunId, request: Request) -> BoxFuture<'_, Result<(), Unreached>>;
+
+    /// Sends a hint to the owner of a shard, if that is another node.
+    fn hint(&self, shard: ShardId, hint: Hint) -> BoxFuture<'_, ()>;
+
+    /// Sends something to a run. A repeat is recognized by the signal's key, or by the step that it answers.
+    fn signal(&self, id: RunId, signal: Signal) -> BoxFuture<'_, Result<(), Unreached>>;
+
+    /// Applies the action of a bulk run to one run, whose last event was `seen` when it was selected.
+    fn apply(
+        &self,
+        action: crane_core::bulk::BulkAction,
+        id: RunId,
+        seen: crane_core::Seq,
+        by: Option<std::sync::Arc<str>>,
+    ) -> BoxFuture<'_, Result<(), Unreached>>;
+
+    /// The conversation of a step without those that it continues; from its last summary unless it `is_whole`.
+    fn conversation(
+        &self,
+        of: &EarlierStep,
+        is_whole: bool,
+    ) -> BoxFuture<'_, Result<Conversation, Unreached>>;
+
+    /// Sends an order to a child run, which may create it.
+    fn order_child(&self, order: Box<ChildOrder>) -> BoxFuture<'_, Result<ChildReport, Unreached>>;
+
+    /// Gives a run the hint that the child of one of its steps has ended.
+    fn notify_parent(&self, parent: RunId, step: Address) -> BoxFuture<'_, Result<(), Unreached>>;
+
+    /// Waits some seconds for the end of a run, and tells how it stands then.
+    fn standing(&self, id: RunId) -> BoxFuture<'_, Result<Standing, Unreached>>;
+
+    /// Ends a run without undos; succeeds as well when the run has ended already, or is gone.
+    fn abort(&self, id: RunId) -> BoxFuture<'_, Result<(), Unreached>>;
+
+    /// Cancels a run; succeeds as well when the run has ended already.
+    fn cancel(&self, id: RunId) -> BoxFuture<'_, Result<(), Unreached>>;
+}

@@ -1,0 +1,266 @@
+//! A request for a new run as its sender has made it, before any check.
+
+use std::sync::Arc;
+
+use crane_core::event::{Labels, ParentOrder};
+use crane_core::run::ChildSource;
+use crane_core::tenant::Priority;
+use crane_core::trace::TraceContext;
+use crane_core::{Json, RunId, Timestamp};
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+
+use super::ParsedPlan;
+
+/// How a schedule starts a run. Sent to other nodes as it stands here.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Trigger {
+    /// The tick; `None` if a user starts the run.
+    pub tick: Option<Timestamp>,
+    /// Whether it is one of several late ticks, whose runs start one after the other.
+    pub is_backlog: bool,
+}
+
+/// A run message: a goal in words or a plan.
+#[derive(Clone, Debug, Default)]
+pub struct Request {
+    /// The goal in words; exactly one of `prompt`, `plan`, `stored_plan` and `workflow` is given.
+    pub prompt: Option<String>,
+    /// The plan as written.
+    pub plan: Option<Value>,
+    /// The same in place of `plan`, as [`crate::Runtime::parsed_plan`] finds it.
+    pub parsed_plan: Option<ParsedPlan>,
+    /// The stored plans that `plan` uses, as [`crate::Runtime::complete`] finds them. The client has not sent
+    /// them: a repeated request is the same also when they were replaced.
+    pub used_plans: Option<UsedPlans>,
+    /// A stored plan.
+    pub stored_plan: Option<NamedPlan>,
+    /// A declared workflow.
+    pub workflow: Option<Box<WorkflowRun>>,
+    /// Only workers of this group get the tasks of the run.
+    pub worker_group: Option<Arc<str>>,
+    /// The priority of the run, in place of that of its plan.
+    pub priority: Option<Priority>,
+    /// Set if the schedule of that plan starts the run.
+    pub trigger: Option<Trigger>,
+    /// Values that overlay the plan's `input`, a JSON object.
+    pub input: Option<Value>,
+    /// What the run is made of instead of a prompt or a plan.
+    pub derived: Option<Box<Derived>>,
+    /// Refuses a fork that may repeat calls whose outcome is unknown. It does not change the fork, so a repeated
+    /// request is the same with or without it.
+    pub fork_guard: Option<Box<ForkGuard>>,
+    /// Labels to find the run by.
+    pub labels: Labels,
+    /// Idempotency key: it never creates a second run in one namespace and [tenant](crane_core::tenant).
+    pub key: Option<String>,
+    /// The namespace of the key. It is unrelated to the tenant of the run, which is one of its labels.
+    pub tenant: String,
+    /// The person or client that asks, if it has a name.
+    pub by: Option<Arc<str>>,
+    /// The caller's span, whose trace the run joins.
+    pub trace: Option<TraceContext>,
+    /// The id of the run, chosen by the node that looks for its owner. As with a key, the same request
+    /// with the same id never creates a second run. Without it and without a key, the node chooses
+    /// one of a shard that it owns.
+    pub id: Option<RunId>,
+    /// The first order of its parent, for a child run. It is never sent to another node in this form.
+    pub order: Option<Box<ParentOrder>>,
+}
+
+/// A run that a node puts together. Its request has no prompt and no plan, so that earlier versions refuse it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Derived {
+    /// A fork; the input and the labels of the request overlay those of its source.
+    Fork {
+        /// The run that is forked.
+        source: RunId,
+        /// Another plan than that of the source.
+        plan: Option<Value>,
+        /// The steps that it forgets, with all behind them.
+        from: Vec<String>,
+    },
+    /// A bulk action; the input of the request describes it.
+    Bulk {
+        /// The selected runs, each with its last event. A repeated request is the same also when these differ.
+        runs: Vec<(RunId, crane_core::Seq)>,
+        /// How many runs at the start of `runs` are changed before any of the others.
+        #[serde(default)]
+        first: usize,
+    },
+    /// An evaluation; the input of the request is what was asked for. A repeated request is the same also when the order
+    /// differs.
+    Evaluation(Box<crane_core::evaluation::Order>),
+    /// The job that erases a run or a tenant.
+    Erase(crate::mail::submit::subject::Subject),
+    /// The child run of a fork; the request is complete.
+    Child {
+        /// The child runs whose steps it may keep.
+        sources: Arc<[ChildSource]>,
+    },
+    /// A delivery; the input of the request is its message.
+    Delivery {
+        /// The name of its subscription.
+        subscription: String,
+        /// The stored plan or the workflow that it runs, in place of the internal plan.
+        plan: Option<String>,
+    },
+    /// A replay; the input and the labels of the request overlay those of its source.
+    Replay {
+        /// The run that is replayed.
+        source: RunId,
+        /// Another plan than that of the source.
+        plan: Option<Value>,
+        /// What else it changes.
+        options: crane_core::replay::Options,
+    },
+    /// The child run of a replay; the request is complete.
+    ReplayedChild {
+        /// The child runs whose calls it may take.
+        sources: Arc<[ChildSource]>,
+        /// Those of its parent.
+        options: crane_core::replay::Options,
+    },
+}
+
+/// Which calls with an unknown outcome a fork may make again. Sent to other nodes as it stands here.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ForkGuard {
+    /// Their addresses in the source. It must name all that the fork may repeat, and no other step.
+    pub repeat: Vec<String>,
+}
+
+/// Stored plans that a plan uses, by their names in its `plans`; or why it may not use them.
+pub type UsedPlans = Result<Map<String, Value>, String>;
+
+/// A stored plan by its name, as [`crate::Runtime::named_plan`] finds it. Sent to other nodes as it stands
+/// here: new fields go to the end, with `#[serde(default)]`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct NamedPlan {
+    /// The name that the client has sent. It stands for the plan when a request is repeated, since the
+    /// plan may have been replaced.
+    pub name: String,
+    /// The plan that had this name when the request arrived, or why the name is unknown.
+    pub plan: Result<Value, String>,
+}
+
+/// A workflow by its name, with what one run has in place of its settings. Sent to other nodes as it stands here.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct WorkflowRun {
+    /// The name that it is declared under.
+    pub name: String,
+    /// The budget, as in a plan.
+    pub budget: Option<Value>,
+    /// The timeout, as in a step.
+    pub timeout: Option<Value>,
+}
+
+impl Request {
+    /// The plan as written, whichever field has it.
+    pub fn written_plan(&self) -> Option<&Value> {
+        let parsed = self.parsed_plan.as_ref().map(ParsedPlan::value);
+        parsed.or(self.plan.as_ref())
+    }
+
+    /// Identifies the content of a request; the order of its members does not matter. Of a stored plan its
+    /// name counts: the same request is the same also when the plan was replaced.
+    pub(crate) fn fingerprint(&self) -> u128 {
+        let mut canonical = json!({
+            "prompt": self.prompt,
+            "plan": self.written_plan(),
+            "input": self.input,
+            "labels": self.labels,
+        });
+        // Left out otherwise, as in the requests of runs from before there were stored plans.
+        if let Some(stored) = &self.stored_plan {
+            canonical["plan_name"] = json!(stored.name);
+        }
+        if let Some(workflow) = &self.workflow {
+            canonical["workflow"] = json!(workflow);
+        }
+        if let Some(group) = &self.worker_group {
+            canonical["worker_group"] = json!(group);
+        }
+        if let Some(priority) = self.priority {
+            canonical["priority"] = json!(priority);
+        }
+        if let Some(fork @ (Derived::Fork { .. } | Derived::Replay { .. })) =
+            self.derived.as_deref()
+        {
+            canonical["derived"] = json!(fork);
+        }
+        canonical.sort_all_objects();
+        Json::from_value(&canonical).fingerprint()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A request whose objects have their members in one order or in the opposite one.
+    fn request(reversed: bool) -> Request {
+        let object = |members: Vec<(&str, Value)>| {
+            let mut members: Vec<_> = members
+                .into_iter()
+                .map(|(key, value)| (key.to_owned(), value))
+                .collect();
+            if reversed {
+                members.reverse();
+            }
+            Value::Object(members.into_iter().collect())
+        };
+        let deep = object(vec![("x", json!(1)), ("a", json!([2, 3]))]);
+        let input = object(vec![("b", json!([deep])), ("a", json!(null))]);
+        let step = object(vec![
+            ("id", json!("one")),
+            ("tool", json!("echo")),
+            ("input", input.clone()),
+        ]);
+        Request {
+            plan: Some(object(vec![("steps", json!([step])), ("name", json!("n"))])),
+            input: Some(input),
+            ..Request::default()
+        }
+    }
+
+    #[test]
+    fn fingerprint_ignores_the_order_of_members_at_every_depth() {
+        let (one, other) = (request(false), request(true));
+        let text = |request: &Request| json!([request.plan, request.input]).to_string();
+        assert_ne!(text(&one), text(&other), "the texts differ");
+        assert_eq!(one.fingerprint(), other.fingerprint());
+    }
+
+    #[test]
+    fn fingerprint_tells_values_and_the_order_of_arrays_apart() {
+        let with = |input: Value| {
+            Request {
+                input: Some(input),
+                ..Request::default()
+            }
+            .fingerprint()
+        };
+        assert_ne!(with(json!({"a": [1, 2]})), with(json!({"a": [2, 1]})));
+        assert_ne!(with(json!({"a": 1, "b": 2})), with(json!({"a": 2, "b": 1})));
+    }
+
+    #[test]
+    fn fingerprint_has_the_name_of_a_stored_plan_and_not_its_text() {
+        let with = |name: &str, plan: Result<Value, String>| {
+            let name = name.to_owned();
+            Request {
+                stored_plan: Some(NamedPlan { name, plan }),
+                ..Request::default()
+            }
+            .fingerprint()
+        };
+        let first = with("a", Ok(json!({"steps": []})));
+        assert_eq!(first, with("a", Ok(json!(1))));
+        assert_eq!(first, with("a", Err("deleted".to_owned())));
+        assert_ne!(first, with("b", Ok(json!({"steps": []}))));
+        assert_ne!(first, Request::default().fingerprint());
+    }
+}

@@ -1,0 +1,152 @@
+//! The headers of a client that decide who pays: which of them an entry forwards, and the warnings for the others.
+//!
+//! Architecture Invariant: their values are in memory only. A request gets them behind its digest, so no run stores them,
+//! and a caller with a new key still gets its recorded answers.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use crane_core::limits;
+use crane_core::warning::{Warning, WarningKind};
+use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
+
+use super::messages::Refusal;
+use crate::ports::model::Model;
+use crate::ports::wires::{Headers, ProxyRequest};
+
+/// The headers in which clients send keys.
+const KEYS: [&str; 4] = ["authorization", "api-key", "x-api-key", "x-goog-api-key"];
+/// Those that choose the project or the organization of a key.
+const ACCOUNTS: [&str; 3] = [
+    "openai-project",
+    "openai-organization",
+    "x-goog-user-project",
+];
+/// What SDKs give to a client that insists on a key.
+const PLACEHOLDER: &str = "crane-adds-the-key";
+/// Hexadecimal digits of the fingerprint of a key.
+const KEY_DIGITS: usize = 16;
+
+/// What the owner of a run needs of the headers of a client. It has no `Debug`, since it has credentials.
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct CallerHeaders {
+    /// The id of the request that the run must match first.
+    pub(crate) after: Option<String>,
+    /// The fingerprint of its key, unless that is the placeholder.
+    key: Option<String>,
+    /// Those that some entry forwards, and the [`ACCOUNTS`].
+    values: Headers,
+}
+
+fn fingerprint(value: &str) -> String {
+    let hash = Sha256::digest(value);
+    let bytes = hash.iter().take(KEY_DIGITS / 2);
+    bytes.map(|byte| format!("{byte:02x}")).collect()
+}
+
+impl CallerHeaders {
+    pub(crate) fn read(
+        header: impl Fn(&str) -> Option<String>,
+        forwarded: &[String],
+    ) -> Result<Self, Refusal> {
+        // An SDK that passes a client's key on sends its fingerprint, too. Older ones send their token for Crane here.
+        let has_key = header("x-crane-request").is_none() || header("x-crane-key").is_some();
+        let header = |name: &str| header(name).filter(|_| has_key || name != "authorization");
+        let limited = |name: &str, most: usize| match header(name) {
+            Some(value) if value.len() > most => Err(Refusal::invalid(format!(
+                "header {name} has more than {most} bytes"
+            ))),
+            value => Ok(value),
+        };
+        let mut values = Headers::new();
+        for name in forwarded.iter().map(String::as_str).chain(ACCOUNTS) {
+            if let Some(value) = limited(name, limits::PROXY_HEADER_BYTES)?
+                && !value.contains(PLACEHOLDER)
+                && values.iter().all(|(known, _)| known != name)
+            {
+                values.push((name.to_owned(), value));
+            }
+        }
+        let own = || Some(fingerprint(&KEYS.into_iter().find_map(&header)?));
+        let placeholders = [PLACEHOLDER, &format!("Bearer {PLACEHOLDER}")].map(fingerprint);
+        let key = limited("x-crane-key", KEY_DIGITS)?.or_else(own);
+        Ok(Self {
+            after: limited("x-crane-after", limits::CALL_ID_BYTES)?,
+            key: key.filter(|key| !placeholders.contains(key)),
+            values,
+        })
+    }
+
+    /// Those that go to the provider of this model.
+    pub(crate) fn forwarded(&self, model: &dyn Model) -> impl Iterator<Item = &(String, String)> {
+        let names = model.forward_headers();
+        self.values
+            .iter()
+            .filter(move |(name, _)| names.contains(name))
+    }
+}
+
+/// What must be hidden of the headers that the caller of a request has forwarded to this model; empty without any.
+pub(crate) fn own_secrets(model: &dyn Model, request: &ProxyRequest) -> Vec<String> {
+    let own = request.headers.iter();
+    let own = own.filter(|(name, _)| model.forward_headers().contains(name));
+    let secret = |(name, value): &(String, String)| match value.split_once(' ') {
+        // A provider repeats a key without its scheme.
+        Some((_, key)) if name.ends_with("authorization") => key.trim().to_owned(),
+        _ => value.clone(),
+    };
+    own.map(secret).collect()
+}
+
+/// For each entry of `[models]`, the fingerprint of the last key that it has replaced.
+#[derive(Debug, Default)]
+pub(crate) struct ReplacedKeys(Mutex<HashMap<Arc<str>, String>>);
+
+impl ReplacedKeys {
+    /// Notes a request that the entry of this name sends with its `own` headers, and warns of what it drops.
+    pub(crate) fn follow(
+        &self,
+        name: &Arc<str>,
+        model: &dyn Model,
+        own: &[(String, String)],
+        caller: &CallerHeaders,
+    ) -> Vec<Warning> {
+        let is_kept = |(header, value): &(String, String)| {
+            let is_own = |(own, text): &(String, String)| {
+                own == header && (text == value || text.contains("secret://"))
+            };
+            model.forward_headers().contains(header) || own.iter().any(is_own)
+        };
+        let accounts = caller.values.iter();
+        let accounts = accounts.filter(|(header, _)| ACCOUNTS.contains(&header.as_str()));
+        let dropped = accounts.filter(|header| !is_kept(header)).map(|(header, _)| {
+            format!(
+                "the model proxy has dropped the header {header} of a client, so the provider may bill another \
+                 account; give [models.{name}] a full entry with it in forward_headers, or remove it from the client"
+            )
+        });
+        let replaced = self.is_other_key(name, model, caller).then(|| {
+            format!(
+                "clients have sent different keys to the model {name}, but the model proxy has replaced all with that \
+                 of [models.{name}], whose account is billed; add the header of the key, such as authorization, to \
+                 its forward_headers"
+            )
+        });
+        let messages = dropped.chain(replaced);
+        let warnings = messages.map(|message| Warning::new(WarningKind::DroppedHeader, &message));
+        warnings.collect()
+    }
+
+    fn is_other_key(&self, name: &Arc<str>, model: &dyn Model, caller: &CallerHeaders) -> bool {
+        let mut forwarded = caller.forwarded(model);
+        let is_replaced = !forwarded.any(|(header, _)| KEYS.contains(&header.as_str()));
+        let Some(key) = caller.key.as_ref().filter(|_| is_replaced) else {
+            return false;
+        };
+        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        last.insert(name.clone(), key.clone())
+            .is_some_and(|last| last != *key)
+    }
+}

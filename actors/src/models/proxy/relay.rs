@@ -1,0 +1,119 @@
+//! Sends one request to its provider, and copies the response to its readers as it comes.
+
+use std::time::Duration;
+
+use crane_core::model::{Completion, ModelFailure};
+use crane_core::tool::{ErrorKind, ToolError};
+
+use super::caller::own_secrets;
+use super::calls::ProxyWork;
+use super::hiding::PieceFilter;
+use super::live::ResponseHead;
+use crate::models::services::Services;
+use crate::ports::model::{Model, ModelContext, OnText};
+use crate::ports::secrets::Secrets;
+use crate::ports::wires::Piece;
+
+/// A response that has arrived completely.
+#[derive(Debug)]
+pub(crate) struct Relayed {
+    pub(crate) head: ResponseHead,
+    /// What it means.
+    pub(crate) result: Result<Completion, ModelFailure>,
+}
+
+/// Relays a request within the timeout of its model. The secrets of the node are hidden in all that readers get, and in
+/// nothing else. Those that the caller has forwarded are hidden everywhere, since nobody else knows them.
+///
+/// # Errors
+/// Why there is no whole response.
+pub(crate) async fn relay(
+    services: &Services,
+    model: &dyn Model,
+    work: &ProxyWork,
+    context: ModelContext<'_>,
+    on_text: OnText<'_>,
+) -> Result<Relayed, ModelFailure> {
+    let _counted = services.proxy.relays.clone();
+    let own = own_secrets(model, &work.request.parsed.request);
+    let Some(secrets) = services.secrets.including(own) else {
+        let copied = copy(services, &services.secrets, model, work, context, on_text);
+        return within(model.timeout(), copied).await;
+    };
+    let mut filter = secrets.text_filter();
+    let mut on_piece = |piece: &str| match filter.push(piece) {
+        text if text.is_empty() => {}
+        text => on_text(&text),
+    };
+    let copied = copy(services, &secrets, model, work, context, &mut on_piece);
+    let mut relayed = Box::pin(within(model.timeout(), copied)).await;
+    match relayed.as_mut().map(|relayed| &mut relayed.result) {
+        Ok(Ok(completion)) => {
+            if !filter.rest().is_empty() {
+                on_text(filter.rest());
+            }
+            secrets.mask_reply(&mut completion.reply);
+            secrets.mask_receipt(&mut completion.receipt);
+        }
+        Ok(Err(failure)) | Err(failure) => {
+            failure.error = secrets.mask_error(failure.error.clone())
+        }
+    }
+    relayed
+}
+
+async fn within(
+    timeout: Duration,
+    copied: impl Future<Output = Result<Relayed, ModelFailure>>,
+) -> Result<Relayed, ModelFailure> {
+    let copied = tokio::time::timeout(timeout, copied).await;
+    copied.unwrap_or_else(|_| Err(too_slow(timeout)))
+}
+
+async fn copy(
+    services: &Services,
+    secrets: &Secrets,
+    model: &dyn Model,
+    work: &ProxyWork,
+    context: ModelContext<'_>,
+    on_text: OnText<'_>,
+) -> Result<Relayed, ModelFailure> {
+    let mut response = model
+        .forward(&work.request.parsed, work.limit, context)
+        .await?;
+    let headers = response.headers().into_iter();
+    let head = ResponseHead {
+        status: response.status(),
+        headers: headers
+            .map(|(name, value)| (name, secrets.mask_text(value)))
+            .collect(),
+    };
+    work.response.begin(head.clone());
+    let show = |pieces: Vec<Piece>| {
+        for piece in pieces {
+            work.response
+                .push(&piece.bytes, piece.is_last, &services.memory);
+        }
+    };
+    let mut filter = PieceFilter::new(secrets);
+    while let Some(mut piece) = response.next().await? {
+        let text = std::mem::take(&mut piece.text);
+        show(filter.push(piece));
+        if !text.is_empty() {
+            on_text(&text);
+        }
+    }
+    show(filter.finish());
+    let result = response.finish();
+    Ok(Relayed { head, result })
+}
+
+fn too_slow(timeout: Duration) -> ModelFailure {
+    let message = format!(
+        "no complete answer within {timeout:?}; if the model needs longer, raise its timeout"
+    );
+    ModelFailure {
+        error: ToolError::new(ErrorKind::Timeout, message),
+        is_billed: true,
+    }
+}

@@ -1,0 +1,104 @@
+//! Secrets and models: the credentials of a request, and what is hidden in its answer.
+
+use std::mem::take;
+use std::sync::{Arc, RwLock};
+
+use crane_core::Timestamp;
+use crane_core::model::{Receipt, Reply};
+use crane_core::tool::{ErrorKind, ToolError};
+use crane_core::trace::TraceContext;
+
+use super::{Secrets, Source};
+use crate::ports::model::{ModelContext, ModelSettings};
+
+/// What the requests of a model are sent with.
+pub(crate) struct Credentials {
+    key: Option<String>,
+    headers: Vec<(String, String)>,
+}
+
+impl Credentials {
+    /// The context of a request that starts `now`.
+    pub(crate) fn context(&self, trace: Option<TraceContext>, now: Timestamp) -> ModelContext<'_> {
+        ModelContext {
+            key: self.key.as_deref(),
+            headers: &self.headers,
+            trace,
+            now,
+        }
+    }
+}
+
+impl Secrets {
+    /// For one request: what hides the present secrets and these values as well; `None` without any. The node itself does
+    /// not learn them, or one caller's values would change the answers of all others.
+    pub(crate) fn including(&self, values: Vec<String>) -> Option<Self> {
+        (!values.is_empty()).then(|| Self {
+            masker: Arc::new(RwLock::new(Arc::new(self.masker().including(values)))),
+            ..Self::default()
+        })
+    }
+
+    /// The key and the headers of a model, with the current values of their secrets.
+    pub(crate) async fn credentials(
+        &self,
+        settings: &ModelSettings,
+    ) -> Result<Credentials, ToolError> {
+        let key = match &settings.key {
+            Some(name) => Some(self.key(name).await?),
+            None => None,
+        };
+        let mut headers = Vec::new();
+        for (header, text) in &settings.headers.0 {
+            let mut parts = text.split("secret://");
+            let mut filled = parts.next().unwrap_or_default().to_owned();
+            for part in parts {
+                let end = part.find(|c: char| !c.is_ascii_alphanumeric() && !"_-".contains(c));
+                let (name, rest) = part.split_at(end.unwrap_or(part.len()));
+                filled.push_str(&self.key(name).await?);
+                filled.push_str(rest);
+            }
+            headers.push((header.clone(), filled));
+        }
+        Ok(Credentials { key, headers })
+    }
+
+    /// The value of a secret that the configuration gives to a model.
+    async fn key(&self, name: &str) -> Result<String, ToolError> {
+        let unknown =
+            || ToolError::permanent(format!("unknown secret \"{name}\"; add [secrets.{name}]"));
+        let source = &self.configured.get(name).ok_or_else(unknown)?.source;
+        let value = source.read().await.map_err(|problem| {
+            let kind = match source {
+                Source::Value(_) => ErrorKind::Permanent,
+                Source::File(_) | Source::Command(_) => ErrorKind::Transient,
+            };
+            ToolError::new(kind, format!("secret \"{name}\" has no value: {problem}"))
+        })?;
+        // HTTP drops the blanks around a header, so a provider would repeat the key without them.
+        let value = value.trim();
+        self.remember(value);
+        Ok(value.to_owned())
+    }
+
+    /// Hides every secret and link in the names that a provider gives to an answer.
+    pub(crate) fn mask_receipt(&self, receipt: &mut Receipt) {
+        for name in receipt.id.iter_mut().chain(&mut receipt.model) {
+            *name = self.mask_text(take(name));
+        }
+    }
+
+    /// Hides every secret and link in an answer.
+    pub(crate) fn mask_reply(&self, reply: &mut Reply) {
+        let calls = reply
+            .calls
+            .iter_mut()
+            .flat_map(|call| [&mut call.name, &mut call.arguments]);
+        for text in calls.chain([&mut reply.text]) {
+            *text = self.mask_text(take(text));
+        }
+        if let Some(opaque) = &mut reply.opaque {
+            opaque.parts = self.mask_value(opaque.parts.take());
+        }
+    }
+}

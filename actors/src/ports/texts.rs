@@ -1,0 +1,243 @@
+//! The text that attempts have produced so far, in the memory of the node that runs them.
+//!
+//! ```text
+//!   TextWriter ── secrets hidden ──> Texts <── each reader takes what is behind its own position
+//! ```
+//!
+//! Nothing is queued for a reader, so a slow one costs no memory and gets larger pieces. The newest texts outlive their
+//! attempts, since a reader may not have taken their ends yet.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::fmt;
+use std::ops::RangeInclusive;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use crane_core::{Address, Attempt, RunId, Seq, StepIndex, limits};
+
+use crate::ports::secrets::filter::TextFilter;
+use crate::support::hub::{Hub, Subscription};
+
+/// A run, a step, and the last event of the run when the attempt began.
+pub(crate) type TextId = (RunId, StepIndex, Seq);
+
+/// Bytes that a text takes beside its characters, about.
+const OVERHEAD: usize = 512;
+
+/// The text of an attempt.
+#[derive(Debug)]
+pub(crate) struct AttemptText {
+    pub(crate) id: TextId,
+    pub(crate) step: Address,
+    pub(crate) attempt: Attempt,
+    /// The number of its first piece, if a worker streams it: the next owner of a run has only the later pieces.
+    pub(crate) first: u64,
+    text: Mutex<String>,
+}
+
+impl AttemptText {
+    /// What follows the first `bytes`, if anything does.
+    pub(crate) fn after(&self, bytes: usize) -> Option<String> {
+        let text = lock(&self.text);
+        text.get(bytes..)
+            .filter(|rest| !rest.is_empty())
+            .map(str::to_owned)
+    }
+
+    fn weight(&self) -> usize {
+        lock(&self.text).capacity() + OVERHEAD
+    }
+}
+
+/// The texts of a node.
+pub(crate) struct Texts {
+    table: Mutex<TextTable>,
+    changes: Arc<Hub<()>>,
+    /// Each writer gets a copy.
+    filter: TextFilter,
+}
+
+#[derive(Default)]
+struct TextTable {
+    all: BTreeMap<TextId, Arc<AttemptText>>,
+    /// Oldest first.
+    ended: VecDeque<Arc<AttemptText>>,
+    ended_bytes: usize,
+}
+
+impl Texts {
+    pub(crate) fn new(filter: TextFilter) -> Arc<Self> {
+        Arc::new(Self {
+            table: Mutex::default(),
+            changes: Arc::default(),
+            filter,
+        })
+    }
+
+    /// Begins the text of an attempt.
+    pub(crate) fn writer(
+        self: &Arc<Self>,
+        id: TextId,
+        step: Address,
+        attempt: Attempt,
+    ) -> TextWriter {
+        self.writer_from(id, step, attempt, 0)
+    }
+
+    /// The same for a text that begins with the piece of this number.
+    pub(crate) fn writer_from(
+        self: &Arc<Self>,
+        id: TextId,
+        step: Address,
+        attempt: Attempt,
+        first: u64,
+    ) -> TextWriter {
+        let text = Arc::new(AttemptText {
+            first,
+            id,
+            step,
+            attempt,
+            text: Mutex::default(),
+        });
+        lock(&self.table).all.insert(id, text.clone());
+        TextWriter(Some(OpenText {
+            texts: self.clone(),
+            text,
+            filter: self.filter.clone(),
+            is_full: false,
+        }))
+    }
+
+    /// The last text of a step that began at one of these events.
+    pub(crate) fn find(
+        &self,
+        run: RunId,
+        step: StepIndex,
+        began: RangeInclusive<Seq>,
+    ) -> Option<Arc<AttemptText>> {
+        let ids = (run, step, *began.start())..=(run, step, *began.end());
+        lock(&self.table)
+            .all
+            .range(ids)
+            .next_back()
+            .map(|(_, text)| text.clone())
+    }
+
+    /// Whether any step of a run has a text.
+    pub(crate) fn has_any(&self, run: RunId) -> bool {
+        let table = lock(&self.table);
+        let first = table.all.range((run, StepIndex(0), Seq(0))..).next();
+        first.is_some_and(|(id, _)| id.0 == run)
+    }
+
+    /// Gets a message whenever a text of the run has grown.
+    pub(crate) fn subscribe(&self, run: RunId) -> Subscription<()> {
+        self.changes.subscribe(run)
+    }
+
+    fn end(&self, text: Arc<AttemptText>) {
+        let mut table = lock(&self.table);
+        table.ended_bytes += text.weight();
+        table.ended.push_back(text);
+        while table.ended_bytes > limits::ENDED_TEXT_BYTES
+            && let Some(oldest) = table.ended.pop_front()
+        {
+            table.ended_bytes -= oldest.weight();
+            // A run that was loaded again may have begun another attempt at the same event.
+            if table
+                .all
+                .get(&oldest.id)
+                .is_some_and(|text| Arc::ptr_eq(text, &oldest))
+            {
+                table.all.remove(&oldest.id);
+            }
+        }
+    }
+}
+
+/// Streams the text of one attempt to the followers of its run. Drop it before the attempt ends.
+#[derive(Default)]
+pub struct TextWriter(Option<OpenText>);
+
+struct OpenText {
+    texts: Arc<Texts>,
+    text: Arc<AttemptText>,
+    filter: TextFilter,
+    is_full: bool,
+}
+
+impl TextWriter {
+    /// Adds a piece, and never waits for a reader. Secrets are hidden, also across pieces. Only the first
+    /// [`limits::TEXT_BYTES`] are streamed.
+    pub fn push(&mut self, piece: &str) {
+        if let Some(open) = self.0.as_mut().filter(|open| !open.is_full) {
+            let piece = open.filter.push(piece);
+            open.append(&piece);
+        }
+    }
+}
+
+impl OpenText {
+    fn append(&mut self, piece: &str) {
+        if self.is_full || piece.is_empty() {
+            return;
+        }
+        let mut text = lock(&self.text.text);
+        let fits = piece.floor_char_boundary(limits::TEXT_BYTES - text.len());
+        text.push_str(&piece[..fits]);
+        text.shrink_to(limits::TEXT_BYTES);
+        drop(text);
+        self.is_full = fits < piece.len();
+        if self.texts.changes.is_watched() {
+            self.texts.changes.send(self.text.id.0, || ());
+        }
+    }
+}
+
+impl Drop for OpenText {
+    fn drop(&mut self) {
+        let rest = self.filter.rest().to_owned();
+        self.append(&rest);
+        self.texts.end(self.text.clone());
+    }
+}
+
+impl fmt::Debug for TextWriter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("TextWriter")
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ports::secrets::Secrets;
+
+    #[test]
+    fn bounds_each_text_and_all_that_have_ended() {
+        let texts = Texts::new(Secrets::default().text_filter());
+        let run = RunId::from_bytes([1; 16]);
+        let writer = |step| {
+            texts.writer(
+                (run, StepIndex(step), Seq(1)),
+                Address::new("a"),
+                Attempt(1),
+            )
+        };
+        let find = |step| texts.find(run, StepIndex(step), Seq(1)..=Seq(1));
+        let _running = writer(0);
+        for step in 1..=40 {
+            let mut writer = writer(step);
+            writer.push(&"€".repeat(100_000));
+            writer.push("x");
+        }
+        assert_eq!(
+            find(40).unwrap().after(0),
+            Some("€".repeat(limits::TEXT_BYTES / 3))
+        );
+        assert!(find(0).is_some() && find(1).is_none());
+    }
+}

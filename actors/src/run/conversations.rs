@@ -1,0 +1,104 @@
+//! Conversations over several runs: each names the one that it continues, and none is stored twice.
+//!
+//! Architecture Invariant: a conversation that does not reach back to its first message has `history_lost`.
+//!
+//! Architecture Invariant: all messages of a conversation come from runs of one tenant.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use crane_core::limits;
+use crane_core::model::{Conversation, EarlierStep, History};
+use crane_core::tenant::Tenant;
+use crane_core::tool::ToolError;
+
+use crate::mail::runs::{Runs, Unreached};
+
+/// The conversation of a step behind those that it continues, as far as their runs are still stored. It begins at the
+/// last summary unless it `is_whole`, and then it is for a model.
+///
+/// # Errors
+/// When an earlier run cannot be reached at the moment, or a model would miss the answer to the last message.
+pub async fn with_earlier(
+    runs: &dyn Runs,
+    mut conversation: Conversation,
+    is_whole: bool,
+) -> Result<Conversation, Unreached> {
+    let mut seen = HashSet::new();
+    let mut has_messages = !conversation.messages.is_empty();
+    let (mut newest_first, mut bytes) = (Vec::new(), 0);
+    let mut room_for_files = limits::CONTINUED_FILE_BYTES;
+    while let Some(step) = conversation.earlier.take()
+        && seen.insert((step.run, step.step.clone()))
+    {
+        if newest_first.len() >= limits::CONTINUED_STEPS || bytes >= limits::CONTINUED_BYTES {
+            conversation.history_lost = true;
+            break;
+        }
+        let mut earlier = match runs.conversation(&step, is_whole).await {
+            // A step that was refused for that still passes on what it was to continue.
+            Ok(earlier) if earlier.tenant == conversation.tenant => earlier,
+            Err(error) if error.is_retryable => return Err(error),
+            Ok(_) | Err(_) => {
+                conversation.history_lost = true;
+                break;
+            }
+        };
+        if !earlier.has_ended && !is_whole {
+            if !has_messages {
+                return Err(not_ended(&step));
+            }
+            // The chat has gone on without its end, or a retry has opened it again.
+            earlier.drop_open_calls();
+        }
+        has_messages |= !earlier.messages.is_empty();
+        earlier.limit_contents(&mut room_for_files);
+        bytes += earlier.bytes();
+        conversation.earlier = earlier.earlier;
+        conversation.history_lost |= earlier.history_lost;
+        newest_first.push(earlier.messages);
+    }
+    let earlier = newest_first.into_iter().rev().flatten();
+    conversation.messages.splice(..0, earlier);
+    Ok(conversation)
+}
+
+/// The messages that an agent of this tenant continues.
+pub(crate) async fn recall(
+    runs: &dyn Runs,
+    step: &EarlierStep,
+    tenant: &Tenant,
+) -> Result<Arc<History>, ToolError> {
+    let failure = |error: Unreached| match error.is_retryable {
+        true => ToolError::transient(format!("continue: {error}")),
+        false => ToolError::invalid_input(format!("continue: {error}")),
+    };
+    let last = match runs.conversation(step, false).await {
+        Ok(last) if last.tenant != *tenant => {
+            return Err(ToolError::invalid_input(format!(
+                "continue: run {} belongs to another tenant; give all runs of a chat the same tenant label",
+                step.run
+            )));
+        }
+        Ok(last) if last.has_ended => last,
+        Ok(_) => return Err(failure(not_ended(step))),
+        Err(error) if error.is_gone => Conversation {
+            history_lost: true,
+            ..Conversation::default()
+        },
+        Err(error) => return Err(failure(error)),
+    };
+    let all = with_earlier(runs, last, false).await.map_err(failure)?;
+    Ok(Arc::new(History {
+        messages: all.messages,
+        is_lost: all.history_lost,
+    }))
+}
+
+fn not_ended(EarlierStep { run, step }: &EarlierStep) -> Unreached {
+    Unreached {
+        message: format!("step {step} of run {run} has not ended; retry when it has"),
+        is_retryable: true,
+        is_gone: false,
+    }
+}

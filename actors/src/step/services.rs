@@ -1,0 +1,56 @@
+//! The top layer of services, which the actors from the node down to a step share.
+//!
+//! Architecture Invariant: nothing here knows an actor. Their addresses are in [`crate::mail::shards`].
+
+use std::fmt;
+use std::ops::Deref;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use tokio::sync::watch;
+
+use crate::admission::quarantine::Quarantine;
+use crate::mail::viewer::LongRuns;
+use crate::observe::metrics::RuntimeMetrics;
+use crate::support::alarms::Alarms;
+use crate::{jobs, tools};
+
+/// These services in the hands of an actor.
+pub(crate) type ActorGuard = tools::services::ActorGuard<Services>;
+
+/// Dereferences to the layer below.
+pub(crate) struct Services {
+    pub(crate) below: jobs::services::Services,
+    /// For the lazy events of runs while somebody follows a run.
+    pub(crate) lazy_alarms: Arc<Alarms>,
+    /// The same while nobody does.
+    pub(crate) unseen_alarms: Arc<Alarms>,
+    pub(crate) long_runs: Arc<LongRuns>,
+    /// Whether at most one run was running when the last node on this store ended. A store that nodes
+    /// share does not show that.
+    pub(crate) ran_alone: AtomicBool,
+    /// Runs that were lost in several crashes in a row.
+    pub(crate) quarantine: Arc<Quarantine>,
+    /// Becomes true when nobody waits for running steps any more.
+    pub(crate) hurry: watch::Sender<bool>,
+}
+
+impl Deref for Services {
+    type Target = jobs::services::Services;
+
+    fn deref(&self) -> &Self::Target {
+        &self.below
+    }
+}
+
+impl fmt::Debug for Services {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.below.fmt(f)
+    }
+}
+
+impl AsRef<RuntimeMetrics> for Services {
+    fn as_ref(&self) -> &RuntimeMetrics {
+        &self.metrics
+    }
+}

@@ -1,0 +1,15 @@
+//! What every other folder builds on: time, memory, stored values, and the terms of shards.
+
+pub(crate) mod alarms;
+pub(crate) mod background;
+pub mod clock;
+pub(crate) mod error;
+pub mod files;
+pub(crate) mod hub;
+pub(crate) mod lease;
+pub mod memory;
+pub mod payloads;
+pub(crate) mod random;
+pub(crate) mod services;
+pub(crate) mod shared_rows;
+pub(crate) mod term;

@@ -1,0 +1,149 @@
+//! Why a node does not read or change a run.
+
+use crane_core::concurrency::Claim;
+use crane_core::plan::Finding;
+use crane_core::run::{FoldError, Rejected};
+use crane_core::{RunId, ShardId};
+
+/// Why a stored run could not be loaded.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum LoadError {
+    #[error(transparent)]
+    Store(#[from] crane_store::Error),
+    #[error("the stored events of run {run} do not fold: {source}")]
+    Fold { run: RunId, source: FoldError },
+}
+
+/// Why a run could not be read.
+#[derive(Debug, thiserror::Error)]
+pub enum ReadError {
+    /// The store failed.
+    #[error(transparent)]
+    Store(#[from] crane_store::Error),
+    /// What is stored makes no run.
+    #[error("{0}")]
+    Damaged(String),
+    /// The run's shard is not open on this node, or was closed while somebody listened; only with
+    /// [`crate::Owning::Leased`].
+    #[error("shard {0} is not owned by this node")]
+    NotOwner(ShardId),
+}
+
+impl ReadError {
+    /// Whether it is what is stored of the run that cannot be read, by nobody and at no time.
+    pub fn is_damage(&self) -> bool {
+        match self {
+            Self::Store(error) => matches!(
+                error,
+                crane_store::Error::Corrupt { .. } | crane_store::Error::Schema { .. }
+            ),
+            Self::Damaged(_) => true,
+            Self::NotOwner(_) => false,
+        }
+    }
+}
+
+impl From<LoadError> for ReadError {
+    fn from(error: LoadError) -> Self {
+        match error {
+            LoadError::Store(error) => Self::Store(error),
+            LoadError::Fold { .. } => Self::Damaged(error.to_string()),
+        }
+    }
+}
+
+/// How the refusal of a run begins that would overlap with another one of its schedule.
+pub(crate) const OVERLAP: &str = "the previous run of schedule";
+
+/// A concurrency key or a schedule has no room for another run.
+#[derive(Debug, thiserror::Error)]
+pub struct Occupied {
+    /// The place that the run needs.
+    pub claim: Claim,
+    /// The oldest run that has the key.
+    pub holder: RunId,
+    /// Whether that is a run of another tenant, which the refusal must not name.
+    pub is_foreign: bool,
+}
+
+impl std::fmt::Display for Occupied {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let (
+            Claim {
+                key,
+                limit,
+                max_queued,
+                ..
+            },
+            holder,
+        ) = (&self.claim, self.holder);
+        let holder = match self.is_foreign {
+            true => "of another tenant".to_owned(),
+            false => holder.to_string(),
+        };
+        match self.claim.of_schedule {
+            true => write!(f, "{OVERLAP} {key:?} is still active (run {holder})")?,
+            false => write!(
+                f,
+                "concurrency key {key:?} is held by run {holder} (limit {limit})"
+            )?,
+        }
+        if *max_queued > 0 {
+            write!(f, ", and its queue of {max_queued} is full")?;
+        }
+        f.write_str(match self.is_foreign {
+            true => "; wait for that run",
+            false => "; wait for that run or cancel it",
+        })
+    }
+}
+
+/// Why a run was not changed.
+#[derive(Debug, thiserror::Error)]
+pub enum ChangeError {
+    /// There is no such run.
+    #[error("run not found: {0}")]
+    NotFound(RunId),
+    /// The run is not in a state for it.
+    #[error(transparent)]
+    Rejected(#[from] Rejected),
+    /// Its concurrency key or its schedule has no room for the run.
+    #[error(transparent)]
+    Occupied(#[from] Box<Occupied>),
+    /// What was sent is not what the step asks for.
+    #[error("the data is not valid: {}", summary(.0))]
+    Invalid(Vec<Finding>),
+    /// To open the run again, the node would need a slot, and has none free.
+    #[error("all {limit} slots for active runs are taken; try again later")]
+    TooMany {
+        /// [`crane_core::Limits::active_runs`].
+        limit: usize,
+    },
+    /// No answer; the change may or may not have been made.
+    #[error("no answer from run {0}; the change may or may not have been made")]
+    Lost(RunId),
+    /// The run's shard is not this node's, or closes; nothing was done. Only with [`crate::Owning::Leased`].
+    #[error("shard {0} is not owned by this node")]
+    Elsewhere(ShardId),
+    /// The run's shard was closed before the answer; the change may have been made. Only with
+    /// [`crate::Owning::Leased`].
+    #[error("shard {0} is not owned by this node any more")]
+    NotOwner(ShardId),
+    /// Reading the run failed.
+    #[error(transparent)]
+    Read(#[from] ReadError),
+}
+
+/// Something that is wrong with the field `path` of a request.
+pub(crate) fn finding(path: &str, message: impl Into<String>) -> Finding {
+    Finding {
+        path: path.to_owned(),
+        message: message.into(),
+    }
+}
+
+/// All findings in one line.
+pub(crate) fn summary(findings: &[Finding]) -> String {
+    let lines: Vec<String> = findings.iter().map(Finding::to_string).collect();
+    lines.join("; ")
+}

@@ -1,0 +1,88 @@
+//! What all parts of a node use: the store, the clock, the limits, and which shards it owns.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use crane_core::{Limits, ShardId};
+use crane_store::{Append, Error, Fence, RunStore, Write};
+use tokio::sync::watch;
+
+use super::clock::Clock;
+use super::error::ReadError;
+use super::lease::Lease;
+use super::memory::Memory;
+use super::payloads::PayloadReader;
+use super::term::{ShardTerm, ShardTerms};
+
+/// The lowest layer.
+pub(crate) struct Services {
+    pub(crate) store: Arc<dyn RunStore>,
+    pub(crate) payloads: PayloadReader,
+    /// Changes whenever the upload of a file begins.
+    pub(crate) uploads: watch::Sender<()>,
+    pub(crate) memory: Memory,
+    pub(crate) clock: Clock,
+    pub(crate) limits: Limits,
+    /// What this node owns.
+    pub(crate) terms: ShardTerms,
+    /// How long it may own anything; `None` when that does not end.
+    pub(crate) lease: Option<Arc<Lease>>,
+    /// Set when the node is going down.
+    pub(crate) stopping: AtomicBool,
+}
+
+impl Services {
+    /// The fences under which this node may write.
+    pub(crate) fn fences(&self) -> Vec<Fence> {
+        let terms = self.terms.all();
+        terms.iter().map(|term| term.fence()).collect()
+    }
+
+    /// Whether a shard that is not owned for good is not here, or takes nothing in any more.
+    pub(crate) fn is_elsewhere(&self, shard: ShardId) -> bool {
+        self.lease.is_some() && self.terms.open(shard).is_none()
+    }
+
+    /// What a reader of a run has to watch: the term of its shard, if that may end.
+    pub(crate) fn watched(&self, shard: ShardId) -> Result<Option<Arc<ShardTerm>>, ReadError> {
+        if self.lease.is_none() {
+            return Ok(None);
+        }
+        let term = self.terms.get(shard);
+        term.map(Some).ok_or(ReadError::NotOwner(shard))
+    }
+
+    /// Queues events of a run under the epoch of its term; `then` is called with the outcome, on
+    /// another thread.
+    pub(crate) fn append(
+        &self,
+        term: &Arc<ShardTerm>,
+        append: Append,
+        then: impl FnOnce(Result<(), Error>) + Send + 'static,
+    ) {
+        debug_assert_eq!(append.fence, term.fence());
+        let ack: crane_store::Ack = match term.if_leased() {
+            None => Box::new(then),
+            Some(term) => Box::new(move |result| {
+                term.note(&result);
+                then(result);
+            }),
+        };
+        crane_store::files::name_files(self.store.as_ref(), &append);
+        self.store.submit(Write::Append(append), ack);
+    }
+
+    /// Whether the node is going down.
+    pub(crate) fn is_stopping(&self) -> bool {
+        self.stopping.load(Ordering::Acquire)
+    }
+}
+
+impl std::fmt::Debug for Services {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Services")
+            .field("store", &self.store)
+            .field("limits", &self.limits)
+            .finish_non_exhaustive()
+    }
+}

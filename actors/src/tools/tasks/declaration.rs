@@ -1,0 +1,149 @@
+//! A tool as its worker describes it. These types are stored and sent to other nodes, so they only grow.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crane_core::breaker::BreakerPolicy;
+use crane_core::tool::{ToolError, ToolSpec};
+use crane_core::workflow::WorkflowSpec;
+use crane_core::{ToolName, limits};
+use futures_util::future::BoxFuture;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::workflow::Workflow;
+use crate::ports::tool::{CallContext, Outcome, Tool};
+use crate::tools::entry::ToolEntry;
+use crate::tools::plans::ParsedPlan;
+use crate::tools::schema::Schema;
+
+/// What a worker declares of a tool beside the schema of its input.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Declaration {
+    /// What it does, for people and planners.
+    pub description: String,
+    /// JSON Schema of its output, for people and planners.
+    pub output_schema: Option<Value>,
+    /// Longest time of a task, from when a worker takes it.
+    pub timeout: Duration,
+    /// Whether a repeat changes nothing and costs nothing.
+    pub pure: bool,
+    /// Whether a repeat with the same key has no further effect.
+    pub idempotent: bool,
+    /// How long a worker may be silent before its tasks are lost.
+    pub lease: Duration,
+    /// Tasks of one node that workers may hold at once.
+    pub max_parallel: Option<usize>,
+    /// Tasks that one node gives out in a second.
+    pub rate_limit: Option<u32>,
+    /// When its breaker opens and closes.
+    pub breaker: BreakerPolicy,
+    /// Its settings, if it is a workflow.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub workflow: Option<Workflow>,
+}
+
+/// All that is known of a declared tool.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct ToolRecord {
+    /// Its name.
+    pub name: ToolName,
+    /// Grows with each change; of two records the higher one counts.
+    pub revision: i64,
+    /// Whether it was deleted. The record stays, so that runs which need the tool wait for it.
+    pub is_deleted: bool,
+    /// Its last declaration.
+    pub declaration: Declaration,
+    /// The last schemas of its input with their hashes, the newest first.
+    pub schemas: Vec<(Arc<str>, Value)>,
+}
+
+/// Why a tool was not declared or deleted.
+#[derive(Debug, thiserror::Error)]
+pub enum DeclareError {
+    /// The name belongs to Crane.
+    #[error("the name \"{0}\" belongs to a built-in tool, which cannot be declared or deleted")]
+    Reserved(ToolName),
+    /// The name begins with that of an MCP server.
+    #[error(
+        "the name \"{0}\" belongs to a configured MCP server, and cannot be declared or deleted; choose another prefix"
+    )]
+    OfServer(ToolName),
+    /// A part of the declaration is not valid.
+    #[error("{0}")]
+    Invalid(crane_core::plan::Finding),
+    /// As many tools are declared as there may be.
+    #[error(
+        "{} tools are declared already; delete one first",
+        limits::DECLARED_TOOLS
+    )]
+    TooMany,
+    /// The store failed.
+    #[error(transparent)]
+    Store(#[from] crane_store::Error),
+}
+
+impl Tool for ToolRecord {
+    fn spec(&self) -> ToolSpec {
+        let declared = &self.declaration;
+        let schema = self.schemas.first().map(|(_, schema)| schema.clone());
+        let mut breaker = declared.breaker.clone();
+        // A long task that tests the tool has not failed.
+        breaker.permit_deadline = breaker.permit_deadline.max(declared.timeout);
+        ToolSpec {
+            idempotent: declared.idempotent,
+            destructive: !declared.idempotent,
+            pure: declared.pure,
+            timeout: declared.timeout,
+            concurrency: declared.max_parallel.unwrap_or(limits::HELD_TASKS),
+            rate_limit: declared.rate_limit,
+            breaker,
+            workflow: declared.workflow.as_ref().map(|workflow| WorkflowSpec {
+                strict: workflow.strict,
+                budget: workflow.budget.clone(),
+                timeout: workflow.timeout.clone(),
+                quiet: workflow.quiet.clone(),
+            }),
+            ..ToolSpec::new(
+                self.name.as_str(),
+                &declared.description,
+                schema.unwrap_or_default(),
+            )
+        }
+    }
+
+    /// Steps and dry runs do not come here: their tasks go to the queues.
+    fn call(&self, _: Value, _: CallContext) -> BoxFuture<'static, Result<Outcome, ToolError>> {
+        let error = ToolError::permanent("only workers carry this tool out");
+        Box::pin(std::future::ready(Err(error)))
+    }
+}
+
+/// A declared tool, ready for use.
+pub(crate) struct DeclaredTool {
+    pub(crate) record: Arc<ToolRecord>,
+    /// Its gate and its counts.
+    pub(crate) entry: Arc<ToolEntry>,
+    /// The compiled schemas of the record.
+    pub(crate) schemas: Vec<(Arc<str>, Schema)>,
+    /// The plan of its runs, if it is a workflow.
+    pub(crate) plan: Option<ParsedPlan>,
+}
+
+impl DeclaredTool {
+    pub(crate) fn is_workflow(&self) -> bool {
+        self.record.declaration.workflow.is_some()
+    }
+
+    /// The schema with this hash, if it is still kept.
+    pub(crate) fn schema(&self, hash: &str) -> Option<&Schema> {
+        let found = self.schemas.iter().find(|(known, _)| **known == *hash);
+        found.map(|(_, schema)| schema)
+    }
+}
+
+impl std::fmt::Debug for DeclaredTool {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.record.fmt(f)
+    }
+}

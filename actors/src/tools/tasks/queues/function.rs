@@ -1,0 +1,149 @@
+//! The functions of workflows: who may send entries for one, and the news that wakes its worker.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use crane_core::Timestamp;
+use crane_core::event::TaskLease;
+use crane_core::run::Outcome;
+use crane_core::workflow::Entry;
+
+use super::{TaskQueues, TaskUpdate};
+use crate::tools::tasks::messages::{SessionId, TaskToken};
+use crate::tools::tasks::token::TaskId;
+
+/// The functions of a session whose records have changed since their last entries.
+#[derive(Debug, Default)]
+pub(super) struct News {
+    /// No poll has got these.
+    fresh: HashSet<TaskId>,
+    /// These are repeated in every answer, since answers may be lost.
+    told: HashSet<TaskId>,
+}
+
+impl News {
+    pub(super) fn is_fresh(&self) -> bool {
+        !self.fresh.is_empty()
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.fresh.is_empty() && self.told.is_empty()
+    }
+
+    pub(super) fn remove(&mut self, id: TaskId) {
+        self.fresh.remove(&id);
+        self.told.remove(&id);
+    }
+
+    /// Returns the news that no poll has got.
+    pub(super) fn tell(&mut self) -> Vec<TaskId> {
+        let fresh = Vec::from_iter(self.fresh.drain());
+        self.told.extend(&fresh);
+        fresh
+    }
+}
+
+impl TaskQueues {
+    /// Notes that a session has sent entries, which shows that it is alive.
+    pub(crate) fn renew(&mut self, session: &SessionId, now: Timestamp) {
+        if let Some(session) = self.sessions.get_mut(session) {
+            session.seen_at = now;
+        }
+    }
+
+    /// The label of the worker and the lease, if this session may speak for a function. It takes one that an earlier
+    /// owner of the run has given out without a record.
+    pub(crate) fn admit(
+        &mut self,
+        (id, entry): (TaskId, &Entry),
+        session: &SessionId,
+        now: Timestamp,
+    ) -> Option<(Option<Arc<str>>, Arc<TaskLease>)> {
+        let task = self.tasks.get_mut(&id).filter(|task| task.is_function)?;
+        task.token.get_or_insert_with(|| (*entry.task).into());
+        if task.is_waiting() {
+            self.sessions.entry(session.clone()).or_default().seen_at = now;
+            self.leave_with(id, session, now);
+        }
+        let task = self.tasks.get_mut(&id)?;
+        if task.session() != Some(session) {
+            return None;
+        }
+        task.has_spoken = true;
+        // A worker that does not count its entries has none that is known to be a repeat.
+        task.is_fetching |= entry.n > task.last_entry || entry.n == 0 && task.last_entry == 0;
+        task.last_entry = task.last_entry.max(entry.n);
+        task.texts.follow(entry);
+        let holder = task.holder.as_ref()?;
+        Some((holder.worker.clone(), holder.lease.clone()))
+    }
+
+    /// The first entry of a function has recorded who holds it.
+    pub(super) fn follow_taken(&mut self, id: TaskId, lease: &Arc<TaskLease>) {
+        if let Some(task) = self.tasks.get_mut(&id).filter(|task| task.is_function) {
+            task.is_recorded |= task
+                .holder
+                .as_ref()
+                .is_some_and(|holder| holder.lease == *lease);
+        }
+    }
+
+    /// An entry is answered. Only the answer to a new entry fetches the news: a repeat may be a copy that was delayed,
+    /// for which nobody waits.
+    pub(crate) fn answered(&mut self, id: TaskId, is_delivered: bool) {
+        let task = self.tasks.get_mut(&id);
+        if task.is_some_and(|task| std::mem::take(&mut task.is_fetching)) && is_delivered {
+            self.set_news(id, false);
+        }
+    }
+
+    /// Notes whether the holder of a function has something to fetch.
+    pub(crate) fn set_news(&mut self, id: TaskId, has_news: bool) {
+        let holder = self.tasks.get(&id).and_then(|task| task.session());
+        let Some(session) = holder.and_then(|holder| self.sessions.get_mut(holder)) else {
+            return;
+        };
+        if !has_news {
+            session.news.remove(id);
+        } else if !session.news.told.contains(&id) && session.news.fresh.insert(id) {
+            session.notice();
+        }
+    }
+
+    /// All functions of a session that have news.
+    pub(crate) fn news(&self, session: &SessionId) -> Vec<TaskToken> {
+        let news = self.sessions.get(session).map(|session| &session.news);
+        let all = news
+            .into_iter()
+            .flat_map(|news| news.fresh.union(&news.told));
+        self.tokens(all.copied())
+    }
+
+    pub(super) fn tokens(&self, tasks: impl Iterator<Item = TaskId>) -> Vec<TaskToken> {
+        tasks
+            .filter_map(|id| self.task(id)?.token.clone())
+            .collect()
+    }
+
+    /// Takes the functions that did arrive out of the tasks that a poll has not named. Such a function cannot be
+    /// given out again, since its local calls may have run. One poll may be an old one that was delayed; if the
+    /// next one omits it, too, the worker has dropped it.
+    pub(super) fn without_spoken(
+        &mut self,
+        session: &SessionId,
+        missing: Vec<TaskId>,
+    ) -> Vec<TaskId> {
+        let has_spoken = |id: &TaskId| self.task(*id).is_some_and(|task| task.has_spoken);
+        let (spoken, others): (Vec<_>, Vec<_>) = missing.into_iter().partition(has_spoken);
+        let Some(session) = self.sessions.get_mut(session) else {
+            return others;
+        };
+        let before = std::mem::replace(&mut session.omitted, spoken.iter().copied().collect());
+        for id in spoken.into_iter().filter(|id| before.contains(id)) {
+            if self.change(id, |task| std::mem::replace(&mut task.is_ending, true)) == Some(false) {
+                self.updates.push(TaskUpdate::End(id, Outcome::Lost));
+            }
+        }
+        others
+    }
+}

@@ -1,0 +1,98 @@
+//! What follows from the tasks that a worker names, and from those that it omits.
+
+use std::collections::{HashMap, HashSet};
+
+use crane_core::Timestamp;
+
+use super::TaskQueues;
+use crate::tools::tasks::messages::{TaskToken, WorkerUpdate};
+use crate::tools::tasks::token::{TaskId, TaskSeal};
+
+impl TaskQueues {
+    /// Compares what a worker holds with what it was given.
+    pub(super) fn compare(
+        &mut self,
+        update: &WorkerUpdate,
+        is_poll: bool,
+        seal: &TaskSeal,
+        now: Timestamp,
+    ) -> Vec<(TaskId, TaskToken)> {
+        let ending: HashSet<_> = update
+            .ending
+            .iter()
+            .filter_map(|token| TaskId::of(token))
+            .collect();
+        let holding = update.holding.iter().flatten();
+        let holding = holding.filter_map(|token| Some((TaskId::of(token)?, token)));
+        let holding: HashMap<_, _> = holding.filter(|(id, _)| !ending.contains(id)).collect();
+        let mut unknown = Vec::new();
+        for (&id, &token) in &holding {
+            match self.tasks.get_mut(&id) {
+                None => unknown.push((id, token.clone())),
+                // An earlier owner gave it out, perhaps without a record.
+                Some(task) if task.token.is_none() && seal.open(token).is_some() => {
+                    task.token = Some(token.clone());
+                    if task.is_waiting() {
+                        self.leave_with(id, &update.session, now);
+                    }
+                }
+                Some(_) => {}
+            }
+        }
+        unknown.retain(|(id, _)| !self.is_acknowledged(*id));
+        let relay = update.relay.as_ref();
+        let may_hold = |id: &TaskId| {
+            holding.contains_key(id) || relay.is_some_and(|relay| relay.omits(id.run.shard()))
+        };
+        self.end_overdue_of(&update.session, is_poll, may_hold);
+        let session = self.sessions.entry(update.session.clone()).or_default();
+        unknown.retain(|(_, token)| !session.stops.contains_key(token));
+        session.held_elsewhere = unknown.len() + relay.map_or(0, |relay| relay.held_elsewhere);
+        // Any other request may have been sent while an answer was on its way.
+        if !is_poll {
+            return unknown;
+        }
+        session.stops.retain(|token, (_, was_sent)| {
+            TaskId::of(token).is_some_and(|id| may_hold(&id) || !*was_sent && !ending.contains(&id))
+        });
+        let missing = session
+            .held
+            .iter()
+            .filter(|id| !may_hold(id) && !ending.contains(id));
+        let missing = missing.copied().collect();
+        self.miss(update, missing, now);
+        unknown
+    }
+
+    /// Keeps the tasks that never arrived for the poll, as far as it has room for them.
+    fn miss(&mut self, update: &WorkerUpdate, missing: Vec<TaskId>, now: Timestamp) {
+        let missing = self.without_spoken(&update.session, missing);
+        let Some(session) = self.sessions.get_mut(&update.session) else {
+            return;
+        };
+        session.missing.clone_from(&missing);
+        let (mut room, is_closing) = (
+            [session.room(false), session.room(true)],
+            session.is_closing,
+        );
+        for id in missing {
+            let is_function = self.task(id).is_some_and(|task| task.is_function);
+            let room = &mut room[usize::from(is_function)];
+            match room.checked_sub(1) {
+                Some(left) => *room = left,
+                None => self.take_back(id, is_closing && update.holding.is_some(), now),
+            }
+        }
+    }
+
+    /// Puts a task that never arrived into its queue again. One that is at most once stays with its session until
+    /// that closes: the poll that does not name it may be an old one that was delayed.
+    fn take_back(&mut self, id: TaskId, is_closing: bool, now: Timestamp) {
+        self.set_news(id, false);
+        self.change(id, |task| {
+            if !task.is_ending && (is_closing || !task.is_held_once()) {
+                (task.holder, task.is_recorded, task.due) = (None, false, now);
+            }
+        });
+    }
+}

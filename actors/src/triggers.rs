@@ -1,0 +1,10 @@
+//! What starts runs, and when: requests, stored plans, schedules, hooks, subscriptions and concurrency keys.
+
+pub(crate) mod concurrency;
+pub mod hooks;
+pub mod notify;
+pub mod schedules;
+pub(crate) mod services;
+pub(crate) mod source;
+pub mod stored_plans;
+pub(crate) mod submit;

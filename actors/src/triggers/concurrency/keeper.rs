@@ -1,0 +1,273 @@
+//! The task that gets places for this node's runs of one line, and gives them back. It ends when no run waits.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use crane_core::concurrency::Claim;
+use crane_core::run::Input;
+use crane_core::tenant::Tenant;
+use crane_core::{Run, RunId, limits};
+use crane_store::Error;
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+use super::line::{self, Line, RoundState, state_of};
+use super::local::{LocalQueue, RunRound};
+use crate::mail::queued::{Queued, Reply};
+use crate::mail::runs::Hint;
+use crate::mail::shards::{ShardMsg, Shards};
+use crate::support::background::background;
+use crate::triggers::services::Services;
+
+/// Reports a run that is queued or has ended; that must be durable.
+pub(crate) fn report(services: &Arc<Services>, shards: &Arc<Shards>, run: &Run) {
+    let queued = run.queued_for();
+    for claim in run
+        .claims(run.round)
+        .filter(|claim| queued.is_none_or(|queued| queued == *claim))
+    {
+        let (line, mut queues) = (claim.line(), services.queues.lock());
+        let queue = queues.entry(line).or_insert_with(|| {
+            background(
+                LineKeeper {
+                    services: services.clone(),
+                    shards: shards.clone(),
+                    line,
+                    cancelled: BTreeSet::new(),
+                    owes_hint: false,
+                }
+                .keep(),
+            );
+            LocalQueue::default()
+        });
+        if let Some(mut claim) = queued.cloned() {
+            // A repeated undo does not replace a newer run.
+            claim.cancels &= !run.is_undoing();
+            queue.queued.insert((run.id, run.round), claim);
+        }
+        queue.unchecked.insert((run.id, run.round));
+        queue.changed.notify_one();
+    }
+}
+
+/// Removes what crashes have left in lines that no run waits in.
+pub(crate) async fn sweep(services: &Services) -> Result<(), Error> {
+    for id in line::all(services).await? {
+        if !services.is_elsewhere(id.shard()) {
+            let mut line = Line::read(services, id).await?;
+            // If this fails, the line is in use, or the next sweep finds it.
+            if line.remove_ended().await.is_ok() {
+                let _ = line.first().await;
+            }
+        }
+    }
+    Ok(())
+}
+
+struct LineKeeper {
+    services: Arc<Services>,
+    shards: Arc<Shards>,
+    line: RunId,
+    /// Runs of the line that it has cancelled, and that may take a while to end.
+    cancelled: BTreeSet<RunRound>,
+    /// Whether the next run may be able to start because of a change that was made here.
+    owes_hint: bool,
+}
+
+impl LineKeeper {
+    async fn keep(mut self) {
+        let changed = self.local(|queue| queue.changed.clone());
+        let mut pause = limits::LINE_CHECK;
+        let mut check_at = Instant::now() + pause;
+        while !self.is_done() {
+            let _ = tokio::time::timeout_at(check_at, changed.notified()).await;
+            let mut is_timer = check_at <= Instant::now();
+            if is_timer {
+                pause = limits::LINE_CHECK_MAX.min(2 * pause);
+                check_at = Instant::now() + pause;
+            } else {
+                // A stream of new runs must not put the check off.
+                pause = limits::LINE_CHECK;
+                check_at = check_at.min(Instant::now() + pause);
+            }
+            loop {
+                match self.advance(std::mem::take(&mut is_timer)).await {
+                    Ok(true) | Err(Error::RowChanged { .. }) => {}
+                    Ok(false) => break,
+                    Err(error) => {
+                        tracing::debug!(%error, "a concurrency key cannot be checked, will be tried again");
+                        break;
+                    }
+                }
+            }
+        }
+    }
+
+    fn local<T>(&self, with: impl FnOnce(&mut LocalQueue) -> T) -> T {
+        with(self.services.queues.lock().entry(self.line).or_default())
+    }
+
+    fn claim(&self, run: RunRound) -> Option<Claim> {
+        self.local(|queue| queue.queued.get(&run).cloned())
+    }
+
+    /// Forgets runs that have moved, and the line if no run is left.
+    fn is_done(&self) -> bool {
+        let mut queues = self.services.queues.lock();
+        let queue = queues.entry(self.line).or_default();
+        queue
+            .queued
+            .retain(|(run, _), _| !self.services.is_elsewhere(run.shard()));
+        let is_done =
+            self.services.is_stopping() || queue.queued.is_empty() && queue.unchecked.is_empty();
+        if is_done {
+            queues.remove(&self.line);
+        }
+        is_done
+    }
+
+    /// Admits the next run if it is here and has a place; returns whether it did.
+    async fn advance(&mut self, is_timer: bool) -> Result<bool, Error> {
+        let services = self.services.clone();
+        let mut line = Line::read(&services, self.line).await?;
+        if is_timer {
+            line.remove_ended().await?;
+            if line.head.waiting == 0 {
+                // Their entries have expired just before they became durable.
+                self.local(|queue| queue.unchecked.extend(queue.queued.keys()));
+            }
+        }
+        while let Some(run) = self.local(|queue| queue.unchecked.pop_first()) {
+            if let Err(error) = self.check(&mut line, run).await {
+                self.local(|queue| queue.unchecked.insert(run));
+                return Err(error);
+            }
+        }
+        let first = line.first().await?;
+        let mut next = line
+            .head
+            .holders
+            .iter()
+            .copied()
+            .find(|run| self.claim(*run).is_some());
+        let fits = |run: &RunRound| {
+            self.claim(*run)
+                .is_some_and(|claim| line.head.holders.len() < claim.limit)
+        };
+        if next.is_none()
+            && let Some(run) = first.filter(fits)
+        {
+            line.grant(run).await?;
+            next = Some(run);
+        }
+        if let Some(run) = next {
+            drop(line);
+            self.owes_hint = true;
+            return Ok(self.admit(run).await);
+        }
+        if std::mem::take(&mut self.owes_hint)
+            && let Some((run, _)) = first
+        {
+            services.hint(run.shard(), Hint::Line(self.line));
+        }
+        self.cancel_older(line).await?;
+        Ok(false)
+    }
+
+    /// Makes sure that a queued run is in the line, and that an ended one is not.
+    async fn check(&mut self, line: &mut Line<'_>, run: RunRound) -> Result<(), Error> {
+        let is_in_line = line.contains(run).await?;
+        if state_of(&self.services, run).await? == RoundState::Open {
+            return if is_in_line {
+                Ok(())
+            } else {
+                line.join(run).await
+            };
+        }
+        self.local(|queue| queue.queued.remove(&run));
+        self.owes_hint = true;
+        if is_in_line {
+            line.remove(run).await
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Lets a holder start; returns whether that is durable.
+    async fn admit(&self, (run, round): RunRound) -> bool {
+        let (reply, verdict) = oneshot::channel();
+        let queued = Queued {
+            reply: Reply::Durable(reply),
+            ..Queued::silent(Input::Admit(self.line, round))
+        };
+        self.shards
+            .send(run.shard(), ShardMsg::Deliver(run, queued));
+        let is_admitted = matches!(verdict.await, Ok(Ok(())));
+        if is_admitted {
+            self.local(|queue| queue.queued.remove(&(run, round)));
+        }
+        is_admitted
+    }
+
+    /// Those of the line's runs that must go so that the newest one here that asks for it has a place, oldest first. A
+    /// run replaces only runs of its own tenant, and waits for the others.
+    async fn replaced(&self, runs: Vec<RunRound>) -> Result<Vec<RunRound>, Error> {
+        let tenants = &self.services.tenants;
+        let mut owners = Vec::with_capacity(runs.len());
+        for (run, _) in &runs {
+            owners.push(match tenants.label() {
+                Some(_) => tenants.of_stored(*run).await?,
+                None => Some(Tenant::default()),
+            });
+        }
+        // For each tenant: the place of its newest run that asks, and how many runs before that are too many.
+        let mut excess = BTreeMap::new();
+        for (position, (run, owner)) in runs.iter().zip(&owners).enumerate() {
+            if let Some(claim) = self.claim(*run).filter(|claim| claim.cancels) {
+                let count = (position + 1).saturating_sub(claim.limit);
+                excess.insert(owner, (position, count));
+            }
+        }
+        let mut replaced = Vec::new();
+        for (position, (run, owner)) in runs.into_iter().zip(&owners).enumerate() {
+            if let Some((newest, count)) = excess.get_mut(owner)
+                && owner.is_some()
+                && position < *newest
+                && *count > 0
+            {
+                *count -= 1;
+                replaced.push(run);
+            }
+        }
+        Ok(replaced)
+    }
+
+    /// Cancels the runs that newer ones replace.
+    async fn cancel_older(&mut self, line: Line<'_>) -> Result<(), Error> {
+        let is_asked = self.local(|queue| queue.queued.values().any(|claim| claim.cancels));
+        let Some(port) = self.services.runs().filter(|_| is_asked) else {
+            return Ok(());
+        };
+        let mut runs = line.head.holders.clone();
+        runs.extend(
+            line.entries(line.head.waiting)
+                .await?
+                .iter()
+                .map(|entry| entry.run),
+        );
+        drop(line);
+        let runs = self.replaced(runs).await?;
+        self.cancelled.retain(|run| runs.contains(run));
+        // Holders last, so that no run starts only to be cancelled.
+        for run in runs.into_iter().rev() {
+            if !self.cancelled.contains(&run)
+                && state_of(&self.services, run).await? == RoundState::Open
+                && port.cancel(run.0).await.is_ok()
+            {
+                tracing::info!(run = %run.0, "a newer run with the same concurrency key or schedule has cancelled this run");
+                self.cancelled.insert(run);
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,114 @@
+//! The run that delivers one message to one subscription: its request, and its creation.
+
+use std::sync::{Arc, LazyLock};
+
+use crane_core::event::{Accepted, Labels};
+use crane_core::notify::{self, EVENT_LABEL, Message, RUN_LABEL, SUBSCRIPTION_LABEL};
+use crane_core::run::Submission;
+use crane_core::tenant::Priority;
+use crane_core::{Json, RunId};
+use serde_json::json;
+
+use super::subscription::{Receiver, Subscription};
+use crate::mail::runs::Unreached;
+use crate::mail::submit::{Derived, Request};
+use crate::triggers::services::Services;
+
+static PLAN: LazyLock<Json> = LazyLock::new(|| Json::from_value(&notify::plan()));
+
+/// A delivery that is to be created.
+#[derive(Debug)]
+pub(crate) struct NewDelivery {
+    pub(crate) id: RunId,
+    pub(crate) subscription: Arc<Subscription>,
+    pub(crate) message: Message,
+}
+
+impl NewDelivery {
+    /// The request for a run of the subscription's plan if it has one, and otherwise of the internal plan.
+    pub(crate) fn request(&self, services: &Services) -> Request {
+        match &self.subscription.receiver {
+            Receiver::Url(_) => self.request_for(services, None),
+            Receiver::Plan(plan) => self.request_for(services, Some(plan)),
+        }
+    }
+
+    /// The run of a plan has the labels of the reported run, as a child would, so that the same budgets hold.
+    fn request_for(&self, services: &Services, plan: Option<&String>) -> Request {
+        let Message { topic, data, .. } = &self.message;
+        let mut labels = plan.map_or_else(Labels::new, |_| data.labels.clone());
+        let name = self.subscription.name.clone();
+        labels.insert(SUBSCRIPTION_LABEL.to_owned(), name.clone());
+        labels.insert(EVENT_LABEL.to_owned(), topic.as_str().to_owned());
+        labels.extend(
+            data.run_id
+                .map(|run| (RUN_LABEL.to_owned(), run.to_string())),
+        );
+        if let Some(label) = services.tenants.label() {
+            labels.remove(label);
+            let tenant = data.labels.get(label).cloned();
+            labels.extend(tenant.map(|tenant| (label.to_owned(), tenant)));
+        }
+        Request {
+            id: Some(self.id),
+            input: Some(json!(self.message)),
+            labels,
+            derived: Some(Box::new(Derived::Delivery {
+                subscription: name,
+                plan: plan.cloned(),
+            })),
+            ..Request::default()
+        }
+    }
+
+    /// Makes sure that the run exists. If its plan is refused, the internal plan takes its place: that tries again for
+    /// three days, and shows the reason.
+    pub(super) async fn ensure(&self, services: &Services) -> Result<(), Unreached> {
+        let is_plan = matches!(self.subscription.receiver, Receiver::Plan(_));
+        match submit(services, self.id, self.request(services)).await {
+            Err(error) if is_plan && !error.is_retryable => {
+                submit(services, self.id, self.request_for(services, None)).await
+            }
+            done => done,
+        }
+    }
+}
+
+/// Creates a run on whichever node owns it, unless it exists.
+pub(super) async fn submit(
+    services: &Services,
+    id: RunId,
+    request: Request,
+) -> Result<(), Unreached> {
+    let runs = services.runs().ok_or_else(|| Unreached {
+        message: "the node is starting or stopping".to_owned(),
+        is_retryable: true,
+        is_gone: false,
+    })?;
+    runs.ensure(id, request).await
+}
+
+/// The run of the internal plan for a request whose input is a message.
+pub(crate) fn submission(services: &Services, request: &Request, subscription: &str) -> Submission {
+    let input = json!({ "subscription": subscription, "message": request.input });
+    let tenant = |label: &str| Arc::from(request.labels.get(label).map_or("", String::as_str));
+    let accepted = Accepted {
+        prompt: None,
+        plan: Some(PLAN.clone()),
+        labels: request.labels.clone(),
+        input: Json::from_value(&input),
+        request_hash: None,
+        trace_id: None,
+        parent_span: None,
+        scheduled_at: None,
+        claims: Vec::new(),
+        worker_group: None,
+        tenant: services.tenants.label().map(tenant),
+        priority: Priority::Normal,
+    };
+    Submission {
+        accepted,
+        plan: services.load_plan(&PLAN),
+        inheritance: None,
+    }
+}

@@ -1,0 +1,156 @@
+//! The notifications of one turn, from its mark until their deliveries exist. What fails here is left to the sweeper.
+
+use std::sync::Arc;
+
+use crane_core::run::view::{OpenQuestions, notices};
+use crane_core::{Epoch, Record, Run, limits};
+use crane_store::{Append, Error};
+use futures_util::{StreamExt as _, stream};
+use tokio::sync::oneshot;
+
+use super::delivery::NewDelivery;
+use super::mark::Mark;
+use crate::support::background::background;
+use crate::support::term::ShardTerm;
+use crate::triggers::services::Services;
+
+/// The deliveries that follow from one turn of a run.
+#[derive(Debug)]
+pub(crate) struct Outbox {
+    mark: Mark,
+    deliveries: Vec<NewDelivery>,
+}
+
+impl Outbox {
+    /// Those of the turn that has taken `run` to where it is by `records`; `None` if no subscription wants any.
+    pub(crate) fn of(
+        services: &Services,
+        before: OpenQuestions,
+        (run, records): (&Run, &[Record]),
+        epoch: Epoch,
+    ) -> Option<Box<Self>> {
+        let notices = notices(before, run, records);
+        if notices.is_empty() {
+            return None;
+        }
+        let mark = Mark::of(run.id, records, epoch)?;
+        let mut deliveries = Vec::new();
+        for subscription in services.notifier.covering(&run.accepted.as_ref()?.labels) {
+            // A mark may have waited for long, and a subscription gets no events from before its time.
+            if subscription.created_at > mark.at.after(limits::MARK_SKEW) {
+                continue;
+            }
+            let wanted = notices.iter();
+            let wanted = wanted.filter(|notice| subscription.events.contains(&notice.topic));
+            deliveries.extend(wanted.map(|notice| NewDelivery {
+                id: notice.delivery_id(&subscription.name),
+                message: notice.message(subscription.links),
+                subscription: subscription.clone(),
+            }));
+        }
+        (!deliveries.is_empty()).then(|| Box::new(Self { mark, deliveries }))
+    }
+
+    /// Creates the deliveries of a durable turn. Returns whether all of them exist.
+    pub(super) async fn hand_over(self, services: &Services) -> bool {
+        let run = self.mark.run;
+        let created = stream::iter(self.deliveries).map(|delivery| async move {
+            let error = match delivery.ensure(services).await {
+                // One that is gone was erased.
+                Err(error) if !error.is_gone => error,
+                Ok(()) | Err(_) => return true,
+            };
+            let subscription = &delivery.subscription.name;
+            match error.is_retryable {
+                true => {
+                    tracing::debug!(run_id = %run, subscription, %error, "a delivery cannot be created yet");
+                }
+                false => {
+                    tracing::warn!(run_id = %run, subscription, %error, "a delivery was refused, will be tried again");
+                }
+            }
+            false
+        });
+        let created = created.buffer_unordered(limits::PARALLEL_HANDOVERS);
+        !created.collect::<Vec<bool>>().await.contains(&false)
+    }
+}
+
+/// Keeps the sweeper away from a mark, and calls it unless the mark was deleted.
+struct Claim {
+    services: Arc<Services>,
+    key: String,
+    is_done: bool,
+}
+
+impl Drop for Claim {
+    fn drop(&mut self) {
+        let notifier = &self.services.notifier;
+        notifier.handed().remove(&self.key);
+        if !self.is_done {
+            notifier.leftovers.notify_one();
+        }
+    }
+}
+
+/// As [`Services::append`], for a batch whose last turn may have an outbox. Then the append waits for its mark, so the
+/// caller must not append behind it before `then` is called.
+pub(crate) fn append(
+    services: &Arc<Services>,
+    term: &Arc<ShardTerm>,
+    (append, outbox): (Append, Option<Box<Outbox>>),
+    then: impl FnOnce(Result<(), Error>) + Send + 'static,
+) {
+    match outbox {
+        None => services.append(term, append, then),
+        Some(outbox) => {
+            let (services, term) = (services.clone(), term.clone());
+            background(append_marked(services, term, append, outbox, then));
+        }
+    }
+}
+
+/// The same for a caller that waits for the outcome.
+pub(crate) async fn commit(
+    services: &Arc<Services>,
+    term: &Arc<ShardTerm>,
+    batch: (Append, Option<Box<Outbox>>),
+) -> Result<(), Error> {
+    let (sender, written) = oneshot::channel();
+    append(services, term, batch, move |result| {
+        drop(sender.send(result))
+    });
+    let dropped = |_| Err(Error::Fatal("the write was dropped".into()));
+    written.await.unwrap_or_else(dropped)
+}
+
+async fn append_marked(
+    services: Arc<Services>,
+    term: Arc<ShardTerm>,
+    append: Append,
+    outbox: Box<Outbox>,
+    then: impl FnOnce(Result<(), Error>) + Send + 'static,
+) {
+    let (mark, store) = (outbox.mark, services.store.as_ref());
+    services.notifier.handed().insert(mark.key());
+    let mut claim = Claim {
+        services: services.clone(),
+        key: mark.key(),
+        is_done: false,
+    };
+    if let Err(error) = mark.write(store, &term).await {
+        return then(Err(error));
+    }
+    let (sender, appended) = oneshot::channel();
+    services.append(&term, append, move |result| {
+        let is_durable = result.is_ok();
+        then(result);
+        let _ = sender.send(is_durable);
+    });
+    let is_durable = appended.await.unwrap_or(false);
+    let has_room = services.notifier.handed().len() <= limits::HANDED_TURNS;
+    claim.is_done = is_durable
+        && has_room
+        && outbox.hand_over(&services).await
+        && mark.delete(store, &term).await.is_ok();
+}

@@ -1,0 +1,229 @@
+//! The stored state of schedules. It is in the table of stored plans, so one write changes a plan and its schedule.
+//!
+//! ```text
+//!   schedule/NAME   the state of one schedule; each write expects the row that was read
+//!   schedules       when a user has last changed any of them
+//! ```
+
+use std::collections::VecDeque;
+
+use crane_core::schedule::Schedule;
+use crane_core::{Json, RunId, ShardId, Timestamp, limits};
+use crane_store::{Error, RowQuery, RowWrite, RunStore, Table, Write, commit};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::support::error::ReadError;
+
+/// The table of stored plans and their schedules.
+pub(crate) const TABLE: &str = "crane.plans";
+const PREFIX: &str = "schedule/";
+const REVISION: &str = "schedules";
+
+/// The state of a schedule. Stored as it stands here: new fields need `#[serde(default)]`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ScheduleState {
+    /// The name of its stored plan or workflow.
+    pub name: String,
+    /// Whether it is paused.
+    pub paused: bool,
+    /// The last tick that has a run.
+    pub last_tick: Option<Timestamp>,
+    /// The number of ticks that have a run.
+    pub started: u64,
+    /// The number of skipped ticks.
+    pub skipped_total: u64,
+    /// The latest of them, newest first.
+    pub skipped: VecDeque<Skip>,
+    written: Value,
+    created_at: Timestamp,
+    /// When a user has last changed it.
+    pub(crate) changed_at: Timestamp,
+    /// No tick up to this time is open.
+    pub(crate) done_until: Timestamp,
+}
+
+/// A tick without a run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Skip {
+    /// The tick.
+    pub at: Timestamp,
+    /// `overlap`, `missed` or `refused`.
+    pub reason: String,
+    /// The same in words.
+    pub detail: String,
+}
+
+impl ScheduleState {
+    /// Its rule.
+    ///
+    /// # Errors
+    /// When another version has stored one that this version cannot read.
+    pub fn rule(&self) -> Result<Schedule, ReadError> {
+        Schedule::read(&self.written)
+            .map_err(|findings| damaged(&crate::support::error::summary(&findings)))
+    }
+
+    /// The id of the run of a tick. Schedules of the same name in different stores have different ids.
+    pub fn run_of(&self, tick: Timestamp) -> RunId {
+        RunId::from_key(
+            "crane.tick",
+            &format!("{}/{}/{tick}", self.name, self.created_at),
+        )
+    }
+
+    /// Lets it continue with the first tick after now.
+    pub(crate) fn restart(&mut self, now: Timestamp) {
+        self.changed_at = now.max(Timestamp(self.changed_at.0 + 1));
+        self.done_until = self.done_until.max(now);
+    }
+
+    /// Adds a tick to the list of skipped ones.
+    pub(super) fn list_skip(&mut self, at: Timestamp, reason: &str, detail: &str) {
+        let detail = detail.chars().take(limits::SKIP_DETAIL_CHARS).collect();
+        self.skipped.push_front(Skip {
+            at,
+            reason: reason.to_owned(),
+            detail,
+        });
+        self.skipped.truncate(limits::LISTED_SKIPS);
+        self.done_until = self.done_until.max(at);
+    }
+}
+
+/// Whether a stored plan or a workflow could have this name. Only that of a workflow may contain dots.
+pub fn is_name(name: &str) -> bool {
+    !name.starts_with('.') && crane_core::plan::check_id("name", &name.replace('.', "_")).is_ok()
+}
+
+/// The shard whose owner starts the runs of a schedule.
+pub(crate) fn shard_of(name: &str) -> ShardId {
+    RunId::from_key("crane.schedule", name).shard()
+}
+
+pub(crate) async fn load(
+    store: &dyn RunStore,
+    name: &str,
+) -> Result<Option<ScheduleState>, ReadError> {
+    store
+        .row(&Table::shared(TABLE), &key(name))
+        .await?
+        .as_ref()
+        .map(parse)
+        .transpose()
+}
+
+/// The first schedules behind the name `after`, by name.
+pub(crate) async fn list(
+    store: &dyn RunStore,
+    after: Option<&str>,
+    limit: usize,
+) -> Result<Vec<ScheduleState>, ReadError> {
+    store
+        .rows(RowQuery::page(TABLE, PREFIX, after, limit))
+        .await?
+        .iter()
+        .map(|row| parse(&row.value))
+        .collect()
+}
+
+/// Changes whenever a user adds or changes a schedule; `None` if no schedule was ever stored.
+pub(super) async fn revision(store: &dyn RunStore) -> Result<Option<Json>, Error> {
+    store.row(&Table::shared(TABLE), REVISION).await
+}
+
+/// Changes a schedule, if it exists, and returns it.
+pub(crate) async fn update(
+    store: &dyn RunStore,
+    name: &str,
+    change: impl Fn(&mut ScheduleState),
+) -> Result<Option<ScheduleState>, ReadError> {
+    loop {
+        let mut write = RowWrite::new(Table::shared(TABLE), [].into());
+        let state = stage(store, name, &mut write, |state| {
+            state.iter_mut().for_each(&change)
+        })
+        .await?;
+        if write.rows.is_empty() {
+            return Ok(state);
+        }
+        match commit(store, Write::Rows(write)).await {
+            Ok(()) => return Ok(state),
+            Err(Error::RowChanged { .. }) => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+}
+
+/// Adds to the write of a plan what follows for its schedule: `new` is the rule as written, and the time.
+pub(crate) async fn replace(
+    store: &dyn RunStore,
+    name: &str,
+    new: Option<(&Value, Timestamp)>,
+    write: &mut RowWrite,
+) -> Result<(), ReadError> {
+    let change = |state: &mut Option<ScheduleState>| {
+        let Some((written, now)) = new else {
+            *state = None;
+            return;
+        };
+        let state = state.get_or_insert_with(|| ScheduleState {
+            name: name.to_owned(),
+            created_at: now,
+            ..ScheduleState::default()
+        });
+        if state.written != *written {
+            let has_same_ticks = ["cron", "every", "timezone"]
+                .iter()
+                .all(|field| state.written.get(field) == written.get(field));
+            let done_until = state.done_until;
+            state.written = written.clone();
+            state.restart(now);
+            // A tick may be waiting for its jitter.
+            if has_same_ticks {
+                state.done_until = done_until;
+            }
+        }
+    };
+    stage(store, name, write, change).await.map(drop)
+}
+
+/// Adds a change of a schedule to a write, and returns the new state.
+async fn stage(
+    store: &dyn RunStore,
+    name: &str,
+    write: &mut RowWrite,
+    change: impl FnOnce(&mut Option<ScheduleState>),
+) -> Result<Option<ScheduleState>, ReadError> {
+    let row = store.row(&write.table, &key(name)).await?;
+    let old = row.as_ref().map(parse).transpose()?;
+    let mut new = old.clone();
+    change(&mut new);
+    if new != old {
+        write.expected.insert(key(name), row);
+        write.rows.insert(
+            key(name),
+            new.as_ref().map(|new| Json::from_value(&json!(new))),
+        );
+    }
+    let changed_at = [&old, &new].map(|state| state.as_ref().map(|state| state.changed_at));
+    if changed_at[0] != changed_at[1] {
+        write.rows.insert(
+            REVISION.to_owned(),
+            Some(Json::from_value(&json!([name, changed_at]))),
+        );
+    }
+    Ok(new)
+}
+
+fn key(name: &str) -> String {
+    format!("{PREFIX}{name}")
+}
+
+fn parse(row: &Json) -> Result<ScheduleState, ReadError> {
+    serde_json::from_str(row.as_str()).map_err(|error| damaged(&error.to_string()))
+}
+
+fn damaged(reason: &str) -> ReadError {
+    ReadError::Damaged(format!("a stored schedule cannot be read: {reason}"))
+}

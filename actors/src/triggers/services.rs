@@ -1,0 +1,87 @@
+//! What triggers and the service for workers use beyond the services of models.
+
+use std::fmt;
+use std::ops::Deref;
+use std::sync::{Arc, PoisonError, RwLock, Weak};
+
+use crane_core::{Record, Run, RunId, ShardId};
+use crane_store::Fence;
+use tokio::sync::Notify;
+
+use super::concurrency::local::LocalQueues;
+use super::hooks::Hooks;
+use super::notify::state::Notifier;
+use crate::mail::runs::{Hint, Runs};
+use crate::models;
+use crate::support::background::background;
+use crate::support::term::ShardTerm;
+
+/// Dereferences to the layer below.
+pub(crate) struct Services {
+    pub(crate) below: models::services::Services,
+    pub(crate) hooks: Hooks,
+    pub(crate) notifier: Notifier,
+    /// Runs that wait for concurrency keys.
+    pub(crate) queues: LocalQueues,
+    /// Notified when schedules or the owned shards have changed.
+    pub(crate) schedules_changed: Notify,
+    /// Runs of all shards and nodes, once they are connected.
+    pub(crate) runs: RwLock<Option<Weak<dyn Runs>>>,
+}
+
+impl Services {
+    /// Begins to own a shard. Returns whether that epoch is a new one.
+    pub(crate) fn own(&self, fence: Fence, hot: Vec<RunId>) -> bool {
+        let is_new = self
+            .terms
+            .begin(ShardTerm::new(fence, self.lease.clone(), hot));
+        if let Some(term) = self.terms.get(fence.shard).filter(|_| is_new) {
+            self.caps.own(term);
+        }
+        self.schedules_changed.notify_one();
+        self.notifier.leftovers.notify_one();
+        is_new
+    }
+
+    /// Sends a hint to the node that owns a shard, without waiting for it.
+    pub(crate) fn hint(&self, shard: ShardId, hint: Hint) {
+        if let Some(runs) = self.runs().filter(|_| self.is_elsewhere(shard)) {
+            background(async move { runs.hint(shard, hint).await });
+        }
+    }
+
+    /// Runs of all shards and nodes; `None` before they are connected, and when the node is closed.
+    pub(crate) fn runs(&self) -> Option<Arc<dyn Runs>> {
+        let runs = self.runs.read().unwrap_or_else(PoisonError::into_inner);
+        runs.as_ref()?.upgrade()
+    }
+
+    /// Connects the runs of all shards and nodes, in place of those that were connected before.
+    pub(crate) fn connect(&self, runs: Weak<dyn Runs>) {
+        let mut connected = self.runs.write().unwrap_or_else(PoisonError::into_inner);
+        *connected = Some(runs);
+        self.notifier.leftovers.notify_one();
+    }
+
+    /// Counts durable events of a run in the metrics. Deliveries have their own.
+    pub(crate) fn count(&self, run: &Run, records: &[Record]) {
+        match run.id.is_delivery() {
+            true => self.notifier.count(run, records),
+            false => self.metrics.count(records, run.created_at),
+        }
+    }
+}
+
+impl Deref for Services {
+    type Target = models::services::Services;
+
+    fn deref(&self) -> &Self::Target {
+        &self.below
+    }
+}
+
+impl fmt::Debug for Services {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.below.fmt(f)
+    }
+}

@@ -1,0 +1,7 @@
+//! Checks a request for a new run, and makes the submission that its shard gets.
+
+mod checker;
+mod claims;
+mod workflow;
+
+pub(crate) use checker::{Checker, check};

@@ -1,0 +1,90 @@
+//! The places that a new run needs: that of its schedule, and that of its concurrency key.
+
+use crane_core::concurrency::{Claim, Concurrency};
+use crane_core::{Json, Plan, limits};
+use serde_json::Value;
+
+use crate::mail::submit::{Derived, Request};
+use crate::tools::services::Services;
+use crate::tools::tasks::declaration::DeclaredTool;
+
+/// The claims of a run, or why its input gives no key.
+pub(super) fn of(
+    services: &Services,
+    request: &Request,
+    plan: &Plan,
+    (input, tenant): (&Json, Option<&str>),
+) -> Result<Vec<Claim>, String> {
+    let scheduled = request.stored_plan.as_ref().zip(request.trigger);
+    let overlap = scheduled.and_then(|(stored, trigger)| {
+        let schedule = plan.schedule.as_ref()?;
+        schedule.claim(&stored.name, trigger.is_backlog)
+    });
+    let declaration = || services.tasks.workflow(plan.only_workflow()?);
+    let key = match &plan.concurrency {
+        Some(own) => Some(claim(own, declaration().as_deref(), input, tenant)?),
+        // A function calls a workflow by its name alone, so the plan of such a run has none of its settings.
+        None if is_called(request) => {
+            let declared = declaration().map(|tool| declared(services, &tool, input, tenant));
+            let held = request.order.iter().flat_map(|order| &order.held_lines);
+            let is_free = |claim: &Claim| held.clone().all(|line| *line != claim.line());
+            // Under a run that holds the key, it is a part of that run's turn.
+            declared.flatten().transpose()?.filter(is_free)
+        }
+        None => None,
+    };
+    Ok(overlap.into_iter().chain(key).collect())
+}
+
+/// Whether the run is a child or a fork, whose effects are real.
+fn is_called(request: &Request) -> bool {
+    match request.derived.as_deref() {
+        None | Some(Derived::Child { .. }) => request.order.is_some(),
+        Some(other) => matches!(other, Derived::Fork { .. }),
+    }
+}
+
+/// The claim that the declaration of a workflow asks for, if any.
+fn declared(
+    services: &Services,
+    workflow: &DeclaredTool,
+    input: &Json,
+    tenant: Option<&str>,
+) -> Option<Result<Claim, String>> {
+    let plan = services.check_parsed_plan(workflow.plan.as_ref()?).ok()?;
+    let concurrency = plan.concurrency.as_ref()?;
+    Some(claim(concurrency, Some(workflow), input, tenant))
+}
+
+/// The key of a workflow sees the parameters as its function will. The run's input stays as it was given.
+fn claim(
+    concurrency: &Concurrency,
+    workflow: Option<&DeclaredTool>,
+    input: &Json,
+    tenant: Option<&str>,
+) -> Result<Claim, String> {
+    let Some((_, schema)) = workflow.and_then(|tool| tool.record.schemas.first()) else {
+        return concurrency.claim_of(input, tenant);
+    };
+    let mut parameters = input.to_value();
+    add_defaults(&mut parameters, schema, schema, limits::DEFAULT_LEVELS);
+    concurrency.claim_of(&Json::from_value(&parameters), tenant)
+}
+
+/// Adds the defaults of `schema`, which is a part of `root`, to an object and to so many levels of those in it.
+fn add_defaults(value: &mut Value, schema: &Value, root: &Value, levels: usize) {
+    let referred = schema["$ref"].as_str();
+    let referred = referred.and_then(|place| root.pointer(place.strip_prefix('#')?));
+    let properties = referred.unwrap_or(schema)["properties"].as_object();
+    let Some(members) = value.as_object_mut().filter(|_| levels > 0) else {
+        return;
+    };
+    for (name, property) in properties.into_iter().flatten() {
+        if let Some(default) = property.get("default") {
+            members.entry(name).or_insert_with(|| default.clone());
+        }
+        if let Some(member) = members.get_mut(name) {
+            add_defaults(member, property, root, levels - 1);
+        }
+    }
+}

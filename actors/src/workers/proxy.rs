@@ -1,0 +1,349 @@
+//! The way of a request from the task service to its run, and to the response that the run gives it.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use crane_core::proxy::{self, ProxiedCall, ProxyAnswer, ProxyInput, RequestDigest, StoredAnswer};
+use crane_core::run::Input;
+use crane_core::tool::ToolCatalog;
+use crane_core::{Json, limits};
+use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep};
+
+use crate::mail::queued::{Queued, Reply};
+use crate::mail::shards::ShardMsg;
+use crate::models::proxy::caller::{CallerHeaders, own_secrets};
+use crate::models::proxy::calls::{Asking, HeldRequest, ProxyWork};
+use crate::models::proxy::choice::{Wanted, choose};
+use crate::models::proxy::live::{Chunk, LiveResponse, ResponseHead};
+use crate::models::proxy::messages::{AnsweredBy, ProxyCall, ProxySender, Refusal, RefusalKind};
+use crate::models::proxy::order::Arrival;
+use crate::models::proxy::relay::relay;
+use crate::ports::secrets::Secrets;
+use crate::ports::wires::{ParsedRequest, ProxyRequest};
+use crate::support::memory::is_large;
+use crate::tools::tasks::token::TaskId;
+use crate::triggers::services::Services;
+use crate::workers::service::TaskService;
+
+/// How many times its size a request takes in memory: as it came, parsed, and cut into messages.
+const REQUEST_COPIES: usize = 4;
+
+impl TaskService {
+    /// Checks that a sender names a task of this store, whichever node has its run.
+    ///
+    /// # Errors
+    /// It does not, or the key of the store cannot be read.
+    pub async fn check_sender(&self, sender: &ProxySender) -> Result<(), Refusal> {
+        self.task_of(sender).await.map(drop)
+    }
+
+    async fn task_of(&self, sender: &ProxySender) -> Result<TaskId, Refusal> {
+        let seal = self.seal().await.map_err(|_| RefusalKind::Unavailable)?;
+        Ok(seal.open(&sender.task).ok_or(RefusalKind::Ended)?)
+    }
+
+    /// Has a run of this node answer a request, and returns the step that does with its response. Dropping the future
+    /// takes nothing back.
+    ///
+    /// # Errors
+    /// Why the request is not made.
+    pub async fn proxy(
+        &self,
+        call: ProxyCall,
+    ) -> Result<(Option<AnsweredBy>, LiveResponse), Refusal> {
+        let (services, id) = (&self.0.services, self.task_of(&call.sender).await?);
+        if services.is_elsewhere(id.run.shard()) {
+            return Err(RefusalKind::Elsewhere.into());
+        }
+        let ProxyCall { sender, origin, .. } = call;
+        let parsed = parse(services, call.request, origin, sender.headers.clone());
+        let (request, model, digest) = parsed.await?;
+        let arrivals = &services.proxy.arrivals;
+        let arrival = arrivals.of(&sender, &call.id);
+        let follows = match &sender.headers.after {
+            Some(earlier) => arrivals.of(&sender, earlier).wait().await,
+            None => false,
+        };
+        let input = ProxyInput {
+            ticket: 0,
+            step: id.step,
+            attempt: id.attempt,
+            key_sha256: sender.key_sha256.into(),
+            parent: sender.parent.map(Arc::from),
+            request_id: Some(call.id.into()),
+            is_retry: call.is_retry,
+            model,
+            digest,
+        };
+        let (until, mut pause) = (
+            Instant::now() + limits::PROXY_KEY_WAIT,
+            limits::PROXY_KEY_PAUSE,
+        );
+        loop {
+            let decided = self.decide_request(id, &input, &request, (&arrival, follows));
+            return match decided.await? {
+                (ProxyAnswer::UnknownKey, _) if Instant::now() < until => {
+                    sleep(pause).await;
+                    pause = (2 * pause).min(limits::TASK_SWEEP);
+                    continue;
+                }
+                (ProxyAnswer::UnknownKey, _) => Err(RefusalKind::Ended.into()),
+                (ProxyAnswer::Refused(refusal), _) => Err(refused(refusal)),
+                (ProxyAnswer::Running(_), None) => Err(RefusalKind::Unavailable.into()),
+                (ProxyAnswer::Running(call), Some(response)) => {
+                    self.warn_of_dropped(id, &call, &input.model, &sender.headers);
+                    Ok((answered_by(call), response))
+                }
+                (ProxyAnswer::Recorded { call, answer }, _) => {
+                    let response = self.recorded(id, &request, &answer).await?;
+                    Ok((answered_by(call), response))
+                }
+                (ProxyAnswer::Allowed, _) => {
+                    Ok((None, pass_on(services, &input.model, request).await?))
+                }
+            };
+        }
+    }
+
+    /// The warnings are on their way to the run before the function has its answer.
+    fn warn_of_dropped(
+        &self,
+        id: TaskId,
+        call: &ProxiedCall,
+        model: &Arc<str>,
+        caller: &CallerHeaders,
+    ) {
+        let services = &self.0.services;
+        let Some(entry) = services.tools.model(model) else {
+            return;
+        };
+        let (keys, own) = (&services.proxy.replaced_keys, &entry.settings.headers.0);
+        let mut warnings = keys.follow(model, &*entry.model, own, caller);
+        for warning in &mut warnings {
+            warning.step = Some(call.address.clone());
+        }
+        if !warnings.is_empty() {
+            let queued = Queued::silent(Input::Warn(id.step, warnings.into()));
+            (self.0.shards).send(id.run.shard(), ShardMsg::Deliver(id.run, queued));
+        }
+    }
+
+    /// A request that `follows` one which the run has matched is sure of its key, and so of its place once it is sent.
+    async fn decide_request(
+        &self,
+        id: TaskId,
+        input: &ProxyInput,
+        request: &Arc<HeldRequest>,
+        (arrival, follows): (&Arrival, bool),
+    ) -> Result<(ProxyAnswer, Option<LiveResponse>), Refusal> {
+        let services = &self.0.services;
+        let ticket = services.proxy.tickets.fetch_add(1, Ordering::Relaxed);
+        let ((sender, decided), request) = (oneshot::channel(), request.clone());
+        let queued = Queued {
+            input: Input::Proxy(Box::new(ProxyInput {
+                ticket,
+                ..input.clone()
+            })),
+            by: None,
+            reply: Reply::Proxy(Box::new(Asking {
+                ticket,
+                request,
+                arrival: arrival.clone(),
+                sender,
+            })),
+        };
+        self.0
+            .shards
+            .send(id.run.shard(), ShardMsg::Deliver(id.run, queued));
+        if follows {
+            arrival.note_placed();
+        }
+        if let Ok(decided) = decided.await {
+            return Ok(decided.ok_or(RefusalKind::Elsewhere)?);
+        }
+        // The run's actor has ended, or retention has removed the run.
+        Err(match services.store.summary(id.run).await {
+            Ok(summary) if summary.as_ref().is_none_or(|run| run.status.is_ended()) => {
+                RefusalKind::Ended.into()
+            }
+            Ok(_) | Err(_) => RefusalKind::Unavailable.into(),
+        })
+    }
+
+    /// The response that a call has stored.
+    async fn recorded(
+        &self,
+        id: TaskId,
+        request: &HeldRequest,
+        stored: &Json,
+    ) -> Result<LiveResponse, Refusal> {
+        let services = &self.0.services;
+        let whole = services.payloads.whole(stored).await.map_err(|error| {
+            self.note_unreadable(id, &error);
+            RefusalKind::Unavailable
+        })?;
+        let unreadable = || {
+            Refusal::invalid(
+                "the output of the recorded call is not a response of a provider; fork the run from that step",
+            )
+        };
+        let answer = StoredAnswer::read(&whole).ok_or_else(unreadable)?;
+        let head = ResponseHead {
+            status: answer.status,
+            headers: vec![("content-type".to_owned(), answer.content_type.clone())],
+        };
+        let body = request.wires.unpack(&answer).ok_or_else(unreadable)?;
+        Ok(LiveResponse::whole(head, body, &services.memory))
+    }
+
+    /// Keeps a response for a reader at another node, and returns the number of that reader.
+    pub fn add_reader(&self, response: LiveResponse) -> u64 {
+        self.0.services.proxy.readers.add(response)
+    }
+
+    /// The chunk at an offset for such a reader, or an empty one after a while; `None` if the reader is unknown.
+    pub async fn read_for(&self, reader: u64, offset: usize) -> Option<Chunk> {
+        self.0.services.proxy.readers.read(reader, offset).await
+    }
+}
+
+/// A request, the name of the entry that serves it, and what its run gets of it.
+type Parsed = (Arc<HeldRequest>, Arc<str>, Option<Arc<RequestDigest>>);
+
+/// Reads a request; a large one on a thread that no run needs.
+async fn parse(
+    services: &Arc<Services>,
+    request: ProxyRequest,
+    origin: Option<String>,
+    caller: CallerHeaders,
+) -> Result<Parsed, Refusal> {
+    let (services, size) = (services.clone(), request.body.len());
+    let read = move || -> Result<_, Refusal> {
+        let wires = services.proxy.wires.clone();
+        let wires = wires.ok_or_else(|| Refusal::invalid("this node has no model proxy"))?;
+        let parsed = wires.parse(request);
+        let mut parsed =
+            parsed.map_err(|problem| Refusal::invalid(services.secrets.mask_text(problem)))?;
+        let name = entry_for(&services, &parsed, origin.as_deref())?;
+        let entry = services
+            .tools
+            .model(&name)
+            .ok_or(RefusalKind::Unavailable)?;
+        let request = &mut parsed.request;
+        request
+            .headers
+            .extend(caller.forwarded(&*entry.model).cloned());
+        let own = (services.secrets).including(own_secrets(&*entry.model, request));
+        let mut digest = parsed.digest.clone();
+        if let Some(digest) = &mut digest {
+            hide_in(
+                own.as_ref().unwrap_or(&services.secrets),
+                &parsed.request.body,
+                digest,
+            );
+        }
+        let _charge = is_large(size).then(|| services.memory.charge(REQUEST_COPIES * size));
+        Ok((
+            Arc::new(HeldRequest {
+                parsed,
+                wires,
+                _charge,
+            }),
+            name,
+            digest.map(Arc::new),
+        ))
+    };
+    match is_large(size) {
+        true => tokio::task::spawn_blocking(read)
+            .await
+            .map_err(|_| RefusalKind::Unavailable)?,
+        false => read(),
+    }
+}
+
+/// Hides secrets and links in what the run stores of a request. Its hashes stay, and the provider gets it as it came.
+fn hide_in(secrets: &Secrets, body: &[u8], digest: &mut RequestDigest) {
+    let body = String::from_utf8_lossy(body);
+    if secrets.mask_text(body.to_string()) == body {
+        return;
+    }
+    let pieces = digest.messages.iter_mut().chain([&mut digest.head]);
+    let arguments = digest
+        .tool_results
+        .iter_mut()
+        .map(|result| &mut result.arguments);
+    for json in pieces.map(|piece| &mut piece.json).chain(arguments) {
+        *json = secrets.mask_json(json.clone(), &[]);
+    }
+}
+
+/// The name of the entry that serves a request. Of equal ones, the default models come first.
+fn entry_for(
+    services: &Services,
+    parsed: &ParsedRequest,
+    origin: Option<&str>,
+) -> Result<Arc<str>, Refusal> {
+    let tools = services.tools.current();
+    let names = tools
+        .models()
+        .default
+        .iter()
+        .chain(tools.models().specs.keys());
+    let entries =
+        names.filter_map(|name| Some((name.clone(), services.tools.model(name)?.model.location())));
+    let wanted = Wanted {
+        family: parsed.request.path.split('/').next().unwrap_or_default(),
+        model: &parsed.model,
+        origin,
+    };
+    choose(&Vec::from_iter(entries), wanted).map_err(Refusal::invalid)
+}
+
+/// Forwards a request that costs nothing, and so is neither recorded nor counted.
+async fn pass_on(
+    services: &Services,
+    model: &str,
+    request: Arc<HeldRequest>,
+) -> Result<LiveResponse, Refusal> {
+    let (secrets, entry) = (&services.secrets, services.tools.model(model));
+    let entry = entry.ok_or(RefusalKind::Unavailable)?;
+    let credentials = secrets.credentials(&entry.settings).await;
+    let credentials = credentials.map_err(|error| Refusal::of_unsent(&error))?;
+    let work = ProxyWork {
+        request,
+        limit: None,
+        response: LiveResponse::default(),
+    };
+    let context = credentials.context(None, services.clock.now());
+    if let Err(failure) = relay(services, &*entry.model, &work, context, &mut |_| {}).await {
+        return Err(Refusal::new(
+            RefusalKind::Provider,
+            &*secrets.mask_error(failure.error).message,
+        ));
+    }
+    work.response.settle(Ok(()));
+    work.response.release(RefusalKind::Unavailable);
+    Ok(work.response)
+}
+
+fn answered_by(
+    ProxiedCall {
+        address, attempt, ..
+    }: ProxiedCall,
+) -> Option<AnsweredBy> {
+    Some(AnsweredBy {
+        step: address,
+        attempt,
+    })
+}
+
+fn refused(refusal: proxy::Refusal) -> Refusal {
+    match refusal {
+        proxy::Refusal::Budget => RefusalKind::Budget.into(),
+        proxy::Refusal::Ended => RefusalKind::Ended.into(),
+        proxy::Refusal::Unavailable => RefusalKind::Unavailable.into(),
+        proxy::Refusal::Denied(reason) => Refusal::new(RefusalKind::Denied, &*reason),
+        proxy::Refusal::Invalid(problem) => Refusal::invalid(&*problem),
+    }
+}
