@@ -31,7 +31,7 @@ use crate::observe::mailbox::{Mail, Mailbox};
 use crate::observe::metrics::{ActorKind, Failure, FailureKind};
 use crate::shard::{RunShard, ShardArgs};
 use crate::step::services::{ActorGuard, Services};
-use crate::tools::supervisor::ToolSupervisor;
+use crate::tools::{self, supervisor::ToolSupervisor};
 
 /// The root actor.
 #[derive(Debug)]
@@ -194,7 +194,7 @@ impl NodeState {
         &mut self,
         myself: &ActorRef<Mail<NodeMsg>>,
     ) -> Result<(), ActorProcessingErr> {
-        let services = self.services.clone();
+        let services = Arc::<tools::services::Services>::clone(&self.services);
         let (actor, _) =
             ToolSupervisor::spawn_linked(None, ToolSupervisor, services, myself.get_cell()).await?;
         self.children.insert(actor.get_id(), Child::Tools);

@@ -37,9 +37,9 @@ pub(crate) use driver::Refused;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use crane_core::run::{Effect, Input, Rejected};
+use crane_core::run::{Effect, Rejected};
 use crane_core::trace::Span;
-use crane_core::{Attempt, Json, Record, Run, Seq, StepIndex};
+use crane_core::{Attempt, Record, Run, Seq, StepIndex};
 use ractor::actor::messages::BoxedState;
 use ractor::{Actor, ActorId, ActorProcessingErr, ActorRef, SupervisionEvent};
 use tokio::sync::oneshot;
@@ -115,6 +115,27 @@ pub(crate) struct RunState {
     has_slot: bool,
     run: Run,
     queue: VecDeque<Queued>,
+    unsaved: Unsaved,
+    readers: Readers,
+    work: OpenWork,
+    /// Set once the actor was asked to stop or its run has ended.
+    stopping: bool,
+    ending: Ending,
+    /// Set while starts are put off for want of a lease, and somebody waits for that.
+    put_off: bool,
+    /// Set while the run is in the quarantine; dropping it gives up the run's place there.
+    quarantined: Option<oneshot::Sender<()>>,
+    /// Whether [`RunMsg::Lingered`] will come.
+    is_lingering: bool,
+    /// Only a run with large values has a share in the node's memory.
+    memory: Option<Box<memory::RunMemory>>,
+    /// Whether [`RunMsg::MemoryTurn`] will come.
+    has_memory_alarm: bool,
+}
+
+/// The events of a run that are not durable yet, and what goes with them.
+#[derive(Debug)]
+struct Unsaved {
     /// Events that the store was not given yet.
     held: Vec<Record>,
     /// The spans that they end.
@@ -127,39 +148,36 @@ pub(crate) struct RunState {
     patient: Replies,
     /// What the store was given and has not acknowledged, oldest first.
     saving: VecDeque<Batch>,
+}
+
+/// Those who look at a run, or wait for its end.
+#[derive(Debug)]
+struct Readers {
     audience: Arc<Audience>,
-    tools: KnownTools,
-    /// The step actors that have attempts.
-    steps: BTreeMap<ActorId, StepWorker>,
-    /// Dropping it ends the planning of the run's prompt.
-    planning: Option<oneshot::Sender<()>>,
-    /// A step actor without an attempt, for the next one.
-    spare: Option<StepWorker>,
     describers: Vec<Viewer>,
     /// Set once the run is so long that readers come here.
     listing: Option<Box<Listing>>,
     watcher: Option<oneshot::Sender<Run>>,
-    /// Set once the actor was asked to stop or its run has ended.
-    stopping: bool,
-    ending: Ending,
-    /// Set while starts are put off for want of a lease, and somebody waits for that.
-    put_off: bool,
-    /// Set while the run is in the quarantine; dropping it gives up the run's place there.
-    quarantined: Option<oneshot::Sender<()>>,
+}
+
+/// The calls of a run that are in progress, and what makes them.
+#[derive(Debug)]
+struct OpenWork {
+    tools: KnownTools,
+    /// The step actors that have attempts.
+    steps: BTreeMap<ActorId, StepWorker>,
+    /// A step actor without an attempt, for the next one.
+    spare: Option<StepWorker>,
+    /// Dropping it ends the planning of the run's prompt.
+    planning: Option<oneshot::Sender<()>>,
     /// Whether the run has had tasks in the queues in the life of this actor.
     has_tasks: bool,
     /// When a worker or a child run has last completed a step, or a function has sent an entry.
     worked_at: Option<tokio::time::Instant>,
-    /// Whether [`RunMsg::Lingered`] will come.
-    is_lingering: bool,
     /// Orders for child runs that have no response yet.
     open_orders: usize,
-    /// Only a run with large values has a share in the node's memory.
-    memory: Option<Box<memory::RunMemory>>,
     /// Only a run that has got requests of the model proxy has these.
     proxy: Option<Box<ProxyCalls>>,
-    /// Whether [`RunMsg::MemoryTurn`] will come.
-    has_memory_alarm: bool,
 }
 
 /// How a run's actor ended of its own accord.
@@ -199,19 +217,20 @@ impl RunState {
     fn is_idle(&self) -> bool {
         self.is_saved()
             && self.queue.is_empty()
-            && self.steps.is_empty()
+            && self.work.steps.is_empty()
             && !self.waits_for_room()
-            && (self.open_orders == 0 || self.term.is_closing())
+            && (self.work.open_orders == 0 || self.term.is_closing())
     }
 
     /// Whether the run is durable as it is here.
     fn is_saved(&self) -> bool {
-        self.held.is_empty() && self.saving.is_empty()
+        self.unsaved.held.is_empty() && self.unsaved.saving.is_empty()
     }
 
     /// Whether something waits for a batch to be durable.
     fn is_waiting(&self) -> bool {
-        self.saving
+        self.unsaved
+            .saving
             .back()
             .is_some_and(|last| last.waiting.is_some())
     }
@@ -240,8 +259,26 @@ impl Actor for RunActor {
                 .release
                 .map(|release| await_release(release, me.clone())),
             me,
-            audience: Audience::new(&args.services.progress, &args.services.texts, args.run.seq),
-            tools,
+            readers: Readers {
+                audience: Audience::new(
+                    &args.services.progress,
+                    &args.services.texts,
+                    args.run.seq,
+                ),
+                describers: Vec::new(),
+                listing: None,
+                watcher: args.watcher,
+            },
+            work: OpenWork {
+                tools,
+                steps: BTreeMap::new(),
+                spare: None,
+                planning: None,
+                has_tasks,
+                worked_at: None,
+                open_orders: 0,
+                proxy: None,
+            },
             services: ActorGuard::new(args.services, ActorKind::Run),
             shards: args.shards,
             term: args.term,
@@ -249,27 +286,19 @@ impl Actor for RunActor {
             has_slot: args.has_slot,
             run: args.run,
             queue: args.inputs,
-            held: Vec::new(),
-            spans: Vec::new(),
-            outbox: None,
-            alarm: None,
-            planning: None,
-            patient: Vec::new(),
-            saving: VecDeque::new(),
-            steps: BTreeMap::new(),
-            spare: None,
-            describers: Vec::new(),
-            listing: None,
-            watcher: args.watcher,
+            unsaved: Unsaved {
+                held: Vec::new(),
+                spans: Vec::new(),
+                outbox: None,
+                alarm: None,
+                patient: Vec::new(),
+                saving: VecDeque::new(),
+            },
             stopping: false,
             ending: Ending::default(),
             put_off: false,
-            has_tasks,
-            worked_at: None,
             is_lingering: false,
-            open_orders: 0,
             memory: None,
-            proxy: None,
             has_memory_alarm: false,
         }))
     }
@@ -279,7 +308,7 @@ impl Actor for RunActor {
         _myself: ActorRef<Mail<RunMsg>>,
         state: &mut Box<RunState>,
     ) -> Result<(), ActorProcessingErr> {
-        if state.has_tasks {
+        if state.work.has_tasks {
             state.withdraw_tasks();
         }
         state.proceed().await
@@ -314,7 +343,7 @@ impl Actor for RunActor {
             RunMsg::Interrupt => state.interrupt(),
             RunMsg::Leased => state.leased(),
             RunMsg::Released => state.released(),
-            RunMsg::Describe(describer) => state.describers.push(describer),
+            RunMsg::Describe(describer) => state.readers.describers.push(describer),
             #[cfg(test)]
             RunMsg::Panic => panic!("asked to panic"),
         }

@@ -30,5 +30,5 @@ pub use crate::tools::tasks::{declaration, messages, relay, workflow};
 
 /// Another path of [`service`].
 pub mod desk {
-    pub use super::service::TaskService as Desk;
+    pub use crate::workers::service::TaskService as Desk;
 }

@@ -1,8 +1,10 @@
 //! The direction of the crates, read from `cargo metadata`; the bounds of queues (`bounds.rs`), the
-//! circles of files (`circles.rs`) and the layout of the run machine (`run_machine.rs`).
+//! circles of files and folders (`circles.rs`), the layout of all crates (`layout.rs`) and that of the run machine
+//! (`run_machine.rs`).
 
 mod bounds;
 mod circles;
+mod layout;
 mod run_machine;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -113,6 +115,23 @@ fn metadata() -> Metadata {
         .no_deps()
         .exec()
         .expect("cargo metadata runs")
+}
+
+/// The source folder of each crate, from the root of the workspace.
+fn sources() -> Vec<String> {
+    let metadata = metadata();
+    let source = |package: &Package| {
+        let folder = package.manifest_path.with_file_name("src");
+        let folder = folder.strip_prefix(&metadata.workspace_root);
+        folder.expect("it is in the workspace").to_string()
+    };
+    metadata.packages.iter().map(source).collect()
+}
+
+/// The limit for a crate: its own if it is among the `exceptions`.
+fn limit_of(source: &str, exceptions: &[(&str, usize)], usual: usize) -> usize {
+    let own = exceptions.iter().find(|(folder, _)| *folder == source);
+    own.map_or(usual, |(_, limit)| *limit)
 }
 
 fn dependencies(package: &Package) -> BTreeSet<&str> {

@@ -1,7 +1,5 @@
 //! What jobs use beyond the services of triggers.
 
-use std::fmt;
-use std::ops::Deref;
 use std::sync::Arc;
 
 use crane_core::tenant::Tenant;
@@ -10,10 +8,11 @@ use crane_store::Error;
 use super::erasure::jobs::Erasures;
 use super::evaluation::Orders;
 use crate::support::error::ReadError;
+use crate::support::services::stands_on;
 use crate::triggers;
 use crate::triggers::notify::subscription::Subscription;
 
-/// Dereferences to the layer below.
+/// The state of jobs, on top of the layer below.
 pub(crate) struct Services {
     pub(crate) below: Arc<triggers::services::Services>,
     pub(crate) erasures: Erasures,
@@ -64,16 +63,4 @@ impl Services {
     }
 }
 
-impl Deref for Services {
-    type Target = Arc<triggers::services::Services>;
-
-    fn deref(&self) -> &Self::Target {
-        &self.below
-    }
-}
-
-impl fmt::Debug for Services {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.below.fmt(f)
-    }
-}
+stands_on!(Arc<triggers::services::Services>);

@@ -16,8 +16,7 @@ use crane_core::{Run, RunId, ShardId};
 use tokio::sync::oneshot;
 
 use crate::observe::metrics::Rejection;
-use crate::support::error::summary;
-use crate::support::error::{Occupied, ReadError};
+use crate::support::error::{Occupied, ReadError, summary};
 pub use crate::tools::plans::ParsedPlan;
 pub use request::{Derived, ForkGuard, NamedPlan, Request, Trigger, UsedPlans, WorkflowRun};
 

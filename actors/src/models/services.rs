@@ -1,7 +1,5 @@
 //! What calls of models, the proxy and planning use beyond the services of tools.
 
-use std::fmt;
-use std::ops::Deref;
 use std::sync::Arc;
 
 use crane_core::limits;
@@ -10,9 +8,10 @@ use super::ledger::Ledger;
 use super::proxy::Proxy;
 use crate::ports::planner::cache::PromptCache;
 use crate::ports::planner::{ModelPlanner, Planner};
+use crate::support::services::stands_on;
 use crate::tools;
 
-/// Dereferences to the layer below.
+/// The state of models, on top of the layer below.
 pub(crate) struct Services {
     pub(crate) below: Arc<tools::services::Services>,
     pub(crate) ledger: Arc<Ledger>,
@@ -32,16 +31,4 @@ impl Services {
     }
 }
 
-impl Deref for Services {
-    type Target = Arc<tools::services::Services>;
-
-    fn deref(&self) -> &Self::Target {
-        &self.below
-    }
-}
-
-impl fmt::Debug for Services {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.below.fmt(f)
-    }
-}
+stands_on!(Arc<tools::services::Services>);

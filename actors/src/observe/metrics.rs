@@ -165,10 +165,8 @@ pub(crate) struct RuntimeMetrics {
     kinds: [KindMetrics; 7],
     pub(crate) submitted: Count,
     pub(crate) reopened: Count,
-    signals: Count,
+    events: EventCounts,
     pub(crate) failed_undos: Counter,
-    /// By [`BudgetKind`].
-    exhausted: [Counter; 5],
     pub(crate) deduplicated: Counter,
     pub(crate) erased: Counter,
     pub(crate) queue_wait: Histogram,
@@ -182,13 +180,38 @@ pub(crate) struct RuntimeMetrics {
     /// Local calls of workflows.
     pub(crate) local_steps: StepCounts,
     pub(crate) entries: tasks::EntryCounts,
-    warnings: warnings::WarningCounts,
     unfinished: [Gauge; 3],
     /// Open waits by kind: how many, and the age of the oldest.
     waits: [(Gauge, Gauge); WaitKind::ANSWERABLE.len()],
     rejected: [Counter; REJECTIONS.len()],
     retries: [Counter; 8],
+}
+
+/// What is counted only from durable events.
+#[derive(Debug)]
+struct EventCounts {
+    signals: Count,
+    /// By [`BudgetKind`].
+    exhausted: [Counter; 5],
+    warnings: warnings::WarningCounts,
     finished: [(Count, Histogram); 3],
+}
+
+impl EventCounts {
+    fn new() -> Self {
+        Self {
+            signals: Count::new(counter!("crane_signals_total")),
+            exhausted: BudgetKind::ALL
+                .map(|kind| counter!("crane_budget_exhausted_total", "kind" => kind.as_str())),
+            warnings: warnings::WarningCounts::new(),
+            finished: OUTCOMES.map(|outcome| {
+                (
+                    Count::new(counter!("crane_runs_finished_total", "outcome" => outcome)),
+                    histogram!("crane_run_duration_seconds", "outcome" => outcome),
+                )
+            }),
+        }
+    }
 }
 
 impl RuntimeMetrics {
@@ -208,13 +231,11 @@ impl RuntimeMetrics {
             counter
         };
         Self {
+            events: EventCounts::new(),
             kinds: ActorKind::ALL.map(KindMetrics::new),
             submitted: Count::new(counter!("crane_runs_submitted_total")),
             reopened: Count::new(counter!("crane_runs_reopened_total")),
-            exhausted: BudgetKind::ALL
-                .map(|kind| counter!("crane_budget_exhausted_total", "kind" => kind.as_str())),
             failed_undos: counter!("crane_undos_failed_total"),
-            signals: Count::new(counter!("crane_signals_total")),
             deduplicated: plain("crane_runs_deduplicated_total"),
             erased: plain("crane_runs_erased_total"),
             queue_wait: histogram!("crane_run_queue_wait_seconds"),
@@ -225,7 +246,6 @@ impl RuntimeMetrics {
             unknown_tool: StepCounts::new(UNKNOWN_TOOL),
             local_steps: StepCounts::new(LOCAL_STEPS),
             entries: tasks::EntryCounts::new(),
-            warnings: warnings::WarningCounts::new(),
             unfinished: UNFINISHED
                 .map(|status| gauge!("crane_runs_active", "state" => status.as_str())),
             waits: WaitKind::ANSWERABLE.map(|kind| {
@@ -238,12 +258,6 @@ impl RuntimeMetrics {
             rejected: REJECTIONS
                 .map(|reason| reasoned("crane_runs_rejected_total", "reason", reason)),
             retries: RETRIES.map(|reason| reasoned("crane_step_retries_total", "reason", reason)),
-            finished: OUTCOMES.map(|outcome| {
-                (
-                    Count::new(counter!("crane_runs_finished_total", "outcome" => outcome)),
-                    histogram!("crane_run_duration_seconds", "outcome" => outcome),
-                )
-            }),
         }
     }
 
@@ -266,23 +280,23 @@ impl RuntimeMetrics {
                     continue;
                 }
                 Event::BudgetExhausted { kind, .. } => {
-                    self.exhausted[*kind as usize].increment(1);
+                    self.events.exhausted[*kind as usize].increment(1);
                     continue;
                 }
                 Event::SignalReceived { .. } => {
-                    self.signals.one();
+                    self.events.signals.one();
                     continue;
                 }
                 Event::RunCompleted { .. } => 0,
                 Event::RunFailed { .. } => 1,
                 Event::RunCancelled => 2,
                 other => {
-                    self.warnings.count(&other.warnings());
+                    self.events.warnings.count(&other.warnings());
                     continue;
                 }
             };
             let took = record.at.since(created_at);
-            let (count, duration) = &self.finished[ended];
+            let (count, duration) = &self.events.finished[ended];
             count.one();
             duration.record(took);
             self.run_seconds.add(took);
@@ -292,7 +306,11 @@ impl RuntimeMetrics {
     /// Runs that have ended, those that ended again included.
     #[cfg(test)]
     pub(crate) fn finished(&self) -> u64 {
-        self.finished.iter().map(|(count, _)| count.get()).sum()
+        self.events
+            .finished
+            .iter()
+            .map(|(count, _)| count.get())
+            .sum()
     }
 
     pub(crate) fn rejected(&self, why: Rejection) {
@@ -359,8 +377,8 @@ impl RuntimeMetrics {
         self.local_steps.show();
         self.submitted.show();
         self.reopened.show();
-        self.signals.show();
-        for (finished, _) in &self.finished {
+        self.events.signals.show();
+        for (finished, _) in &self.events.finished {
             finished.show();
         }
     }

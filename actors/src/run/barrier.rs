@@ -16,27 +16,28 @@ use crate::triggers::notify;
 impl RunState {
     /// Keeps events for the next batch, for [`crane_core::limits::UNSEEN_DELAY`] at most.
     pub(super) fn hold(&mut self, mut records: Vec<Record>) {
-        match self.held.is_empty() {
-            true => self.held = records,
-            false => self.held.append(&mut records),
+        match self.unsaved.held.is_empty() {
+            true => self.unsaved.held = records,
+            false => self.unsaved.held.append(&mut records),
         }
     }
 
     /// Makes sure that held events are appended in time, also when nothing more happens.
     pub(super) fn set_alarm(&mut self) {
-        if self.alarm.is_none() && !self.held.is_empty() {
+        if self.unsaved.alarm.is_none() && !self.unsaved.held.is_empty() {
             let alarms = match self.services.hub.is_watched() {
                 true => &self.services.lazy_alarms,
                 false => &self.services.unseen_alarms,
             };
             let me = self.me.actor().clone();
-            self.alarm = Some(alarms.set(move || drop(me.cast(Mail::uncounted(RunMsg::Save)))));
+            self.unsaved.alarm =
+                Some(alarms.set(move || drop(me.cast(Mail::uncounted(RunMsg::Save)))));
         }
     }
 
     /// Events have been held for long enough.
     pub(super) fn alarmed(&mut self) {
-        self.alarm = None;
+        self.unsaved.alarm = None;
         if !self.term.is_over() {
             self.flush();
         }
@@ -44,11 +45,11 @@ impl RunState {
 
     /// Appends what is held, and lets those who waited for that have their response.
     pub(super) fn flush(&mut self) {
-        if self.held.is_empty() {
+        if self.unsaved.held.is_empty() {
             return;
         }
         // The run may be two batches ahead of the disk and no more, also when the disk hangs.
-        match self.patient.is_empty() && self.saving.is_empty() {
+        match self.unsaved.patient.is_empty() && self.unsaved.saving.is_empty() {
             true => self.save(),
             false => self.wait_for_disk(Waiting::default()),
         }
@@ -56,22 +57,27 @@ impl RunState {
 
     /// Gives the store what is held.
     fn save(&mut self) {
-        let Some(last) = self.held.last() else { return };
+        let Some(last) = self.unsaved.held.last() else {
+            return;
+        };
         let seq = last.seq;
-        let records = std::mem::take(&mut self.held);
+        let records = std::mem::take(&mut self.unsaved.held);
         let append = Append::new(self.term.epoch(), &self.run, &records);
         let me = self.me.clone();
         // The actor may have been killed meanwhile; the events count all the same.
         let pending = PendingAck::new(&self.services, &self.shards, self.run.id);
-        let (sink, spans) = (self.services.spans.clone(), std::mem::take(&mut self.spans));
-        let batch = (append, self.outbox.take());
+        let (sink, spans) = (
+            self.services.spans.clone(),
+            std::mem::take(&mut self.unsaved.spans),
+        );
+        let batch = (append, self.unsaved.outbox.take());
         notify::append(&self.services, &self.term, batch, move |result| {
             if let (Some(sink), Ok(())) = (sink, &result) {
                 sink.export(spans);
             }
             me.send(RunMsg::Durable(seq, result, pending));
         });
-        self.saving.push_back(Batch {
+        self.unsaved.saving.push_back(Batch {
             seq,
             records,
             waiting: None,
@@ -81,9 +87,9 @@ impl RunState {
     /// Holds this back, and all further turns, until every event so far is durable. There must be one
     /// that is not.
     pub(super) fn wait_for_disk(&mut self, mut waiting: Waiting) {
-        waiting.replies.append(&mut self.patient);
+        waiting.replies.append(&mut self.unsaved.patient);
         self.save();
-        if let Some(last) = self.saving.back_mut() {
+        if let Some(last) = self.unsaved.saving.back_mut() {
             last.waiting = Some(waiting);
         }
     }
@@ -101,15 +107,18 @@ impl RunState {
         }
         self.run.saved(seq);
         let mut waiting = None;
-        while let Some(batch) = self.saving.pop_front_if(|batch| batch.seq <= seq) {
+        while let Some(batch) = self.unsaved.saving.pop_front_if(|batch| batch.seq <= seq) {
             self.follow_tasks(&batch.records);
-            if let Some(calls) = &mut self.proxy {
+            if let Some(calls) = &mut self.work.proxy {
                 calls.follow(&batch.records);
             }
             self.publish(batch.records);
             waiting = batch.waiting;
         }
-        self.audience.durable.store(seq.0, Ordering::Release);
+        self.readers
+            .audience
+            .durable
+            .store(seq.0, Ordering::Release);
         pending.handled();
         if let Some(Waiting {
             effects,
@@ -126,9 +135,11 @@ impl RunState {
 
     /// Takes out the replies that wait for the disk.
     pub(super) fn take_replies(&mut self) -> Replies {
-        let saving = std::mem::take(&mut self.saving).into_iter();
+        let saving = std::mem::take(&mut self.unsaved.saving).into_iter();
         let waiting = saving.filter_map(|batch| batch.waiting);
         let replies = waiting.flat_map(|waiting| waiting.replies);
-        replies.chain(std::mem::take(&mut self.patient)).collect()
+        replies
+            .chain(std::mem::take(&mut self.unsaved.patient))
+            .collect()
     }
 }

@@ -13,7 +13,7 @@ use crate::support::background::background;
 impl RunState {
     /// The actor stays until the response has come.
     pub(super) fn order_child(&mut self, step: StepIndex, order: Box<ChildOrder>) {
-        self.open_orders += 1;
+        self.work.open_orders += 1;
         let (services, me) = (self.services.clone(), self.me.clone());
         background(async move {
             let seq = order.order.seq;
@@ -27,9 +27,9 @@ impl RunState {
     }
 
     pub(super) fn child_responded(&mut self, report: Input) {
-        self.open_orders -= 1;
+        self.work.open_orders -= 1;
         if matches!(report, Input::ChildReported(.., ChildReport::Ended(_))) {
-            self.worked_at = Some(Instant::now());
+            self.work.worked_at = Some(Instant::now());
         }
         self.queue.push_back(Queued::silent(report));
     }

@@ -110,12 +110,12 @@ impl RunState {
         turn.eager |= self.follow_requests(&mut turn, &mut replies);
         if let Some(before) = before {
             let decided = (&self.run, &turn.records[..]);
-            self.outbox = Outbox::of(&self.services, before, decided, self.term.epoch());
+            self.unsaved.outbox = Outbox::of(&self.services, before, decided, self.term.epoch());
             // Its append waits for its mark, and no later one may overtake it.
-            turn.eager |= self.outbox.is_some();
+            turn.eager |= self.unsaved.outbox.is_some();
         }
         self.hold(turn.records);
-        self.spans.extend(turn.spans);
+        self.unsaved.spans.extend(turn.spans);
         let needs_disk = turn.effects.iter().any(|effect| {
             matches!(
                 effect,
@@ -137,7 +137,7 @@ impl RunState {
             self.answer(replies);
             self.raise_news(turn.news);
         } else {
-            self.patient.extend(replies);
+            self.unsaved.patient.extend(replies);
             self.set_alarm();
         }
         turn.effects
@@ -190,7 +190,7 @@ impl RunState {
     /// Whether these callers need no response before the next batch: none, or the one that waits for the
     /// end of the run that it has submitted.
     fn are_patient(&self, replies: &Replies) -> bool {
-        let waits = self.watcher.is_some();
+        let waits = self.readers.watcher.is_some();
         replies
             .iter()
             .all(|(reply, _)| waits && matches!(reply, Reply::Accepted(_)))
@@ -239,7 +239,7 @@ impl RunState {
             queued.turn_away(shard);
         }
         // Their answer might never have become durable.
-        self.describers.clear();
+        self.readers.describers.clear();
         self.shard.send(ShardMsg::Owned);
         self.stop();
     }
@@ -274,7 +274,7 @@ impl RunState {
             };
             let _ = sender.send(Err(refusal));
             // The run that they ask about does not exist.
-            self.describers.clear();
+            self.readers.describers.clear();
             self.stop();
             return Ok(());
         }
@@ -305,7 +305,7 @@ impl RunState {
 
     /// Answers those who want to know how the run stands, or lets them wait until that is durable.
     fn describe(&mut self) {
-        if self.describers.is_empty() || self.is_waiting() {
+        if self.readers.describers.is_empty() || self.is_waiting() {
             return;
         }
         if !self.is_saved() {
@@ -314,14 +314,17 @@ impl RunState {
             }
             return;
         }
-        for describer in self.describers.drain(..) {
+        for describer in self.readers.describers.drain(..) {
             describer.show(Ok(&self.run));
         }
     }
 
     /// Lets the readers of a long run find this actor.
     fn list_if_long(&mut self) {
-        if self.listing.is_none() && !self.stopping && self.run.seq.0 >= limits::LONG_RUN_EVENTS {
+        if self.readers.listing.is_none()
+            && !self.stopping
+            && self.run.seq.0 >= limits::LONG_RUN_EVENTS
+        {
             let (actor, term) = (self.me.clone(), self.term.clone());
             let long = LongRun {
                 actor: actor.actor().get_id(),
@@ -329,7 +332,7 @@ impl RunState {
                 term,
             };
             let listing = self.services.long_runs.list(self.run.id, long);
-            self.listing = Some(Box::new(listing));
+            self.readers.listing = Some(Box::new(listing));
         }
     }
 
@@ -338,7 +341,7 @@ impl RunState {
         if self.stopping {
             return;
         }
-        if self.term.is_closing() && !self.term.is_over() && self.steps.is_empty() {
+        if self.term.is_closing() && !self.term.is_over() && self.work.steps.is_empty() {
             // Nothing more will come that held events could be appended with.
             self.flush();
         }
@@ -410,7 +413,7 @@ impl RunState {
         self.ending = Ending::RunEnded;
         keeper::report(&self.services, &self.shards, &self.run);
         self.describe();
-        if let Some(watcher) = self.watcher.take() {
+        if let Some(watcher) = self.readers.watcher.take() {
             // Nothing reads the run after this. The caller that waited may have gone.
             let id = self.run.id;
             let _ = watcher.send(std::mem::replace(&mut self.run, Run::empty(id)));
@@ -421,11 +424,11 @@ impl RunState {
 
     fn stop(&mut self) {
         self.stopping = true;
-        self.planning = None;
+        self.work.planning = None;
         self.quarantined = None;
         self.memory = None;
-        self.proxy = None;
-        self.listing = None;
+        self.work.proxy = None;
+        self.readers.listing = None;
         self.me.actor().stop(None);
     }
 

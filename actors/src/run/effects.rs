@@ -60,8 +60,8 @@ impl RunState {
     }
 
     pub(super) fn refresh_tools(&mut self) {
-        if self.tools.refresh() {
-            self.run.use_catalog(self.tools.set.clone());
+        if self.work.tools.refresh() {
+            self.run.use_catalog(self.work.tools.set.clone());
         }
     }
 
@@ -76,7 +76,7 @@ impl RunState {
     /// The work of a step actor for an attempt; `None` if it needs no actor.
     async fn work_for(&mut self, mut start: Box<StartStep>) -> Option<Box<Work>> {
         self.refresh_tools();
-        let tool = self.tools.set.entry(start.tool.as_str()).cloned();
+        let tool = self.work.tools.set.entry(start.tool.as_str()).cloned();
         let declared = match self.services.tasks.tool(&start.tool) {
             None if tool.is_none() && start.tool.as_str() != notify::TOOL => {
                 Box::pin(self.stored_tool(&start.tool)).await
@@ -90,7 +90,7 @@ impl RunState {
             return None;
         }
         if let Some(declared) = declared {
-            self.has_tasks = true;
+            self.work.has_tasks = true;
             Sweeper::new(&self.services, &self.shards)
                 .offer(&self.run, &self.term, start, declared);
             return None;
@@ -113,6 +113,7 @@ impl RunState {
         Some(Box::new(Work {
             large,
             proxied: self
+                .work
                 .proxy
                 .as_mut()
                 .and_then(|calls| calls.work((step, attempt))),
@@ -125,7 +126,7 @@ impl RunState {
             accepted: self.run.accepted.clone(),
             is_replay: self.run.is_replay(),
             lenders: self.services.admission.lenders_of(&self.run, step),
-            followers: Followers::behind(&self.audience, self.run.seq),
+            followers: Followers::behind(&self.readers.audience, self.run.seq),
             scheduled: tokio::time::Instant::now(),
         }))
     }
@@ -143,7 +144,7 @@ impl RunState {
         );
         let round = Some((self.run.id, self.run.round));
         let (wanted, unwanted) = oneshot::channel();
-        self.planning = Some(wanted);
+        self.work.planning = Some(wanted);
         background(async move {
             let payer = |call| record_call(&me, call);
             let planned = tokio::select! {
@@ -232,7 +233,7 @@ impl RunState {
         let Some(tool) = self.run.tool(step).filter(|_| is_call) else {
             return;
         };
-        let counts = match self.tools.set.entry(tool.as_str()) {
+        let counts = match self.work.tools.set.entry(tool.as_str()) {
             Some(tool) => &tool.metrics.steps,
             None if tool.as_str() == notify::TOOL => return,
             None => &self.services.metrics.unknown_tool,

@@ -25,7 +25,7 @@ impl RunState {
         if entries.peek().is_none() {
             return;
         }
-        self.worked_at = Some(Instant::now());
+        self.work.worked_at = Some(Instant::now());
         let (mut queues, now) = (self.services.tasks.lock(), self.services.clock.now());
         for queued in entries {
             let (Input::Entry(sent), &Reply::Entry(id, _)) = (&mut queued.input, &queued.reply)

@@ -12,15 +12,15 @@ impl RunState {
         let inputs = self.queue.iter_mut().take(count);
         for queued in inputs.filter(|queued| matches!(queued.reply, Reply::Proxy(_))) {
             if let Reply::Proxy(asking) = std::mem::replace(&mut queued.reply, Reply::None) {
-                self.proxy.get_or_insert_default().keep(*asking);
-                self.worked_at = Some(Instant::now());
+                self.work.proxy.get_or_insert_default().keep(*asking);
+                self.work.worked_at = Some(Instant::now());
             }
         }
     }
 
     /// Adds the replies to requests that a turn has answered. Returns whether readers wait for its events.
     pub(super) fn follow_requests(&mut self, turn: &mut Turn, replies: &mut Replies) -> bool {
-        let Some(calls) = &mut self.proxy else {
+        let Some(calls) = &mut self.work.proxy else {
             return false;
         };
         let decided = calls.decided(&turn.effects, std::mem::take(&mut turn.proxied));

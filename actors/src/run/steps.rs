@@ -26,14 +26,14 @@ impl RunState {
             }
             return Ok(());
         }
-        let worker = match self.spare.take() {
+        let worker = match self.work.spare.take() {
             Some(worker) => {
                 worker.take_up(attempts);
                 worker
             }
             // Of actors that work side by side, one stays for what follows.
             None => {
-                let is_kept = self.steps.is_empty();
+                let is_kept = self.work.steps.is_empty();
                 // Boxed, since ractor copies the future of a handler several times for each message.
                 Box::pin(StepWorker::spawn(
                     &self.services,
@@ -44,27 +44,32 @@ impl RunState {
                 .await?
             }
         };
-        self.steps.insert(worker.id(), worker);
+        self.work.steps.insert(worker.id(), worker);
         Ok(())
     }
 
     /// Takes an input of a step actor. The termination of the actor may overtake it, and by then a refused attempt may
     /// have started again with the same number: the input must not count for that one.
     pub(super) fn step_input(&mut self, actor: ActorId, queued: Queued) {
-        if self.steps.contains_key(&actor) {
+        if self.work.steps.contains_key(&actor) {
             self.queue.push_back(queued);
         }
     }
 
     /// Kills all step actors that have attempts; their terminations report the interruption.
     pub(super) fn interrupt(&mut self) {
-        self.steps.values_mut().for_each(StepWorker::kill);
+        self.work.steps.values_mut().for_each(StepWorker::kill);
     }
 
     /// Kills the actor of an attempt; its termination reports the abort. One that has not begun, or that continues
     /// elsewhere, is reported here.
     pub(super) fn abort_step(&mut self, id: AttemptId) {
-        match self.steps.values_mut().find_map(|worker| worker.abort(id)) {
+        match self
+            .work
+            .steps
+            .values_mut()
+            .find_map(|worker| worker.abort(id))
+        {
             Some(Found::Current | Found::Ended) => {}
             Some(Found::Removed) | None => self.reported(id, Report::not_called(Outcome::Aborted)),
         }
@@ -72,7 +77,7 @@ impl RunState {
 
     /// The attempt of a step actor has to wait, and its other attempts must not wait for that.
     pub(super) async fn step_waits(&mut self, actor: ActorId) -> Result<(), ActorProcessingErr> {
-        match self.steps.get(&actor).map(StepWorker::collect) {
+        match self.work.steps.get(&actor).map(StepWorker::collect) {
             Some(attempts) => self.take_over(attempts).await,
             None => Ok(()),
         }
@@ -81,12 +86,12 @@ impl RunState {
     /// A step actor has left its reports, and is free for other attempts.
     pub(super) async fn step_reported(&mut self, actor: ActorId) -> Result<(), ActorProcessingErr> {
         // If it was killed after that, its termination was handled before.
-        let Some(worker) = self.steps.remove(&actor) else {
+        let Some(worker) = self.work.steps.remove(&actor) else {
             return Ok(());
         };
         let attempts = worker.collect();
-        if self.spare.is_none() && !worker.is_killed() {
-            self.spare = Some(worker);
+        if self.work.spare.is_none() && !worker.is_killed() {
+            self.work.spare = Some(worker);
         } else {
             worker.stop();
         }
@@ -99,8 +104,8 @@ impl RunState {
         actor: ActorId,
         panicked: Option<Report>,
     ) -> Result<(), ActorProcessingErr> {
-        self.spare.take_if(|spare| spare.id() == actor);
-        let Some(worker) = self.steps.remove(&actor) else {
+        self.work.spare.take_if(|spare| spare.id() == actor);
+        let Some(worker) = self.work.steps.remove(&actor) else {
             return Ok(());
         };
         let mut attempts = worker.collect();
@@ -120,7 +125,11 @@ impl RunState {
 
     /// A step actor has failed: its tool panicked.
     pub(super) fn step_failed(&self, actor: ActorId, error: &str) {
-        let step = self.steps.get(&actor).and_then(StepWorker::current_step);
+        let step = self
+            .work
+            .steps
+            .get(&actor)
+            .and_then(StepWorker::current_step);
         let name = step.map_or_else(|| Address::new("?"), |step| self.step_name(step));
         let (now, run) = (self.services.clock.now(), Some(self.run.id));
         let failure = Failure::new(now, format!("step {name}"), run, error);

@@ -34,7 +34,7 @@ impl RunState {
 
     /// Lets the queues follow durable events.
     pub(super) fn follow_tasks(&mut self, records: &[Record]) {
-        if !self.has_tasks {
+        if !self.work.has_tasks {
             return;
         }
         let (run, mut queues) = (self.run.id, self.services.tasks.lock());
@@ -55,7 +55,7 @@ impl RunState {
                 | Event::RunPaused
                 | Event::ParentOrdered(_)
                 | Event::RunCancelRequested => may_give_up = true,
-                Event::StepCompleted { .. } => self.worked_at = Some(Instant::now()),
+                Event::StepCompleted { .. } => self.work.worked_at = Some(Instant::now()),
                 _ => {}
             }
         }
@@ -86,7 +86,7 @@ impl RunState {
     /// whether there is something to record.
     pub(super) fn record_tasks(&mut self) -> bool {
         let is_open = matches!(self.run.phase, Phase::Running | Phase::Failing);
-        if !self.has_tasks || !self.term.is_closing() || !is_open {
+        if !self.work.has_tasks || !self.term.is_closing() || !is_open {
             return false;
         }
         let inputs = Sweeper::new(&self.services, &self.shards).unrecorded(&self.run);
@@ -97,7 +97,7 @@ impl RunState {
     /// Whether the actor stays though it could sleep: while results keep coming and slots are free, a large run is
     /// not loaded again for each.
     pub(super) fn lingers(&mut self) -> bool {
-        let is_recent = self.worked_at.is_some_and(|at| {
+        let is_recent = self.work.worked_at.is_some_and(|at| {
             at.elapsed() < limits::PASSIVATE_AFTER || at.elapsed() < self.time_for_functions()
         });
         let lingers = is_recent && self.has_slot && !self.services.admission.slots.is_short();

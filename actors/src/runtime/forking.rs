@@ -6,13 +6,12 @@ use std::sync::Arc;
 use crane_core::event::Labels;
 use crane_core::run::{ChildSource, Forgotten, Inheritance, Preview, Submission};
 use crane_core::tool::ToolCatalog;
-use crane_core::{Json, Run, RunId, limits};
+use crane_core::{Json, limits};
 use serde_json::{Map, Value};
 
 use super::Runtime;
 use crate::jobs::bulk;
-use crate::mail::submit::read_to_submit;
-use crate::mail::submit::{Derived, ForkGuard, Request, SubmitError};
+use crate::mail::submit::{Derived, ForkGuard, Request, SubmitError, read_to_submit};
 use crate::support::error::finding;
 use crate::triggers::source::{Source, invalid_from};
 use crate::triggers::submit::{self, Checker};
@@ -336,7 +335,7 @@ impl Source<'_> {
         Ok(steps)
     }
 
-    /// As [`Run::inheritance`], with the payloads that it needs. `bytes` counts these over all sources of a run.
+    /// As [`crane_core::Run::inheritance`], with the payloads that it needs. `bytes` counts these over all sources of a run.
     async fn inheritance(
         &mut self,
         from: &[Forgotten],

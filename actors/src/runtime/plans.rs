@@ -7,10 +7,11 @@ use serde_json::Value;
 
 use super::{ReadError, Runtime};
 use crate::mail::submit::{Derived, NamedPlan, Request, UsedPlans};
+use crate::support::error::finding;
 use crate::triggers::hooks;
 use crate::triggers::schedules::{state, ticker};
 use crate::triggers::stored_plans::{self, PlanHead, PutPlanError, StoredPlan};
-use crate::triggers::submit::{self, Checker};
+use crate::triggers::submit::Checker;
 use crate::workers::catalog;
 
 /// No more names of stored plans than this are listed where one is unknown.
@@ -76,7 +77,7 @@ impl Runtime {
                 let message = format!(
                     "the plan cannot be stored: {error}; delete stored plans that are not needed"
                 );
-                PutPlanError::Invalid(vec![submit::finding("plan", message)])
+                PutPlanError::Invalid(vec![finding("plan", message)])
             }
             error => error.into(),
         })
@@ -182,7 +183,7 @@ impl Runtime {
         Ok(resolver.finish())
     }
 
-    /// The plan that has a name now, with the stored ones that it uses, for [`submit::Request::stored_plan`].
+    /// The plan that has a name now, with the stored ones that it uses, for [`Request::stored_plan`].
     /// To be asked where [`Runtime::complete`] is called. A plan without a `name` gets this one, for lists of runs.
     /// If no plan is stored under the name, it may be that of a workflow.
     ///

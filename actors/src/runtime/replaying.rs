@@ -1,12 +1,10 @@
 //! Makes a replay of its source, and reads what a run has done so that the two can be compared.
 
-use std::sync::Arc;
-
+use crane_core::RunId;
 use crane_core::replay::{self, Options, Record};
 use crane_core::run::{ChildSource, Inheritance, Submission};
 use crane_core::tenant::Priority;
 use crane_core::tool::ToolCatalog as _;
-use crane_core::{Json, RunId, limits};
 use serde_json::Value;
 
 use super::Runtime;

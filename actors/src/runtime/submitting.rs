@@ -9,10 +9,9 @@ use crane_core::trace::trace_id;
 use crane_core::{Plan, Round, Run, RunId, limits};
 use tokio::sync::oneshot;
 
-use super::{ReadError, Runtime};
+use super::Runtime;
 use crate::mail::shards::ShardMsg;
-use crate::mail::submit::read_to_submit;
-use crate::mail::submit::{ParsedPlan, Request, Submit, SubmitError, Submitted};
+use crate::mail::submit::{ParsedPlan, Request, Submit, SubmitError, Submitted, read_to_submit};
 use crate::mail::viewer::Viewer;
 use crate::models::planning;
 use crate::observe::metrics::Rejection;

@@ -9,8 +9,7 @@ use crane_core::run::Submission;
 use serde_json::{Map, Value};
 
 use super::{ReadError, Runtime};
-use crate::mail::submit::read_to_submit;
-use crate::mail::submit::{Request, SubmitError};
+use crate::mail::submit::{Request, SubmitError, read_to_submit};
 use crate::support::error::finding;
 use crate::triggers::notify::delivery::{self, NewDelivery};
 use crate::triggers::notify::signature::{SigningKey, new_seed};

@@ -2,8 +2,6 @@
 //!
 //! Architecture Invariant: nothing here knows an actor. Their addresses are in [`crate::mail::shards`].
 
-use std::fmt;
-use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
@@ -13,12 +11,13 @@ use crate::admission::quarantine::Quarantine;
 use crate::mail::viewer::LongRuns;
 use crate::observe::metrics::RuntimeMetrics;
 use crate::support::alarms::Alarms;
+use crate::support::services::stands_on;
 use crate::{jobs, tools};
 
 /// These services in the hands of an actor.
 pub(crate) type ActorGuard = tools::services::ActorGuard<Services>;
 
-/// Dereferences to the layer below.
+/// The state of the tree, on top of the layer below.
 pub(crate) struct Services {
     pub(crate) below: jobs::services::Services,
     /// For the lazy events of runs while somebody follows a run.
@@ -35,19 +34,7 @@ pub(crate) struct Services {
     pub(crate) hurry: watch::Sender<bool>,
 }
 
-impl Deref for Services {
-    type Target = jobs::services::Services;
-
-    fn deref(&self) -> &Self::Target {
-        &self.below
-    }
-}
-
-impl fmt::Debug for Services {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.below.fmt(f)
-    }
-}
+stands_on!(jobs::services::Services);
 
 impl AsRef<RuntimeMetrics> for Services {
     fn as_ref(&self) -> &RuntimeMetrics {

@@ -86,3 +86,23 @@ impl std::fmt::Debug for Services {
             .finish_non_exhaustive()
     }
 }
+
+/// Makes the `Services` of a module dereference to their field `below`, which has this type.
+macro_rules! stands_on {
+    ($below:ty) => {
+        impl std::ops::Deref for Services {
+            type Target = $below;
+
+            fn deref(&self) -> &$below {
+                &self.below
+            }
+        }
+
+        impl std::fmt::Debug for Services {
+            fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                self.below.fmt(f)
+            }
+        }
+    };
+}
+pub(crate) use stands_on;

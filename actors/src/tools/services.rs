@@ -1,6 +1,5 @@
 //! What a call of a tool uses, and what is needed to compile a plan or to fold a run.
 
-use std::fmt;
 use std::ops::Deref;
 use std::sync::Arc;
 
@@ -23,13 +22,13 @@ use crate::ports::links::Links;
 use crate::ports::secrets::Secrets;
 use crate::ports::spans::SpanSink;
 use crate::ports::texts::Texts;
-use crate::support;
 use crate::support::error::LoadError;
 use crate::support::hub::{Hub, StepProgress};
+use crate::support::services::{self as base, stands_on};
 
-/// Dereferences to the layer below.
+/// The state of tools, on top of the layer below.
 pub(crate) struct Services {
-    pub(crate) below: support::services::Services,
+    pub(crate) below: base::Services,
     pub(crate) tools: Registry,
     pub(crate) plans: PlanCache,
     /// The steps that sleep until their tools take calls again.
@@ -108,19 +107,7 @@ impl Services {
     }
 }
 
-impl Deref for Services {
-    type Target = support::services::Services;
-
-    fn deref(&self) -> &Self::Target {
-        &self.below
-    }
-}
-
-impl fmt::Debug for Services {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.below.fmt(f)
-    }
-}
+stands_on!(base::Services);
 
 impl AsRef<RuntimeMetrics> for Services {
     fn as_ref(&self) -> &RuntimeMetrics {

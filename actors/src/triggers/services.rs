@@ -1,7 +1,5 @@
 //! What triggers and the service for workers use beyond the services of models.
 
-use std::fmt;
-use std::ops::Deref;
 use std::sync::{Arc, PoisonError, RwLock, Weak};
 
 use crane_core::{Record, Run, RunId, ShardId};
@@ -14,9 +12,10 @@ use super::notify::state::Notifier;
 use crate::mail::runs::{Hint, Runs};
 use crate::models;
 use crate::support::background::background;
+use crate::support::services::stands_on;
 use crate::support::term::ShardTerm;
 
-/// Dereferences to the layer below.
+/// The state of triggers, on top of the layer below.
 pub(crate) struct Services {
     pub(crate) below: models::services::Services,
     pub(crate) hooks: Hooks,
@@ -72,16 +71,4 @@ impl Services {
     }
 }
 
-impl Deref for Services {
-    type Target = models::services::Services;
-
-    fn deref(&self) -> &Self::Target {
-        &self.below
-    }
-}
-
-impl fmt::Debug for Services {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.below.fmt(f)
-    }
-}
+stands_on!(models::services::Services);

@@ -16,8 +16,7 @@ use crane_store::{Error, RowQuery, RowWrite, RunStore, Table, Write};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::support::error::ReadError;
-use crate::support::error::summary;
+use crate::support::error::{ReadError, summary};
 use crate::triggers::schedules::state::{self as schedules, TABLE};
 
 /// What the keys of heads begin with.

@@ -19,7 +19,7 @@ use crate::tools::large_input::{self, LargeInput};
 use crate::tools::tasks::declaration::DeclaredTool;
 use crate::tools::tasks::messages::GivenFunction;
 use crate::tools::tasks::queues::TaskUpdate;
-use crate::tools::tasks::queues::task::{Holder, Task, TaskContent};
+use crate::tools::tasks::queues::task::{Holder, StepSettings, Task, TaskContent};
 use crate::tools::tasks::token::TaskId;
 use crate::triggers::services::Services;
 
@@ -143,7 +143,7 @@ impl Sweeper {
                     holder.permit = tool.entry.adopt_task(&services.admission, request);
                 }
                 task.lend(&services.admission);
-                if task.has_spoken {
+                if task.function.has_spoken {
                     queues.adopt_local(&mut task, run);
                 }
                 new.push(task.id);
@@ -245,13 +245,15 @@ fn task_of(
         share: services.tenants.share(run),
         lenders: services.admission.lenders_of(run, step),
         is_function,
-        running_at: run.seq,
-        timeout,
-        is_once,
-        start_within: definition.start_within,
+        settings: StepSettings {
+            timeout,
+            is_once,
+            start_within: definition.start_within,
+        },
         is_recorded: state.lease.is_some() || state.queued().is_some(),
         ..Task::new(id, term.clone(), tool.clone(), state.attempted_at)
     });
+    task.function.running_at = run.seq;
     task.look_at(task.since.after(limits::QUICK_TASK));
     Some(task)
 }
@@ -269,7 +271,7 @@ fn surviving(
         .is_function
         .then(|| task.since.after(limits::LONGEST_DURATION));
     // It may have sent entries to the earlier owner of the run.
-    task.has_spoken = task.is_function && state.lease.is_some();
+    task.function.has_spoken = task.is_function && state.lease.is_some();
     task.holder = state
         .lease
         .clone()
@@ -284,7 +286,8 @@ fn surviving(
     let is_once = |tool: Arc<DeclaredTool>| {
         // Under an earlier declaration the task may have left without a record.
         let was_declared = tool.record.revision <= task.since.0;
-        task.is_once
+        task.settings
+            .is_once
             .unwrap_or(was_declared && !tool.record.declaration.idempotent)
     };
     (task.is_recorded || services.tasks.tool(&task.tool).is_some_and(is_once)).then_some(task)

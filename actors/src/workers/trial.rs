@@ -12,7 +12,7 @@ use tokio::sync::oneshot;
 
 use crate::tools::services::Services;
 use crate::tools::tasks::declaration::DeclaredTool;
-use crate::tools::tasks::queues::task::{Task, TaskContent, Trial};
+use crate::tools::tasks::queues::task::{StepSettings, Task, TaskContent, Trial};
 use crate::tools::tasks::queues::{TaskQueues, unavailable};
 use crate::tools::tasks::token::TaskId;
 
@@ -69,7 +69,10 @@ pub(crate) async fn try_out(
     };
     services.tasks.lock().insert(Box::new(Task {
         content: Some(content),
-        start_within: Some(limits::CALL_WAIT),
+        settings: StepSettings {
+            start_within: Some(limits::CALL_WAIT),
+            ..StepSettings::default()
+        },
         trial: Some(sender),
         ..Task::new(id, term, name.clone(), now)
     }));

@@ -3,18 +3,6 @@
 use std::fs;
 use std::path::Path;
 
-/// Where the product's source is, from the root of the workspace.
-const SOURCES: [&str; 8] = [
-    "src",
-    "crates/server/src",
-    "crates/core/src",
-    "crates/store/src",
-    "actors/src",
-    "crates/tools/src",
-    "cluster/src",
-    "crates/traces/src",
-];
-
 /// What makes a queue, or lets so many in at a time. Its argument is the bound.
 const MAKERS: [&str; 2] = ["channel", "Semaphore::new"];
 
@@ -122,7 +110,7 @@ fn files(root: &Path, folder: &Path, found: &mut Vec<(String, String)>) {
 fn every_queue_has_its_number_in_limits() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut found = Vec::new();
-    for source in SOURCES {
+    for source in super::sources() {
         files(root, &root.join(source), &mut found);
     }
     let makes = |(_, text): &&(String, String)| {

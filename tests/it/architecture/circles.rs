@@ -9,9 +9,27 @@ use petgraph::algo::tarjan_scc;
 use petgraph::graph::{DiGraph, NodeIndex};
 
 use super::bounds::{in_name, product};
+use super::run_machine::{modules_of, sample};
+use super::{limit_of, sources};
 
 /// How many files of a crate may be in one circle.
-const LARGEST: [(&str, usize); 3] = [("actors/src", 12), ("crates/server/src", 12), ("src", 12)];
+const MOST_FILES: usize = 12;
+/// The crates without that limit. Their files take names from the root of the crate, which puts most into one circle.
+const TANGLED_FILES: &[(&str, usize)] = &[
+    ("crates/api-types/src", usize::MAX),
+    ("crates/client/src", usize::MAX),
+    ("crates/core/src", usize::MAX),
+    ("crates/store/src", usize::MAX),
+];
+/// The crates whose top-level modules form a circle, and the size of the largest. These numbers may only fall.
+const TANGLED_FOLDERS: &[(&str, usize)] = &[
+    ("cluster/src", 6),
+    ("crates/api-types/src", 2),
+    ("crates/core/src", 25),
+    ("crates/router/src", 2),
+    ("crates/server/src", 2),
+    ("crates/store/src", 7),
+];
 
 /// The text of each module, by its path from the root of the crate.
 pub(super) type Modules = BTreeMap<Vec<String>, String>;
@@ -102,17 +120,18 @@ pub(super) fn imports(module: &[String], text: &str, modules: &Modules) -> Vec<V
     found
 }
 
-/// The files of the largest circle.
-fn largest_circle(modules: &Modules) -> Vec<String> {
+/// The largest circle among the modules, each of which counts as the `part` of the crate that it is in.
+fn largest_circle(modules: &Modules, part: fn(&[String]) -> Option<&[String]>) -> Vec<String> {
     let mut graph = DiGraph::<&[String], ()>::new();
-    let places: BTreeMap<&[String], NodeIndex> = modules
-        .keys()
-        .map(|path| (path.as_slice(), graph.add_node(path)))
-        .collect();
+    let mut places = BTreeMap::<&[String], NodeIndex>::new();
+    for path in modules.keys().filter_map(|path| part(path)) {
+        places.entry(path).or_insert_with(|| graph.add_node(path));
+    }
+    let place = |path: &[String]| places.get(part(path)?).copied();
     for (module, text) in modules {
         for import in imports(module, text, modules) {
-            if let Some(import) = places.get(import.as_slice()) {
-                graph.update_edge(places[module.as_slice()], *import, ());
+            if let Some((from, to)) = place(module).zip(place(&import)) {
+                graph.update_edge(from, to, ());
             }
         }
     }
@@ -121,19 +140,49 @@ fn largest_circle(modules: &Modules) -> Vec<String> {
     largest.iter().map(|at| graph[*at].join("::")).collect()
 }
 
+fn file(path: &[String]) -> Option<&[String]> {
+    Some(path)
+}
+
+/// The top-level module. The root of the crate is in none.
+fn folder(path: &[String]) -> Option<&[String]> {
+    path.get(..1)
+}
+
+/// Each crate whose largest circle is above its limit, as a sentence.
+fn tangled(
+    part: fn(&[String]) -> Option<&[String]>,
+    exceptions: &[(&str, usize)],
+    usual: usize,
+) -> Vec<String> {
+    let finding = |source: &String| {
+        let circle = largest_circle(&modules_of(source), part);
+        let (size, most) = (circle.len(), limit_of(source, exceptions, usual));
+        (size > most).then(|| format!("{source} has a circle of {size}, above {most}: {circle:?}"))
+    };
+    sources().iter().filter_map(finding).collect()
+}
+
 #[test]
 fn circles_of_files_are_small() {
-    for (folder, most) in LARGEST {
-        let mut modules = Modules::new();
-        let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-        read(&root.join(folder), &[], &mut modules);
-        let circle = largest_circle(&modules);
-        assert!(
-            circle.len() <= most,
-            "{} files of {folder} import each other in a circle, the limit is {most}: {circle:?}",
-            circle.len()
-        );
-    }
+    assert_eq!(tangled(file, TANGLED_FILES, MOST_FILES), [""; 0]);
+}
+
+#[test]
+fn folders_form_no_circle() {
+    assert_eq!(tangled(folder, TANGLED_FOLDERS, 1), [""; 0]);
+}
+
+#[test]
+fn a_circle_of_folders_is_found_although_their_files_form_none() {
+    let modules = sample(&[
+        ("a::high", "use crate::b::B;"),
+        ("a::low", ""),
+        ("a", ""),
+        ("b", "use crate::a::low::Low;"),
+    ]);
+    assert_eq!(largest_circle(&modules, file).len(), 1);
+    assert_eq!(largest_circle(&modules, folder).len(), 2);
 }
 
 #[test]
@@ -152,7 +201,7 @@ fn a_circle_is_found() {
         text(&["b"], "fn f() { super::a::g(); }"),
         text(&["c"], "pub(in super::b) fn h() {}"),
     ]);
-    let mut circle = largest_circle(&modules);
+    let mut circle = largest_circle(&modules, file);
     circle.sort_unstable();
     assert_eq!(circle, ["a", "b"]);
 }

@@ -1,4 +1,4 @@
-//! The layout of `crane-core`, read from the text of its source: types stay small, `run` has few folders, its features
+//! The layout of `crane-core`, read from the text of its source: `run` has few folders, its features
 //! do not know each other, and only the agent's own modules ask whether a step is an agent.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -7,8 +7,8 @@ use std::path::Path;
 use super::bounds::in_name;
 use super::circles::{Modules, imports, read};
 
-const MOST_FIELDS: usize = 20;
-const MOST_MODULES: usize = 15;
+pub(super) const MOST_FIELDS: usize = 20;
+pub(super) const MOST_MODULES: usize = 15;
 
 /// The modules of `run` that all features may use.
 const MACHINE: [&str; 4] = ["graph", "machine", "state", "values"];
@@ -25,7 +25,7 @@ const KNOW_AGENTS: [&str; 4] = [
     "run::graph::dynamic",
 ];
 
-fn modules_of(folder: &str) -> Modules {
+pub(super) fn modules_of(folder: &str) -> Modules {
     let mut modules = Modules::new();
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     read(&root.join(folder), &[], &mut modules);
@@ -36,7 +36,7 @@ fn core() -> Modules {
     modules_of("crates/core/src")
 }
 
-fn sample(files: &[(&str, &str)]) -> Modules {
+pub(super) fn sample(files: &[(&str, &str)]) -> Modules {
     let file = |(path, text): &(&str, &str)| {
         (
             path.split("::").map(str::to_owned).collect(),
@@ -82,7 +82,7 @@ fn blocks<'t>(text: &'t str, head: &str) -> Vec<(&'t str, Vec<&'t str>)> {
     found
 }
 
-fn large_structs(modules: &Modules) -> Vec<String> {
+pub(super) fn large_structs(modules: &Modules) -> Vec<String> {
     let is_field = |line: &&&str| line[name(line).len()..].starts_with(':');
     let structs = modules.values().flat_map(|text| blocks(text, "struct "));
     let counted = structs.map(|(head, lines)| (name(head), lines.iter().filter(is_field).count()));
@@ -188,20 +188,6 @@ fn tests_for_agents(modules: &Modules) -> Vec<String> {
     asking
         .filter(|path| !KNOW_AGENTS.iter().any(|own| path.starts_with(own)))
         .collect()
-}
-
-#[test]
-fn no_struct_of_the_core_has_too_many_fields() {
-    assert_eq!(large_structs(&core()), [""; 0]);
-    let with = |count| {
-        let fields = "    #[serde(skip)]\n    pub(in crate::run) a: Vec<u8>,\n".repeat(count);
-        large_structs(&sample(&[(
-            "a",
-            &format!("pub(crate) struct A<'a> {{\n{fields}}}\n"),
-        )]))
-    };
-    assert_eq!(with(MOST_FIELDS), [""; 0]);
-    assert_eq!(with(MOST_FIELDS + 1), ["A has 21 fields"]);
 }
 
 #[test]

@@ -100,10 +100,10 @@ pub struct UpdateReply {
 /// What a task reports while it runs, without secrets.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct TaskProgress {
-    pub(super) run: RunId,
-    pub(super) step: Address,
-    pub(super) attempt: Attempt,
-    pub(super) data: serde_json::Value,
+    pub(crate) run: RunId,
+    pub(crate) step: Address,
+    pub(crate) attempt: Attempt,
+    pub(crate) data: serde_json::Value,
 }
 
 /// One poll of a session.

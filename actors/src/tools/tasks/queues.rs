@@ -61,7 +61,7 @@ pub(crate) struct SharedQueues {
     /// Until it is set, runs need not look at the queues.
     is_used: AtomicBool,
     /// Starts the sweeper.
-    pub(super) used: Arc<Notify>,
+    pub(crate) used: Arc<Notify>,
 }
 
 impl SharedQueues {
@@ -83,7 +83,7 @@ impl SharedQueues {
         self.is_used.load(Ordering::Acquire)
     }
 
-    pub(super) fn begin_use(&self) {
+    pub(crate) fn begin_use(&self) {
         if !self.is_used.swap(true, Ordering::AcqRel) {
             self.used.notify_one();
         }
@@ -173,7 +173,7 @@ impl TaskQueues {
         }
     }
 
-    pub(super) fn queue(&mut self, tool: &ToolName) -> &mut TaskQueue {
+    pub(crate) fn queue(&mut self, tool: &ToolName) -> &mut TaskQueue {
         let number = self.queues.len();
         self.queues.entry(tool.clone()).or_insert_with(|| {
             let (has_label, name) = (number < limits::LABELED_TOOLS, tool.clone());
@@ -232,7 +232,7 @@ impl TaskQueues {
     }
 
     /// Puts a task in the queues, and into the lists that its state puts it in.
-    pub(super) fn insert(&mut self, task: Box<Task>) {
+    pub(crate) fn insert(&mut self, task: Box<Task>) {
         if task.term.is_over() {
             return task.hand_over();
         }
@@ -257,6 +257,7 @@ impl TaskQueues {
             self.sessions
                 .entry(session.clone())
                 .or_default()
+                .tasks
                 .held
                 .insert(id);
         }
@@ -291,7 +292,7 @@ impl TaskQueues {
             }
         }
         if let Some(session) = task.session().and_then(|id| self.sessions.get_mut(id)) {
-            session.held.remove(&id);
+            session.tasks.held.remove(&id);
         }
         Some(task)
     }
@@ -367,7 +368,7 @@ impl TaskQueues {
         queue.unblock();
     }
 
-    pub(super) fn acknowledge(&mut self, id: TaskId) {
+    pub(crate) fn acknowledge(&mut self, id: TaskId) {
         if self.acknowledged[0].len() >= limits::ACKNOWLEDGED_TASKS {
             self.acknowledged.swap(0, 1);
             self.acknowledged[0].clear();
@@ -375,7 +376,7 @@ impl TaskQueues {
         self.acknowledged[0].insert(id);
     }
 
-    pub(super) fn is_acknowledged(&self, id: TaskId) -> bool {
+    pub(crate) fn is_acknowledged(&self, id: TaskId) -> bool {
         self.acknowledged.iter().any(|ids| ids.contains(&id))
     }
 }

@@ -29,7 +29,7 @@ pub struct Relay {
 }
 
 impl Relay {
-    pub(super) fn omits(&self, shard: ShardId) -> bool {
+    pub(crate) fn omits(&self, shard: ShardId) -> bool {
         self.elsewhere.binary_search(&shard.0).is_ok()
     }
 }

@@ -6,8 +6,7 @@ use crane_store::{RowWrite, Table, Write};
 use serde_json::{Value, json};
 
 use crate::mail::runs::Hint;
-use crate::support::error::ReadError;
-use crate::support::error::finding;
+use crate::support::error::{ReadError, finding};
 use crate::tools::schema::Schema;
 use crate::tools::tasks::declaration::DeclareError;
 use crate::tools::tasks::workflow::{Workflow, as_setting};

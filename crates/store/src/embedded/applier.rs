@@ -96,7 +96,7 @@ impl EmbeddedStore {
 
     /// Makes the directory that of a replica, which the embedded store alone refuses to open.
     pub(crate) fn dedicate(&self) -> Result<(), Error> {
-        let root = &self.shared.root;
+        let root = &self.shared.dirs.root;
         self.flush()?;
         horizon::write(root, self.behind()?.horizon())?;
         write_format(root, true)
@@ -104,7 +104,7 @@ impl EmbeddedStore {
 
     /// The data directory.
     pub(crate) fn root(&self) -> &Path {
-        &self.shared.root
+        &self.shared.dirs.root
     }
 
     /// The epoch of this start, which is higher than that of any fence that the embedded store has given.
@@ -152,7 +152,7 @@ impl EmbeddedStore {
 
     /// Removes all staged fragments but those with these names.
     pub(crate) fn keep_staged(&self, names: &HashSet<String>) -> Result<(), Error> {
-        let dir = self.shared.root.join(STAGING);
+        let dir = self.shared.dirs.root.join(STAGING);
         create_private(&dir)?;
         for entry in fs::read_dir(&dir).at("cannot list", &dir)? {
             let entry = entry.at("cannot list", &dir)?;
@@ -164,7 +164,7 @@ impl EmbeddedStore {
                 remove_all(&entry.path())?;
             }
         }
-        sync_dir(&self.shared.root)
+        sync_dir(&self.shared.dirs.root)
     }
 
     /// The runs that a move of the horizon removes. Pass them to [`Applier::retire`] while the guard lives.
@@ -275,7 +275,7 @@ impl Applier<'_> {
                 .map(|place| shared.history.read(place))
                 .transpose()?;
             let finished = finished.flatten().ok_or_else(|| Error::Corrupt {
-                file: shared.history_dir.display().to_string(),
+                file: shared.dirs.history.display().to_string(),
                 offset: 0,
                 detail: format!("the record of run {run} is missing"),
             })?;
@@ -377,7 +377,7 @@ impl Applier<'_> {
         self.pending
             .open
             .unsynced
-            .extend([path, self.shared.root.join(STAGING)]);
+            .extend([path, self.shared.dirs.root.join(STAGING)]);
         Ok(())
     }
 
@@ -398,7 +398,7 @@ impl Applier<'_> {
     }
 
     fn staged(&self, name: &str) -> PathBuf {
-        self.shared.root.join(STAGING).join(name)
+        self.shared.dirs.root.join(STAGING).join(name)
     }
 
     /// Passes the command on to the checkpointer, before a flush can take its records.

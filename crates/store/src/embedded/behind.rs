@@ -129,7 +129,7 @@ impl Behind {
             }
         }
         if horizon > written.horizon {
-            horizon::write(&shared.root, horizon)?;
+            horizon::write(&shared.dirs.root, horizon)?;
             written.horizon = horizon;
         }
         Ok(guard)

@@ -49,8 +49,8 @@ impl StoreCopy {
         cursor: Cursor,
         snapshots: &Snapshots,
     ) -> Result<Self, Error> {
-        let copy = Self::within(&shared.root.join(OUTGOING));
-        let (from, to) = (&shared.root, &copy.0);
+        let copy = Self::within(&shared.dirs.root.join(OUTGOING));
+        let (from, to) = (&shared.dirs.root, &copy.0);
         create_parts(to)?;
         export::write(&to.join("export"), cursor, snapshots, &Default::default())?;
         {
@@ -73,7 +73,7 @@ impl StoreCopy {
                 copy.add(from, &path, false)?;
             }
         }
-        let history = files_in(&shared.history_dir)?;
+        let history = files_in(&shared.dirs.history)?;
         for path in &history {
             copy.add(from, path, Some(path) != history.last())?;
         }

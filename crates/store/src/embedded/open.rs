@@ -16,7 +16,7 @@ use super::live::LiveTable;
 use super::payloads::PayloadFiles;
 use super::recovery::{self, Recovered};
 use super::segments::Segments;
-use super::shared::{ClockHolder, Rows, Shared};
+use super::shared::{ClockHolder, Directories, Rows, Shared};
 use super::store::EmbeddedStore;
 use super::{Mutex, Options, RwLock, copy, horizon, migration, readers, record, threads};
 use crate::metrics::Metrics;
@@ -169,11 +169,13 @@ fn assemble(
         spare_segments: options.spare_segments,
         disk: Disk::new(root.clone(), reserve, Arc::clone(&options.now), faults),
         metrics,
-        root,
-        snapshots_dir: layout.snapshots(),
-        history_dir: layout.history(),
-        export_dir: layout.export(),
-        layout: Mutex::new(Some(layout)),
+        dirs: Directories {
+            root,
+            snapshots: layout.snapshots(),
+            history: layout.history(),
+            export: layout.export(),
+            layout: Mutex::new(Some(layout)),
+        },
         lifecycle: Default::default(),
     };
     shared.work.add(|backlog| {

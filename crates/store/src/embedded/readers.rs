@@ -163,7 +163,7 @@ fn load(shared: &Shared, run: RunId) -> Result<Option<RunImage>, Error> {
         }
     }
     Err(Error::Corrupt {
-        file: shared.snapshots_dir.display().to_string(),
+        file: shared.dirs.snapshots.display().to_string(),
         offset: 0,
         detail: format!("the snapshot of run {run} is missing"),
     })

@@ -62,9 +62,9 @@ impl EmbeddedStore {
     /// Closes this store, to which nobody writes, and scrubs its directory.
     pub(crate) fn scrub(&self) -> Result<Scrubbed, Error> {
         let shared = &*self.shared;
-        let (root, faults) = (&shared.root, &shared.faults);
+        let (root, faults) = (&shared.dirs.root, &shared.faults);
         // Closing would unlock the directory.
-        let _layout = lock(&shared.layout).take();
+        let _layout = lock(&shared.dirs.layout).take();
         block_on(async {
             self.checkpoint().await?;
             self.release_chunks(None).await?;
@@ -87,7 +87,7 @@ impl EmbeddedStore {
             entry.is_some_and(|entry| entry.summary.created_at == summary.created_at)
         };
         let pass = |point| faults.pass(point).at("cannot scrub", root);
-        let records = history::scrub(&shared.history_dir, work.dir(), exists, pass)?;
+        let records = history::scrub(&shared.dirs.history, work.dir(), exists, pass)?;
         copy::remove_leftovers(root)?;
         remove_set_aside(root)?;
         Ok(Scrubbed {
@@ -115,7 +115,7 @@ fn write_fresh_parts(shared: &Shared, dir: &Path) -> Result<(), Error> {
         epoch: shared.epoch,
         ..Cursor::START
     };
-    let snapshots = Snapshots::open(&shared.snapshots_dir)?;
+    let snapshots = Snapshots::open(&shared.dirs.snapshots)?;
     export::write(&dir.join("export"), cursor, &snapshots, &shared.faults)?;
     drop(snapshots);
     rebuild::complete_copy(dir)?;

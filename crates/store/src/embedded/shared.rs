@@ -58,13 +58,19 @@ pub(crate) struct Shared {
     pub(crate) spare_segments: usize,
     pub(crate) disk: Disk,
     pub(crate) metrics: Metrics,
+    pub(crate) dirs: Directories,
+    pub(crate) lifecycle: Lifecycle,
+}
+
+/// Where the files of a store are.
+#[derive(Debug)]
+pub(crate) struct Directories {
     pub(crate) root: PathBuf,
-    pub(crate) snapshots_dir: PathBuf,
-    pub(crate) history_dir: PathBuf,
-    pub(crate) export_dir: PathBuf,
+    pub(crate) snapshots: PathBuf,
+    pub(crate) history: PathBuf,
+    pub(crate) export: PathBuf,
     /// The directory's lock; given back on closing.
     pub(crate) layout: Mutex<Option<Layout>>,
-    pub(crate) lifecycle: Lifecycle,
 }
 
 /// A clock that can be in a struct that is `Debug`.

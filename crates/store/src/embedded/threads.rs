@@ -34,7 +34,7 @@ pub(super) fn checkpointer(shared: &Arc<Shared>, parts: Parts) {
     match catch_unwind(AssertUnwindSafe(|| checkpointer.run())) {
         Ok(Ok(())) => {
             checkpointer.finish();
-            *lock(&shared.layout) = None;
+            *lock(&shared.dirs.layout) = None;
             shared.lifecycle.close();
         }
         Ok(Err(error)) => {

@@ -120,17 +120,22 @@ struct Driver {
     refused_since: Option<Duration>,
     /// The move of the horizon that is in progress.
     retiring: Option<oneshot::Receiver<Result<Outcome, Error>>>,
+    upkeep: Upkeep,
+    /// The last command at the last tick.
+    last_index: u64,
+    closing_since: Option<Duration>,
+    now: Duration,
+}
+
+/// The times of the work that is repeated.
+struct Upkeep {
     /// When the clocks of the others may be read again.
     clocks_at: Duration,
     /// `None` while a survey is in progress.
     survey_at: Option<Duration>,
     pruned_at: Duration,
-    /// The last command at the last tick.
-    last_index: u64,
     /// When the journal catches up, unless another command comes first.
     flush_at: Option<Duration>,
-    closing_since: Option<Duration>,
-    now: Duration,
 }
 
 impl Driver {
@@ -152,11 +157,13 @@ impl Driver {
             report: Report::default(),
             refused_since: None,
             retiring: None,
-            clocks_at: now,
-            survey_at: Some(now),
-            pruned_at: now,
+            upkeep: Upkeep {
+                clocks_at: now,
+                survey_at: Some(now),
+                pruned_at: now,
+                flush_at: None,
+            },
             last_index: 0,
-            flush_at: None,
             closing_since: None,
             now,
         })
@@ -217,7 +224,7 @@ impl Driver {
             }
             Input::Note(_, Note::Response(id, response)) => self.take_response(id, response)?,
             Input::Met(hello) => self.meet(&hello)?,
-            Input::Surveyed(_) => self.survey_at = Some(self.now + SURVEY_PAUSE),
+            Input::Surveyed(_) => self.upkeep.survey_at = Some(self.now + SURVEY_PAUSE),
             Input::Copied(number, outcome) => self.install(number, outcome)?,
             Input::Close | Input::Abandon => _ = self.closing_since.get_or_insert(self.now),
         }
@@ -300,8 +307,8 @@ impl Driver {
         self.requests.expire(self.now);
         self.move_horizon();
         self.flush_when_quiet();
-        if self.now - self.pruned_at > PRUNE_EVERY {
-            self.pruned_at = self.now;
+        if self.now - self.upkeep.pruned_at > PRUNE_EVERY {
+            self.upkeep.pruned_at = self.now;
             self.links.prune();
         }
         self.publish();
@@ -341,7 +348,7 @@ impl Driver {
             None => self.view.1.is_some_and(is_heard),
         };
         is_in_touch
-            && self.flush_at.is_none()
+            && self.upkeep.flush_at.is_none()
             && self.closing_since.is_none()
             && self.replica.machine().session.is_idle()
             && self.reads.is_idle()

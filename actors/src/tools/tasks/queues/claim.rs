@@ -175,18 +175,18 @@ impl TaskQueues {
         let may_leave = |task: &Task| {
             task.session() == Some(session)
                 && room.takes(task.is_function)
-                && !task.has_spoken
+                && !task.function.has_spoken
                 && task.content.is_some()
                 && !task.is_ending
                 && may_leave(task)
         };
-        let mut missing = self.sessions.get(session)?.missing.iter();
+        let mut missing = self.sessions.get(session)?.tasks.missing.iter();
         missing.position(|id| self.task(*id).is_some_and(may_leave))
     }
 
     fn give_again(&mut self, session: &SessionId, room: Room, now: Timestamp) -> Option<TaskId> {
         let place = self.next_missing(session, room)?;
-        let id = self.sessions.get_mut(session)?.missing.remove(place);
+        let id = self.sessions.get_mut(session)?.tasks.missing.remove(place);
         let task = self.tasks.get_mut(&id)?;
         self.queues
             .get(&task.tool)?
@@ -329,9 +329,9 @@ impl TaskQueues {
                 session: (!session.is_anonymous).then(|| to.clone()),
                 taken_at: now,
                 length: declared.lease,
-                is_once: task.is_once.unwrap_or(!declared.idempotent),
+                is_once: task.settings.is_once.unwrap_or(!declared.idempotent),
             }),
-            until: now.after(task.timeout.unwrap_or(declared.timeout)),
+            until: now.after(task.settings.timeout.unwrap_or(declared.timeout)),
             known_at: now,
             permit,
         };

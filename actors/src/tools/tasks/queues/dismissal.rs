@@ -56,7 +56,11 @@ impl TaskQueues {
         self.dismissed.add(dismissal, now);
         for (id, session) in &mut self.sessions {
             if self.dismissed.at(id) == Some(now) {
-                (session.open_until, session.cut_at, session.remote) = (None, Some(now), None);
+                (
+                    session.last_poll.open_until,
+                    session.last_poll.cut_at,
+                    session.remote,
+                ) = (None, Some(now), None);
                 session.changed.notify_waiters();
             }
         }

@@ -49,9 +49,13 @@ impl TaskQueues {
         self.sweep_local(now);
         self.sweep_hints();
         self.sessions.retain(|_, session| {
-            let last = session.open_until.unwrap_or_default().max(session.seen_at);
+            let last = session
+                .last_poll
+                .open_until
+                .unwrap_or_default()
+                .max(session.seen_at);
             let is_kept = !session.is_anonymous && now.since(last) < limits::SESSION_MEMORY;
-            is_kept || !session.held.is_empty() || now.since(last) < limits::QUICK_TASK
+            is_kept || !session.tasks.held.is_empty() || now.since(last) < limits::QUICK_TASK
         });
         // For a rate or a breaker that admits calls again, and for an offer that its poll did not claim.
         for queue in self
@@ -95,9 +99,10 @@ impl TaskQueues {
             }
             let is_cut = is_silent
                 && session
+                    .last_poll
                     .cut_at
                     .is_some_and(|at| now.since(at) >= limits::SHORTEST_LEASE);
-            for task in session.held.iter().filter_map(|id| self.task(*id)) {
+            for task in session.tasks.held.iter().filter_map(|id| self.task(*id)) {
                 let Some(holder) = task.holder.as_ref().filter(|_| !task.is_ending) else {
                     continue;
                 };

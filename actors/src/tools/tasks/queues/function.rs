@@ -69,10 +69,11 @@ impl TaskQueues {
         if task.session() != Some(session) {
             return None;
         }
-        task.has_spoken = true;
+        task.function.has_spoken = true;
         // A worker that does not count its entries has none that is known to be a repeat.
-        task.is_fetching |= entry.n > task.last_entry || entry.n == 0 && task.last_entry == 0;
-        task.last_entry = task.last_entry.max(entry.n);
+        task.function.is_fetching |=
+            entry.n > task.function.last_entry || entry.n == 0 && task.function.last_entry == 0;
+        task.function.last_entry = task.function.last_entry.max(entry.n);
         task.texts.follow(entry);
         let holder = task.holder.as_ref()?;
         Some((holder.worker.clone(), holder.lease.clone()))
@@ -92,7 +93,7 @@ impl TaskQueues {
     /// for which nobody waits.
     pub(crate) fn answered(&mut self, id: TaskId, is_delivered: bool) {
         let task = self.tasks.get_mut(&id);
-        if task.is_some_and(|task| std::mem::take(&mut task.is_fetching)) && is_delivered {
+        if task.is_some_and(|task| std::mem::take(&mut task.function.is_fetching)) && is_delivered {
             self.set_news(id, false);
         }
     }
@@ -133,12 +134,13 @@ impl TaskQueues {
         session: &SessionId,
         missing: Vec<TaskId>,
     ) -> Vec<TaskId> {
-        let has_spoken = |id: &TaskId| self.task(*id).is_some_and(|task| task.has_spoken);
+        let has_spoken = |id: &TaskId| self.task(*id).is_some_and(|task| task.function.has_spoken);
         let (spoken, others): (Vec<_>, Vec<_>) = missing.into_iter().partition(has_spoken);
         let Some(session) = self.sessions.get_mut(session) else {
             return others;
         };
-        let before = std::mem::replace(&mut session.omitted, spoken.iter().copied().collect());
+        let before =
+            std::mem::replace(&mut session.tasks.omitted, spoken.iter().copied().collect());
         for id in spoken.into_iter().filter(|id| before.contains(id)) {
             if self.change(id, |task| std::mem::replace(&mut task.is_ending, true)) == Some(false) {
                 self.updates.push(TaskUpdate::End(id, Outcome::Lost));

@@ -122,8 +122,8 @@ impl TaskQueues {
     pub(crate) fn overtake(&mut self, poll: &PollId, number: i64, now: Timestamp) {
         self.leave(poll, false, now);
         let session = self.sessions.get_mut(&poll.session);
-        if let Some(session) = session.filter(|session| session.number == poll.number) {
-            session.number = session.number.max(number);
+        if let Some(session) = session.filter(|session| session.last_poll.number == poll.number) {
+            session.last_poll.number = session.last_poll.number.max(number);
         }
     }
 
@@ -148,7 +148,7 @@ impl TaskQueues {
         let mut told = self.task_offers(id);
         let (outbox, _) = self.outbox(&update.door);
         let session = self.sessions.get_mut(id)?;
-        let is_over = session.open_until.is_none();
+        let is_over = session.last_poll.open_until.is_none();
         told.notices = is_over || session.has_notices();
         let session_id = id.clone();
         // The response says all that the earlier hints did.
@@ -267,8 +267,8 @@ impl TaskQueues {
             return;
         }
         let sessions = self.sessions.iter();
-        let missing =
-            sessions.filter(|(_, session)| session.remote.is_some() && !session.missing.is_empty());
+        let missing = sessions
+            .filter(|(_, session)| session.remote.is_some() && !session.tasks.missing.is_empty());
         for id in Vec::from_iter(missing.map(|(id, _)| id.clone())) {
             let offers = self.task_offers(&id);
             let session = self.sessions.get_mut(&id);

@@ -56,6 +56,7 @@ impl TaskQueues {
             TaskId::of(token).is_some_and(|id| may_hold(&id) || !*was_sent && !ending.contains(&id))
         });
         let missing = session
+            .tasks
             .held
             .iter()
             .filter(|id| !may_hold(id) && !ending.contains(id));
@@ -70,7 +71,7 @@ impl TaskQueues {
         let Some(session) = self.sessions.get_mut(&update.session) else {
             return;
         };
-        session.missing.clone_from(&missing);
+        session.tasks.missing.clone_from(&missing);
         let (mut room, is_closing) = (
             [session.room(false), session.room(true)],
             session.is_closing,

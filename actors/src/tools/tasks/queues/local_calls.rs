@@ -165,10 +165,11 @@ impl TaskQueues {
     ) {
         let has_caps = self.admission.has_caps();
         let task = self.tasks.get_mut(&id);
-        let Some(task) = task.filter(|task| has_caps || !task.local.calls.is_empty()) else {
+        let Some(task) = task.filter(|task| has_caps || !task.function.local.calls.is_empty())
+        else {
             return;
         };
-        let (entry, local, share) = (&mut input.entry, &mut task.local, &task.share);
+        let (entry, local, share) = (&mut input.entry, &mut task.function.local, &task.share);
         for result in &entry.results {
             let running = run.running_local(id.step, &result.id);
             if running
@@ -222,10 +223,10 @@ impl TaskQueues {
     /// Follows what the run has made of an entry, and lists in its answer the calls whose turn has come.
     pub(crate) fn answer_local(&mut self, id: TaskId, answer: &mut Answer, run: &Run) {
         let task = self.tasks.get_mut(&id);
-        let Some(task) = task.filter(|task| !task.local.calls.is_empty()) else {
+        let Some(task) = task.filter(|task| !task.function.local.calls.is_empty()) else {
             return;
         };
-        let local = &mut task.local;
+        let local = &mut task.function.local;
         answer.ready.retain(|call| !local.calls.contains_key(call));
         for call in std::mem::take(&mut local.active) {
             let running = run.running_local(id.step, &call);
@@ -270,7 +271,7 @@ impl TaskQueues {
         let mut granted = BTreeSet::new();
         while let Some(turn) = queue.waiting.next() {
             let (since, id, call) = &turn.key;
-            let local = self.tasks.get_mut(id).map(|task| &mut task.local);
+            let local = self.tasks.get_mut(id).map(|task| &mut task.function.local);
             let waits = |state: &State| matches!(state, State::Waiting(at) if at == since);
             if let Some(local) = local.filter(|local| local.calls.get(call).is_some_and(waits)) {
                 let request = Request::task(&turn.lane, &turn.share);
@@ -297,7 +298,7 @@ impl TaskQueues {
             && now.since(*at) >= limits::LOCAL_GRANT
         {
             let state = self.tasks.get_mut(id);
-            let state = state.and_then(|task| task.local.calls.get_mut(call));
+            let state = state.and_then(|task| task.function.local.calls.get_mut(call));
             if let Some(state) = state
                 && matches!(*state, State::Granted(_, since) if since == *at)
             {
@@ -318,7 +319,7 @@ impl TaskQueues {
                 continue;
             };
             if state.status != StepStatus::Running {
-                task.local.set(&call.id, State::Due);
+                task.function.local.set(&call.id, State::Due);
                 continue;
             }
             let lenders = self.admission.lenders_of(run, step);
@@ -326,14 +327,16 @@ impl TaskQueues {
             if let Some(permit) = self.admission.adopt_caps(request) {
                 let place = self.admission.place(request, permit);
                 self.admission.caps.lend((run.id, step), &place);
-                task.local.set(&call.id, State::Running(Some(place)));
+                task.function
+                    .local
+                    .set(&call.id, State::Running(Some(place)));
             }
         }
     }
 
     /// Shows which local calls of a function wait for which cap.
     pub(super) fn show_local(&self, task: &Task, run: &mut Run) {
-        for (call, state) in &task.local.calls {
+        for (call, state) in &task.function.local.calls {
             if let State::Waiting(since) = state
                 && let Some(step) = run.ready_local(task.id.step, call)
                 && let Some(name) = run.recorded_call(step).map(|call| &call.target)
@@ -356,17 +359,17 @@ impl TaskQueues {
             queue.borrowing.remove(&id);
             return granted;
         };
-        let mut borrowers = std::mem::take(&mut task.local.borrowers);
+        let mut borrowers = std::mem::take(&mut task.function.local.borrowers);
         let (admission, now) = (&self.admission, self.admission.clock.now());
         borrowers.offer(|name, lenders, call| {
-            if matches!(task.local.calls.get(call), Some(State::Waiting(_))) {
+            if matches!(task.function.local.calls.get(call), Some(State::Waiting(_))) {
                 let request = Request::task(name, &task.share).with(lenders);
                 let place = (admission.can_borrow(request))
                     .then(|| take_place(admission, request, &queue.waker));
                 let Some(Ok(place)) = place else {
                     return false;
                 };
-                task.local.set(call, State::Granted(place, now));
+                task.function.local.set(call, State::Granted(place, now));
                 queue.grants.push_back((now, id, call.clone()));
                 granted.push(call.clone());
             }
@@ -375,7 +378,7 @@ impl TaskQueues {
         if borrowers.is_empty() {
             queue.borrowing.remove(&id);
         }
-        task.local.borrowers = borrowers;
+        task.function.local.borrowers = borrowers;
         granted
     }
 

@@ -86,7 +86,8 @@ impl TaskQueues {
             self.sessions.get(&overdue.session).is_none_or(|session| {
                 let silence = now.since(session.seen_at.max(self.awake_since));
                 let is_cut = |at| now.since(at).min(silence) >= limits::SHORTEST_LEASE;
-                silence >= overdue.lease + session.delay() || session.cut_at.is_some_and(is_cut)
+                silence >= overdue.lease + session.delay()
+                    || session.last_poll.cut_at.is_some_and(is_cut)
             }) || self.is_dismissed(&overdue.session, now)
         };
         let gone = self.overdue.iter().filter(|(_, overdue)| is_gone(overdue));

@@ -40,6 +40,30 @@ pub(super) struct Session {
     pub(super) held_elsewhere: usize,
     pub(super) since: Timestamp,
     pub(super) seen_at: Timestamp,
+    pub(super) last_poll: LastPoll,
+    pub(super) tasks: SessionTasks,
+    pub(super) news: News,
+    /// Tasks that it has to stop, each with whether a poll has got that. They stay as long as it names them,
+    /// since answers may be lost.
+    pub(super) stops: HashMap<TaskToken, (StopReason, bool)>,
+    /// Wakes its poll.
+    pub(super) changed: Arc<Notify>,
+}
+
+/// The tasks of this node that a session holds.
+#[derive(Debug, Default)]
+pub(super) struct SessionTasks {
+    /// Its tasks of this node.
+    pub(super) held: BTreeSet<TaskId>,
+    /// Those that its last poll did not name.
+    pub(super) missing: Vec<TaskId>,
+    /// The same for functions that have sent entries.
+    pub(super) omitted: HashSet<TaskId>,
+}
+
+/// The last poll of a session.
+#[derive(Debug, Default)]
+pub(super) struct LastPoll {
     /// The number of its last poll.
     pub(super) number: i64,
     /// Until when that is open at most; `None` once it has ended.
@@ -48,18 +72,6 @@ pub(super) struct Session {
     answered_at: Timestamp,
     /// When the connection of that poll was closed.
     pub(super) cut_at: Option<Timestamp>,
-    /// Its tasks of this node.
-    pub(super) held: BTreeSet<TaskId>,
-    /// Those that its last poll did not name.
-    pub(super) missing: Vec<TaskId>,
-    /// The same for functions that have sent entries.
-    pub(super) omitted: HashSet<TaskId>,
-    pub(super) news: News,
-    /// Tasks that it has to stop, each with whether a poll has got that. They stay as long as it names them,
-    /// since answers may be lost.
-    pub(super) stops: HashMap<TaskToken, (StopReason, bool)>,
-    /// Wakes its poll.
-    pub(super) changed: Arc<Notify>,
 }
 
 /// What a request is to its session.
@@ -105,7 +117,7 @@ impl Session {
 
     /// Whether an update is about its last poll. Two frontends may choose the same number.
     pub(super) fn has_poll_of(&self, update: &WorkerUpdate) -> bool {
-        update.number == Some(self.number) && self.frontend.as_ref() == Some(&update.door)
+        update.number == Some(self.last_poll.number) && self.frontend.as_ref() == Some(&update.door)
     }
 
     /// How many more functions it can take, or how many more tasks of tools.
@@ -127,18 +139,22 @@ impl Session {
     }
 
     pub(super) fn is_open(&self, poll: &PollId) -> bool {
-        self.number == poll.number && self.open_until.is_some()
+        self.last_poll.number == poll.number && self.last_poll.open_until.is_some()
     }
 
     /// Whether its worker seems to be there.
     pub(super) fn is_alive(&self, now: Timestamp) -> bool {
-        let is_asking = self.open_until.is_some_and(|until| now <= until);
-        let is_done = self.is_closing && self.held.is_empty() && self.held_elsewhere == 0;
-        let between = now.since(self.open_until.unwrap_or(self.answered_at));
+        let is_asking = self.last_poll.open_until.is_some_and(|until| now <= until);
+        let is_done = self.is_closing && self.tasks.held.is_empty() && self.held_elsewhere == 0;
+        let between = now.since(
+            self.last_poll
+                .open_until
+                .unwrap_or(self.last_poll.answered_at),
+        );
         let is_recent = !self.is_anonymous
             && (between < limits::QUICK_TASK + self.delay()
                 || now.since(self.seen_at) < self.lease + self.delay());
-        self.cut_at.is_none() && !is_done && (is_asking || is_recent)
+        self.last_poll.cut_at.is_none() && !is_done && (is_asking || is_recent)
     }
 
     fn note(&mut self, update: &WorkerUpdate, now: Timestamp) -> Noted {
@@ -153,11 +169,17 @@ impl Session {
         let is_repeat = update.relay.is_some() && self.has_poll_of(update);
         let wait = update.wait.filter(|_| !is_repeat);
         if let Some(wait) = wait {
-            let number = update.number.unwrap_or(now.0.max(self.number + 1));
-            if number <= self.number {
+            let number = update
+                .number
+                .unwrap_or(now.0.max(self.last_poll.number + 1));
+            if number <= self.last_poll.number {
                 return Noted::Overtaken;
             }
-            (self.number, self.open_until, self.cut_at) = (number, Some(sent_at.after(wait)), None);
+            (
+                self.last_poll.number,
+                self.last_poll.open_until,
+                self.last_poll.cut_at,
+            ) = (number, Some(sent_at.after(wait)), None);
             self.frontend = Some(update.door.clone());
             self.remote.take_if(|_| update.relay.is_none());
             (self.slots, self.workflow_slots, self.group) = (1, None, update.group.clone());
@@ -170,7 +192,7 @@ impl Session {
         }
         self.worker = update.worker.clone().or(self.worker.take());
         if update.is_closing {
-            (self.is_closing, self.open_until, self.remote) = (true, None, None);
+            (self.is_closing, self.last_poll.open_until, self.remote) = (true, None, None);
         }
         self.slots = match self.is_closing {
             true => 0,
@@ -229,6 +251,7 @@ impl TaskQueues {
             .iter()
             .filter_map(|tool| self.queues.get(&tool.name)?.tool.as_ref());
         let held = session
+            .tasks
             .held
             .iter()
             .filter_map(|id| self.tasks.get(id)?.holder.as_ref());
@@ -237,7 +260,7 @@ impl TaskQueues {
         let leases = held.map(|holder| holder.lease.length);
         session.lease = leases.fold(declared, Duration::min);
         session.holds_shorter_lease = session.lease < declared;
-        let (number, lease) = (session.number, session.lease);
+        let (number, lease) = (session.last_poll.number, session.lease);
         let unknown = match noted {
             Noted::Poll => self.compare(update, true, seal, now),
             Noted::Report if update.holding.is_some() => self.compare(update, false, seal, now),
@@ -258,7 +281,7 @@ impl TaskQueues {
                 .iter()
                 .flatten()
                 .any(|token| !update.ending.contains(token));
-            session.cut_at = (!holds_more).then_some(now);
+            session.last_poll.cut_at = (!holds_more).then_some(now);
         }
     }
 
@@ -267,7 +290,7 @@ impl TaskQueues {
     pub(crate) fn ask_holder(&mut self, task: &Task) {
         let session = task.session().and_then(|id| self.sessions.get_mut(id));
         if let Some(session) = session.filter(|session| session.held_elsewhere == 0) {
-            session.open_until = None;
+            session.last_poll.open_until = None;
             session.notice();
         }
     }
@@ -276,10 +299,10 @@ impl TaskQueues {
     pub(crate) fn leave(&mut self, poll: &PollId, is_cut: bool, now: Timestamp) {
         let session = self.sessions.get_mut(&poll.session);
         if let Some(session) = session.filter(|session| session.is_open(poll)) {
-            session.open_until = None;
-            session.cut_at = is_cut.then_some(now);
+            session.last_poll.open_until = None;
+            session.last_poll.cut_at = is_cut.then_some(now);
             session.changed.notify_waiters();
-            session.answered_at = now;
+            session.last_poll.answered_at = now;
         }
     }
 

@@ -39,26 +39,13 @@ pub(crate) struct Task {
     pub(crate) group: Option<Arc<str>>,
     /// Whether it is the function of a workflow.
     pub(crate) is_function: bool,
-    /// Whether its worker has sent an entry for that function.
-    pub(crate) has_spoken: bool,
-    /// The number of the latest entry of that function.
-    pub(crate) last_entry: u64,
-    /// Whether the function waits for the answer to that entry, and so gets all its news.
-    pub(crate) is_fetching: bool,
-    /// An event of its run at which it was running.
-    pub(crate) running_at: Seq,
+    pub(crate) function: FunctionState,
     pub(crate) texts: OpenTexts,
-    /// The local calls of that function which caps count or hold back.
-    pub(crate) local: LocalCalls,
     /// `None` while its input is being read or filled in.
     pub(crate) content: Option<TaskContent>,
     /// When the attempt started.
     pub(crate) since: Timestamp,
-    /// What the step sets; `None` means what the tool declares when a worker takes the task.
-    pub(crate) timeout: Option<Duration>,
-    /// The same for whether it is at most once.
-    pub(crate) is_once: Option<bool>,
-    pub(crate) start_within: Option<Duration>,
+    pub(crate) settings: StepSettings,
     /// Its name, once this node has needed it.
     pub(crate) token: Option<TaskToken>,
     pub(crate) holder: Option<Holder>,
@@ -72,6 +59,31 @@ pub(crate) struct Task {
     pub(crate) is_leaving: bool,
     /// Who waits for it, if it is a dry run.
     pub(crate) trial: Option<tokio::sync::oneshot::Sender<Trial>>,
+}
+
+/// What the step of a task sets.
+#[derive(Debug, Default)]
+pub(crate) struct StepSettings {
+    /// What the step sets; `None` means what the tool declares when a worker takes the task.
+    pub(crate) timeout: Option<Duration>,
+    /// The same for whether it is at most once.
+    pub(crate) is_once: Option<bool>,
+    pub(crate) start_within: Option<Duration>,
+}
+
+/// What is known of a task that is the function of a workflow.
+#[derive(Debug, Default)]
+pub(crate) struct FunctionState {
+    /// Whether its worker has sent an entry for that function.
+    pub(crate) has_spoken: bool,
+    /// The number of the latest entry of that function.
+    pub(crate) last_entry: u64,
+    /// Whether the function waits for the answer to that entry, and so gets all its news.
+    pub(crate) is_fetching: bool,
+    /// An event of its run at which it was running.
+    pub(crate) running_at: Seq,
+    /// The local calls of that function which caps count or hold back.
+    pub(crate) local: LocalCalls,
 }
 
 /// What a dry run returned, and how long it took.
@@ -126,19 +138,13 @@ impl Task {
             share: Share::default(),
             lenders: Vec::new(),
             borrows_at: since,
-            local: LocalCalls::default(),
             group: None,
             is_function: false,
-            has_spoken: false,
-            last_entry: 0,
-            is_fetching: false,
-            running_at: Seq(0),
+            function: FunctionState::default(),
             texts: OpenTexts::default(),
             content: None,
             since,
-            timeout: None,
-            is_once: None,
-            start_within: None,
+            settings: StepSettings::default(),
             token: None,
             holder: None,
             due: since,
@@ -154,7 +160,7 @@ impl Task {
         if let Some(permit) = self.holder.and_then(|holder| holder.permit) {
             permit.hand_over();
         }
-        self.local.hand_over();
+        self.function.local.hand_over();
     }
 
     /// What it asks its gate and its caps for.
@@ -206,7 +212,10 @@ impl Task {
             Some(_) if self.is_function => Some(Timestamp(i64::MAX)),
             Some(holder) => Some(holder.until),
             // A free worker gets its chance also with `0s`.
-            None => Some(self.since.after(self.start_within?.max(limits::TASK_SWEEP))),
+            None => Some(
+                self.since
+                    .after(self.settings.start_within?.max(limits::TASK_SWEEP)),
+            ),
         }
     }
 

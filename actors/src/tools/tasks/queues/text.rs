@@ -100,7 +100,7 @@ impl TaskQueues {
                 step: id.step,
                 address: content.step.clone(),
                 attempt: id.attempt,
-                at: task.running_at,
+                at: task.function.running_at,
             },
         };
         let (text, attempt) = ((id.run, place.step, place.at), place.attempt);

@@ -118,7 +118,7 @@ impl TaskQueues {
             .iter()
             .filter(|(_, session)| session.is_alive(now));
         let views = alive.filter_map(|(id, session)| {
-            let holding = session.held.len() + session.held_elsewhere;
+            let holding = session.tasks.held.len() + session.held_elsewhere;
             Some(SessionView {
                 session: (!session.is_anonymous).then(|| id.clone()),
                 worker: session.worker.clone(),

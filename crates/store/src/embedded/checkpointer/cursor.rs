@@ -58,7 +58,7 @@ impl Checkpointer {
 
     /// Moves the cursor, in a flush of its own: it must not become durable before what it relies on.
     fn advance(&mut self, cursor: Cursor) -> Result<(), Error> {
-        let dir = &self.shared.snapshots_dir;
+        let dir = &self.shared.dirs.snapshots;
         let hit = |point| self.shared.faults.pass(point).at("cannot write", dir);
         hit("checkpoint.cursor")?;
         self.sled()?.set_cursor(cursor)?;
@@ -80,7 +80,7 @@ impl Checkpointer {
         if since.saturating_sub(behind) < self.settings.export_bytes {
             return Ok(());
         }
-        let dir = &self.shared.export_dir;
+        let dir = &self.shared.dirs.export;
         let export = export::write(dir, self.cursor, self.sled()?, &self.shared.faults)?;
         tracing::info!(path = %export.path.display(), bytes = export.bytes, "exported the snapshots");
         self.export = Some(export);

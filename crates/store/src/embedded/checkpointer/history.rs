@@ -40,7 +40,7 @@ impl Checkpointer {
         while !self.backlog.ended.is_empty() {
             let (batch, taken) = self.gather_ended()?;
             self.shared.flush_ahead()?;
-            let dir = &self.shared.history_dir;
+            let dir = &self.shared.dirs.history;
             self.shared
                 .faults
                 .pass("checkpoint.ended")
@@ -112,7 +112,7 @@ impl Checkpointer {
             shared
                 .faults
                 .pass(point)
-                .at("cannot sync", &shared.history_dir)
+                .at("cannot sync", &shared.dirs.history)
         };
         hit("checkpoint.history_sync")?;
         // Even for want of space: after a failed sync nobody knows what the kernel still holds.
@@ -138,7 +138,7 @@ impl Checkpointer {
         shared
             .faults
             .pass("history.retire")
-            .at("cannot retire", &shared.history_dir)?;
+            .at("cannot retire", &shared.dirs.history)?;
         match &shared.behind {
             Some(behind) => self.follow_horizon(behind, asked)?,
             // A segment at a time: only its removal shows how many bytes of payloads go with it.

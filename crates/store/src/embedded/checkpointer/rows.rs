@@ -27,7 +27,7 @@ impl Checkpointer {
             Seq(_) => self.sled()?.get(run)?,
         };
         assemble(live, snapshot).ok_or_else(|| Error::Corrupt {
-            file: self.shared.snapshots_dir.display().to_string(),
+            file: self.shared.dirs.snapshots.display().to_string(),
             offset: 0,
             detail: format!("the snapshot of run {run} is missing"),
         })
@@ -79,7 +79,7 @@ impl Checkpointer {
             shared
                 .faults
                 .pass(point)
-                .at("cannot write", &shared.snapshots_dir)
+                .at("cannot write", &shared.dirs.snapshots)
         };
         let mut written = Vec::with_capacity(runs.len());
         let mut batch = Batch::default();
@@ -139,7 +139,7 @@ impl Checkpointer {
     /// Sled, unless it waits for space to be opened again.
     pub(super) fn sled(&self) -> Result<&Snapshots, Error> {
         self.snapshots.as_ref().ok_or_else(|| Error::Io {
-            context: format!("cannot open {}", self.shared.snapshots_dir.display()),
+            context: format!("cannot open {}", self.shared.dirs.snapshots.display()),
             source: Arc::new(std::io::ErrorKind::StorageFull.into()),
         })
     }
@@ -150,7 +150,7 @@ impl Checkpointer {
         let mut readers = lock(&self.shared.snapshots);
         *readers = None;
         self.snapshots = None;
-        match Snapshots::open(&self.shared.snapshots_dir) {
+        match Snapshots::open(&self.shared.dirs.snapshots) {
             Ok(snapshots) => {
                 *readers = Some(snapshots.clone());
                 self.snapshots = Some(snapshots);

@@ -18,7 +18,12 @@ const REFUSED_FOR: Duration = Duration::from_secs(3);
 impl Driver {
     /// Greets all known nodes: they may have new addresses, admit this one, or show that it was removed.
     pub(super) fn survey(&mut self) {
-        if self.survey_at.take_if(|due| *due <= self.now).is_none() {
+        if self
+            .upkeep
+            .survey_at
+            .take_if(|due| *due <= self.now)
+            .is_none()
+        {
             return;
         }
         let members = self.replica.members().iter().map(|(id, _)| id);

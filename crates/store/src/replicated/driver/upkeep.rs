@@ -24,8 +24,13 @@ impl Driver {
     pub(super) fn flush_when_quiet(&mut self) {
         let machine = self.replica.machine();
         if machine.index() != self.last_index {
-            (self.last_index, self.flush_at) = (machine.index(), Some(self.now + QUIET));
-        } else if self.flush_at.take_if(|due| *due <= self.now).is_some() {
+            (self.last_index, self.upkeep.flush_at) = (machine.index(), Some(self.now + QUIET));
+        } else if self
+            .upkeep
+            .flush_at
+            .take_if(|due| *due <= self.now)
+            .is_some()
+        {
             machine.local.flush_soon();
         }
     }
@@ -52,15 +57,15 @@ impl Driver {
             let job = Job::Change(Change::Retire { before }, responder);
             self.replica.machine_mut().session.push(job);
             self.retiring = Some(outcome);
-        } else if self.now >= self.clocks_at {
-            self.clocks_at = self.now + CLOCKS_PAUSE;
+        } else if self.now >= self.upkeep.clocks_at {
+            self.upkeep.clocks_at = self.now + CLOCKS_PAUSE;
             self.survey();
         }
     }
 
     /// The same without a pause before the clocks of the others are read again. Returns the horizon that is applied.
     pub(super) fn move_horizon_now(&mut self) -> Timestamp {
-        self.clocks_at = self.now;
+        self.upkeep.clocks_at = self.now;
         self.move_horizon();
         let applied = self.replica.machine().horizon();
         applied.map_or(horizon::NONE, Timestamp)
