@@ -22,12 +22,12 @@
 
 mod barrier;
 mod children;
+pub mod conversations;
 mod driver;
 mod effects;
 mod functions;
 mod loading;
 mod memory;
-mod pending_ack;
 mod proxy;
 mod steps;
 mod tasks;
@@ -37,72 +37,32 @@ pub(crate) use driver::Refused;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use crane_core::run::{Effect, Input, Rejected};
+use crane_core::run::{Effect, Rejected};
 use crane_core::trace::Span;
-use crane_core::{Attempt, Json, Record, Run, Seq, StepIndex};
+use crane_core::{Attempt, Record, Run, Seq, StepIndex};
 use ractor::actor::messages::BoxedState;
 use ractor::{Actor, ActorId, ActorProcessingErr, ActorRef, SupervisionEvent};
 use tokio::sync::oneshot;
 
-use crate::alarms::Alarm;
-use crate::background::background;
-use crate::mailbox::{Mail, Mailbox};
-use crate::metrics::ActorKind;
-use crate::notify::Outbox;
-use crate::proxy::calls::ProxyCalls;
-use crate::queued::{Queued, Reply};
-use crate::services::{ActorGuard, Services};
-use crate::shards::{ShardMsg, Shards};
+use crate::mail::queued::{Queued, Reply};
+use crate::mail::run::RunMsg;
+use crate::mail::shards::{ShardMsg, Shards};
+use crate::mail::viewer::{Listing, Viewer};
+use crate::models::proxy::calls::ProxyCalls;
+use crate::observe::mailbox::{Mail, Mailbox};
+use crate::observe::metrics::ActorKind;
+use crate::ports::tool::Audience;
+use crate::step::services::{ActorGuard, Services};
 use crate::step::{self, StepWorker};
-use crate::term::ShardTerm;
-use crate::tool::Audience;
+use crate::support::alarms::Alarm;
+use crate::support::background::background;
+use crate::support::term::ShardTerm;
 use crate::tools::registry::KnownTools;
-use crate::viewer::{Listing, Viewer};
-use pending_ack::PendingAck;
+use crate::triggers::notify::Outbox;
 
 /// The actor that carries out one run.
 #[derive(Debug)]
 pub(crate) struct RunActor;
-
-/// A message to a run actor.
-#[derive(Debug)]
-pub(crate) enum RunMsg {
-    /// Something arrived for the run.
-    Input(Queued),
-    /// A batch up to this event is durable, or was refused.
-    Durable(Seq, Result<(), crane_store::Error>, PendingAck),
-    /// Events have been held for long enough.
-    Save,
-    /// This step actor has left its reports, and may take other attempts.
-    StepEnded(ActorId),
-    /// The attempt of this step actor has to wait, and the actor has reports or further attempts.
-    StepWaits(ActorId),
-    /// This step actor reports on the call that it is about to make.
-    StepInput(ActorId, Queued),
-    /// The response to an order for a child run.
-    ChildResponded(Input),
-    /// Stop if there is nothing to do until the next timer.
-    Passivate,
-    /// The shard is closing: start no step, stop when none is running.
-    Drain,
-    /// The shard is closing and does not wait any longer: cut off what runs.
-    Interrupt,
-    /// The lease is back: start what was put off.
-    Leased,
-    /// Its time in the quarantine is over.
-    Released,
-    /// The actor has stayed for a while though it could sleep.
-    Lingered,
-    /// There is room in memory for the payloads of these references.
-    Room(Vec<Json>),
-    /// The run has had its large values in memory for another while.
-    MemoryTurn,
-    /// Tell how the run stands, once that is durable.
-    Describe(Viewer),
-    /// Panic, for tests of supervision.
-    #[cfg(test)]
-    Panic,
-}
 
 /// What a run actor is given.
 #[derive(Debug)]
@@ -155,6 +115,27 @@ pub(crate) struct RunState {
     has_slot: bool,
     run: Run,
     queue: VecDeque<Queued>,
+    unsaved: Unsaved,
+    readers: Readers,
+    work: OpenWork,
+    /// Set once the actor was asked to stop or its run has ended.
+    stopping: bool,
+    ending: Ending,
+    /// Set while starts are put off for want of a lease, and somebody waits for that.
+    put_off: bool,
+    /// Set while the run is in the quarantine; dropping it gives up the run's place there.
+    quarantined: Option<oneshot::Sender<()>>,
+    /// Whether [`RunMsg::Lingered`] will come.
+    is_lingering: bool,
+    /// Only a run with large values has a share in the node's memory.
+    memory: Option<Box<memory::RunMemory>>,
+    /// Whether [`RunMsg::MemoryTurn`] will come.
+    has_memory_alarm: bool,
+}
+
+/// The events of a run that are not durable yet, and what goes with them.
+#[derive(Debug)]
+struct Unsaved {
     /// Events that the store was not given yet.
     held: Vec<Record>,
     /// The spans that they end.
@@ -167,39 +148,36 @@ pub(crate) struct RunState {
     patient: Replies,
     /// What the store was given and has not acknowledged, oldest first.
     saving: VecDeque<Batch>,
+}
+
+/// Those who look at a run, or wait for its end.
+#[derive(Debug)]
+struct Readers {
     audience: Arc<Audience>,
-    tools: KnownTools,
-    /// The step actors that have attempts.
-    steps: BTreeMap<ActorId, StepWorker>,
-    /// Dropping it ends the planning of the run's prompt.
-    planning: Option<oneshot::Sender<()>>,
-    /// A step actor without an attempt, for the next one.
-    spare: Option<StepWorker>,
     describers: Vec<Viewer>,
     /// Set once the run is so long that readers come here.
     listing: Option<Box<Listing>>,
     watcher: Option<oneshot::Sender<Run>>,
-    /// Set once the actor was asked to stop or its run has ended.
-    stopping: bool,
-    ending: Ending,
-    /// Set while starts are put off for want of a lease, and somebody waits for that.
-    put_off: bool,
-    /// Set while the run is in the quarantine; dropping it gives up the run's place there.
-    quarantined: Option<oneshot::Sender<()>>,
+}
+
+/// The calls of a run that are in progress, and what makes them.
+#[derive(Debug)]
+struct OpenWork {
+    tools: KnownTools,
+    /// The step actors that have attempts.
+    steps: BTreeMap<ActorId, StepWorker>,
+    /// A step actor without an attempt, for the next one.
+    spare: Option<StepWorker>,
+    /// Dropping it ends the planning of the run's prompt.
+    planning: Option<oneshot::Sender<()>>,
     /// Whether the run has had tasks in the queues in the life of this actor.
     has_tasks: bool,
     /// When a worker or a child run has last completed a step, or a function has sent an entry.
     worked_at: Option<tokio::time::Instant>,
-    /// Whether [`RunMsg::Lingered`] will come.
-    is_lingering: bool,
     /// Orders for child runs that have no response yet.
     open_orders: usize,
-    /// Only a run with large values has a share in the node's memory.
-    memory: Option<Box<memory::RunMemory>>,
     /// Only a run that has got requests of the model proxy has these.
     proxy: Option<Box<ProxyCalls>>,
-    /// Whether [`RunMsg::MemoryTurn`] will come.
-    has_memory_alarm: bool,
 }
 
 /// How a run's actor ended of its own accord.
@@ -239,19 +217,20 @@ impl RunState {
     fn is_idle(&self) -> bool {
         self.is_saved()
             && self.queue.is_empty()
-            && self.steps.is_empty()
+            && self.work.steps.is_empty()
             && !self.waits_for_room()
-            && (self.open_orders == 0 || self.term.is_closing())
+            && (self.work.open_orders == 0 || self.term.is_closing())
     }
 
     /// Whether the run is durable as it is here.
     fn is_saved(&self) -> bool {
-        self.held.is_empty() && self.saving.is_empty()
+        self.unsaved.held.is_empty() && self.unsaved.saving.is_empty()
     }
 
     /// Whether something waits for a batch to be durable.
     fn is_waiting(&self) -> bool {
-        self.saving
+        self.unsaved
+            .saving
             .back()
             .is_some_and(|last| last.waiting.is_some())
     }
@@ -280,8 +259,26 @@ impl Actor for RunActor {
                 .release
                 .map(|release| await_release(release, me.clone())),
             me,
-            audience: Audience::new(&args.services.progress, &args.services.texts, args.run.seq),
-            tools,
+            readers: Readers {
+                audience: Audience::new(
+                    &args.services.progress,
+                    &args.services.texts,
+                    args.run.seq,
+                ),
+                describers: Vec::new(),
+                listing: None,
+                watcher: args.watcher,
+            },
+            work: OpenWork {
+                tools,
+                steps: BTreeMap::new(),
+                spare: None,
+                planning: None,
+                has_tasks,
+                worked_at: None,
+                open_orders: 0,
+                proxy: None,
+            },
             services: ActorGuard::new(args.services, ActorKind::Run),
             shards: args.shards,
             term: args.term,
@@ -289,27 +286,19 @@ impl Actor for RunActor {
             has_slot: args.has_slot,
             run: args.run,
             queue: args.inputs,
-            held: Vec::new(),
-            spans: Vec::new(),
-            outbox: None,
-            alarm: None,
-            planning: None,
-            patient: Vec::new(),
-            saving: VecDeque::new(),
-            steps: BTreeMap::new(),
-            spare: None,
-            describers: Vec::new(),
-            listing: None,
-            watcher: args.watcher,
+            unsaved: Unsaved {
+                held: Vec::new(),
+                spans: Vec::new(),
+                outbox: None,
+                alarm: None,
+                patient: Vec::new(),
+                saving: VecDeque::new(),
+            },
             stopping: false,
             ending: Ending::default(),
             put_off: false,
-            has_tasks,
-            worked_at: None,
             is_lingering: false,
-            open_orders: 0,
             memory: None,
-            proxy: None,
             has_memory_alarm: false,
         }))
     }
@@ -319,7 +308,7 @@ impl Actor for RunActor {
         _myself: ActorRef<Mail<RunMsg>>,
         state: &mut Box<RunState>,
     ) -> Result<(), ActorProcessingErr> {
-        if state.has_tasks {
+        if state.work.has_tasks {
             state.withdraw_tasks();
         }
         state.proceed().await
@@ -354,7 +343,7 @@ impl Actor for RunActor {
             RunMsg::Interrupt => state.interrupt(),
             RunMsg::Leased => state.leased(),
             RunMsg::Released => state.released(),
-            RunMsg::Describe(describer) => state.describers.push(describer),
+            RunMsg::Describe(describer) => state.readers.describers.push(describer),
             #[cfg(test)]
             RunMsg::Panic => panic!("asked to panic"),
         }

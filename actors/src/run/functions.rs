@@ -7,9 +7,9 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::RunState;
-use crate::queued::{Queued, Reply};
-use crate::workers::queues::text::TextPlace;
-use crate::workers::token::TaskId;
+use crate::mail::queued::{Queued, Reply};
+use crate::tools::tasks::queues::text::TextPlace;
+use crate::tools::tasks::token::TaskId;
 
 impl RunState {
     /// Gives the entries among the first `count` inputs the leases of their tasks. One for a running attempt that its
@@ -25,7 +25,7 @@ impl RunState {
         if entries.peek().is_none() {
             return;
         }
-        self.worked_at = Some(Instant::now());
+        self.work.worked_at = Some(Instant::now());
         let (mut queues, now) = (self.services.tasks.lock(), self.services.clock.now());
         for queued in entries {
             let (Input::Entry(sent), &Reply::Entry(id, _)) = (&mut queued.input, &queued.reply)

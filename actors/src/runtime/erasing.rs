@@ -5,9 +5,9 @@ use crane_core::event::Labels;
 use crane_core::run::RunKind;
 
 use super::{ReadError, Restore, Runtime};
-use crate::activity::{AuditKind, AuditNote};
-use crate::erasure::Subject;
-use crate::submit::{Request, SubmitError, Submitted};
+use crate::jobs::erasure::Subject;
+use crate::mail::submit::{Request, SubmitError, Submitted};
+use crate::observe::activity::{AuditKind, AuditNote};
 
 impl Runtime {
     /// Refuses the new runs of a tenant from now until `job` has ended, which the caller submits next. Returns that job,
@@ -67,7 +67,7 @@ impl Runtime {
             return Ok(submitted);
         }
         let run = submitted.run.id;
-        if let Err(error) = crate::erasure::erase_latecomer(&self.services, run).await {
+        if let Err(error) = crate::jobs::erasure::erase_latecomer(&self.services, run).await {
             tracing::error!(run_id = %run, %error, "the run has data of an erased one; remove it with `crane runs erase`");
         }
         Err(SubmitError::NoSource(source))

@@ -6,8 +6,9 @@ use crane_core::{RunId, RunStatus};
 use serde_json::Value;
 
 use super::{ReadError, Runtime};
-use crate::evaluation::{StoredInput, finished_tasks};
-use crate::submit::{Checker, finding};
+use crate::jobs::evaluation::{StoredInput, finished_tasks};
+use crate::support::error::finding;
+use crate::triggers::submit::Checker;
 
 /// How far an evaluation is.
 #[derive(Clone, Debug)]

@@ -6,10 +6,12 @@ use crane_store::Error;
 use serde_json::Value;
 
 use super::{ReadError, Runtime};
-use crate::hooks;
-use crate::schedules::{state, ticker};
-use crate::stored_plans::{self, PlanHead, PutPlanError, StoredPlan};
-use crate::submit::{self, Checker, Derived, NamedPlan, Request, UsedPlans};
+use crate::mail::submit::{Derived, NamedPlan, Request, UsedPlans};
+use crate::support::error::finding;
+use crate::triggers::hooks;
+use crate::triggers::schedules::{state, ticker};
+use crate::triggers::stored_plans::{self, PlanHead, PutPlanError, StoredPlan};
+use crate::triggers::submit::Checker;
 use crate::workers::catalog;
 
 /// No more names of stored plans than this are listed where one is unknown.
@@ -75,7 +77,7 @@ impl Runtime {
                 let message = format!(
                     "the plan cannot be stored: {error}; delete stored plans that are not needed"
                 );
-                PutPlanError::Invalid(vec![submit::finding("plan", message)])
+                PutPlanError::Invalid(vec![finding("plan", message)])
             }
             error => error.into(),
         })
@@ -163,7 +165,7 @@ impl Runtime {
         let compiled = self.services.load_plan(&Json::from_value(&plan));
         let wrong = compiled.map(|plan| plan.check_secrets(|name, tool| secrets.check(name, tool)));
         Ok(match wrong.filter(|wrong| !wrong.is_empty()) {
-            Some(wrong) => Err(crate::plans::summary(&wrong)),
+            Some(wrong) => Err(crate::support::error::summary(&wrong)),
             None => Ok(used),
         })
     }
@@ -181,7 +183,7 @@ impl Runtime {
         Ok(resolver.finish())
     }
 
-    /// The plan that has a name now, with the stored ones that it uses, for [`submit::Request::stored_plan`].
+    /// The plan that has a name now, with the stored ones that it uses, for [`Request::stored_plan`].
     /// To be asked where [`Runtime::complete`] is called. A plan without a `name` gets this one, for lists of runs.
     /// If no plan is stored under the name, it may be that of a workflow.
     ///

@@ -1,0 +1,117 @@
+//! Sessions whose worker polls another node. That frontend relays their state in batches, or together with a claim,
+//! and gets hints when this node has something for them. Nodes send these types as JSON, so they only grow.
+
+use std::ops::BitOrAssign;
+use std::time::Duration;
+
+use crane_core::{NodeName, ShardId};
+use serde::{Deserialize, Serialize};
+
+use super::messages::{SessionId, Taken, WorkerUpdate};
+
+/// Marks a poll whose frontend takes hints. Such a poll may arrive late, several times, or not at all.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Relay {
+    /// Milliseconds since the worker's last request.
+    #[serde(skip_serializing_if = "is_default")]
+    pub age_ms: u64,
+    /// The shards whose tasks the update leaves out, in order. The receiver concludes nothing about their tasks, so
+    /// it does no harm if the frontend is wrong about an owner.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub elsewhere: Vec<u16>,
+    /// How many held tasks that leaves out.
+    #[serde(skip_serializing_if = "is_default")]
+    pub held_elsewhere: usize,
+    /// Whether the connection of the poll was closed before the answer.
+    #[serde(skip_serializing_if = "is_default")]
+    pub is_cut: bool,
+}
+
+impl Relay {
+    pub(crate) fn omits(&self, shard: ShardId) -> bool {
+        self.elsewhere.binary_search(&shard.0).is_ok()
+    }
+}
+
+/// What a node has for a session, whether or not that has free slots.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Offers {
+    /// Tasks of tools.
+    #[serde(skip_serializing_if = "is_default")]
+    pub tools: bool,
+    /// Functions of workflows.
+    #[serde(skip_serializing_if = "is_default")]
+    pub functions: bool,
+    /// Something that needs no slot: a task to stop, news, or the end of the poll.
+    #[serde(skip_serializing_if = "is_default")]
+    pub notices: bool,
+}
+
+impl Offers {
+    /// Whether there is nothing.
+    pub fn is_empty(self) -> bool {
+        self == Self::default()
+    }
+}
+
+impl BitOrAssign for Offers {
+    fn bitor_assign(&mut self, other: Self) {
+        self.tools |= other.tools;
+        self.functions |= other.functions;
+        self.notices |= other.notices;
+    }
+}
+
+/// A node's response to a [`Relay`]. It promises a hint when it gets something beyond `offers`.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RelayReply {
+    /// What it has now.
+    #[serde(skip_serializing_if = "is_default")]
+    pub offers: Offers,
+    /// Whether the session's next request has to reach it at once, since it has a part in the response.
+    #[serde(skip_serializing_if = "is_default")]
+    pub is_concerned: bool,
+    /// Whether the poll has ended at this node.
+    #[serde(skip_serializing_if = "is_default")]
+    pub is_over: bool,
+    /// Whether it knows a poll with a higher number, or one of another frontend with the same.
+    #[serde(skip_serializing_if = "is_default")]
+    pub is_overtaken: bool,
+}
+
+/// What a frontend sends to each other node again and again.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct RelayBatch {
+    /// The frontend.
+    pub from: NodeName,
+    /// The sessions that have sent requests since this node last heard of them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub updates: Vec<WorkerUpdate>,
+    /// The sessions that cannot act on their last hints at the moment.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub declined: Vec<SessionId>,
+    /// How long to wait for hints.
+    pub wait: Duration,
+}
+
+/// A claim that brings its poll along.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct RelayedClaim {
+    /// The poll.
+    pub update: WorkerUpdate,
+    /// What it has taken from other nodes.
+    pub taken: Taken,
+    /// The most that it takes from this one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub most: Option<Taken>,
+}
+
+/// Tells a frontend that a claim for this session would get something.
+pub type Hint = (SessionId, Offers);
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
