@@ -23,6 +23,7 @@ use crane_core::cap::{self, Cap, Demand, Obstacle, Resource, Shortage, Subject};
 use crane_core::limits;
 use crane_core::tenant::{Share, Tenant};
 use crane_store::RunStore;
+use crane_store::tables::CAPS as TABLE;
 use metrics::{Counter, counter, gauge};
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -36,9 +37,6 @@ use loan::{Loan, Places};
 pub(crate) use permit::CapPermit;
 pub(crate) use state::CapWaker;
 use state::State;
-
-/// The shared table, with the version of its rows.
-const TABLE: &str = "crane.caps.1";
 
 /// The cap that keeps a call from starting. Its time is the time of day.
 pub type CapBlocked = Obstacle;

@@ -21,7 +21,8 @@ use base64::engine::general_purpose::STANDARD;
 use crane_core::run::{LinkPlace, LinkRef};
 use crane_core::tool::ToolError;
 use crane_core::{Address, Attempt, Json, RunId};
-use crane_store::{Error, RowWrite, RunStore, Table, Write};
+use crane_store::tables::LINKS;
+use crane_store::{Error, RunStore, Table, rows};
 use hmac::{Hmac, Mac as _};
 use serde::{Deserialize, Serialize};
 use sha2::Sha256;
@@ -29,8 +30,6 @@ use tokio::sync::{Notify, OnceCell, watch};
 
 pub(crate) use hide::{hidden, hide};
 
-/// The name of the table with the key.
-const TABLE: &str = "crane.links";
 /// The row with the key.
 const ROW: &str = "key";
 /// The version of the row.
@@ -272,43 +271,28 @@ fn mac(key: &Key, text: &str) -> Hmac<Sha256> {
 
 /// The key of the store; the first node that needs one makes it.
 async fn made(store: &dyn RunStore) -> Result<Key, Error> {
-    loop {
-        if let Some(key) = stored(store).await? {
-            return Ok(key);
-        }
-        let mut key = [0; 64];
-        getrandom::fill(&mut key)
-            .map_err(|error| Error::Unsuitable(format!("no random numbers: {error}").into()))?;
-        let row = KeyRow {
-            v: VERSION,
-            key: STANDARD.encode(key),
-        };
-        let row = serde_json::to_value(&row).unwrap_or_default();
-        let write = RowWrite {
-            expected: [(ROW.to_owned(), None)].into(),
-            ..RowWrite::new(
-                Table::shared(TABLE),
-                [(ROW.to_owned(), Some(Json::from_value(&row)))].into(),
-            )
-        };
-        match crane_store::commit(store, Write::Rows(write)).await {
-            Ok(()) => return Ok(key),
-            // Another node was faster: its key counts.
-            Err(Error::RowChanged { .. }) => {}
-            Err(error) => return Err(error),
-        }
-    }
+    let mut key = [0; 64];
+    getrandom::fill(&mut key)
+        .map_err(|error| Error::Unsuitable(format!("no random numbers: {error}").into()))?;
+    let new = KeyRow {
+        v: VERSION,
+        key: STANDARD.encode(key),
+    };
+    let new = Json::from_value(&serde_json::to_value(&new).unwrap_or_default());
+    key_of(&rows::get_or_create(store, LINKS, ROW, &new).await?)
 }
 
 async fn stored(store: &dyn RunStore) -> Result<Option<Key>, Error> {
-    let Some(row) = store.row(&Table::shared(TABLE), ROW).await? else {
-        return Ok(None);
-    };
+    let row = store.row(&Table::shared(LINKS), ROW).await?;
+    row.as_ref().map(key_of).transpose()
+}
+
+fn key_of(row: &Json) -> Result<Key, Error> {
     let unknown = || Error::Schema("the stored key for links has an unknown form".to_owned());
     let row: KeyRow = serde_json::from_str(row.as_str()).map_err(|_| unknown())?;
     let key = STANDARD.decode(row.key).map_err(|_| unknown())?;
     match Key::try_from(key) {
-        Ok(key) if row.v == VERSION => Ok(Some(key)),
+        Ok(key) if row.v == VERSION => Ok(key),
         Ok(_) | Err(_) => Err(unknown()),
     }
 }

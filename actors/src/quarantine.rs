@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use crane_core::quarantine::{Suspect, schedule};
 use crane_core::{Attempt, Json, Run, RunId, StepIndex, limits};
+use crane_store::tables::TRIALS as TABLE;
 use crane_store::{Error, Fence, RowWrite, RunStore, Table, Write, commit};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -23,7 +24,6 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::background::background;
 
-const TABLE: &str = "crane.trials";
 const KEY: &str = "trial";
 
 /// The suspected runs of a node.

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crane_core::Json;
+use crane_store::rows::Conflicts;
 use crane_store::{Error, RowQuery, RowWrite, RunStore, Table, Write};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -95,7 +96,7 @@ impl<T: Serialize + DeserializeOwned> SharedRows<T> {
     ) -> Result<Result<Option<T>, E>, Error> {
         let _turn = self.revision.lock().await;
         let key = format!("{PREFIX}{name}");
-        let mut tries = 1;
+        let mut conflicts = Conflicts::default();
         loop {
             let stored = self.store.row(&self.table, &key).await?;
             let old = stored.as_ref().and_then(|row| self.read(name, row));
@@ -104,12 +105,9 @@ impl<T: Serialize + DeserializeOwned> SharedRows<T> {
                 Err(refusal) => return Ok(Err(refusal)),
             };
             let row = new.as_ref().map(to_row).transpose()?;
-            match self.write(&key, stored, row.clone()).await {
-                Err(Error::RowChanged { .. }) if tries < crane_core::limits::SHARED_ROW_TRIES => {
-                    tries += 1;
-                    continue;
-                }
-                written => written?,
+            let written = self.write(&key, stored, row.clone()).await;
+            if conflicts.check(written)?.is_none() {
+                continue;
             }
             let value = row.and_then(|row| self.read(name, &row));
             self.change(|copy| match value {

@@ -8,17 +8,16 @@
 //! One write changes a plan as a whole, and counts only if the head is still as it was read. Lists read no
 //! text. A reader that finds the text of another version reads again: the plan was replaced meanwhile.
 
-use std::collections::BTreeMap;
-
 use crane_core::plan::Finding;
 use crane_core::{Json, Timestamp, limits};
-use crane_store::{Error, RowQuery, RowWrite, RunStore, Table, Write};
+use crane_store::tables::PLANS;
+use crane_store::{RowQuery, RowWrite, RunStore, Table, rows};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::error::ReadError;
 use crate::plans::summary;
-use crate::schedules::state::{self as schedules, TABLE};
+use crate::schedules::state as schedules;
 
 /// What the keys of heads begin with.
 const HEADS: &str = "plan/";
@@ -123,11 +122,10 @@ pub(crate) async fn put(
     text: &Json,
     schedule: Option<&Value>,
 ) -> Result<(PlanHead, bool), ReadError> {
-    let name = &new.name;
-    // Another request may change the plan in between: each time, one of them succeeds.
-    loop {
+    let (new, name) = (&new, new.name.as_str());
+    let stage = |mut write: RowWrite| async move {
         let (before, old) = match head(store, name).await? {
-            Some((_, old)) if old.version == new.version => return Ok((old, false)),
+            Some((_, old)) if old.version == new.version => return Ok((write, (old, false))),
             Some((row, old)) => (Some(row), old.parts),
             None => (None, 0),
         };
@@ -135,15 +133,13 @@ pub(crate) async fn put(
         let parts = parts(text.as_str()).map(|part| Some(Json::from_value(&part.into())));
         // What the old text has in addition is deleted.
         let parts = parts.chain(std::iter::repeat_n(None, old.saturating_sub(new.parts)));
-        let mut rows: BTreeMap<String, Option<Json>> = parts
-            .enumerate()
-            .map(|(part, text)| (text_key(name, part), text))
-            .collect();
-        rows.insert(head_key(name), Some(new.to_row()));
-        if write(store, name, before, rows, schedule.zip(Some(new.stored_at))).await? {
-            return Ok((new, is_new));
-        }
-    }
+        write.rows = (0..).map(|part| text_key(name, part)).zip(parts).collect();
+        write.rows.insert(head_key(name), Some(new.to_row()));
+        write.expected.insert(head_key(name), before);
+        schedules::replace(store, name, schedule.zip(Some(new.stored_at)), &mut write).await?;
+        Ok((write, (new.clone(), is_new)))
+    };
+    rows::update(store, PLANS, stage).await
 }
 
 /// Deletes a stored plan; `None` for an unknown name.
@@ -151,17 +147,18 @@ pub(crate) async fn remove(
     store: &dyn RunStore,
     name: &str,
 ) -> Result<Option<PlanHead>, ReadError> {
-    loop {
+    let stage = |mut write: RowWrite| async move {
         let Some((before, old)) = head(store, name).await? else {
-            return Ok(None);
+            return Ok((write, None));
         };
         let text = (0..old.parts).map(|part| text_key(name, part));
         let keys = text.chain([head_key(name)]);
-        let rows = keys.map(|key| (key, None)).collect();
-        if write(store, name, Some(before), rows, None).await? {
-            return Ok(Some(old));
-        }
-    }
+        write.rows = keys.map(|key| (key, None)).collect();
+        write.expected.insert(head_key(name), Some(before));
+        schedules::replace(store, name, None, &mut write).await?;
+        Ok((write, Some(old)))
+    };
+    rows::update(store, PLANS, stage).await
 }
 
 /// A stored plan with its text.
@@ -198,7 +195,7 @@ pub(crate) async fn list(
     limit: usize,
 ) -> Result<Vec<PlanHead>, ReadError> {
     let rows = store
-        .rows(RowQuery::page(TABLE, HEADS, after, limit))
+        .rows(RowQuery::page(PLANS, HEADS, after, limit))
         .await?;
     rows.iter()
         .map(|row| {
@@ -210,7 +207,7 @@ pub(crate) async fn list(
 
 /// The head of a plan, and the row that it was read from.
 async fn head(store: &dyn RunStore, name: &str) -> Result<Option<(Json, PlanHead)>, ReadError> {
-    let Some(row) = store.row(&Table::shared(TABLE), &head_key(name)).await? else {
+    let Some(row) = store.row(&Table::shared(PLANS), &head_key(name)).await? else {
         return Ok(None);
     };
     let head = PlanHead::read(name, &row)?;
@@ -221,7 +218,7 @@ async fn text(store: &dyn RunStore, head: &PlanHead) -> Result<Json, ReadError> 
     let query = RowQuery {
         prefix: format!("text/{}/", head.name),
         limit: head.parts,
-        ..RowQuery::shared(TABLE)
+        ..RowQuery::shared(PLANS)
     };
     let mut text = String::new();
     for row in store.rows(query).await? {
@@ -229,26 +226,6 @@ async fn text(store: &dyn RunStore, head: &PlanHead) -> Result<Json, ReadError> 
         text.push_str(&part.map_err(|error| damaged(&head.name, &error.to_string()))?);
     }
     Ok(Json::from_trusted(text))
-}
-
-/// Changes the rows of a plan; `false` when another request has changed its head since `before` was read.
-async fn write(
-    store: &dyn RunStore,
-    name: &str,
-    before: Option<Json>,
-    rows: BTreeMap<String, Option<Json>>,
-    schedule: Option<(&Value, Timestamp)>,
-) -> Result<bool, ReadError> {
-    let mut write = RowWrite {
-        expected: BTreeMap::from([(head_key(name), before)]),
-        ..RowWrite::new(Table::shared(TABLE), rows)
-    };
-    schedules::replace(store, name, schedule, &mut write).await?;
-    match crane_store::commit(store, Write::Rows(write)).await {
-        Ok(()) => Ok(true),
-        Err(Error::RowChanged { .. }) => Ok(false),
-        Err(error) => Err(error.into()),
-    }
 }
 
 fn head_key(name: &str) -> String {

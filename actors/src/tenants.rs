@@ -10,6 +10,7 @@ use std::sync::Arc;
 use crane_core::event::Labels;
 use crane_core::tenant::{Share, Tenant};
 use crane_core::{Record, Run};
+use crane_store::tables::TENANTS as TABLE;
 use crane_store::{RunStore, Unfinished};
 use serde::{Deserialize, Serialize};
 
@@ -17,9 +18,6 @@ use crate::shared_rows::SharedRows;
 pub(crate) use costs::Costs;
 pub use costs::DailyCost;
 use stored::KnownRuns;
-
-/// The shared table, with the version of its rows.
-const TABLE: &str = "crane.tenants.1";
 
 /// What an operator has set for a tenant.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -7,15 +7,13 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use crane_core::{Json, NodeName, RunId, Timestamp, limits};
+use crane_store::tables::AUDIT as TABLE;
 use crane_store::{Error, RowQuery, RowWrite, RunStore, Table, Write, commit};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use crate::background::background;
 use crate::clock::Clock;
-
-/// The table. Its keys are `SECTION/ID`; a section is a kind, or [`ANSWER`].
-const TABLE: &str = "crane.audit";
 
 /// The action of an answer to a question.
 pub(super) const ANSWER: &str = "answer";

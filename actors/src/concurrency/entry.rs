@@ -3,6 +3,7 @@
 use crane_core::concurrency::Claim;
 use crane_core::tenant::Tenant;
 use crane_store::Error;
+use crane_store::rows::Conflicts;
 
 use super::line::{Line, RoundState, state_of};
 use super::local::RunRound;
@@ -17,11 +18,10 @@ pub(crate) async fn enter(
     claims: &[Claim],
 ) -> Result<Result<(), Box<Occupied>>, Error> {
     for (position, claim) in claims.iter().enumerate() {
+        let mut conflicts = Conflicts::default();
         let joined = loop {
-            match join(services, run, claim).await {
-                // Another node has succeeded.
-                Err(Error::RowChanged { .. }) => {}
-                joined => break joined?,
+            if let Some(joined) = conflicts.check(join(services, run, claim).await)? {
+                break joined;
             }
         };
         match joined {
@@ -74,7 +74,8 @@ async fn join(
 /// Removes the entries of a run that was refused after all. If that fails, they expire.
 pub(crate) async fn withdraw(services: &Services, run: RunRound, claims: &[Claim]) {
     for claim in claims {
-        while let Err(Error::RowChanged { .. }) = leave(services, run, claim).await {}
+        let mut conflicts = Conflicts::default();
+        while let Ok(None) = conflicts.check(leave(services, run, claim).await) {}
         services.queues.wake(claim.line());
     }
 }

@@ -8,6 +8,7 @@ use crane_core::run::Input;
 use crane_core::tenant::Tenant;
 use crane_core::{Run, RunId, limits};
 use crane_store::Error;
+use crane_store::rows::Conflicts;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -90,10 +91,12 @@ impl LineKeeper {
                 pause = limits::LINE_CHECK;
                 check_at = check_at.min(Instant::now() + pause);
             }
+            let mut conflicts = Conflicts::default();
             loop {
-                match self.advance(std::mem::take(&mut is_timer)).await {
-                    Ok(true) | Err(Error::RowChanged { .. }) => {}
-                    Ok(false) => break,
+                match conflicts.check(self.advance(std::mem::take(&mut is_timer)).await) {
+                    Ok(None) => {}
+                    Ok(Some(true)) => conflicts = Conflicts::default(),
+                    Ok(Some(false)) => break,
                     Err(error) => {
                         tracing::debug!(%error, "a concurrency key cannot be checked, will be tried again");
                         break;

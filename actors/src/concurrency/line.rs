@@ -11,6 +11,7 @@
 use std::collections::BTreeMap;
 
 use crane_core::{Json, RunId, Timestamp, limits};
+use crane_store::tables::LINES;
 use crane_store::{Error, RowQuery, RowWrite, Table, Write, commit};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -266,7 +267,7 @@ pub(super) async fn all(services: &Services) -> Result<Vec<RunId>, Error> {
 }
 
 fn table(number: u16) -> Table {
-    Table::shared(format!("crane.lines.{}", number % TABLES))
+    Table::shared(format!("{LINES}{}", number % TABLES))
 }
 
 fn row(value: &impl Serialize) -> Json {

@@ -1,6 +1,7 @@
 //! A breaker keeps the last error of its tool, which may quote a run's data and does not name the run. So after an
 //! erasure, every node replaces the messages of all earlier errors.
 
+use crane_store::tables::BREAKERS;
 use crane_store::{Error, RowQuery, Write, commit};
 
 use crate::lease::is_loss;
@@ -18,7 +19,7 @@ pub(crate) async fn clear_last_errors(services: &Services) -> Result<(), Error> 
         tool.gates.replace_errors(until, REPLACEMENT);
     }
     let shards = services.fences().into_iter().map(|fence| fence.shard);
-    let query = RowQuery::of(shards.collect(), rows::TABLE);
+    let query = RowQuery::of(shards.collect(), BREAKERS);
     for row in services.store.rows(query).await? {
         let fence = row.shard.and_then(|shard| services.terms.fence(shard));
         let (Some(fence), Some((breaker, Some(mut error), throttle))) =

@@ -8,14 +8,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
 use crane_core::{RunId, Timestamp, limits};
+use crane_store::tables::ERASURES as TABLE;
 use crane_store::{Error, RunStore};
 use serde::{Deserialize, Serialize};
 
 use crate::clock::Clock;
 use crate::shared_rows::SharedRows;
 
-/// The shared table, with the version of its rows.
-const TABLE: &str = "crane.erasures.1";
 /// The name of the row of the job that has finished last. No tenant has it.
 const LAST: &str = "";
 

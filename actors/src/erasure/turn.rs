@@ -18,7 +18,7 @@ use crate::runs::Runs;
 use crate::services::Services;
 
 /// The tools that keep a table for each tenant.
-const TOOLS_WITH_TABLES: [&str; 1] = ["todo_store"];
+const TOOLS_WITH_TABLES: [&str; 1] = [crane_store::tables::TODOS];
 
 /// A turn in progress.
 pub(super) struct Turn<'a> {

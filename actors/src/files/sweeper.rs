@@ -8,11 +8,11 @@ use std::sync::Arc;
 use crane_core::file::{FileId, files_in};
 use crane_core::{ShardId, limits};
 use crane_store::files::{Survey, SweepTimes, TABLES};
+use crane_store::tables::PLANS;
 use crane_store::{RowQuery, RunStore};
 
 use crate::background::background;
 use crate::error::ReadError;
-use crate::schedules::state::TABLE;
 use crate::services::Services;
 use crate::stored_plans;
 
@@ -86,7 +86,7 @@ pub(crate) async fn files_of_plans(store: &dyn RunStore) -> Result<BTreeSet<File
     // The schedule of a workflow is in no plan.
     let mut after: Option<String> = None;
     loop {
-        let page = RowQuery::page(TABLE, "", after.as_deref(), limits::SWEPT_FILES);
+        let page = RowQuery::page(PLANS, "", after.as_deref(), limits::SWEPT_FILES);
         let mut rows = store.rows(page).await?;
         files.extend(rows.iter().flat_map(|row| files_in(row.value.as_str())));
         match rows.pop() {

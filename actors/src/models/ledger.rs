@@ -23,6 +23,7 @@ use crane_core::model::{Completion, ModelCall, ModelFailure, Price};
 use crane_core::money::Usd;
 use crane_core::tool::{ErrorKind, ToolError};
 use crane_core::{Json, Timestamp, limits};
+use crane_store::rows::Conflicts;
 use crane_store::{Error, RowQuery, RowWrite, RunStore, Table, Write};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -37,8 +38,6 @@ use crate::clock::Clock;
 use crate::tool::Origin;
 use crate::tools::entry::WaitLimit;
 
-/// The main table, with the version of its rows.
-pub(crate) const TABLE: &str = "crane.budgets.1";
 const DAY_MICROS: i64 = 86_400_000_000;
 
 /// The budgets of labels.
@@ -294,14 +293,14 @@ impl Charge {
         for lock in ordered {
             held.push(self.ledger.locks[lock].lock().await);
         }
-        for tries in 0..limits::LABEL_BUDGET_TRIES {
-            match self.try_book(booking, tries > 0).await {
-                Err(Error::RowChanged { .. }) => {}
-                Ok(Some(_)) if tries == 0 => {}
-                booked => return booked.map_err(unusable),
+        let (mut conflicts, mut may_be_made) = (Conflicts::default(), false);
+        loop {
+            let booked = self.try_book(booking, may_be_made).await;
+            match conflicts.check(booked).map_err(unusable)? {
+                Some(shortfall) if may_be_made || shortfall.is_none() => return Ok(shortfall),
+                Some(_) | None => may_be_made = true,
             }
         }
-        Err(unusable("other nodes keep changing it"))
     }
 
     /// Unless it `may_be_made`, the reservation is not read: the write fails if the booking was made before.

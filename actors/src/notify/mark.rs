@@ -3,13 +3,11 @@
 //! It has no content of the run. Whoever finds one reads the turn from the journal.
 
 use crane_core::{Epoch, Json, Record, RunId, Seq, Timestamp};
+use crane_store::tables::OUTBOX;
 use crane_store::{Error, RowWrite, RunStore, Table, Write};
 use serde::{Deserialize, Serialize};
 
 use crate::term::ShardTerm;
-
-/// The table of each shard, with the version of its rows.
-pub(super) const TABLE: &str = "crane.outbox.1";
 
 /// The place of a turn in its run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -84,7 +82,7 @@ impl Mark {
     ) -> Result<(), Error> {
         let write = RowWrite {
             fence: Some(term.fence()),
-            ..RowWrite::new(Table::of(term.shard(), TABLE), [(self.key(), row)].into())
+            ..RowWrite::new(Table::of(term.shard(), OUTBOX), [(self.key(), row)].into())
         };
         let written = crane_store::commit(store, Write::Rows(write)).await;
         term.note(&written);

@@ -8,15 +8,13 @@ use crane_core::run::view::OpenQuestions;
 use crane_core::tool::ErrorKind;
 use crane_core::{Limits, Record, Run, limits};
 use crane_store::RunStore;
+use crane_store::tables::SUBSCRIPTIONS as TABLE;
 use metrics::{Counter, counter, gauge};
 use tokio::sync::Notify;
 
 use super::lanes::Lanes;
 use super::subscription::Subscription;
 use crate::shared_rows::{SharedRows, Values};
-
-/// The shared table, with the version of its rows.
-const TABLE: &str = "crane.subscriptions.1";
 
 /// The subscriptions of a node, and its deliveries in progress.
 #[derive(Debug)]

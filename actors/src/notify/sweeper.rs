@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use crane_core::run::view::OpenQuestions;
 use crane_core::{Record, limits};
+use crane_store::tables::OUTBOX;
 use crane_store::{RowQuery, codec};
 use futures_util::{StreamExt as _, stream};
 
-use super::mark::{Fate, Mark, TABLE};
+use super::mark::{Fate, Mark};
 use super::outbox::Outbox;
 use crate::background::background;
 use crate::error::ReadError;
@@ -61,7 +62,7 @@ async fn sweep_pages(services: &Arc<Services>) -> Result<bool, ReadError> {
     let shards = Vec::from_iter(services.terms.all().iter().map(|term| term.shard()));
     let mut query = RowQuery {
         limit: limits::MARK_PAGE,
-        ..RowQuery::of(shards, TABLE)
+        ..RowQuery::of(shards, OUTBOX)
     };
     let mut is_clean = true;
     loop {

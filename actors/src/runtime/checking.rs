@@ -9,14 +9,13 @@ use std::sync::Arc;
 
 use crane_core::run::{OutcomeCheck, Rejected, Rest};
 use crane_core::{Json, Run, RunId, limits};
+use crane_store::tables::CHECKS as TABLE;
 use crane_store::{Receipt, RowWrite, Table, Write, commit};
 use futures_util::{StreamExt as _, stream};
 use serde_json::json;
 
 use super::{ChangeError, ReadError, Runtime};
 use crate::activity::{AuditKind, AuditNote};
-
-const TABLE: &str = "crane.checks";
 
 impl Runtime {
     /// Records that a person has checked the unknown outcomes of an ended run; that is durable when this returns.

@@ -10,6 +10,7 @@ use crane_core::run::{self, Input};
 use crane_core::tenant::Share;
 use crane_core::tool::{ErrorKind, ToolError, ToolSpec};
 use crane_core::{Json, ShardId};
+use crane_store::tables::BREAKERS;
 use crane_store::{Row, RowQuery};
 use serde_json::Value;
 use tokio::sync::oneshot;
@@ -272,7 +273,7 @@ pub(super) async fn restore_breakers(services: &Services) -> Result<(), crane_st
     }
     let now = services.clock.now();
     let shards = (0..SHARD_COUNT).map(ShardId).collect();
-    let stored = RowQuery::of(shards, rows::TABLE);
+    let stored = RowQuery::of(shards, BREAKERS);
     for Row { key, value, .. } in services.store.rows(stored).await? {
         let (tool, endpoint) = rows::split(&key);
         let Some(tool) = services.tools.guarded(tool) else {

@@ -9,14 +9,13 @@ use std::collections::VecDeque;
 
 use crane_core::schedule::Schedule;
 use crane_core::{Json, RunId, ShardId, Timestamp, limits};
-use crane_store::{Error, RowQuery, RowWrite, RunStore, Table, Write, commit};
+use crane_store::tables::PLANS;
+use crane_store::{Error, RowQuery, RowWrite, RunStore, Table, rows};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::error::ReadError;
 
-/// The table of stored plans and their schedules.
-pub(crate) const TABLE: &str = "crane.plans";
 const PREFIX: &str = "schedule/";
 const REVISION: &str = "schedules";
 
@@ -105,7 +104,7 @@ pub(crate) async fn load(
     name: &str,
 ) -> Result<Option<ScheduleState>, ReadError> {
     store
-        .row(&Table::shared(TABLE), &key(name))
+        .row(&Table::shared(PLANS), &key(name))
         .await?
         .as_ref()
         .map(parse)
@@ -119,7 +118,7 @@ pub(crate) async fn list(
     limit: usize,
 ) -> Result<Vec<ScheduleState>, ReadError> {
     store
-        .rows(RowQuery::page(TABLE, PREFIX, after, limit))
+        .rows(RowQuery::page(PLANS, PREFIX, after, limit))
         .await?
         .iter()
         .map(|row| parse(&row.value))
@@ -128,7 +127,7 @@ pub(crate) async fn list(
 
 /// Changes whenever a user adds or changes a schedule; `None` if no schedule was ever stored.
 pub(super) async fn revision(store: &dyn RunStore) -> Result<Option<Json>, Error> {
-    store.row(&Table::shared(TABLE), REVISION).await
+    store.row(&Table::shared(PLANS), REVISION).await
 }
 
 /// Changes a schedule, if it exists, and returns it.
@@ -137,21 +136,13 @@ pub(crate) async fn update(
     name: &str,
     change: impl Fn(&mut ScheduleState),
 ) -> Result<Option<ScheduleState>, ReadError> {
-    loop {
-        let mut write = RowWrite::new(Table::shared(TABLE), [].into());
-        let state = stage(store, name, &mut write, |state| {
-            state.iter_mut().for_each(&change)
-        })
-        .await?;
-        if write.rows.is_empty() {
-            return Ok(state);
-        }
-        match commit(store, Write::Rows(write)).await {
-            Ok(()) => return Ok(state),
-            Err(Error::RowChanged { .. }) => {}
-            Err(error) => return Err(error.into()),
-        }
-    }
+    let change = &change;
+    let staged = |mut write: RowWrite| async move {
+        let change = |state: &mut Option<ScheduleState>| state.iter_mut().for_each(change);
+        let state = stage(store, name, &mut write, change).await?;
+        Ok((write, state))
+    };
+    rows::update(store, PLANS, staged).await
 }
 
 /// Adds to the write of a plan what follows for its schedule: `new` is the rule as written, and the time.

@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crane_core::tenant::Tenant;
 use crane_core::{Event, Json, Record, Timestamp, limits};
+use crane_store::tables::TENANT_COSTS as TABLE;
 use crane_store::{Error, RowQuery, RowWrite, RunStore, Table, Write, commit};
 use futures_util::{StreamExt as _, stream};
 use serde::{Deserialize, Serialize};
@@ -18,8 +19,6 @@ use serde_json::json;
 
 use crate::background::background;
 
-/// The shared table, with the version of its rows.
-const TABLE: &str = "crane.tenant-costs.1";
 const DAY_MICROS: i64 = 86_400_000_000;
 
 /// The use of models on one day.

@@ -7,15 +7,13 @@ use std::collections::BTreeMap;
 
 use crane_core::breaker::Snapshot;
 use crane_core::{Json, RunId, ShardId};
+use crane_store::tables::BREAKERS;
 use crane_store::{Fence, RowWrite, Table, Write};
 use serde::{Deserialize, Serialize};
 
 use crate::admission::gate::LastError;
 use crate::admission::gates::Endpoint;
 use crate::admission::throttle::Throttle;
-
-/// The name of the tables that the rows are in.
-pub(crate) const TABLE: &str = "crane.breakers";
 
 /// Version of the row.
 const VERSION: u32 = 2;
@@ -48,7 +46,7 @@ pub(crate) fn split(key: &str) -> (&str, Option<&str>) {
 
 /// The shard in whose table the breakers of a tool are.
 pub(crate) fn shard(tool: &str) -> ShardId {
-    RunId::from_key(TABLE, tool).shard()
+    RunId::from_key(BREAKERS, tool).shard()
 }
 
 /// The write that makes a breaker durable; `fence` is that of the tool's shard.
@@ -80,7 +78,7 @@ fn change(fence: Fence, tool: &str, endpoint: &Endpoint, row: Option<Json>) -> W
     let rows = BTreeMap::from([(key(tool, endpoint), row)]);
     Write::Rows(RowWrite {
         fence: Some(fence),
-        ..RowWrite::new(Table::of(fence.shard, TABLE), rows)
+        ..RowWrite::new(Table::of(fence.shard, BREAKERS), rows)
     })
 }
 

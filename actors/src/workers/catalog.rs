@@ -10,7 +10,8 @@ use std::sync::Arc;
 
 use crane_core::plan::Finding;
 use crane_core::{Json, ToolName, limits};
-use crane_store::{Error, RowQuery, RowWrite, Table, Write};
+use crane_store::tables::TOOLS;
+use crane_store::{Error, RowQuery, RowWrite, rows};
 use serde_json::Value;
 
 use super::declaration::{Declaration, DeclareError, DeclaredTool, ToolRecord};
@@ -19,8 +20,6 @@ use crate::services::Services;
 use crate::tool::Tool as _;
 use crate::tools::entry::ToolEntry;
 use crate::tools::schema::Schema;
-
-const TABLE: &str = "crane.tools";
 
 /// Names that stay free for tools of Crane.
 const RESERVED: [&str; 2] = ["llm", "agent"];
@@ -174,36 +173,26 @@ async fn change(
     name: &ToolName,
     next: impl Fn(Option<&ToolRecord>) -> Option<ToolRecord>,
 ) -> Result<Option<ToolRecord>, Error> {
-    let head = format!("{name}/");
-    for _ in 0..limits::DECLARE_TRIES {
-        let before = read(services, Some(name)).await?;
-        let mut current = records(&before)?.pop();
-        if let Some(record) = next(current.as_ref()) {
-            let mut rows: BTreeMap<_, _> = before.keys().map(|key| (key.clone(), None)).collect();
-            let mut bare = record.clone();
-            for (hash, schema) in &mut bare.schemas {
-                rows.insert(
-                    format!("{head}{hash}"),
-                    Some(Json::from_value(&schema.take())),
-                );
-            }
-            let bare = serde_json::to_value(bare).unwrap_or_default();
-            rows.insert(head.clone(), Some(Json::from_value(&bare)));
-            let write = RowWrite {
-                expected: [(head.clone(), before.get(&head).cloned())].into(),
-                ..RowWrite::new(Table::shared(TABLE), rows)
-            };
-            match crane_store::commit(services.store.as_ref(), Write::Rows(write)).await {
-                Err(Error::RowChanged { .. }) => continue,
-                written => written?,
-            }
-            current = Some(record);
+    let (head, next) = (&format!("{name}/"), &next);
+    let stage = |mut write: RowWrite| async move {
+        let mut before = read(services, Some(name)).await?;
+        let current = records(&before)?.pop();
+        let Some(record) = next(current.as_ref()) else {
+            return Ok::<_, Error>((write, current));
+        };
+        write.rows = before.keys().map(|key| (key.clone(), None)).collect();
+        let mut bare = record.clone();
+        for (hash, schema) in &mut bare.schemas {
+            let schema = Json::from_value(&schema.take());
+            write.rows.insert(format!("{head}{hash}"), Some(schema));
         }
-        return Ok(current.inspect(|record| install(services, record.clone())));
-    }
-    Err(Error::Unavailable(
-        format!("others keep changing the declaration of {name}").into(),
-    ))
+        let bare = Json::from_value(&serde_json::to_value(bare).unwrap_or_default());
+        write.rows.insert(head.clone(), Some(bare));
+        write.expected.insert(head.clone(), before.remove(head));
+        Ok((write, Some(record)))
+    };
+    let current = rows::update(services.store.as_ref(), TOOLS, stage).await?;
+    Ok(current.inspect(|record| install(services, record.clone())))
 }
 
 async fn read(
@@ -212,7 +201,7 @@ async fn read(
 ) -> Result<BTreeMap<String, Json>, Error> {
     let query = RowQuery {
         prefix: name.map_or_else(String::new, |name| format!("{name}/")),
-        ..RowQuery::shared(TABLE)
+        ..RowQuery::shared(TOOLS)
     };
     let rows = services.store.rows(query).await?.into_iter();
     Ok(rows.map(|row| (row.key, row.value)).collect())

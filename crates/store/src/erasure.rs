@@ -17,10 +17,11 @@ use crane_core::{Json, RunId, RunStatus, Timestamp, limits};
 use crate::catalog::Catalog;
 use crate::lineage::DERIVED_FROM;
 use crate::rows::RowData;
+use crate::tables::ERASED;
 use crate::{Error, RowQuery, RowWrite, Table};
 
-/// The table of the marks. No tool has such a name.
-pub(crate) static MARKS: LazyLock<Table> = LazyLock::new(|| Table::shared("crane:erased"));
+/// The table of the marks.
+pub(crate) static MARKS: LazyLock<Table> = LazyLock::new(|| Table::shared(ERASED));
 
 /// Which runs to find by their stored labels, in no order. Unlike a list, it hides no kind of run.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -47,6 +47,7 @@ pub mod postgres;
 pub mod replicated;
 pub mod rows;
 pub mod scores;
+pub mod tables;
 mod waiter;
 mod waits;
 

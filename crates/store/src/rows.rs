@@ -8,6 +8,7 @@
 //! A write changes several rows of one table as a whole or not at all. Values are JSON text; who
 //! writes them gives them a version.
 
+mod change;
 mod data;
 mod stored;
 
@@ -18,6 +19,7 @@ use crane_core::{Epoch, Json, RunId, ShardId};
 use serde::{Deserialize, Serialize};
 
 use crate::{Error, Fence};
+pub use change::{Conflicts, get_or_create, update};
 pub use data::RowData;
 pub(crate) use data::check_size;
 pub use stored::StoredItem;

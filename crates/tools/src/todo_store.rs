@@ -26,6 +26,7 @@ use crane_actors::tool::{CallContext, Outcome, Tool};
 use crane_core::Json;
 use crane_core::limits::TODO_TEXT_CHARS;
 use crane_core::tool::{ErrorKind, ToolError, ToolSpec};
+use crane_store::rows::Conflicts;
 use crane_store::{Receipt, RowQuery, RowWrite, RunStore, Table, Write};
 use futures_util::future::{BoxFuture, FutureExt};
 use serde::Deserialize;
@@ -37,7 +38,7 @@ use order::Order;
 use row::Todo;
 
 /// The name plans use, and under which the store keeps the rows.
-pub const NAME: &str = "todo_store";
+pub const NAME: &str = crane_store::tables::TODOS;
 
 /// Namespace of the UUIDv5 ids that are derived from idempotency keys.
 const ID_NAMESPACE: Uuid = Uuid::from_u128(0x6372_616e_652d_746f_646f_2d69_642d_7635);
@@ -250,6 +251,7 @@ impl Shared {
                 id.clone()
             }
         };
+        let mut conflicts = Conflicts::default();
         loop {
             let guard = self.lock(&id).await;
             if context.origin.is_some()
@@ -270,10 +272,9 @@ impl Shared {
                 expected: BTreeMap::from([(id.clone(), before)]),
                 ..RowWrite::new(table.clone(), BTreeMap::from([(id.clone(), row)]))
             };
-            match commit(store, write, guard).await {
-                // Another node has changed it in between.
-                Err(crane_store::Error::RowChanged { .. }) => {}
-                written => return written.map(|()| result).map_err(failed),
+            let written = commit(store, write, guard).await;
+            if conflicts.check(written).map_err(failed)?.is_some() {
+                return Ok(result);
             }
         }
     }

@@ -8,11 +8,10 @@
 use std::sync::Arc;
 
 use crane_core::Json;
-use crane_store::{Error, RowQuery, RowWrite, RunStore, Table, Write};
+use crane_store::tables::BUDGETS;
+use crane_store::{Error, RowQuery, RunStore, Table, rows};
 use serde_json::json;
 use tokio::sync::Mutex;
-
-use super::TABLE;
 
 /// The tables of a spread day. Stored accounts depend on this number.
 const SPREAD: u8 = 64;
@@ -47,7 +46,7 @@ impl Tables {
         byte: u8,
     ) -> Result<Table, Error> {
         if self.tenant_label.as_deref() != Some(label) {
-            return Ok(Table::shared(TABLE));
+            return Ok(Table::shared(BUDGETS));
         }
         let mut known = self.known.lock().await;
         let is_spread = match *known {
@@ -56,33 +55,26 @@ impl Tables {
         };
         Ok(match is_spread {
             true => part(byte % SPREAD),
-            false => Table::shared(TABLE),
+            false => Table::shared(BUDGETS),
         })
     }
 
     /// All tables that may have rows.
     pub(super) fn all(&self) -> impl Iterator<Item = Table> + use<> {
         let parts = self.tenant_label.as_ref().map_or(0, |_| SPREAD);
-        (0..parts).map(part).chain([Table::shared(TABLE)])
+        (0..parts).map(part).chain([Table::shared(BUDGETS)])
     }
 
     async fn choice(&self, store: &dyn RunStore, day: i64) -> Result<bool, Error> {
-        let (table, key) = (Table::shared(TABLE), format!("{day:06}/=spread"));
-        let today = RowQuery::page(TABLE, &format!("{day:06}/"), None, 1);
+        let key = format!("{day:06}/=spread");
+        let today = RowQuery::page(BUDGETS, &format!("{day:06}/"), None, 1);
         let spreads = self.would_spread && store.rows(today).await?.is_empty();
         let row = Json::from_value(&json!(spreads));
-        let mut write = RowWrite::new(table.clone(), [(key.clone(), Some(row))].into());
-        write.expected.insert(key.clone(), None);
-        match crane_store::commit(store, Write::Rows(write)).await {
-            Err(Error::RowChanged { .. }) => {
-                let stored = store.row(&table, &key).await?;
-                Ok(stored.is_some_and(|row| row.as_str() == "true"))
-            }
-            written => written.map(|()| spreads),
-        }
+        let stored = rows::get_or_create(store, BUDGETS, &key, &row).await?;
+        Ok(stored.as_str() == "true")
     }
 }
 
 fn part(number: u8) -> Table {
-    Table::shared(format!("{TABLE}.{number:02}"))
+    Table::shared(format!("{BUDGETS}.{number:02}"))
 }

@@ -2,9 +2,10 @@
 
 use crane_core::{Attempt, Round, RunStatus, StepIndex};
 use crane_store::RowQuery;
+use crane_store::tables::BUDGETS;
 
 use super::*;
-use crate::models::ledger::{Ledger, TABLE};
+use crate::models::ledger::Ledger;
 use crate::tool::Origin;
 
 const ACME: &[(&str, &str)] = &[("customer", "acme")];
@@ -136,7 +137,7 @@ async fn a_lost_reservation_counts_once_and_only_on_its_day() {
         // Old days are removed in the background. The next write is durable behind that one.
         tokio::task::yield_now().await;
         rig.call(asking("quick", false), &[("team", "red")]).await;
-        let stored = store.rows(RowQuery::shared(TABLE)).await.unwrap();
+        let stored = store.rows(RowQuery::shared(BUDGETS)).await.unwrap();
         assert_eq!(
             stored
                 .iter()
@@ -228,7 +229,7 @@ async fn the_accounts_of_tenants_are_spread_from_a_new_day_on() {
     };
     let in_main_table = async |day: i64| {
         let day = START.0 / 86_400_000_000 + day;
-        let accounts = RowQuery::page(TABLE, &format!("{day:06}/customer="), None, 10);
+        let accounts = RowQuery::page(BUDGETS, &format!("{day:06}/customer="), None, 10);
         store.rows(accounts).await.unwrap().len()
     };
     let tenants = Some("customer");

@@ -4,11 +4,11 @@ use crane_core::ids::SHARD_COUNT;
 use crane_core::tenant::Share;
 use crane_core::{Json, ShardId};
 use crane_store::RowQuery;
+use crane_store::tables::BREAKERS;
 
 use super::*;
 use crate::admission::{self, Blocked, Cause};
 use crate::tools::entry::ToolEntry;
-use crate::tools::rows;
 
 impl Rig {
     /// A node with so many requests a minute, whose clock stands still at this second.
@@ -42,7 +42,7 @@ fn wait(cause: Cause, second: u32) -> Blocked {
 /// Returns the row of the model's gate when it is stored and differs from `old`.
 async fn stored(store: &MemoryStore, old: Option<&Json>) -> Json {
     let begun = std::time::Instant::now();
-    let query = || RowQuery::of((0..SHARD_COUNT).map(ShardId).collect(), rows::TABLE);
+    let query = || RowQuery::of((0..SHARD_COUNT).map(ShardId).collect(), BREAKERS);
     loop {
         let row = store.rows(query()).await.unwrap().pop();
         if let Some(row) = row.filter(|row| Some(&row.value) != old) {

@@ -2,7 +2,8 @@
 
 use crane_core::plan::Finding;
 use crane_core::{Json, Plan, ToolName};
-use crane_store::{RowWrite, Table, Write};
+use crane_store::tables::PLANS;
+use crane_store::{RowWrite, rows};
 use serde_json::{Value, json};
 
 use crate::error::ReadError;
@@ -69,24 +70,14 @@ pub(super) async fn keep_schedule(
     written: Option<&Value>,
 ) -> Result<(), ReadError> {
     let (store, name) = (services.store.as_ref(), name.as_str());
-    while !stored_plans::exists(store, name).await? {
-        let mut write = RowWrite::new(Table::shared(state::TABLE), [].into());
-        state::replace(
-            store,
-            name,
-            written.zip(Some(services.clock.now())),
-            &mut write,
-        )
-        .await?;
-        if write.rows.is_empty() {
-            break;
+    let stage = |mut write: RowWrite| async move {
+        if !stored_plans::exists(store, name).await? {
+            let new = written.zip(Some(services.clock.now()));
+            state::replace(store, name, new, &mut write).await?;
         }
-        match crane_store::commit(store, Write::Rows(write)).await {
-            Err(crane_store::Error::RowChanged { .. }) => continue,
-            committed => committed?,
-        }
-        break;
-    }
+        Ok::<_, ReadError>((write, ()))
+    };
+    rows::update(store, PLANS, stage).await?;
     services.schedules_changed.notify_one();
     services.hint(state::shard_of(name), Hint::Schedules);
     Ok(())

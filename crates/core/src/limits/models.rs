@@ -32,8 +32,6 @@ pub const MODEL_TRY_TOKENS: u64 = 1_024;
 pub const LABEL_BUDGET_WAIT: Duration = Duration::from_secs(30);
 /// How often it checks that budget meanwhile.
 pub const LABEL_BUDGET_POLL: Duration = Duration::from_millis(100);
-/// Tries to write a budget that other nodes change at the same time.
-pub const LABEL_BUDGET_TRIES: u32 = 200;
 /// Locks that keep the calls of one node from competing for the same budget.
 pub const LABEL_BUDGET_LOCKS: usize = 64;
 /// Longest time of the command that prints a secret.

@@ -93,8 +93,15 @@ pub const RETIRE_BATCH: i64 = 500;
 pub const RETIRE_PAYLOAD_BYTES: i64 = 64 << 20;
 /// How often a node of a cluster looks for changes of tenants, caps and subscriptions.
 pub const SHARED_ROWS_SYNC: Duration = Duration::from_secs(2);
-/// Attempts to change one of these while other nodes change it too.
-pub const SHARED_ROW_TRIES: usize = 16;
+/// Attempts to change a row that others change at the same time. Each failed one means that another writer has
+/// succeeded, so it is high enough for a slow node to get its turn at a busy row.
+pub const ROW_TRIES: u32 = 1_000;
+/// An earlier name of [`ROW_TRIES`].
+pub const SHARED_ROW_TRIES: usize = ROW_TRIES as usize;
+/// An earlier name of [`ROW_TRIES`].
+pub const DECLARE_TRIES: u32 = ROW_TRIES;
+/// An earlier name of [`ROW_TRIES`].
+pub const LABEL_BUDGET_TRIES: u32 = ROW_TRIES;
 /// Up to so many runs, PostgreSQL counts all of them for each reading of the metrics.
 pub const ALWAYS_COUNTED_RUNS: usize = 10_000;
 /// With more, a node keeps the numbers of ended runs for so long.

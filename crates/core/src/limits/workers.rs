@@ -8,8 +8,6 @@ pub const DECLARED_TOOLS: usize = 1_000;
 pub const LABELED_TOOLS: usize = 200;
 /// Schemas of a declared tool that are kept for workers of earlier versions.
 pub const KEPT_SCHEMAS: usize = 4;
-/// Tries to store a declaration that others change at the same time.
-pub const DECLARE_TRIES: u32 = 20;
 /// How often nodes compare their declarations.
 pub const DECLARATION_SYNC: Duration = Duration::from_secs(5);
 /// Bytes of the id of a session, and of the label of a worker.

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use crane_core::{Epoch, Json, RunId, RunStatus, Seq, Timestamp};
 
-use super::behind::{Behind, MARK, Pending, TABLE};
+use super::behind::{Behind, MARK, Pending};
 use super::files::Release;
 use super::layout::{At, create_private, remove_all, sync_dir, write_format};
 use super::live::{Chunk, FROM_HISTORY};
@@ -20,6 +20,7 @@ use super::payloads::saver;
 use super::readers::{Request, thawed};
 use super::{EmbeddedStore, Shared, horizon, lock, read, record, write};
 use crate::erasure::{self, Erasure};
+use crate::tables::REPLICA;
 use crate::waiter::Waiter;
 use crate::{Append, Error, Filter, Page, RowWrite, Table, files};
 
@@ -129,7 +130,9 @@ impl EmbeddedStore {
 
     /// A row that [`Applier::put_state`] has written.
     pub(crate) fn state(&self, key: &str) -> Option<Json> {
-        lock(&self.shared.rows).data.row(&Table::shared(TABLE), key)
+        lock(&self.shared.rows)
+            .data
+            .row(&Table::shared(REPLICA), key)
     }
 
     /// The horizon that this node's retention asks for, and when it has asked by this node's clock.

@@ -22,10 +22,9 @@ use super::frame::Builder;
 use super::journal::Journal;
 use super::layout::remove_all;
 use super::{Mutex, Shared, horizon, lock, record};
+use crate::tables::REPLICA;
 use crate::{Error, RowWrite, Table};
 
-/// The table with the state of replication. No tool has such a name.
-pub(crate) const TABLE: &str = "crane:replica";
 /// The key of the mark.
 pub(crate) const MARK: &str = "applied";
 
@@ -191,7 +190,7 @@ impl Pending {
     /// Changes a row with the state of replication.
     pub(crate) fn put_state(&mut self, shared: &Shared, key: &str, value: Json) {
         let rows = BTreeMap::from([(key.to_owned(), Some(value))]);
-        self.put_rows(shared, &RowWrite::new(Table::shared(TABLE), rows));
+        self.put_rows(shared, &RowWrite::new(Table::shared(REPLICA), rows));
     }
 
     /// Whether the open frame should end behind this command.

@@ -7,12 +7,11 @@ use serde::{Deserialize, Serialize};
 use super::CHUNK_BYTES;
 use crate::embedded::Finding;
 use crate::rows::RowData;
+use crate::tables::FILES;
 use crate::{Error, RowQuery, RowWrite, RunStore, Table};
 
 /// Number of tables with files.
 pub const TABLES: u16 = 256;
-/// What the names of these tables begin with. No tool has such a name.
-const TABLE: &str = "crane:files:";
 pub(super) const RECORDS: &str = "file/";
 pub(super) const MARKS: &str = "unused/";
 
@@ -124,11 +123,11 @@ pub(super) fn table(file: FileId) -> Table {
 }
 
 pub(super) fn table_name(number: u16) -> String {
-    format!("{TABLE}{number:02x}")
+    format!("{FILES}{number:02x}")
 }
 
 pub(super) fn is_file_table(table: &Table) -> bool {
-    table.name.starts_with(TABLE)
+    table.name.starts_with(FILES)
 }
 
 pub(super) fn record_key(file: FileId) -> String {

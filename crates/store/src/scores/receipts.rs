@@ -3,8 +3,7 @@
 //! A receipt goes with its run, also on a member of an older version, and no limit of tables applies to it. It never
 //! changes, so each change of a run's scores is a further one with the next number.
 //!
-//! They belong to the table of the marks of erased runs. A write can therefore expect that its run has no mark, and no
-//! comment arrives after its run was erased.
+//! They belong to the table of the marks of erased runs, for the reason given at [`ERASED`](crate::tables::ERASED).
 
 use std::collections::{BTreeMap, HashMap};
 

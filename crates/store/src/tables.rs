@@ -1,0 +1,55 @@
+//! The names of all tables of [rows](crate::rows) that a node keeps.
+//!
+//! They are stored, so they never change. A number at the end of a name is the version of its rows.
+
+// Tables that all nodes share.
+
+/// The audit log.
+pub const AUDIT: &str = "crane.audit";
+/// The daily budgets of labels. A day may also be spread over tables with this name, a dot and two digits.
+pub const BUDGETS: &str = "crane.budgets.1";
+/// The caps.
+pub const CAPS: &str = "crane.caps.1";
+/// The marks of runs whose unknown outcomes a person has checked.
+pub const CHECKS: &str = "crane.checks";
+/// The erasures.
+pub const ERASURES: &str = "crane.erasures.1";
+/// What the names of the tables with the lines of concurrency keys begin with. A number follows.
+pub const LINES: &str = "crane.lines.";
+/// The key that signs links.
+pub const LINKS: &str = "crane.links";
+/// Stored plans, and the schedules of plans and workflows.
+pub const PLANS: &str = "crane.plans";
+/// The subscriptions.
+pub const SUBSCRIPTIONS: &str = "crane.subscriptions.1";
+/// What the models of each tenant have cost today.
+pub const TENANT_COSTS: &str = "crane.tenant-costs.1";
+/// The label that names the tenant of a run.
+pub const TENANT_LABEL: &str = "crane.tenant-label.1";
+/// The settings of tenants.
+pub const TENANTS: &str = "crane.tenants.1";
+/// The todos of the default tenant. [`Tenant::table`](crane_core::tenant::Tenant::table) names those of the others.
+pub const TODOS: &str = "todo_store";
+/// The declarations of tools and workflows.
+pub const TOOLS: &str = "crane.tools";
+
+// Tables of which each shard has its own.
+
+/// The breakers of tools, with their last errors.
+pub const BREAKERS: &str = "crane.breakers";
+/// The marks of runs whose notifications may still have to be delivered.
+pub const OUTBOX: &str = "crane.outbox.1";
+/// The runs that are on trial or in quarantine.
+pub const TRIALS: &str = "crane.trials";
+
+// Shared tables of the store itself. No tool can have such a name.
+
+/// The marks of erased runs, and as receipts the scores of runs. PostgreSQL has SQL tables for both.
+///
+/// A write can only expect rows of its own table. Scores are here so that their write can expect that the run has no
+/// mark, and no comment arrives after its run was erased.
+pub(crate) const ERASED: &str = "crane:erased";
+/// What the names of the tables with files begin with. Two hexadecimal digits follow.
+pub(crate) const FILES: &str = "crane:files:";
+/// The state of replication.
+pub(crate) const REPLICA: &str = "crane:replica";
