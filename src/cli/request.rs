@@ -78,11 +78,6 @@ pub(super) fn whole_budget(parts: &[Budget]) -> Option<Budget> {
     parts.iter().copied().reduce(|all, next| next.or(&all))
 }
 
-/// A value of `--status`.
-pub(super) fn status(text: &str) -> Result<RunStatus, String> {
-    one_of(&RunStatus::ALL, RunStatus::as_str, text)
-}
-
 /// The one of `all` that has this name.
 pub(super) fn one_of<T: Copy>(
     all: &[T],

@@ -27,7 +27,6 @@ use reference::One;
 use retry::Retry;
 use send::{Answer, Approve, Decide, SendSignal};
 
-pub(super) use bulk::Conditions;
 pub(super) use filters::Filters;
 pub(super) use reference::Reference;
 

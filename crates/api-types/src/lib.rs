@@ -9,7 +9,8 @@
 //! (`crane_core::run::view`); tests compare that JSON with the types here. Formats only grow: a client
 //! ignores members that it does not know, so a new member is optional or has a default.
 //!
-//! Architecture Invariant: this crate has data and no behavior. It knows neither HTTP nor the runtime.
+//! Architecture Invariant: this crate has data and how it is written, and no other behavior. It knows neither HTTP nor
+//! the runtime.
 
 mod access;
 mod activity;
@@ -42,6 +43,7 @@ mod replication;
 mod run;
 mod schedule;
 mod score;
+mod selection;
 mod steps;
 mod subscription;
 mod supervision;
@@ -95,6 +97,7 @@ pub use run::{
 };
 pub use schedule::{PlanRun, Schedule, SkippedTick};
 pub use score::{NewScore, Score};
+pub use selection::{FilterKind, FilterScope, RunFilter, RunSelection};
 pub use steps::{
     PlanOutline, PlannedStepOutline, RunSteps, StepAttempt, StepDetail, StepHistory, StepOutline,
 };

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crane_api_types::NewOutcomeCheck;
+use crane_api_types::{NewOutcomeCheck, RunSelection};
 use crane_core::event::WaitKind;
 use crane_core::score::Condition;
 use crane_core::{Json, RunId, RunStatus, Timestamp};
@@ -56,56 +56,27 @@ pub struct RunQuery {
     pub since: Option<Timestamp>,
     /// Only runs that were accepted before.
     pub until: Option<Timestamp>,
+    /// Further filters, which runs must match as well. It has every filter of the API, including those without a field
+    /// above, such as `retrying`. The server refuses a filter of one value that is set in both places.
+    pub selection: RunSelection,
 }
 
 impl RunQuery {
     /// Adds all parameters but those of the page.
     pub(crate) fn add_filters(&self, url: &mut Url) {
-        let mut pairs = url.query_pairs_mut();
-        if !self.statuses.is_empty() {
-            let names = self.statuses.iter().map(|status| status.as_str());
-            pairs.append_pair("status", &names.collect::<Vec<_>>().join(","));
-        }
-        for (name, value) in &self.labels {
-            pairs.append_pair("label", &format!("{name}={value}"));
-        }
-        for (name, value) in [
-            ("tool", &self.tool),
-            ("text", &self.text),
-            ("id_prefix", &self.id_prefix),
-            ("content", &self.content),
-            ("plan", &self.plan),
-        ] {
-            if let Some(value) = value {
-                pairs.append_pair(name, value);
-            }
-        }
-        for condition in &self.scores {
-            pairs.append_pair("score", &condition.to_string());
-        }
-        if self.paused {
-            pairs.append_pair("paused", "true");
-        }
-        if self.unknown_outcomes {
-            pairs.append_pair("unknown_outcomes", "true");
-        }
-        if self.warnings {
-            pairs.append_pair("warnings", "true");
-        }
-        for kind in &self.waiting_for {
-            pairs.append_pair("waiting_for", kind.as_str());
-        }
-        if let Some(run) = self.parent {
-            pairs.append_pair("parent", &run.to_string());
-        }
-        if let Some(run) = self.forked_from {
-            pairs.append_pair("forked_from", &run.to_string());
-        }
-        for (name, time) in [("since", self.since), ("until", self.until)] {
-            if let Some(time) = time {
-                pairs.append_pair(name, &time.to_string());
-            }
-        }
+        let (this, mut own) = (self.clone(), RunSelection::default());
+        let label = |(name, value)| format!("{name}={value}");
+        own.label = this.labels.into_iter().map(label).collect();
+        (own.status, own.waiting_for, own.score) = (this.statuses, this.waiting_for, this.scores);
+        (own.since, own.until, own.parent) = (this.since, this.until, this.parent);
+        (own.id_prefix, own.forked_from) = (this.id_prefix, this.forked_from);
+        (own.tool, own.plan) = (this.tool, this.plan);
+        (own.text, own.content) = (this.text, this.content);
+        own.paused = this.paused.then_some(true);
+        own.unknown_outcomes = this.unknown_outcomes.then_some(true);
+        own.warnings = this.warnings.then_some(true);
+        let pairs = own.pairs().into_iter().chain(this.selection.pairs());
+        url.query_pairs_mut().extend_pairs(pairs);
     }
 }
 
@@ -303,7 +274,21 @@ pub(super) fn new_key() -> Result<String, Error> {
 
 #[cfg(test)]
 mod tests {
-    use super::new_key;
+    use super::*;
+
+    #[test]
+    fn a_query_has_its_own_filters_and_those_of_its_selection() {
+        let mut query = RunQuery {
+            paused: true,
+            waiting_for: vec![WaitKind::Approval],
+            ..RunQuery::default()
+        };
+        query.selection.retrying = Some(false);
+        let mut url = Url::parse("http://127.0.0.1/runs").unwrap();
+        query.add_filters(&mut url);
+        let written = "paused=true&waiting_for=approval&retrying=false";
+        assert_eq!(url.query(), Some(written));
+    }
 
     #[test]
     fn keys_are_visible_ascii_and_differ() {

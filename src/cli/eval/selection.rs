@@ -3,25 +3,25 @@
 use clap::{Arg, Args};
 use crane_api_types::EvaluationRequest;
 use crane_client::Client;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::cli::failure::Failure;
-use crate::cli::runs::{Conditions, Reference};
+use crate::cli::runs::{Filters, Reference};
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Selection")]
-#[command(mut_args(renamed), mut_group("Conditions", |group| group.required(false)))]
+#[command(mut_args(renamed))]
 pub(super) struct Selection {
     /// Only so many of the newest runs that match; without --status, completed runs do
     #[arg(long, value_name = "N")]
     last: Option<usize>,
 
     /// This run, by its id, its first characters or `last`; may be repeated
-    #[arg(long = "run", value_name = "ID", conflicts_with_all = ["last", "Conditions"])]
+    #[arg(long = "run", value_name = "ID", conflicts_with_all = ["last", Filters::GROUP])]
     runs: Vec<Reference>,
 
     #[command(flatten)]
-    conditions: Conditions,
+    filters: Filters,
 }
 
 /// `--score` and `--plan` mean something else here than in `crane runs`.
@@ -36,7 +36,7 @@ fn renamed(argument: Arg) -> Arg {
 impl Selection {
     /// Whether none of its options was given.
     pub(super) fn is_empty(&self) -> bool {
-        self.last.is_none() && self.runs.is_empty() && self.filter().is_none()
+        self.last.is_none() && self.runs.is_empty() && self.filters == Filters::default()
     }
 
     /// Fails if it is empty: all runs are rarely meant, and replaying them costs money.
@@ -49,20 +49,15 @@ impl Selection {
         }
     }
 
-    fn filter(&self) -> Option<Value> {
-        let mut filter = json!(self.conditions);
-        let conditions = filter.as_object_mut()?;
-        conditions.retain(|_, value| !value.is_null());
-        (!conditions.is_empty()).then_some(filter)
-    }
-
     /// `request` with this selection.
     pub(super) async fn add_to(
         &self,
         mut request: EvaluationRequest,
         client: &Client,
     ) -> Result<EvaluationRequest, Failure> {
-        (request.filter, request.last) = (self.filter(), self.last);
+        let selection = self.filters.query(client).await?.selection;
+        request.filter = (self.filters != Filters::default()).then(|| json!(selection));
+        request.last = self.last;
         for run in &self.runs {
             request.runs.push(run.find(client).await?);
         }

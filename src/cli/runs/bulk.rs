@@ -4,12 +4,12 @@ mod examples;
 
 use clap::Args;
 use crane_api_types::{BulkPreview, BulkRequest};
+use crane_client::Client;
 use crane_core::bulk::BulkAction;
-use crane_core::event::WaitKind;
-use crane_core::score::Condition;
-use crane_core::{Json, Run, RunId, RunStatus, Timestamp};
+use crane_core::{Json, Run};
 use serde_json::{Value, json};
 
+use super::filters::Filters;
 use super::read::print_result;
 use crate::cli::failure::{FAILED, Failure};
 use crate::cli::format::{Shape, print_lines};
@@ -21,13 +21,14 @@ use crate::live::harmless;
 use crate::output::{self, counted};
 
 #[derive(Debug, Args)]
+#[command(mut_group(Filters::GROUP, |group| group.required(true)))]
 pub(crate) struct Arguments {
     /// cancel, retry, pause, resume or try-now
     #[arg(value_parser = action)]
     action: BulkAction,
 
     #[command(flatten)]
-    filter: Conditions,
+    filters: Filters,
 
     /// How many runs must match, or nothing is done
     #[arg(long, value_name = "N")]
@@ -48,76 +49,6 @@ pub(crate) struct Arguments {
     place: Place,
 }
 
-#[derive(Debug, Args, serde::Serialize)]
-#[group(required = true, multiple = true)]
-pub(in crate::cli) struct Conditions {
-    /// Only runs with this status; may be repeated, or separated by commas
-    #[arg(long, value_name = "STATUS", value_delimiter = ',', value_parser = request::status)]
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    status: Vec<RunStatus>,
-
-    /// Only runs with this label; if repeated, runs that have all of them
-    #[arg(long, value_name = "NAME=VALUE")]
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    label: Vec<String>,
-
-    /// Only runs accepted at this time or later, such as 2026-01-31T08:00:00Z
-    #[arg(long, value_name = "TIME", value_parser = request::time)]
-    since: Option<Timestamp>,
-
-    /// Only runs accepted before this time
-    #[arg(long, value_name = "TIME", value_parser = request::time)]
-    until: Option<Timestamp>,
-
-    /// Only runs with this string in their prompt, goal, plan name, error or labels, or in the origin of an
-    /// unfinished http call; //HOST:PORT/ selects exactly one host
-    #[arg(long, value_name = "STRING")]
-    text: Option<String>,
-
-    /// Only the child runs of this run
-    #[arg(long, value_name = "ID")]
-    parent: Option<RunId>,
-
-    /// Only runs that use this tool
-    #[arg(long, value_name = "NAME")]
-    tool: Option<String>,
-
-    /// Only runs with this string in the preview of their input or result
-    #[arg(long, value_name = "STRING")]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    content: Option<String>,
-
-    /// Only runs of the plan or workflow with this name
-    #[arg(long, value_name = "NAME")]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    plan: Option<String>,
-
-    /// Only runs with a score that meets this, such as 'helpful<0.5', with <, <=, >, >= or =; may be repeated
-    #[arg(long, value_name = "CONDITION")]
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    score: Vec<Condition>,
-
-    /// Only runs that are paused
-    #[arg(long)]
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    paused: bool,
-
-    /// Only runs with a call whose outcome is unknown
-    #[arg(long)]
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    unknown_outcomes: bool,
-
-    /// Only runs with warnings
-    #[arg(long)]
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    warnings: bool,
-
-    /// Only runs that wait for this, such as breaker, no_worker or approval; may be repeated, or separated by commas
-    #[arg(long, value_name = "KIND", value_delimiter = ',')]
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    waiting_for: Vec<WaitKind>,
-}
-
 fn action(text: &str) -> Result<BulkAction, String> {
     request::one_of(&BulkAction::ALL, BulkAction::as_str, text)
 }
@@ -134,17 +65,12 @@ fn wait_counts(preview: &BulkPreview) -> Option<String> {
 }
 
 pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
-    let request = BulkRequest {
-        action: arguments.action,
-        filter: json!(arguments.filter),
-        expect: arguments.expect,
-    };
     let target = arguments.place.find_for(&arguments.work, false)?;
-    if request.expect.is_none() {
-        return arguments.count(&request, &target).await;
+    if arguments.expect.is_none() {
+        return arguments.count(&target).await;
     }
-    let code = arguments.print_results(&apply(&request, &target).await?)?;
-    if target.is_local() && matches!(request.action, BulkAction::Cancel | BulkAction::Resume) {
+    let code = arguments.print_results(&apply(&arguments, &target).await?)?;
+    if target.is_local() && matches!(arguments.action, BulkAction::Cancel | BulkAction::Resume) {
         output::note(&format!(
             "to execute steps and undos that are due: crane run --resume{}",
             target.option()
@@ -154,15 +80,16 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
 }
 
 /// Applies the action, and returns the run that has done that when it has ended.
-async fn apply(request: &BulkRequest, target: &Target) -> Result<Run, Failure> {
-    let is_retry = request.action == BulkAction::Retry;
+async fn apply(arguments: &Arguments, target: &Target) -> Result<Run, Failure> {
+    let is_retry = arguments.action == BulkAction::Retry;
     let access = if is_retry {
         Access::Execute
     } else {
         Access::Save
     };
     let applied = target.open(access, async |connection| {
-        let id = connection.client.bulk(request, None).await?.run_id;
+        let request = arguments.request(&connection.client).await?;
+        let id = connection.client.bulk(&request, None).await?.run_id;
         if connection.local.is_none() {
             let option = &connection.option;
             output::note(&format!(
@@ -189,10 +116,19 @@ fn results(report: &Value) -> impl Iterator<Item = &Value> {
 }
 
 impl Arguments {
+    async fn request(&self, client: &Client) -> Result<BulkRequest, Failure> {
+        Ok(BulkRequest {
+            action: self.action,
+            filter: json!(self.filters.query(client).await?.selection),
+            expect: self.expect,
+        })
+    }
+
     /// Counts the runs that match. Without `--preview` that is an error, since nothing was done.
-    async fn count(&self, request: &BulkRequest, target: &Target) -> Result<u8, Failure> {
-        let counted_runs = target.call(Access::Save, async |client| {
-            let preview = client.preview_bulk(request).await?;
+    async fn count(&self, target: &Target) -> Result<u8, Failure> {
+        let counted_runs = target.open(Access::Save, async |connection| {
+            let client = &connection.client;
+            let preview = client.preview_bulk(&self.request(client).await?).await?;
             let examples = match self.output {
                 Shape::Text if self.preview => examples::table(&preview, client).await,
                 Shape::Text | Shape::Json => None,

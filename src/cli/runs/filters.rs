@@ -1,97 +1,147 @@
-//! The options by which `crane runs list` and `crane stats` select runs.
+//! The options by which commands select runs: one for each filter that [`RunSelection`] declares.
 
-use clap::Args;
+use clap::error::ErrorKind;
+use clap::{Arg, ArgAction, ArgGroup, ArgMatches, Args, Command, Error, FromArgMatches};
+use crane_api_types::{FilterKind, FilterScope, RunFilter, RunSelection};
 use crane_client::{Client, RunQuery};
-use crane_core::event::WaitKind;
-use crane_core::score::Condition;
-use crane_core::{RunStatus, Timestamp};
 
 use super::reference::Reference;
 use crate::cli::failure::Failure;
-use crate::cli::request::{self, status, time};
 
-#[derive(Debug, Args)]
+#[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Filters {
-    /// Only runs with this status; may be repeated, or separated by commas
-    #[arg(long, value_name = "STATUS", value_delimiter = ',', value_parser = status)]
-    status: Vec<RunStatus>,
-
-    /// Only runs with this label; if repeated, runs that have all of them
-    #[arg(long = "label", value_name = "NAME=VALUE", value_parser = request::label)]
-    labels: Vec<(String, String)>,
-
-    /// Only runs that use this tool
-    #[arg(long, value_name = "NAME")]
-    tool: Option<String>,
-
-    /// Only runs with this string in their prompt, goal, plan name, error or labels, or in the origin of an
-    /// unfinished http call; //HOST:PORT/ selects exactly one host
-    #[arg(long, value_name = "STRING")]
-    text: Option<String>,
-
-    /// Only runs with this string in the preview of their input or result
-    #[arg(long, value_name = "STRING")]
-    content: Option<String>,
-
-    /// Only runs of the plan or workflow with this name
-    #[arg(long, value_name = "NAME")]
-    plan: Option<String>,
-
-    /// Only runs with a score that meets this, such as 'helpful<0.5', with <, <=, >, >= or =; may be repeated
-    #[arg(long, value_name = "CONDITION")]
-    score: Vec<Condition>,
-
-    /// Only runs that are paused
-    #[arg(long)]
-    paused: bool,
-
-    /// Only runs with a call whose outcome is unknown
-    #[arg(long)]
-    unknown_outcomes: bool,
-
-    /// Only runs with warnings
-    #[arg(long)]
-    warnings: bool,
-
-    /// Only runs that wait for this, such as breaker, no_worker or approval; may be repeated, or separated by commas
-    #[arg(long, value_name = "KIND", value_delimiter = ',')]
-    waiting_for: Vec<WaitKind>,
-
-    /// Only the child runs of this run, which are left out otherwise
-    #[arg(long, value_name = "ID")]
-    parent: Option<Reference>,
-
-    /// Only runs accepted at this time or later, such as 2026-01-31T08:00:00Z
-    #[arg(long, value_name = "TIME", value_parser = time)]
-    since: Option<Timestamp>,
-
-    /// Only runs accepted before this time
-    #[arg(long, value_name = "TIME", value_parser = time)]
-    until: Option<Timestamp>,
+    given: RunSelection,
+    /// The filters that name a run, which may have to be looked up.
+    runs: Vec<(&'static str, Reference)>,
 }
 
 impl Filters {
+    /// The id of the group of all these options.
+    pub(crate) const GROUP: &str = "Filters";
+
     /// The query with these filters, and without a page.
     pub(crate) async fn query(&self, client: &Client) -> Result<RunQuery, Failure> {
-        Ok(RunQuery {
-            statuses: self.status.clone(),
-            labels: self.labels.clone(),
-            tool: self.tool.clone(),
-            text: self.text.clone(),
-            content: self.content.clone(),
-            plan: self.plan.clone(),
-            scores: self.score.clone(),
-            paused: self.paused,
-            unknown_outcomes: self.unknown_outcomes,
-            warnings: self.warnings,
-            waiting_for: self.waiting_for.clone(),
-            parent: match &self.parent {
-                Some(parent) => Some(parent.find(client).await?),
-                None => None,
-            },
-            since: self.since,
-            until: self.until,
+        let mut query = RunQuery {
+            selection: self.given.clone(),
             ..RunQuery::default()
-        })
+        };
+        for (name, run) in &self.runs {
+            let id = run.find(client).await?.to_string();
+            query.selection.add(name, &id).map_err(Failure::usage)?;
+        }
+        Ok(query)
+    }
+}
+
+fn offered() -> impl Iterator<Item = &'static RunFilter> {
+    RunSelection::filters(FilterScope::Stored)
+}
+
+fn option(filter: &'static RunFilter) -> Arg {
+    // clap borrows its names for good, and a process builds its command once.
+    let long: &str = filter.name.replace('_', "-").leak();
+    let option = Arg::new(filter.name).long(long).help(filter.description);
+    let (value_name, action) = match filter.kind {
+        FilterKind::Flag => return option.action(ArgAction::SetTrue),
+        FilterKind::Run => {
+            return option
+                .value_name("ID")
+                .value_parser(str::parse::<Reference>);
+        }
+        FilterKind::Status => ("STATUS", ArgAction::Append),
+        FilterKind::Wait => ("KIND", ArgAction::Append),
+        FilterKind::Label => ("NAME=VALUE", ArgAction::Append),
+        FilterKind::Score => ("CONDITION", ArgAction::Append),
+        FilterKind::Time => ("TIME", ArgAction::Set),
+        FilterKind::Name => ("NAME", ArgAction::Set),
+        _ => ("STRING", ArgAction::Set),
+    };
+    let check = move |text: &str| {
+        let mut alone = RunSelection::default();
+        match alone.add(filter.name, text) {
+            Err(problem) => Err(format!("it {problem}")),
+            // An empty variable of a script must not select all runs.
+            Ok(()) if alone == RunSelection::default() => Err("it must not be empty".to_owned()),
+            Ok(()) => Ok(text.to_owned()),
+        }
+    };
+    let option = option.value_name(value_name).action(action);
+    option.value_parser(check)
+}
+
+impl Args for Filters {
+    fn augment_args(command: Command) -> Command {
+        let group = ArgGroup::new(Self::GROUP).multiple(true);
+        let group = group.args(offered().map(|filter| filter.name));
+        command.args(offered().map(option)).group(group)
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        Self::augment_args(command)
+    }
+}
+
+impl FromArgMatches for Filters {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, Error> {
+        let mut filters = Self::default();
+        for &RunFilter { name, kind, .. } in offered() {
+            let mut add = |text: &str| filters.given.add(name, text);
+            let added = match kind {
+                FilterKind::Flag if matches.get_flag(name) => add("true"),
+                FilterKind::Flag => continue,
+                FilterKind::Run => {
+                    let run = matches.get_one::<Reference>(name);
+                    filters.runs.extend(run.map(|run| (name, run.clone())));
+                    continue;
+                }
+                _ => (matches.get_many::<String>(name).into_iter().flatten())
+                    .try_for_each(|text| add(text)),
+            };
+            let invalid = |problem| format!("the filter {name} {problem}");
+            added.map_err(|problem| Error::raw(ErrorKind::ValueValidation, invalid(problem)))?;
+        }
+        Ok(filters)
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), Error> {
+        Self::from_arg_matches(matches).map(|filters| *self = filters)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn parse(line: &str) -> Result<Filters, Error> {
+        let command = Filters::augment_args(Command::new("list")).no_binary_name(true);
+        Filters::from_arg_matches(&command.try_get_matches_from(line.split(' '))?)
+    }
+
+    #[test]
+    fn options_become_the_filters_of_the_api() {
+        let line = "--retrying --unknown-outcomes --status failed,running --status pending --label a=b,c --parent last";
+        let filters = parse(line).unwrap();
+        let given = json!({
+            "status": ["failed", "running", "pending"], "label": ["a=b,c"], "retrying": true, "unknown_outcomes": true,
+        });
+        assert_eq!(json!(filters.given), given);
+        assert_eq!(filters.runs, [("parent", Reference::Last)]);
+    }
+
+    #[test]
+    fn a_wrong_or_empty_value_is_refused() {
+        for (line, words) in [
+            ("--status=done", "it must be one of"),
+            ("--status=", "it must not be empty"),
+            ("--waiting-for=,", "it must not be empty"),
+            ("--label=team", "NAME=VALUE"),
+            ("--since=today", "2026-01-31T08:00:00Z"),
+            ("--tool=a --tool=b", "multiple times"),
+        ] {
+            let error = parse(line).unwrap_err().to_string();
+            assert!(error.contains(words), "{line}: {error}");
+        }
     }
 }

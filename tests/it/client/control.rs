@@ -40,6 +40,12 @@ fn pauses_resumes_and_cancels_a_run_with_a_child() {
         home.run_until("run p.yaml", "to answer ok: crane runs approve");
         home.check(&[
             ("runs list --parent last", 0, "ask"),
+            (
+                "runs bulk pause --parent last --preview",
+                0,
+                "matches 1 run",
+            ),
+            ("runs bulk pause --retrying --preview", 0, "matches 0 runs"),
             ("runs show last", 0, "child run"),
             ("runs undo last", 1, "no failed undo"),
             ("runs pause last", 0, "is paused"),

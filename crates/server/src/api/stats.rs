@@ -14,8 +14,9 @@ use utoipa_axum::routes;
 
 use super::error::ApiError;
 use super::openapi::under_base;
+use super::runs::selection::AllFilters;
 use super::state::Api;
-use super::{answer, models, nodes, query};
+use super::{answer, nodes, query};
 
 const MICROS: i64 = 1_000_000;
 
@@ -39,23 +40,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
         ("node" = Option<String>, Query, description = "Only the figures of this node; not with a selection"),
         ("by" = Option<String>, Query, example = "label:customer", pattern = "^(label:[^=]+|plan|model|status)$",
             description = "Group the runs by the value of a label, or by their plan, model or status"),
-        ("status" = Option<Vec<models::StatusFilter>>, Query, description = "As for the list of runs"),
-        ("label" = Option<Vec<models::LabelFilter>>, Query, description = "As for the list of runs"),
-        ("since" = Option<String>, Query, format = DateTime, description = "As for the list of runs"),
-        ("until" = Option<String>, Query, format = DateTime, description = "As for the list of runs"),
-        ("parent" = Option<String>, Query, format = "uuid", description = "As for the list of runs"),
-        ("forked_from" = Option<String>, Query, format = "uuid", description = "As for the list of runs"),
-        ("id_prefix" = Option<String>, Query, pattern = "^[0-9a-fA-F-]+$", description = "As for the list of runs"),
-        ("text" = Option<String>, Query, description = "As for the list of runs"),
-        ("content" = Option<String>, Query, description = "As for the list of runs"),
-        ("plan" = Option<String>, Query, description = "As for the list of runs"),
-        ("score" = Option<Vec<models::ScoreFilter>>, Query, description = "As for the list of runs"),
-        ("tool" = Option<String>, Query, description = "As for the list of runs"),
-        ("retrying" = Option<bool>, Query, description = "As for the list of runs"),
-        ("paused" = Option<bool>, Query, description = "As for the list of runs"),
-        ("unknown_outcomes" = Option<bool>, Query, description = "As for the list of runs"),
-        ("warnings" = Option<bool>, Query, description = "As for the list of runs"),
-        ("waiting_for" = Option<Vec<models::WaitingForFilter>>, Query, description = "As for the list of runs"),
+        AllFilters,
     ),
     responses(
         (status = OK, description = "The figures", body = Stats, headers(

@@ -4,7 +4,7 @@ use axum::Extension;
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::response::Response;
-use crane_api_types::{BulkPreview, BulkRequest, Run};
+use crane_api_types::{BulkPreview, BulkRequest, FilterScope, Run, RunSelection};
 use crane_core::plan::Finding;
 use crane_core::run::view::Search;
 use crane_core::{RunId, Seq, limits};
@@ -13,31 +13,12 @@ use crane_store::Filter;
 use serde_json::Value;
 use utoipa::ToSchema;
 
-use super::list::filters_of;
+use super::selection;
 use super::submit::{respond, wait};
 use crate::api::error::{ApiError, shorten};
 use crate::api::state::Api;
 use crate::api::{answer, body, key, query};
 use crate::token::Caller;
-
-/// The parameters of `GET /runs` that select runs. Any other name is refused: a slip must not select more runs.
-const FILTERS: &[&str] = &[
-    "status",
-    "label",
-    "since",
-    "until",
-    "text",
-    "content",
-    "plan",
-    "score",
-    "tool",
-    "retrying",
-    "paused",
-    "unknown_outcomes",
-    "warnings",
-    "waiting_for",
-    "parent",
-];
 
 /// A run; with `preview` the runs that match.
 #[derive(serde::Serialize, ToSchema)]
@@ -157,13 +138,15 @@ pub(in crate::api) fn read_filter(filter: &Value) -> Result<(Filter, Search), Ap
             ));
         }
     };
+    let known = Vec::from_iter(RunSelection::filters(FilterScope::Stored).map(|one| one.name));
     let mut query = Vec::new();
     for (name, value) in &pairs {
         let name = if name == "labels" { "label" } else { name };
-        if !FILTERS.contains(&name) {
+        // A slip must not select more runs.
+        if !known.contains(&name) {
             return Err(invalid(
                 &format!("filter.{}", shorten(name)),
-                format!("unknown filter; use {}", FILTERS.join(", ")),
+                format!("unknown filter; use {}", known.join(", ")),
             ));
         }
         if value.is_null() {
@@ -180,19 +163,9 @@ pub(in crate::api) fn read_filter(filter: &Value) -> Result<(Filter, Search), Ap
                 "is empty; give a value, or leave it out",
             ));
         }
-        let escape = |value: &String| {
-            value
-                .replace('%', "%25")
-                .replace('&', "%26")
-                .replace('+', "%2B")
-        };
-        query.extend(
-            values
-                .iter()
-                .map(|value| format!("{name}={}", escape(value))),
-        );
+        query.extend(values.into_iter().map(|value| (name.to_owned(), value)));
     }
-    filters_of(&query.join("&")).map_err(|error| invalid("filter", error.detail.clone()))
+    selection::of_pairs(query).map_err(|error| invalid("filter", error.detail.clone()))
 }
 
 /// The values of one filter, as a query has them.

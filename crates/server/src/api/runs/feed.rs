@@ -22,11 +22,10 @@ use crane_router::{ChangeCursor, RouteError};
 use futures_util::{StreamExt as _, stream};
 use tokio::time::Instant;
 
-use super::list;
 use super::scores::ScoresOfRuns;
+use super::selection::{self, FeedFilters};
 use crate::api::error::ApiError;
 use crate::api::events::{self, LAST_EVENT_ID, Subscriber};
-use crate::api::models;
 use crate::api::state::Api;
 use crate::life::Phase;
 
@@ -43,19 +42,7 @@ const REST: u32 = 4;
 #[utoipa::path(
     get, path = "/runs/events", tag = "runs", operation_id = "follow_runs",
     params(
-        ("status" = Option<Vec<models::StatusFilter>>, Query, description = "As for the list of runs"),
-        ("parent" = Option<String>, Query, format = "uuid", description = "As for the list of runs"),
-        ("label" = Option<Vec<models::LabelFilter>>, Query, description = "As for the list of runs"),
-        ("text" = Option<String>, Query, description = "As for the list of runs"),
-        ("content" = Option<String>, Query, description = "As for the list of runs"),
-        ("plan" = Option<String>, Query, description = "As for the list of runs"),
-        ("score" = Option<Vec<models::ScoreFilter>>, Query, description = "As for the list of runs"),
-        ("tool" = Option<String>, Query, description = "As for the list of runs"),
-        ("retrying" = Option<bool>, Query, description = "As for the list of runs"),
-        ("paused" = Option<bool>, Query, description = "As for the list of runs"),
-        ("unknown_outcomes" = Option<bool>, Query, description = "As for the list of runs"),
-        ("warnings" = Option<bool>, Query, description = "As for the list of runs"),
-        ("waiting_for" = Option<Vec<models::WaitingForFilter>>, Query, description = "As for the list of runs"),
+        FeedFilters,
         ("Last-Event-ID" = Option<String>, Header, description = "Resume after this event, at any node, within a minute"),
     ),
     responses((status = OK, description = "The summaries", body = String, content_type = "text/event-stream")),
@@ -65,7 +52,11 @@ pub(super) async fn get_feed(
     RawQuery(query): RawQuery,
     headers: HeaderMap,
 ) -> Result<Response, ApiError> {
-    let (search, scores) = list::search_of(query.as_deref().unwrap_or_default())?;
+    let (filter, mut search) = selection::read(query.as_deref().unwrap_or_default())?;
+    // No store selects these runs, so the search checks its part too.
+    let statuses = filter.statuses.iter().map(|status| status.as_str().into());
+    (search.statuses, search.labels) = (statuses.collect(), filter.labels);
+    (search.lineage, search.plan) = (filter.lineage, filter.plan);
     let cursor = match headers.get(LAST_EVENT_ID) {
         Some(id) => read_cursor(id.as_bytes()).ok_or_else(|| {
             ApiError::header(LAST_EVENT_ID, "must be the id of an event of this stream")
@@ -79,7 +70,7 @@ pub(super) async fn get_feed(
     let feed = Feed {
         api,
         search,
-        scores,
+        scores: filter.scores,
         cursor,
         pause: Duration::ZERO,
         _subscriber: Subscriber::new(),

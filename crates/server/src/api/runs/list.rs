@@ -7,10 +7,8 @@ use axum::extract::{RawQuery, State};
 use axum::http::HeaderValue;
 use axum::response::Response;
 use bytes::Bytes;
-use crane_core::event::WaitKind;
-use crane_core::run::view::{Lineage, Search, ValueBudget};
-use crane_core::score::Condition;
-use crane_core::{RunId, RunStatus, Timestamp, limits};
+use crane_core::run::view::{Search, ValueBudget};
+use crane_core::{RunId, limits};
 use crane_router::render;
 use crane_router::{ErrorKind, ListedRun};
 use crane_store::{Filter, Page};
@@ -18,6 +16,7 @@ use futures_util::future::try_join_all;
 use tokio::time::Instant;
 
 use super::scores::ScoresOfRuns;
+use super::selection::{self, AllFilters};
 use crate::api::error::ApiError;
 use crate::api::state::Api;
 use crate::api::{answer, models, query};
@@ -39,38 +38,7 @@ use crate::api::{answer, models, query};
             description = "`summary` leaves out plans, inputs and outputs, but for a preview"),
         ("total" = Option<bool>, Query,
             description = "With `false` the matching runs need not be counted, which is much cheaper on PostgreSQL. `x-total-count` is then a lower bound"),
-        ("since" = Option<String>, Query, format = DateTime,
-            description = "Only runs accepted at this time or later"),
-        ("until" = Option<String>, Query, format = DateTime,
-            description = "Only runs accepted before this time"),
-        ("status" = Option<Vec<models::StatusFilter>>, Query,
-            description = "Only runs with this status; if repeated, with any of them. An empty value means any status"),
-        ("label" = Option<Vec<models::LabelFilter>>, Query,
-            description = "Only runs with this label, written NAME=VALUE; if repeated, with all of them"),
-        ("parent" = Option<String>, Query, format = "uuid",
-            description = "Only the child runs of this run. Without it, child runs are left out"),
-        ("id_prefix" = Option<String>, Query, pattern = "^[0-9a-fA-F-]+$",
-            description = "Only runs whose id begins with these characters, child runs included"),
-        ("forked_from" = Option<String>, Query, format = "uuid",
-            description = "Only the forks of this run, child runs included. Forks that a version without this filter has created are not found"),
-        ("text" = Option<String>, Query,
-            description = "Only runs with this string in their prompt, goal, plan name, error, labels or the origin of an unfinished `http` call, in any case; or whose id begins with these 6 or more characters"),
-        ("content" = Option<String>, Query,
-            description = "Only runs with this string in the preview of their input or result, in any case"),
-        ("plan" = Option<String>, Query,
-            description = "Only runs of the plan or workflow with this name. Runs that a version without this filter has written are not found"),
-        ("score" = Option<Vec<models::ScoreFilter>>, Query,
-            description = "Only runs with a score that meets this condition, such as `helpful<0.5`, with <, <=, >, >= or =; if repeated, all of them"),
-        ("tool" = Option<String>, Query,
-            description = "Only runs whose plan names this tool, or whose agent has called it"),
-        ("retrying" = Option<bool>, Query,
-            description = "Only runs with (or without) a step that has had a failed attempt and has not ended"),
-        ("paused" = Option<bool>, Query, description = "Only runs that are (or are not) paused"),
-        ("unknown_outcomes" = Option<bool>, Query,
-            description = "Only runs with (or without) a call whose outcome is unknown and not marked as checked"),
-        ("warnings" = Option<bool>, Query, description = "Only runs with (or without) warnings"),
-        ("waiting_for" = Option<Vec<models::WaitingForFilter>>, Query,
-            description = "Only runs whose `waiting_for` has this kind; if repeated, any of them. An empty value means any run"),
+        AllFilters,
     ),
     responses(
         (status = NOT_FOUND, body = crane_api_types::ApiError, description = "The run that `before` names was removed"),
@@ -85,9 +53,6 @@ pub(super) async fn get_runs(
     RawQuery(query): RawQuery,
 ) -> Result<Response, ApiError> {
     let mut asked = read(query.as_deref().unwrap_or_default())?;
-    read_lookups(query.as_deref(), &mut asked.filter)?;
-    let [total] = query::values(query.as_deref(), ["total"])?;
-    asked.filter.skips_total = query::flag("total", total)? == Some(false);
     let router = api.node.router();
     if let Some(run) = asked.before {
         asked.page.before = Some(router.position(run).await?);
@@ -196,163 +161,38 @@ struct Asked {
 }
 
 fn read(query: &str) -> Result<Asked, ApiError> {
-    let (mut limit, mut offset, mut before) = (None, None, None);
-    let (mut since, mut until, mut view) = (None, None, None);
-    let (mut filter, mut waiting_for) = (Filter::default(), Vec::new());
-    for (name, value) in query::pairs(query)? {
-        match name.as_str() {
-            "limit" => query::once(&mut limit, "limit", value)?,
-            "offset" => query::once(&mut offset, "offset", value)?,
-            "before" => query::once(&mut before, "before", value)?,
-            "since" => query::once(&mut since, "since", value)?,
-            "until" => query::once(&mut until, "until", value)?,
-            "view" => query::once(&mut view, "view", value)?,
-            "status" => {
-                for status in value.split(',').filter(|status| !status.is_empty()) {
-                    filter.statuses.push(known_status(status)?);
-                }
-            }
-            "waiting_for" => {
-                for kind in value.split(',').filter(|kind| !kind.is_empty()) {
-                    let invalid = |message: String| ApiError::parameter("waiting_for", message);
-                    waiting_for.push(kind.parse::<WaitKind>().map_err(invalid)?);
-                }
-            }
-            "label" => query::label(&mut filter.labels, &value)?,
-            "score" => score(&mut filter.scores, &value)?,
-            _ => {}
-        }
-    }
-    filter.statuses.sort_unstable();
-    filter.statuses.dedup();
-    filter.since = time("since", since)?;
-    filter.until = time("until", until)?;
+    let names = ["limit", "offset", "before", "view", "total"];
+    let [limit, offset, before, view, total] = query::values(Some(query), names)?;
+    let (mut filter, search) = selection::read(query)?;
+    filter.skips_total = query::flag("total", total)? == Some(false);
     let page = Page {
         before: None,
         limit: query::limit(limit)?,
         offset: query::number(offset, 0)
             .ok_or_else(|| ApiError::parameter("offset", "must be a number from 0"))?,
     };
-    let [parent] = query::values(Some(query), ["parent"])?;
-    filter.lineage = run_id("parent", parent)?.map_or(Lineage::TopLevel, Lineage::ChildrenOf);
     let summary = match view.as_deref() {
         None => false,
         Some("summary") => true,
         Some(_) => return Err(ApiError::parameter("view", "must be summary")),
     };
-    let [plan] = query::values(Some(query), ["plan"])?;
-    filter.plan = plan.filter(|plan| !plan.is_empty());
-    Ok(Asked {
-        search: read_search(query, waiting_for)?,
-        filter,
-        page,
-        before: run_id("before", before)?,
-        summary,
-    })
-}
-
-/// The filters for which runs have to be read.
-fn read_search(query: &str, waiting_for: Vec<WaitKind>) -> Result<Search, ApiError> {
-    let texts = query::values(Some(query), ["text", "content", "tool"])?;
-    let [text, content, tool] = texts.map(|text| text.filter(|text| !text.is_empty()));
-    let flags = ["retrying", "paused", "unknown_outcomes", "warnings"];
-    let [retrying, paused, unknown, warnings] = query::values(Some(query), flags)?;
-    Ok(Search {
-        text,
-        content,
-        tool,
-        retrying: query::flag("retrying", retrying)?,
-        paused: query::flag("paused", paused)?,
-        unknown_outcomes: query::flag("unknown_outcomes", unknown)?,
-        warnings: query::flag("warnings", warnings)?,
-        waiting_for,
-        ..Search::default()
-    })
-}
-
-/// Adds a condition on a score.
-fn score(conditions: &mut Vec<Condition>, text: &str) -> Result<(), ApiError> {
-    if conditions.len() == limits::RUN_SCORES {
-        let detail = format!("is given more than {} times", limits::RUN_SCORES);
-        return Err(ApiError::parameter("score", detail));
-    }
-    let invalid = |problem: String| ApiError::parameter("score", format!("has an {problem}"));
-    conditions.push(text.parse().map_err(invalid)?);
-    Ok(())
-}
-
-/// All filters of a query.
-pub(in crate::api) fn selection_of(query: &str) -> Result<(Filter, Search), ApiError> {
-    let (mut filter, search) = filters_of(query)?;
-    read_lookups(Some(query), &mut filter)?;
-    Ok((filter, search))
-}
-
-/// Adds the filters that look particular runs up. Only a list has them, and they find child runs too.
-fn read_lookups(query: Option<&str>, filter: &mut Filter) -> Result<(), ApiError> {
-    let [prefix, source] = query::values(query, ["id_prefix", "forked_from"])?;
-    let is_part = |c: char| c.is_ascii_hexdigit() || c == '-';
-    if (prefix.as_ref()).is_some_and(|prefix| prefix.is_empty() || !prefix.chars().all(is_part)) {
-        let message = "must be the beginning of the id of a run";
-        return Err(ApiError::parameter("id_prefix", message));
-    }
-    if (prefix.is_some() || source.is_some()) && filter.lineage == Lineage::TopLevel {
-        filter.lineage = Lineage::Any;
-    }
-    filter.id_prefix = prefix;
-    filter.forked_from = run_id("forked_from", source)?;
-    Ok(())
-}
-
-/// The filters of a query, but for the lookups.
-pub(super) fn filters_of(query: &str) -> Result<(Filter, Search), ApiError> {
-    read(query).map(|asked| (asked.filter, asked.search))
-}
-
-/// The filters of a query, for runs that no store has selected. The caller checks the conditions on scores.
-pub(super) fn search_of(query: &str) -> Result<(Search, Vec<Condition>), ApiError> {
-    let Asked { filter, search, .. } = read(query)?;
-    let statuses = filter
-        .statuses
-        .iter()
-        .map(|status| status.as_str().to_owned())
-        .collect();
-    let search = Search {
-        labels: filter.labels,
-        lineage: filter.lineage,
-        plan: filter.plan,
-        statuses,
-        ..search
-    };
-    Ok((search, filter.scores))
-}
-
-fn run_id(name: &str, given: Option<String>) -> Result<Option<RunId>, ApiError> {
-    let read = |text: String| {
+    let run_id = |text: String| {
         let id = text.parse().ok().filter(|_| text.len() == 36);
-        id.ok_or_else(|| ApiError::parameter(name, "must be the id of a run"))
+        id.ok_or_else(|| ApiError::parameter("before", "must be the id of a run"))
     };
-    given.map(read).transpose()
-}
-
-pub(super) fn time(name: &str, given: Option<String>) -> Result<Option<Timestamp>, ApiError> {
-    let read = |text: String| {
-        let example = "must be a time such as 2026-01-31T08:00:00Z";
-        text.parse().map_err(|_| ApiError::parameter(name, example))
-    };
-    given.map(read).transpose()
-}
-
-fn known_status(text: &str) -> Result<RunStatus, ApiError> {
-    let mut all = RunStatus::ALL.into_iter();
-    all.find(|status| status.as_str() == text).ok_or_else(|| {
-        let names = RunStatus::ALL.map(RunStatus::as_str).join(", ");
-        ApiError::parameter("status", format!("must be one of {names}"))
+    Ok(Asked {
+        filter,
+        search,
+        page,
+        before: before.map(run_id).transpose()?,
+        summary,
     })
 }
 
 #[cfg(test)]
 mod tests {
+    use crane_core::{RunStatus, Timestamp};
+
     use super::*;
 
     #[test]

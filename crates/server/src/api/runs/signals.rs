@@ -187,7 +187,9 @@ async fn decide(
 /// The step, or one certain question of it.
 fn receiver(step: String, request: &Request) -> Result<SignalTo, ApiError> {
     let [since] = query::values(request.uri().query(), ["since"])?;
-    Ok(match super::list::time("since", since)? {
+    let invalid = |_| ApiError::parameter("since", "must be a time such as 2026-01-31T08:00:00Z");
+    let since = since.map(|text| text.parse().map_err(invalid));
+    Ok(match since.transpose()? {
         Some(since) => SignalTo::Question(Address::new(step), since),
         None => SignalTo::Step(Address::new(step)),
     })

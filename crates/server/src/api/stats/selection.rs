@@ -10,7 +10,7 @@ use crane_store::figures::{Grouping, Query, Series, Tally};
 
 use crate::api::error::ApiError;
 use crate::api::query;
-use crate::api::runs::list::selection_of;
+use crate::api::runs::selection;
 use crate::api::state::Api;
 
 /// The parameters that ask for no selection.
@@ -34,7 +34,7 @@ pub(super) fn read(text: &str) -> Result<Option<Selected>, ApiError> {
         let problem = "cannot be combined with a filter or by, since stored runs belong to no node";
         return Err(ApiError::parameter("node", problem));
     }
-    let (filter, search) = selection_of(text)?;
+    let (filter, search) = selection::read(text)?;
     let by = by.as_deref().map(grouping).transpose()?;
     Ok(Some(Selected { filter, search, by }))
 }
