@@ -16,7 +16,8 @@ use serde_json::Value;
 use crate::tools::ToolSet;
 use cache::TextCache;
 
-/// Bytes of text in one generation of parsed plans. The parsed form takes about ten times as much.
+/// Largest text of a plan that is kept parsed; all of them may have twice that.
+/// The parsed form takes about ten times as much.
 const PARSED_BYTES: usize = 512 << 10;
 
 /// A plan as a client has written it, shared by all requests that contain the same text. Cheap to clone.
@@ -68,7 +69,7 @@ struct Compiled {
 impl Default for PlanCache {
     fn default() -> Self {
         Self {
-            parsed: TextCache::new(PARSED_BYTES),
+            parsed: TextCache::new(2 * PARSED_BYTES),
             compiled: TextCache::new(usize::MAX),
         }
     }

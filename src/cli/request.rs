@@ -10,7 +10,7 @@ use crane_client::Error;
 use crane_core::budget::Budget;
 use crane_core::event::Labels;
 use crane_core::plan::{Finding, PlanResolver};
-use crane_core::{Limits, Plan, RunStatus, Timestamp, limits, number};
+use crane_core::{Limits, Plan, Timestamp, limits, number};
 use serde_json::{Map, Value};
 
 use super::failure::Failure;

@@ -1,74 +1,50 @@
 //! A bounded cache by JSON text.
 
-use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crane_core::{Json, limits};
+use lru::LruCache;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// A cache in two generations: what was not used during one filling of the younger is dropped.
+/// A cache that drops what was not used for the longest time.
 #[derive(Debug)]
 pub(super) struct TextCache<V> {
-    generations: Mutex<Generations<V>>,
+    /// The entries, and the bytes of their texts.
+    state: Mutex<(Entries<V>, usize)>,
+    most_bytes: usize,
 }
 
 /// Entries by the hash of their text. A client can make hashes collide, so the text is always compared, and a
 /// collision only evicts an entry.
-#[derive(Debug)]
-struct Generations<V> {
-    young: HashMap<u64, (Json, V)>,
-    old: HashMap<u64, (Json, V)>,
-    /// Bytes of the texts that have come into `young`.
-    bytes: usize,
-    most_bytes: usize,
-}
+type Entries<V> = LruCache<u64, (Json, V)>;
 
 impl<V: Clone> TextCache<V> {
-    /// A cache whose generations each end with [`limits::PLAN_CACHE`]` / 2` entries or with `most_bytes` of text.
+    /// A cache of [`limits::PLAN_CACHE`] entries and `most_bytes` of text. It keeps the newest whatever its size.
     pub(super) fn new(most_bytes: usize) -> Self {
-        Self {
-            generations: Mutex::new(Generations {
-                young: HashMap::new(),
-                old: HashMap::new(),
-                bytes: 0,
-                most_bytes,
-            }),
-        }
+        let state = Mutex::new((LruCache::unbounded(), 0));
+        Self { state, most_bytes }
     }
 
     pub(super) fn get(&self, text: &str) -> Option<V> {
         let hash = xxh3_64(text.as_bytes());
-        let mut generations = self.lock();
-        if let Some((known, value)) = generations.young.get(&hash) {
-            return (known.as_str() == text).then(|| value.clone());
-        }
-        let (known, value) = generations.old.remove(&hash)?;
-        (known.as_str() == text).then(|| {
-            generations.insert(hash, known, value.clone());
-            value
-        })
+        let (entries, _) = &mut *self.lock();
+        let (known, value) = entries.get(&hash)?;
+        (known.as_str() == text).then(|| value.clone())
     }
 
     pub(super) fn put(&self, text: Json, value: V) {
         let hash = xxh3_64(text.as_str().as_bytes());
-        self.lock().insert(hash, text, value);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Generations<V>> {
-        self.generations
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl<V> Generations<V> {
-    fn insert(&mut self, hash: u64, text: Json, value: V) {
-        if self.young.len() >= limits::PLAN_CACHE / 2 || self.bytes >= self.most_bytes {
-            self.old = std::mem::take(&mut self.young);
-            self.bytes = 0;
+        let (entries, bytes) = &mut *self.lock();
+        *bytes += text.size();
+        let replaced = entries.put(hash, (text, value));
+        *bytes -= replaced.map_or(0, |(old, _)| old.size());
+        while entries.len() > limits::PLAN_CACHE || entries.len() > 1 && *bytes > self.most_bytes {
+            *bytes -= entries.pop_lru().map_or(0, |(_, (old, _))| old.size());
         }
-        self.bytes = self.bytes.saturating_add(text.size());
-        self.young.insert(hash, (text, value));
+    }
+
+    fn lock(&self) -> MutexGuard<'_, (Entries<V>, usize)> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -91,9 +67,9 @@ mod tests {
     }
 
     #[test]
-    fn a_generation_ends_with_its_bytes() {
-        let cache = TextCache::new(20);
-        for number in 0..5 {
+    fn the_oldest_entries_make_room_for_more_bytes() {
+        let cache = TextCache::new(2 * text(0).size());
+        for number in [0, 1, 2, 3, 3, 3] {
             cache.put(text(number), number);
         }
         assert_eq!(cache.get(text(1).as_str()), None);
@@ -103,7 +79,7 @@ mod tests {
     #[test]
     fn another_text_with_the_same_hash_is_not_found() {
         let cache = TextCache::new(usize::MAX);
-        cache.lock().insert(xxh3_64(b"1"), text(2), 2);
+        cache.lock().0.put(xxh3_64(b"1"), (text(2), 2));
         assert_eq!(cache.get("1"), None);
     }
 }

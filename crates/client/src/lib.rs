@@ -75,7 +75,6 @@ use reqwest::Url;
 use reqwest::header::HeaderMap;
 
 pub use bench::BenchConnection;
-pub use crane_api_types::RunSelection;
 pub use crane_api_types::{Cap, CapSettings};
 pub use crane_api_types::{
     Divergence, DivergentCall, Event, FollowLink, HookResponse, HookSample, Message, NewFollowLink,
@@ -83,7 +82,7 @@ pub use crane_api_types::{
     StoredPlan, StoredPlanSummary, Task, TaskError, TaskErrorKind, ToolDeclaration, WorkerSession,
     WorkflowSettings,
 };
-pub use crane_api_types::{Figures, NewScore, Score, Selection};
+pub use crane_api_types::{Figures, NewScore, RunSelection, Score, Selection};
 pub use crane_core::Json;
 pub use crane_core::delta::StepDelta;
 pub use error::{Error, Refusal};

@@ -4,7 +4,7 @@
 
 // Tables that all nodes share.
 
-/// The audit log.
+/// The audit log. Its keys are `SECTION/ID`; a section is a kind of entry, or `answer`.
 pub const AUDIT: &str = "crane.audit";
 /// The daily budgets of labels. A day may also be spread over tables with this name, a dot and two digits.
 pub const BUDGETS: &str = "crane.budgets.1";
@@ -39,7 +39,7 @@ pub const TOOLS: &str = "crane.tools";
 pub const BREAKERS: &str = "crane.breakers";
 /// The marks of runs whose notifications may still have to be delivered.
 pub const OUTBOX: &str = "crane.outbox.1";
-/// The runs that are on trial or in quarantine.
+/// The runs that are on trial after crashes.
 pub const TRIALS: &str = "crane.trials";
 
 // Shared tables of the store itself. No tool can have such a name.

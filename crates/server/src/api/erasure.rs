@@ -44,9 +44,7 @@ async fn post_erase_run(
     Named(id): Named,
     RawQuery(query): RawQuery,
 ) -> Result<Response, ApiError> {
-    if !api.admits() {
-        return Err(ApiError::stopping());
-    }
+    api.admit()?;
     let wait = api.wait(wait(query.as_deref())?.unwrap_or(limits::ERASURE_WAIT));
     let job = Box::pin(api.node.router().erase_run(id, caller.name, Some(wait))).await?;
     Ok(respond(job, StatusCode::ACCEPTED))
@@ -74,9 +72,7 @@ async fn post_erase_tenant(
     TenantName(name): TenantName,
     RawQuery(query): RawQuery,
 ) -> Result<Response, ApiError> {
-    if !api.admits() {
-        return Err(ApiError::stopping());
-    }
+    api.admit()?;
     super::tenants::find(&api, &name)?;
     let wait = wait(query.as_deref())?.map(|wait| api.wait(wait));
     let job = Box::pin(api.node.router().erase_tenant(&name, caller.name, wait)).await?;

@@ -70,9 +70,7 @@ async fn post_evaluation(
     Extension(caller): Extension<Caller>,
     request: Request,
 ) -> Result<Response, ApiError> {
-    if !api.admits() {
-        return Err(ApiError::stopping());
-    }
+    api.admit()?;
     let (wait, is_preview) = (
         wait(request.uri().query())?,
         query::is_preview(request.uri().query())?,

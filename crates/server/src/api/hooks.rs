@@ -234,9 +234,7 @@ async fn submit_once(
     id: RunId,
     request: submit::Request,
 ) -> Result<Acceptance, ApiError> {
-    if !api.admits() {
-        return Err(ApiError::stopping());
-    }
+    api.admit()?;
     match api.node.router().route_submit(request, None).await {
         Ok(accepted) if accepted.created => Ok(Acceptance::Started),
         Ok(_) => Ok(Acceptance::Duplicate),

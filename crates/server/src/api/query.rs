@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use axum::http::{Method, Uri};
 use crane_api_types::ErrorType;
 use crane_core::limits;
+use percent_encoding::percent_decode_str;
 use utoipa::openapi::RefOr;
 use utoipa::openapi::path::{Operation, ParameterIn, PathItem};
 
@@ -140,7 +141,7 @@ pub(super) fn label(labels: &mut Vec<(String, String)>, text: &str) -> Result<()
     }
     match text.split_once('=') {
         Some((key, value)) if !key.is_empty() => labels.push((key.to_owned(), value.to_owned())),
-        _ => return Err(ApiError::parameter("label", "must be written k=v")),
+        _ => return Err(ApiError::parameter("label", "must be written NAME=VALUE")),
     }
     Ok(())
 }
@@ -165,22 +166,15 @@ pub(super) fn number(given: Option<String>, default: usize) -> Option<usize> {
     }
 }
 
-/// Undoes the encoding of forms: `+` is a blank, `%41` an `A`.
+/// Undoes the encoding of forms: `+` is a blank, `%41` an `A`. The library alone would let a stray `%` pass.
 fn decode(text: &str) -> Option<String> {
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut rest = text.bytes();
-    while let Some(byte) = rest.next() {
-        bytes.push(match byte {
-            b'+' => b' ',
-            b'%' => {
-                let digit = |byte: u8| char::from(byte).to_digit(16);
-                let value = digit(rest.next()?)? * 16 + digit(rest.next()?)?;
-                u8::try_from(value).ok()?
-            }
-            other => other,
-        });
+    if !text.bytes().any(|byte| matches!(byte, b'%' | b'+')) {
+        return Some(text.to_owned());
     }
-    String::from_utf8(bytes).ok()
+    let is_escape = |rest: &str| rest.bytes().take(2).filter(u8::is_ascii_hexdigit).count() == 2;
+    let spaced = text.replace('+', " ");
+    let decoded = percent_decode_str(&spaced).decode_utf8().ok()?;
+    (text.split('%').skip(1).all(is_escape)).then(|| decoded.into_owned())
 }
 
 #[cfg(test)]

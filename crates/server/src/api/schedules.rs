@@ -84,9 +84,7 @@ async fn post_plan_run(
     Named(name): Named,
     request: Request,
 ) -> Result<Response, ApiError> {
-    if !api.admits() {
-        return Err(ApiError::stopping());
-    }
+    api.admit()?;
     let wait = wait(request.uri().query())?;
     let key = key::read(request.headers(), key::IDEMPOTENCY)?;
     let trace = trace::caller_span(request.headers());

@@ -8,6 +8,7 @@ use crane_core::Limits;
 use crane_router::Wait;
 
 use super::backups::BackupList;
+use super::error::ApiError;
 use crate::config::ApiConfig;
 use crate::life::{Life, Phase};
 use crate::node::Node;
@@ -49,9 +50,10 @@ impl Api {
         }))
     }
 
-    /// Whether new runs are accepted: a node that drains passes them on while there are others.
-    pub(super) fn admits(&self) -> bool {
-        self.life.phase() == Phase::Serving || self.node.router().has_peers()
+    /// Refuses new work while this node stops, unless there are other nodes to pass it on to.
+    pub(super) fn admit(&self) -> Result<(), ApiError> {
+        let admits = self.life.phase() == Phase::Serving || self.node.router().has_peers();
+        admits.then_some(()).ok_or_else(ApiError::stopping)
     }
 
     /// A wait for the end of a run, which is over early when this node stops.

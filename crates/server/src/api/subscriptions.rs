@@ -170,9 +170,7 @@ async fn post_test(
     Named(name): Named,
     RawQuery(query): RawQuery,
 ) -> Result<Response, ApiError> {
-    if !api.admits() {
-        return Err(ApiError::stopping());
-    }
+    api.admit()?;
     let wait = wait(query.as_deref())?;
     let request = api.node.runtime().test_delivery(&name).await;
     let mut request = request.map_err(|error| refusal(error, &name))?;

@@ -56,9 +56,7 @@ pub(super) async fn post_bulk(
     Extension(caller): Extension<Caller>,
     request: Request,
 ) -> Result<Response, ApiError> {
-    if !api.admits() {
-        return Err(ApiError::stopping());
-    }
+    api.admit()?;
     let (wait, is_preview) = (
         wait(request.uri().query())?,
         query::is_preview(request.uri().query())?,

@@ -33,9 +33,7 @@ pub(super) async fn post_mark_checked(
     Named(id): Named,
     request: Request,
 ) -> Result<Response, ApiError> {
-    if !api.admits() {
-        return Err(ApiError::stopping());
-    }
+    api.admit()?;
     let given: NewOutcomeCheck = body::read_options(request, api.limits.request_bytes).await?;
     let runtime = api.node.runtime();
     let run = Box::pin(runtime.mark_checked(id, given.comment, given.withdraw, caller.name))

@@ -52,8 +52,8 @@ async fn apply(
     command: RunCommand,
     caller: Caller,
 ) -> Result<Response, ApiError> {
-    if command.needs_admission() && !api.admits() {
-        return Err(ApiError::stopping());
+    if command.needs_admission() {
+        api.admit()?;
     }
     let applied = api.node.router().command(id, command, caller.name).await;
     let run = applied.map_err(|error| about(id, error.into()))?;

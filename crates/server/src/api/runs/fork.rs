@@ -58,9 +58,7 @@ pub(super) async fn post_fork(
     Named(id): Named,
     request: Request,
 ) -> Result<Response, ApiError> {
-    if !api.admits() {
-        return Err(ApiError::stopping());
-    }
+    api.admit()?;
     let (wait, is_preview) = (
         wait(request.uri().query())?,
         query::is_preview(request.uri().query())?,

@@ -46,9 +46,7 @@ pub(super) async fn put_score(
     NamedInRun(id, name): NamedInRun,
     request: Request,
 ) -> Result<Response, ApiError> {
-    if !api.admits() {
-        return Err(ApiError::stopping());
-    }
+    api.admit()?;
     let given = body::read_options(request, api.limits.request_bytes).await?;
     check_name(&name).map_err(|rule| invalid("name", rule))?;
     let NewScore { value, comment } = read_score(&given)?;

@@ -67,9 +67,7 @@ pub(super) async fn post_run(
     request: Request,
 ) -> Result<Response, ApiError> {
     let (parts, body) = request.into_parts();
-    if !api.admits() {
-        return Err(ApiError::stopping());
-    }
+    api.admit()?;
     let wait = wait(parts.uri.query())?;
     let [preview] = query::values(parts.uri.query(), ["plan"])?;
     if !matches!(preview.as_deref(), None | Some("only" | "graph")) {
