@@ -10,7 +10,7 @@ use crane_client::Error;
 use crane_core::budget::Budget;
 use crane_core::event::Labels;
 use crane_core::plan::{Finding, PlanResolver};
-use crane_core::{Limits, Plan, RunStatus, Timestamp, limits, number};
+use crane_core::{Limits, Plan, Timestamp, limits, number};
 use serde_json::{Map, Value};
 
 use super::failure::Failure;
@@ -76,11 +76,6 @@ pub(super) fn budget(text: &str) -> Result<Budget, String> {
 /// All values of `--budget` together. Of two for one limit, the later one counts.
 pub(super) fn whole_budget(parts: &[Budget]) -> Option<Budget> {
     parts.iter().copied().reduce(|all, next| next.or(&all))
-}
-
-/// A value of `--status`.
-pub(super) fn status(text: &str) -> Result<RunStatus, String> {
-    one_of(&RunStatus::ALL, RunStatus::as_str, text)
 }
 
 /// The one of `all` that has this name.

@@ -82,7 +82,7 @@ pub use crane_api_types::{
     StoredPlan, StoredPlanSummary, Task, TaskError, TaskErrorKind, ToolDeclaration, WorkerSession,
     WorkflowSettings,
 };
-pub use crane_api_types::{Figures, NewScore, Score, Selection};
+pub use crane_api_types::{Figures, NewScore, RunSelection, Score, Selection};
 pub use crane_core::Json;
 pub use crane_core::delta::StepDelta;
 pub use error::{Error, Refusal};

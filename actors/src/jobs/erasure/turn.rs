@@ -20,7 +20,7 @@ use crate::support::error::ReadError;
 use crate::triggers::hooks::RefusalReason;
 
 /// The tools that keep a table for each tenant.
-const TOOLS_WITH_TABLES: [&str; 1] = ["todo_store"];
+const TOOLS_WITH_TABLES: [&str; 1] = [crane_store::tables::TODOS];
 
 /// A turn in progress.
 pub(super) struct Turn<'a> {
