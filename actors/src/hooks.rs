@@ -9,13 +9,14 @@
 
 pub(crate) mod check;
 mod refusals;
+pub(crate) mod senders;
 pub(crate) mod signature;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crane_core::RunId;
-use crane_core::hook::Hook;
+use crane_core::hook::{Hook, Scheme};
 use metrics::counter;
 
 use crate::submit::Request;
@@ -34,6 +35,13 @@ pub struct NamedHook {
     pub(crate) is_of_workflow: bool,
 }
 
+impl NamedHook {
+    /// How its sender signs, which also tells what responses that sender expects.
+    pub fn scheme(&self) -> &Scheme {
+        &self.hook.scheme
+    }
+}
+
 /// A request whose signature is right. Only [`Runtime::verify_webhook`](crate::Runtime::verify_webhook) makes one.
 #[derive(Debug)]
 pub struct Verified {
@@ -50,7 +58,7 @@ pub enum Verdict {
     Start(RunId, Box<Request>),
     /// An earlier copy has started this run.
     Duplicate(RunId),
-    /// `when` is false.
+    /// `when` is false, or the sender only reports on the webhook itself.
     Ignored,
     /// Slack checks the address, and wants this text back.
     Challenge(String),
@@ -63,7 +71,7 @@ pub enum Acceptance {
     Started,
     /// An earlier copy has.
     Duplicate,
-    /// `when` was false.
+    /// It was [ignored](Verdict::Ignored).
     Ignored,
     /// It was a challenge of Slack.
     Challenge,

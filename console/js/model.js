@@ -136,6 +136,33 @@ export class Run {
       .sort((a, b) => Date.parse(a.completed_at) - Date.parse(b.completed_at));
   }
 
+  /** From when to when a step has itself waited, such as for a person, a timer or a worker; or nothing. */
+  waitOf(step) {
+    if (!step.started_at || step.child_run || isCode(step)) return undefined;
+    const start = Date.parse(step.started_at);
+    const [end, inside] = [start + elapsed(step), this.children.get(step.id)];
+    // The time of an agent's call begins with its approval.
+    if (inside) return step.plan_name && inside[0].started_at && [start, Date.parse(inside[0].started_at)];
+    if (step.kind === "wait" || step.error_kind === "rejected") return [start, end];
+    if (step.waiting_for) return [Date.parse(step.waiting_for.since), end];
+    return step.attempts === 1 && hasEnded(step) && step.duration_ms != null && [start, end - step.duration_ms];
+  }
+
+  /** The milliseconds for which each step, or anything inside of it, has waited, by address. */
+  waited() {
+    const waits = this.steps.map((step) => ({ id: step.id, period: this.waitOf(step) })).filter(({ period }) => period);
+    const [sums, ends] = [new Map(), new Map()];
+    for (const { id, period } of waits.sort((a, b) => a.period[0] - b.period[0])) {
+      for (let address = id; address; address = address.slice(0, Math.max(address.lastIndexOf("."), 0))) {
+        // Waits at the same time count once.
+        const from = Math.max(period[0], ends.get(address) ?? 0);
+        sums.set(address, (sums.get(address) ?? 0) + Math.max(period[1] - from, 0));
+        ends.set(address, Math.max(period[1], from));
+      }
+    }
+    return sums;
+  }
+
   /** The chain of steps that has determined how long the run took, in order. */
   criticalPath() {
     const end = (step) => (isActive(step) ? Infinity : Date.parse(step.completed_at));

@@ -98,7 +98,7 @@ fn outcome(response: &HookResponse) -> &'static str {
     if response.duplicate == Some(true) {
         "duplicate: an earlier webhook with the same key has started this run"
     } else if response.ignored == Some(true) {
-        "ignored: the hook's `when` is false, so no run was started"
+        "ignored: the hook's `when` is false or the sample is a ping, so no run was started"
     } else if response.challenge.is_some() {
         "challenge: it was answered, and no run was started"
     } else {

@@ -83,6 +83,14 @@ fn table(selection: &Selection) -> String {
     table.render()
 }
 
+/// A sum of dollars. Tokens without a cost are those of a model without a price.
+pub(super) fn cost(usd: f64, tokens: u64, decimals: usize) -> String {
+    match usd > 0.0 || tokens == 0 {
+        true => format!("${usd:.decimals$}"),
+        false => "unknown".to_owned(),
+    }
+}
+
 fn row(key: String, figures: &Figures) -> [String; 8] {
     let time = |ms: Option<f64>| {
         let time = ms.and_then(|ms| Duration::try_from_secs_f64(ms / 1e3).ok());
@@ -97,7 +105,7 @@ fn row(key: String, figures: &Figures) -> [String; 8] {
         time(figures.p50_ms),
         time(figures.p95_ms),
         figures.tokens.to_string(),
-        format!("${:.4}", figures.cost_usd),
+        cost(figures.cost_usd, figures.tokens, 4),
         Vec::from_iter(scores).join(", "),
     ]
 }

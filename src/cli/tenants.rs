@@ -164,7 +164,7 @@ fn table(tenants: &[Tenant]) -> String {
             tenant.running_calls.to_string(),
             tenant.waiting_calls.to_string(),
             wait.map_or_else(|| "-".to_owned(), |ms| format!("{:.1}s", ms as f64 / 1e3)),
-            format!("${:.4}", tenant.cost_today_usd),
+            super::stats::cost(tenant.cost_today_usd, tenant.tokens_today, 4),
         ]);
     }
     table.render()

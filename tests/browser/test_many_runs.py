@@ -152,6 +152,14 @@ def test_an_evaluation_shows_what_got_worse_and_where_a_case_diverged(browser: B
     browser.see("[data-head=Verdict]", "not passed")
     browser.audit("console-evaluations")
 
+    run = shop.api("/runs?label=eval=run")[0]["run_id"]
+    browser.open(f"{shop.url}/#/runs?label=eval=run")
+    browser.see(".runs .badge[data-status=failed]", "not passed")
+    browser.open(f"{shop.url}/#/runs/{run}")
+    browser.see(".title .badge[data-status=failed]", "not passed")
+    for command in (["list", "--label", "eval=run"], ["show", run]):
+        assert "not passed" in shop.crane("runs", *command).stdout
+
 
 def test_marks_are_on_the_words_that_differ_even_far_into_a_value(browser: Browser, shop: Node) -> None:
     def marks(one: object, other: object) -> list[list[str]]:
@@ -165,3 +173,5 @@ def test_marks_are_on_the_words_that_differ_even_far_into_a_value(browser: Brows
     assert marks("word " * 100_000 + "yes", "word " * 100_000 + "no") == [["yes"], ["no"]]
     assert marks({"a": [1]}, {"a": [1]}) == [[], []]
     assert marks("1", 1) == [['"', '"'], []]
+    lines = "".join(f"line {number} is the same\n" for number in range(2000))
+    assert marks(f"Help.\n{lines}", f"Help. Be brief.\n{lines}") == [[], [" Be brief."]]

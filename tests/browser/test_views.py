@@ -117,3 +117,49 @@ def test_the_list_marks_a_cost_with_a_reservation_and_counts_runs_before_the_sta
     finally:
         browser.open("about:blank")
         node.stop()
+
+
+def test_the_cost_of_a_model_without_a_price_is_unknown(browser: Browser, node: Node) -> None:
+    run = node.submit({"id": "a", "tool": "llm", "input": {"model": "unpriced", "prompt": "Hi"}}, name="free")
+    node.until(run, "completed")
+    figures = node.crane("stats", "--plan", "free").stdout
+    assert "unknown" in figures and "$" not in figures
+    report = node.crane("eval", "run", "--run", run, "--model", "unpriced=priced").stdout
+    assert "cost: unknown -> $0.0" in report
+    browser.open(f"{node.url}/#/evaluations")
+    browser.see("[data-head='Cost of the runs']", "unknown → $0.0")
+    browser.click("a.name")
+    browser.see(".tile", "unknown → $0.0")
+
+
+class Caller(BaseHTTPRequestHandler):
+    """A provider whose model calls a tool, and then answers."""
+
+    def do_POST(self) -> None:
+        messages = json.loads(self.rfile.read(int(self.headers["Content-Length"])))["messages"]
+        call = {"id": "call", "function": {"name": "find_order", "arguments": '{"order": "A-1"}'}}
+        message = {"content": "Done."} if messages[-1]["role"] == "tool" else {"tool_calls": [call]}
+        self.send_response(200)
+        self.end_headers()
+        self.wfile.write(json.dumps({"choices": [{"message": message}]}).encode())
+
+
+def test_the_wait_for_an_approval_is_not_the_time_of_its_tool(browser: Browser, tmp_path: Path) -> None:
+    with serving(Caller) as url:
+        node = Node(tmp_path, f'[models.m]\nwire = "openai"\nurl = "{url}"\nmodel = "m"')
+        try:
+            tools = [{"name": "find_order", "approve": "always"}]
+            run = node.submit({"id": "desk", "tool": "agent", "input": {"prompt": "Hi", "tools": tools}})
+            node.until(run, "waiting")
+            browser.open(f"{node.url}/#/runs/{run}")
+            browser.click("button", "Approve")
+            node.until(run, "completed")
+            browser.see("#side .share:has([data-status=waiting])", "desk.1.1")
+            call = node.api(f"/runs/{run}/steps/desk.1.1")
+            waited = browser.run(f"""
+                const {{ Run }} = await import('{node.url}/console/js/model.js');
+                return new Run({json.dumps(node.api(f"/runs/{run}?view=steps"))}).waited().get('desk')""")
+            assert waited >= call["waited_ms"] - 2
+            browser.open("about:blank")
+        finally:
+            node.stop()

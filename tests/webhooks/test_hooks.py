@@ -4,6 +4,7 @@ import json
 from collections.abc import Iterator
 from contextlib import closing
 from typing import Any
+from urllib.parse import urlencode
 
 import pytest
 import senders
@@ -28,6 +29,7 @@ secrets.S = {{ env = "S", hooks = {HOOKS} }}
 secrets.NEXT = {{ file = "next", hooks = {HOOKS} }}
 secrets.OF_TOOLS = {{ env = "S", tools = ["echo"] }}
 """
+FORM = "application/x-www-form-urlencoded"
 ECHO = [{"id": "a", "tool": "echo", "input": {"got": "${input}"}}]
 
 
@@ -157,11 +159,11 @@ def test_a_plan_that_declares_its_input_gets_those_members(node: Node) -> None:
 
 
 def test_forms_and_text_are_read_as_at_an_answer_link(node: Node) -> None:
-    put(node, verify="slack", input={"body": "${body}"})
+    put(node, input={"body": "${body}"})
     form = "command=%2Frefund&text=A+17&tag=a&tag=b"
-    run = started(node, post(node, "own", form, senders.slack(form), "application/x-www-form-urlencoded"))
+    run = started(node, post(node, "own", form, senders.of_stripe(form), FORM))
     assert run["input"]["body"] == {"command": "/refund", "text": "A 17", "tag": ["a", "b"]}
-    assert started(node, post(node, "own", "hi", senders.slack("hi"), "text/plain"))["input"]["body"] == "hi"
+    assert started(node, post(node, "own", "hi", senders.of_stripe("hi"), "text/plain"))["input"]["body"] == "hi"
     assert "set input" in post(node, "slack", "hi", senders.slack("hi"), "text/plain").json["detail"]
 
 
@@ -171,6 +173,64 @@ def test_only_a_verified_challenge_of_slack_is_answered(node: Node) -> None:
     assert forged.status == 401 and "c-123" not in forged.text
     answered = post(node, "slack", body, senders.slack(body))
     assert (answered.status, answered.json, runs(node)) == (200, {"challenge": "c-123"}, before)
+
+
+def from_github(node: Node, name: str, event: object, is_form: bool) -> Response:
+    body = urlencode({"payload": json.dumps(event)}) if is_form else json.dumps(event)
+    headers = {**senders.github(body), "X-GitHub-Event": name}
+    return post(node, "own", body, headers, FORM if is_form else "application/json")
+
+
+@pytest.mark.parametrize("is_form", [False, True])
+def test_a_ping_of_github_starts_no_run(node: Node, is_form: bool) -> None:
+    put(node, verify="github", plan={"input": {"ref": "refs/heads/main"}})
+    ping, before = {"zen": "Keep it simple.", "hook_id": 7, "hook": {"events": ["push"]}}, runs(node)
+    # The header is not signed.
+    for name in ["ping", "push"]:
+        response = from_github(node, name, ping, is_form)
+        assert (response.status, response.json, runs(node)) == (200, {"ignored": True}, before)
+
+
+@pytest.mark.parametrize("declared", [{}, {"input": {"ref": "refs/heads/main"}}])
+def test_a_form_of_github_gives_the_same_input_as_json(node: Node, declared: dict[str, Any]) -> None:
+    put(node, verify="github", plan=declared, when="${body.ref is defined}")
+    push = {"ref": "refs/heads/test", "message": f"Grüße & 100% + more, {len(declared)}", "id": 2**70}
+    as_json, as_form = [started(node, from_github(node, "push", push, is_form))["input"] for is_form in (False, True)]
+    assert as_form == as_json and as_form["ref"] == "refs/heads/test"
+
+
+def test_a_hook_can_still_read_the_form_of_github_itself(node: Node) -> None:
+    put(node, verify="github", input="${body.payload | from_json}")
+    assert started(node, from_github(node, "push", {"ref": "a"}, True))["input"] == {"ref": "a"}
+    steps = [{"id": "a", "tool": "echo", "input": {"ref": "${(input.payload | from_json).ref}"}}]
+    put(node, verify="github", plan={"steps": steps})
+    run = started(node, from_github(node, "push", {"ref": "b"}, True))["run_id"]
+    assert node.until(run, "completed")["result"] == {"ref": "b"}
+
+
+@pytest.mark.parametrize("kind", ["command", "block_actions", "view_submission"])
+def test_what_a_user_does_in_slack_gets_an_empty_200(node: Node, kind: str) -> None:
+    field = "command" if kind == "command" else "payload"
+    expression = "body.command" if kind == "command" else "(body.payload | from_json).type"
+    form = urlencode({field: kind if kind == "command" else json.dumps({"type": kind}), "text": "&ssl_check=1&"})
+    for when, more in [(False, 0), (True, 1), (True, 0)]:
+        put(node, verify="slack", when=when, input={"kind": f"${{{expression}}}"})
+        before = runs(node)
+        response = post(node, "own", form, senders.slack(form), FORM)
+        assert (response.status, response.text, runs(node)) == (200, "", before + more)
+    assert node.api("GET", f"/runs/{node.api('GET', '/runs')[0]['run_id']}")["input"] == {"kind": kind}
+    assert post(node, "own", form, senders.slack(form, OTHER_SECRET), FORM).status == 401
+
+
+def test_the_checks_and_notices_of_slack_start_no_run(node: Node) -> None:
+    check, before = "token=abc&ssl_check=1", runs(node)
+    for headers in [senders.slack(check), {}]:
+        response = post(node, "slack", check, headers, FORM)
+        assert (response.status, response.text) == (200, "")
+    assert post(node, "stripe", check, {}, FORM).status == 401
+    notice = '{"type": "app_rate_limited", "minute_rate_limited": 1518467820}'
+    assert post(node, "slack", notice, senders.slack(notice)).json == {"ignored": True}
+    assert runs(node) == before
 
 
 def test_secrets_overlap_while_they_are_rotated(node: Node) -> None:
@@ -263,3 +323,14 @@ def test_a_copy_does_not_bring_back_an_erased_run(node: Node) -> None:
     node.api("POST", f"/runs/{run}/erase")
     eventually(lambda: node.ask("GET", f"/runs/{run}").status != 200)
     assert (send(node, {"id": "evt_12"}, "stripe").status, refused(node, "stripe")[0]) == (410, "not_accepted")
+
+
+def test_a_standard_sender_is_not_told_to_disable_the_address(node: Node) -> None:
+    headers = senders.standard("{}")
+    run = started(node, post(node, "standard", "{}", headers))["run_id"]
+    node.until(run, "completed")
+    node.api("POST", f"/runs/{run}/erase")
+    eventually(lambda: node.ask("GET", f"/runs/{run}").status != 200)
+    again = post(node, "standard", "{}", headers)
+    assert (again.status, again.json["duplicate"]) == (200, True)
+    assert node.ask("GET", f"/runs/{run}").status != 200

@@ -121,8 +121,8 @@ impl CaseWork<'_> {
         let source = self.record(id, "the source").await?;
         let replay = self.replay(Part::Replay(id), id).await?;
         let uses = |record: &Record, name: &str| {
-            let mut calls = record.calls.iter();
-            calls.any(|call| call.model.as_deref() == Some(name))
+            let mut models = record.calls.iter().filter_map(|call| call.model.as_deref());
+            models.any(|model| model == name || crane_core::model::entry_of(model) == name)
         };
         let swaps = self.order.models.iter();
         let swapped = swaps.filter(|(old, new)| {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use crane_core::model::entry_of;
 use crane_core::proxy::{self, ProxiedCall, ProxyAnswer, ProxyInput, RequestDigest, StoredAnswer};
 use crane_core::run::Input;
 use crane_core::tool::ToolCatalog;
@@ -12,7 +13,7 @@ use tokio::time::{Instant, sleep};
 
 use super::caller::{CallerHeaders, own_secrets};
 use super::calls::{Asking, HeldRequest, ProxyWork};
-use super::choice::{Wanted, choose};
+use super::choice::{ANY, Wanted, choose};
 use super::live::{Chunk, LiveResponse, ResponseHead};
 use super::messages::{AnsweredBy, ProxyCall, ProxySender, Refusal, RefusalKind};
 use super::order::Arrival;
@@ -92,16 +93,17 @@ impl TaskService {
                 (ProxyAnswer::Refused(refusal), _) => Err(refused(refusal)),
                 (ProxyAnswer::Running(_), None) => Err(RefusalKind::Unavailable.into()),
                 (ProxyAnswer::Running(call), Some(response)) => {
-                    self.warn_of_dropped(id, &call, &input.model, &sender.headers);
+                    self.warn_of_dropped(id, &call, entry_of(&input.model), &sender.headers);
                     Ok((answered_by(call), response))
                 }
                 (ProxyAnswer::Recorded { call, answer }, _) => {
                     let response = self.recorded(id, &request, &answer).await?;
                     Ok((answered_by(call), response))
                 }
-                (ProxyAnswer::Allowed, _) => {
-                    Ok((None, pass_on(services, &input.model, request).await?))
-                }
+                (ProxyAnswer::Allowed, _) => Ok((
+                    None,
+                    pass_on(services, entry_of(&input.model), request).await?,
+                )),
             };
         }
     }
@@ -230,6 +232,10 @@ async fn parse(
             .tools
             .model(&name)
             .ok_or(RefusalKind::Unavailable)?;
+        let name = match entry.model.location().model == ANY {
+            true => format!("{} via {name}", parsed.model).into(),
+            false => name,
+        };
         let request = &mut parsed.request;
         request
             .headers

@@ -9,7 +9,9 @@ use serde_json::{Value, json};
 
 use super::{ReadError, Runtime};
 use crate::activity::{AuditKind, AuditNote};
-use crate::hooks::{Headers, NamedHook, Refusal, RefusalReason, Verdict, Verified, signature};
+use crate::hooks::{
+    Headers, NamedHook, Refusal, RefusalReason, Verdict, Verified, senders, signature,
+};
 use crate::schedules::state::is_name;
 use crate::stored_plans;
 use crate::submit::{Request, WorkflowRun};
@@ -134,6 +136,11 @@ impl Runtime {
         if let Some(challenge) = signed.challenge {
             return Ok(Ok(Verdict::Challenge(challenge)));
         }
+        let event = self.event_in_form(&named, body).await?;
+        let body = event.as_ref().unwrap_or(body);
+        if senders::is_notice(named.scheme(), &verified.headers, body) {
+            return Ok(Ok(Verdict::Ignored));
+        }
         let webhook = Webhook {
             body: Json::from_value(body),
             headers: Json::from_value(&json!(verified.headers)),
@@ -168,6 +175,23 @@ impl Runtime {
             };
             Ok(Verdict::Start(id, Box::new(request)))
         }))
+    }
+
+    /// The event in GitHub's form. It keeps the field of the form for whoever may read that: a plan that has its name,
+    /// and a workflow, whose code is unknown.
+    async fn event_in_form(
+        &self,
+        hook: &NamedHook,
+        body: &Value,
+    ) -> Result<Option<Value>, ReadError> {
+        let Some(mut event) = senders::event_in_form(hook.scheme(), body) else {
+            return Ok(None);
+        };
+        let plan = self.stored_plan(&hook.name).await?;
+        if plan.is_none_or(|plan| plan.text.as_str().contains(senders::PAYLOAD)) {
+            event[senders::PAYLOAD] = body[senders::PAYLOAD].clone();
+        }
+        Ok(Some(event))
     }
 
     /// The request for a run of a hook's plan or workflow, and which inputs that takes.

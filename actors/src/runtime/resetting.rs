@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use crane_core::breaker::Mode;
+use crane_core::run::ModelUse;
 use crane_core::tool::ErrorKind;
 use crane_core::{Address, Run, RunId, RunStatus, StepIndex, Timestamp, limits};
 use crane_store::{Filter, Page};
@@ -103,7 +104,7 @@ impl Runtime {
                     .retry_at()
                     .filter(|_| state.attempted_at <= reset_at)?;
                 let step = StepIndex::from_position(position);
-                let model = run.model_use(step).map(|used| &*used.model);
+                let model = run.model_use(step).map(ModelUse::entry);
                 let is_asleep = match state.error.as_ref()?.kind {
                     ErrorKind::Unavailable => true,
                     // The call of a model that got the 429 waits for its next attempt.

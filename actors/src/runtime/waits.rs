@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use crane_core::event::WaitKind;
+use crane_core::run::ModelUse;
 use crane_core::run::StepState;
 use crane_core::{Run, StepIndex, StepStatus, ToolName};
 
@@ -48,7 +49,7 @@ impl Runtime {
         let steps = (0..run.steps.len()).map(StepIndex::from_position);
         let queued = steps.filter(|step| run.is_in_tool_queue(*step));
         let blocked = queued.filter_map(|step| {
-            let model = run.model_use(step).map(|used| &*used.model);
+            let model = run.model_use(step).map(ModelUse::entry);
             let entry = self.entry_of(run.tool(step)?, model)?;
             let input = run.step(step)?.input.as_ref().filter(|_| model.is_none());
             let endpoint = input.and_then(|input| entry.tool().endpoint(&input.to_value()));
@@ -69,7 +70,7 @@ impl Runtime {
         let mut seen = HashMap::new();
         let calls = run.gated_calls().filter_map(|(step, kind)| {
             let tool = run.tool(step)?;
-            let model = run.model_use(step).map(|used| &*used.model);
+            let model = run.model_use(step).map(ModelUse::entry);
             let known = seen.entry((tool, model));
             let known = known.or_insert_with(|| self.holdups_of(tool, model));
             let (entry, holdups) = known.as_ref()?;

@@ -10,7 +10,7 @@ import { dialog } from "../parts/forms.js";
 import { badge, button, meter, moment, soft, tile } from "../parts/widgets.js";
 import { casesPanel } from "./evaluation/cases.js";
 import { describe } from "./evaluation/request.js";
-import { figures, tables, verdict, verdictBadge } from "./evaluation/verdict.js";
+import { figures, tables, verdict, verdictBadge, withKnownCosts } from "./evaluation/verdict.js";
 
 /**
  * @import { Evaluation } from "./evaluation/request.js"
@@ -36,7 +36,7 @@ export async function evaluationPage(root, signal, id) {
       top,
       head(run, report ? verdictBadge(report) : badge(run.status)),
       describe(evaluation.request),
-      report ? [verdict(report), figures(report), tables(report)] : progress(evaluation, run),
+      report ? [verdict(report), figures(withKnownCosts(report)), tables(report)] : progress(evaluation, run),
     );
     if (!report) return;
     finished.abort();

@@ -8,7 +8,7 @@ import { change } from "../parts/outcomes.js";
 import { panel } from "../parts/panel.js";
 import { badge, empty, meter, moment, note, soft, table } from "../parts/widgets.js";
 import { changesOf, selectionOf } from "./evaluation/request.js";
-import { tally, verdictBadge } from "./evaluation/verdict.js";
+import { tally, verdictBadge, withKnownCosts } from "./evaluation/verdict.js";
 
 /**
  * @import { Evaluation } from "./evaluation/request.js"
@@ -29,6 +29,9 @@ export function evaluationsPage(root, signal) {
   async function read(run) {
     // Any run can have the label of an evaluation.
     const evaluation = known.get(run.run_id) ?? (await get(path`/evals/${run.run_id}`, signal).catch(unlessTemporary));
+    // Without a ratio, only the cases tell whether the costs are known.
+    if (evaluation?.summary?.cost.ratio === null && !known.has(run.run_id))
+      evaluation.summary = withKnownCosts(await get(path`/runs/${run.run_id}/result`, signal));
     if (evaluation?.summary) known.set(run.run_id, evaluation);
     return evaluation && row(run, evaluation);
   }

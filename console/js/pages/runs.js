@@ -22,6 +22,7 @@ import {
   sign,
   soft,
 } from "../parts/widgets.js";
+import { verdictOf } from "./evaluation/status.js";
 import { bulkActions } from "./runs/bulk.js";
 import { showFigures } from "./runs/figures.js";
 import { currentFilter, isInternal, narrow, refine, removable, withoutEmpty } from "./runs/filter.js";
@@ -240,11 +241,12 @@ class RunList {
     const [done, total] = [steps.completed + steps.skipped, sum(Object.values(steps), Number)];
     const name = cut(run.goal || id, 120);
     const href = isEvaluation(run) ? evaluationLink(id) : runLink(id);
+    const verdict = verdictOf(run, () => this.draw());
     return h(
       "li",
       { "data-key": id },
       this.checkbox(`Choose ${name}`, [id]),
-      h("span", {}, badge(status, run.retrying && !run.completed_at ? "retrying" : status)),
+      h("span", {}, verdict || badge(status, run.retrying && !run.completed_at ? "retrying" : status)),
       h(
         ".what",
         {},
@@ -262,7 +264,7 @@ class RunList {
         "span.figure",
         {},
         `${number(done)}/${number(total)}`,
-        meter(status === "completed" ? 1 : done / total, status),
+        meter(status === "completed" ? 1 : done / total, verdict ? "pending" : status),
       ),
       h("span.figure", {}, duration(elapsed(run))),
       h("span.figure", {}, spent?.model_calls > 0 && cost(spent)),

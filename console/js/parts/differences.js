@@ -9,8 +9,6 @@ import { button } from "./widgets.js";
 const SHOWN_CHARACTERS = 4096;
 /** How much is shown before the first difference, so that nobody has to scroll to it. */
 const [CONTEXT_CHARACTERS, CONTEXT_LINES] = [300, 7];
-/** Words are matched one by one only up to this product of their numbers. Beyond it, all that lies between the equal ends is marked. */
-const MOST_PAIRS = 500_000;
 
 /**
  * A value as people read it: a text as it is, and anything else as JSON.
@@ -26,21 +24,24 @@ export function asRead(value) {
  * Which words of each list are not part of their longest common subsequence.
  * @param {string[]} one
  * @param {string[]} other
+ * @param {boolean[]} areCut Whether each list continues, so that the last words of the other may have their match there.
  */
-function unmatched(one, other) {
+function unmatched(one, other, areCut) {
   const marks = [one.map(() => true), other.map(() => true)];
-  if (one.length * other.length > MOST_PAIRS) return marks;
   const longest = Array.from({ length: one.length + 1 }, () => new Uint16Array(other.length + 1));
   for (let i = one.length - 1; i >= 0; i--) {
     for (let j = other.length - 1; j >= 0; j--) {
       longest[i][j] = one[i] === other[j] ? longest[i + 1][j + 1] + 1 : Math.max(longest[i + 1][j], longest[i][j + 1]);
     }
   }
-  for (let [i, j] = [0, 0]; i < one.length && j < other.length;) {
+  let [i, j] = [0, 0];
+  while (i < one.length && j < other.length) {
     if (one[i] === other[j]) marks[0][i++] = marks[1][j++] = false;
     else if (longest[i + 1][j] >= longest[i][j + 1]) i++;
     else j++;
   }
+  if (areCut[1]) marks[0].fill(false, i);
+  if (areCut[0]) marks[1].fill(false, j);
   return marks;
 }
 
@@ -73,17 +74,20 @@ function drawTexts(texts) {
     .split("\n")
     .slice(-CONTEXT_LINES);
   const from = texts[0] === texts[1] ? 0 : equal - context.join("\n").length;
+  const areCut = texts.map((text) => text.length > from + SHOWN_CHARACTERS);
   const [one, other] = texts.map(
     (text) => text.slice(from, from + SHOWN_CHARACTERS).match(/[\p{L}\p{N}]+|\s+|./gsu) ?? [],
   );
   const shorter = Math.min(one.length, other.length);
   let [head, tail] = [0, 0];
   while (head < shorter && one[head] === other[head]) head++;
-  while (head + tail < shorter && one.at(-1 - tail) === other.at(-1 - tail)) tail++;
+  while (!areCut.includes(true) && head + tail < shorter && one.at(-1 - tail) === other.at(-1 - tail)) tail++;
   const middles = [one, other].map((words) => words.slice(head, words.length - tail));
-  const marks = unmatched(middles[0], middles[1]);
+  const marks = unmatched(middles[0], middles[1], areCut);
+  // The cut may have gone through the last word.
+  for (const side of [0, 1]) if (areCut[side] && marks[side].length > 1) marks[side].fill(false, -1);
   return [one, other].map((words, side) => {
-    const [text, isCut] = [texts[side], texts[side].length > from + SHOWN_CHARACTERS];
+    const [text, isCut] = [texts[side], areCut[side]];
     const [start, end] = [words.slice(0, head).join(""), words.slice(words.length - tail).join("")];
     const showAll = () => dialog("Whole value", code(text));
     return [

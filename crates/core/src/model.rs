@@ -34,6 +34,11 @@ pub const LLM: &str = "llm";
 /// The tool that lets a model call tools until it has an answer.
 pub const AGENT: &str = "agent";
 
+/// The entry of `[models]` in the name of a call's model. That name is `MODEL via ENTRY` if the entry takes any model.
+pub fn entry_of(name: &str) -> &str {
+    name.rsplit_once(" via ").map_or(name, |(_, entry)| entry)
+}
+
 /// What runs need to know about a configured model.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ModelSpec {

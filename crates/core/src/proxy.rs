@@ -62,7 +62,7 @@ pub struct ProxyInput {
     pub request_id: Option<Arc<str>>,
     /// Whether the client says that it has sent this request before.
     pub is_retry: bool,
-    /// The name of the entry of `[models]` that serves it.
+    /// The name of its model, which has the [entry](crate::model::entry_of) that serves it.
     pub model: Arc<str>,
     /// What it asks; `None` for a request that is no step, such as for a count of tokens. That only gets
     /// [`ProxyAnswer::Allowed`] or a refusal.

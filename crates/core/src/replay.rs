@@ -54,6 +54,14 @@ pub struct Options {
     pub evaluation: Option<RunId>,
 }
 
+impl Options {
+    /// The model that is asked in place of this one, which may be swapped by itself or with its whole entry.
+    pub(crate) fn swap(&self, model: &str) -> Option<&str> {
+        let other = self.models.get(model);
+        Some(other.or_else(|| self.models.get(crate::model::entry_of(model)))?)
+    }
+}
+
 /// What a replay does at a call that its source has not made.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

@@ -16,6 +16,7 @@ mod client;
 mod decoder;
 mod differences;
 mod failure;
+mod frames;
 mod parts;
 mod provider;
 pub mod proxy;

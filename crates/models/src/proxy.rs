@@ -13,7 +13,6 @@ mod canonical;
 mod conversation;
 mod digest;
 pub(crate) mod edits;
-mod frames;
 pub(crate) mod media;
 mod packing;
 pub(crate) mod route;

@@ -58,6 +58,8 @@ class Account:
         """One for each refund."""
         self.errors: list[tuple[int, dict[str, str], str]] = []
         """The status, the headers and the message of responses that the next requests get instead of answers."""
+        self.reported: Json = {}
+        """Members that each answer has in place of its own, such as `usage`."""
         self.points: dict[str, Any] = {}
         """The points that were reached, with what the agent has said there. A repeated name gets a number."""
         self.stop_at = stop_at
@@ -195,6 +197,7 @@ class _Handler(BaseHTTPRequestHandler):
         if usage.is_cut:
             reply = script.Reply(f"{reply.stage}, cut off", "As I was about to")
         answer = _WIRES[route](body, reply, usage)
+        answer.report(account.reported)
         if route == "responses" or "thread" in body:
             provider.conversations[answer.id] = said + json.dumps(reply.calls), tools
         with account.lock:

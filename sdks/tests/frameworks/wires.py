@@ -31,6 +31,13 @@ class Answer:
     whole: Json
     events: list[Json | str]
 
+    def report(self, members: Json) -> None:
+        """Replaces members of the body, and of the last event that has one of them."""
+        self.whole.update(members)
+        events = [event for event in self.events if isinstance(event, dict) and event.keys() & members.keys()]
+        for event in events[-1:]:
+            event.update(members)
+
 
 def _id(prefix: str) -> str:
     return prefix + secrets.token_hex(8)

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crane_api_types::{Comparison, MissCall, ReplayMiss};
 use crane_client::{Client, Error};
-use crane_core::evaluation::{Case, Outcome, Report, Threshold};
+use crane_core::evaluation::{Case, Outcome, Report, Side, Threshold};
 use crane_core::money::Usd;
 use crane_core::replay::CallKind;
 use crane_core::{Json, RunId, limits};
@@ -260,8 +260,11 @@ fn figure(number: f64) -> String {
     text.trim_end_matches('0').trim_end_matches('.').to_owned()
 }
 
-fn money(amount: Usd) -> String {
-    Usd(amount.0.div_ceil(1_000).saturating_mul(1_000)).to_string()
+fn money(amount: Usd, is_known: bool) -> String {
+    match is_known {
+        true => Usd(amount.0.div_ceil(1_000).saturating_mul(1_000)).to_string(),
+        false => "unknown".to_owned(),
+    }
 }
 
 fn scores(report: &Report) -> Option<String> {
@@ -295,14 +298,18 @@ fn verdict(report: &Report) -> String {
         counted(report.counts.cases, "case")
     )];
     let cost = report.cost;
-    if cost.before_usd.max(cost.after_usd).max(cost.spent_usd) > Usd(0) {
+    let before = report.cases.iter().all(|case| case.before.has_known_cost());
+    let after = report.cases.iter().all(|case| case.after.has_known_cost());
+    let mut baselines = report.cases.iter().flat_map(|case| &case.baseline);
+    let spent = after && baselines.all(Side::has_known_cost);
+    if !(before && spent) || cost.before_usd.max(cost.after_usd).max(cost.spent_usd) > Usd(0) {
         let ratio = cost.ratio.map(|ratio| format!(" (x{})", figure(ratio)));
         lines.push(format!(
             "cost: {} -> {}{}; the evaluation spent {}",
-            money(cost.before_usd),
-            money(cost.after_usd),
+            money(cost.before_usd, before),
+            money(cost.after_usd, after),
             ratio.unwrap_or_default(),
-            money(cost.spent_usd)
+            money(cost.spent_usd, spent)
         ));
     }
     lines.extend(report.thresholds.iter().map(threshold));

@@ -54,7 +54,9 @@ pub(super) async fn run(arguments: List) -> Result<u8, Failure> {
             ..arguments.filters.query(client).await?
         };
         if arguments.output != Format::Json {
-            return Ok((client.summaries(&query).await?, Vec::new(), unfinished));
+            let page = client.summaries(&query).await?;
+            let table = Box::pin(show::list(client, &page.runs)).await;
+            return Ok((page, table, Vec::new(), unfinished));
         }
         let Page {
             total,
@@ -67,18 +69,19 @@ pub(super) async fn run(arguments: List) -> Result<u8, Failure> {
                 runs: Vec::new(),
                 next,
             },
+            String::new(),
             json,
             unfinished,
         ))
     });
-    let (page, json, unfinished) = read.await?;
+    let (page, table, json, unfinished) = read.await?;
     if page.total == 0 && page.next.is_none() {
         target.note_no_node();
     }
     match arguments.output {
         Format::Table if page.runs.is_empty() => output::note(why_empty(page.total, page.next)),
         Format::Table => {
-            output::print(&show::list(&page.runs))?;
+            output::print(&table)?;
             note_next_page(&page, limit, offset);
             if let Some(count) = unfinished
                 && page.runs.iter().any(|run| !run.status.is_ended())

@@ -94,10 +94,16 @@ pub(super) async fn show(Show { one, step, all }: Show) -> Result<u8, Failure> {
                 let option = target.option();
                 let mut hints = Box::pin(waiting::hints(&run, client, &option)).await;
                 hints.extend(Box::pin(show::traces::hint(&run, client, &option)).await);
-                Ok((run, client.summary(id).await?.scores, fork, hints))
+                let summary = client.summary(id).await?;
+                // The summary is the later of the two, and the run may have gone on.
+                let status = match run.status() == summary.status {
+                    true => Box::pin(show::status(client, &summary)).await,
+                    false => output::COLORS.run(run.status()),
+                };
+                Ok((run, status, summary.scores, fork, hints))
             });
-            let (run, scores, fork, hints) = read.await?;
-            output::print(&show::run(&run, &scores, all))?;
+            let (run, status, scores, fork, hints) = read.await?;
+            output::print(&show::run(&run, &status, &scores, all))?;
             if let Some(lost) = output::caveats::first_lost_history(&run) {
                 output::note(&lost);
             }

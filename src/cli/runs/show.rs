@@ -10,10 +10,11 @@ use std::collections::BTreeMap;
 
 use crane_actors::clock::Clock;
 use crane_api_types as api;
+use crane_client::Client;
 use crane_core::plan::Step;
 use crane_core::run::StepState;
 use crane_core::run::view::{self, LoopProgress};
-use crane_core::{Json, Run, StepIndex, StepStatus, Timestamp};
+use crane_core::{Json, Run, RunStatus, StepIndex, StepStatus, Timestamp};
 use serde_json::Value;
 
 use super::waiting;
@@ -34,8 +35,29 @@ fn goal_or_error(goal: &str, error: Option<&str>) -> String {
     }
 }
 
+/// The status of a run. An evaluation completes whatever it finds, so one that has not passed has its verdict instead.
+pub(super) async fn status(client: &Client, run: &api::RunSummary) -> String {
+    let (name, value) = crane_core::evaluation::LABEL;
+    if run.status == RunStatus::Completed
+        && run.labels.get(name).is_some_and(|given| given == value)
+        && let Ok(api::Evaluation {
+            summary: Some(report),
+            ..
+        }) = client.evaluation(run.run_id).await
+        && report["passed"] == false
+    {
+        let is_complete = report["complete"] == true;
+        return COLORS.bad(if is_complete {
+            "not passed"
+        } else {
+            "incomplete"
+        });
+    }
+    COLORS.run(run.status)
+}
+
 /// Several runs, a line each.
-pub(super) fn list(runs: &[api::RunSummary]) -> String {
+pub(super) async fn list(client: &Client, runs: &[api::RunSummary]) -> String {
     let columns = [
         "RUN",
         "STATUS",
@@ -63,7 +85,7 @@ pub(super) fn list(runs: &[api::RunSummary]) -> String {
         let wait = run.waiting_for.as_ref().map(waits::reason);
         table.row([
             run.run_id.to_string(),
-            COLORS.run(run.status)
+            status(client, run).await
                 + &unknown_outcomes(run.unknown_outcome_count.unwrap_or(0))
                 + &warnings(run.warnings.len()),
             format!("{done}/{all}"),
@@ -141,7 +163,12 @@ fn goal(run: &Run) -> String {
 }
 
 /// One run and its steps, or some of them unless `all` are asked for.
-pub(super) fn run(run: &Run, scores: &BTreeMap<String, api::Score>, all: bool) -> String {
+pub(super) fn run(
+    run: &Run,
+    status: &str,
+    scores: &BTreeMap<String, api::Score>,
+    all: bool,
+) -> String {
     let mut lines = Vec::new();
     let mut line = |name: &str, value: String| {
         let text = format!("{name:<10} {value}");
@@ -153,8 +180,7 @@ pub(super) fn run(run: &Run, scores: &BTreeMap<String, api::Score>, all: bool) -
         }
     };
     line("run", run.id.to_string());
-    let details = watch::state_details(run);
-    line("status", COLORS.run(run.status()) + &details);
+    line("status", format!("{status}{}", watch::state_details(run)));
     if let Some(claim) = run.queued_for() {
         line("queued", format!("behind other runs of {:?}", claim.key));
     }

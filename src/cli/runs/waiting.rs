@@ -9,6 +9,7 @@ use crane_core::event::{Divergence, WaitKind};
 use crane_core::file::{FileId, files_in};
 use crane_core::limits::{PAGE_RUNS, STEP_TIMEOUT};
 use crane_core::plan::nearest;
+use crane_core::run::ModelUse;
 use crane_core::run::StepState;
 use crane_core::run::view::http_origin;
 use crane_core::{Address, Run, RunId, RunStatus, StepIndex, StepStatus};
@@ -220,7 +221,7 @@ async fn rate_causes(run: &Run, client: &Client, option: &str) -> BTreeSet<Strin
         let state = run.step(step)?;
         let is_rate = state.held_up() == Some(WaitKind::Rate) && run.cap_text(step).is_none();
         let sleeps = state.status == StepStatus::Waiting && state.retry_at().is_some();
-        let model = run.model_use(step).map(|used| &*used.model);
+        let model = run.model_use(step).map(ModelUse::entry);
         let tool = run.tool(step)?.as_str();
         (is_rate || sleeps).then(|| (tool, model, http_origin(run, step), is_rate))
     });

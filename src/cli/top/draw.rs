@@ -173,15 +173,13 @@ fn run_count(status: RunStatus, count: usize, paused: Option<RunCount>) -> Strin
 
 fn rates(points: &[StatsPoint]) -> Vec<String> {
     let sum = |figure: fn(&StatsPoint) -> u64| points.iter().map(figure).sum::<u64>();
+    let usd = points.iter().map(|point| point.cost_usd).sum();
     vec![
         format!("{} accepted", sum(|point| point.accepted)),
         format!("{} completed", sum(|point| point.completed)),
         format!("{} failed", sum(|point| point.failed)),
         output::counted(sum(|point| point.tokens), "token"),
-        format!(
-            "${:.2}",
-            points.iter().map(|point| point.cost_usd).sum::<f64>()
-        ),
+        crate::cli::stats::cost(usd, sum(|point| point.tokens), 2),
     ]
 }
 

@@ -37,6 +37,23 @@ function spelled({ name, limit, value }) {
   };
 }
 
+/**
+ * A report with `null` for each sum that lacks the cost of a model without a price.
+ * @param {Summary & {cases: Record<string, any>[]}} report
+ * @returns {Summary}
+ */
+export function withKnownCosts({ cases, cost, ...summary }) {
+  /** @type {(usd: number | null, ...sides: string[]) => number | null} */
+  const known = (usd, ...sides) =>
+    cases.some((one) => sides.some((side) => one[side]?.turns > 0 && one[side].cost_usd == null)) ? null : usd;
+  const sums = {
+    before_usd: known(cost.before_usd, "before"),
+    after_usd: known(cost.after_usd, "after"),
+    spent_usd: known(cost.spent_usd, "after", "baseline"),
+  };
+  return { ...summary, cost: { ...cost, ...sums } };
+}
+
 /** @param {Summary} summary */
 export function verdictBadge({ passed, complete, thresholds }) {
   if (!complete) return badge("waiting", "incomplete");

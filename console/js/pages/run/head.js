@@ -9,13 +9,14 @@ import { budgetFields, dialog, field, jsonField } from "../../parts/forms.js";
 import { scoreButton, scoreTiles } from "../../parts/scores.js";
 import { copy } from "../../parts/value.js";
 import { badge, button, labels, meter, moment, note, soft, tile } from "../../parts/widgets.js";
+import { verdictOf } from "../evaluation/status.js";
 import { pauseButton, relatives, undos } from "./control.js";
 import { forkButton } from "./fork.js";
 import { purpose } from "./purpose.js";
 import { isAnswerable } from "./questions.js";
 
-/** `retried` is called after a retry, and `scored` after a new score. */
-export function head(run, retried, scored) {
+/** `retried` is called after a retry, and `reload` after a new score or verdict. */
+export function head(run, retried, reload) {
   const { view } = run;
   // A workflow is as far as its calls are.
   const calls = run.steps.filter((step) => step.called_by);
@@ -34,7 +35,7 @@ export function head(run, retried, scored) {
           ".row.title",
           {},
           h("h1", {}, cut(view.goal || "Run", 160)),
-          h("span", { role: "status" }, badge(view.status)),
+          h("span", { role: "status" }, verdictOf(view, reload) || badge(view.status)),
         ),
         h(
           ".row.note",
@@ -47,7 +48,7 @@ export function head(run, retried, scored) {
           labels(view.labels),
         ),
       ),
-      h(".row", {}, actions(view, retried), scoreButton(view, scored)),
+      h(".row", {}, actions(view, retried), scoreButton(view, reload)),
     ),
     purpose(view),
     why(run),

@@ -208,30 +208,40 @@ function stepValues(step, url) {
   ];
 }
 
-/** The longest steps of the critical path. */
+/** The steps of the critical path that have worked longest, and apart from them those that have waited longest. */
 function slowest(run) {
-  const chain = run.criticalPath();
+  const [chain, waited, whole] = [run.criticalPath(), run.waited(), elapsed(run.view)];
   // A single step explains nothing, but the steps inside of it do.
   const inside = chain.length === 1 && run.children.get(chain[0].id)?.filter((step) => !isCode(step));
-  const timed = (inside || chain).map((step) => ({ step, ms: elapsed(step) })).filter(({ ms }) => ms >= 0);
+  const timed = (inside || chain).filter((step) => elapsed(step) >= 0);
+  const waitOf = (step) => waited.get(step.id) ?? 0;
   // The calls of a workflow count together if they call the same.
-  const sums = [...Map.groupBy(timed, ({ step }) => step.target ?? step).values()].map((same) => ({
-    step: same[0].step,
-    many: same.length,
-    ms: sum(same, ({ ms }) => ms),
-  }));
-  const longest = sums.sort((a, b) => b.ms - a.ms).slice(0, 5);
-  const row = ({ step, many, ms }) =>
+  const longest = (steps, time) =>
+    [...Map.groupBy(steps, (step) => step.target ?? step).values()]
+      .map((same) => ({ step: same[0], many: same.length, ms: sum(same, time) }))
+      .sort((a, b) => b.ms - a.ms)
+      .slice(0, 5);
+  const row = ({ step, many, ms }, status) =>
     h(
       ".share",
       {},
       many > 1
         ? h("a", { href: here({ find: step.target }) }, `${step.target}, ${count(many, "call")}`)
         : stepLink(step.id),
-      meter(ms / elapsed(run.view)),
+      meter(ms / whole, status),
       h("span.figure", {}, many > 1 || hasEnded(step) ? duration(ms) : step.status),
     );
-  return longest.length > 0 && section("Where the time went", longest.map(row));
+  const workers = timed.filter((step) => step.kind !== "wait");
+  const work = longest(workers, (step) => Math.max(elapsed(step) - waitOf(step), 0));
+  // Each call waits a moment for its start.
+  const waits = longest(timed, waitOf).filter(({ ms }) => ms > whole / 20);
+  const list = (title, sums, status) =>
+    sums.length > 0 &&
+    section(
+      title,
+      sums.map((one) => row(one, status)),
+    );
+  return [list("Where the time went", work, "running"), list("Time spent waiting", waits, "waiting")];
 }
 
 function costs(run) {

@@ -7,6 +7,9 @@ import { elapsed, isActive, isCode, tally } from "../../model.js";
 import { untouched, virtualList } from "../../parts/rows.js";
 import { chip, empty, searchField, sign } from "../../parts/widgets.js";
 
+/** A call that has waited this long before it ran says so. */
+const LONG_WAIT_MS = 1000;
+
 /** A test for the steps that the address asks for; `null` if it asks for all. */
 export function stepFilter() {
   const [text, status] = [param("find").toLowerCase(), param("status")];
@@ -59,8 +62,10 @@ function row(run, step, isChosen) {
   const { id, status, started_at: start, attempts } = step;
   const percent = (ms) => `${Math.min((100 * ms) / Math.max(elapsed(run.view), 1), 100).toFixed(1)}%`;
   const style = { left: percent(Date.parse(start) - Date.parse(run.view.started_at)), width: percent(elapsed(step)) };
+  const [since, until] = (step.kind !== "wait" && !step.waiting_for && run.waitOf(step)) || [0, 0];
   const detail = line(
     kindOf(step),
+    until - since >= LONG_WAIT_MS && `waited ${duration(until - since)}`,
     step.edited && "edited",
     step.model,
     attempts > 1 && count(attempts, "attempt"),

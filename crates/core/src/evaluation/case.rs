@@ -173,6 +173,11 @@ impl Side {
         }
     }
 
+    /// Whether its cost is known, which it is if it has asked no model.
+    pub fn has_known_cost(&self) -> bool {
+        self.turns == 0 || self.cost_usd.is_some()
+    }
+
     /// One of its scores; a missing one counts as 0.
     pub fn score(&self, name: &str) -> f64 {
         self.scores.get(name).copied().unwrap_or_default()

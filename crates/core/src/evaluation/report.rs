@@ -155,9 +155,8 @@ impl Cost {
             true => cost(&case.after),
             false => cost(&case.after).max(cost(&case.before)),
         }));
-        let is_known = |side: &Side| side.turns == 0 || side.cost_usd.is_some();
         let mut sides = cases.flat_map(|case| [&case.before, &case.after]);
-        let has_ratio = before_usd.0 > 0 && sides.all(is_known);
+        let has_ratio = before_usd.0 > 0 && sides.all(Side::has_known_cost);
         Self {
             before_usd,
             after_usd,

@@ -9,9 +9,9 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
-use super::frames::{Content, Frames};
 use super::route::{Kind, Route};
 use crate::failure::{self, broken};
+use crate::frames::{Content, Frames};
 use crate::parts::join;
 use crate::provider::Wire;
 use crate::wire::draft::{Draft, count, list, string};
@@ -117,7 +117,7 @@ impl Answer {
                 }
                 self.draft.is_over = true;
             }
-            Content::Json(_) | Content::Nothing => {}
+            Content::Json(_) | Content::Nothing | Content::Invalid(_) => {}
         }
         piece.is_last |= self.draft.stop.is_some() || self.is_over();
         piece.bytes = frame.into();

@@ -141,7 +141,8 @@ fn stop(reason: &str) -> Result<StopReason, ModelFailure> {
     }
 }
 
-/// Counts are cumulative, and the input has three parts.
+/// Counts are cumulative, and the input has three parts. Those at the top leave out a compaction, an advisor and a model
+/// that has declined, which only the iterations have.
 fn add_usage(draft: &mut Draft, usage: &Value) {
     let keys = [
         "input_tokens",
@@ -149,11 +150,16 @@ fn add_usage(draft: &mut Draft, usage: &Value) {
         "cache_read_input_tokens",
         "output_tokens",
     ];
+    if !list(&usage["iterations"]).is_empty() {
+        draft.notes["iterations"] = usage["iterations"].clone();
+    }
     let [plain, written, cached, output] = keys.map(|key| {
         if count(&usage[key]) > 0 {
             draft.notes[key] = usage[key].clone();
         }
-        count(&draft.notes[key])
+        let iterations = list(&draft.notes["iterations"]).iter();
+        let sum = iterations.fold(0, |sum, one| count(&one[key]).saturating_add(sum));
+        count(&draft.notes[key]).max(sum)
     });
     let input = plain.saturating_add(written).saturating_add(cached);
     let thinking = count(&usage["output_tokens_details"]["thinking_tokens"]);

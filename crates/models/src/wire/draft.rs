@@ -70,6 +70,11 @@ pub(crate) fn count(value: &Value) -> u64 {
     value.as_u64().unwrap_or(0)
 }
 
+/// The output of an answer, with what its provider counts only in the total, as some do with reasoning.
+pub(crate) fn output_within(total: &Value, input: u64, output: u64) -> u64 {
+    output.max(count(total).saturating_sub(input))
+}
+
 /// The text of content that is a string or a list of parts.
 pub(crate) fn text_of(content: &Value) -> String {
     let parts = list(content)

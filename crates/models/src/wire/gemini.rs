@@ -4,7 +4,7 @@ use crane_core::model::{Message, ModelFailure, ModelRequest, StopReason, TokenUs
 use crane_core::tool::ErrorKind;
 use serde_json::{Value, json};
 
-use super::draft::{Draft, add_turn, count, grow, list, string};
+use super::draft::{Draft, add_turn, count, grow, list, output_within, string};
 use super::files;
 use crate::parts::{Part, arguments, filled, pick, split, with};
 use crate::provider::{Provider, Wire};
@@ -98,12 +98,14 @@ fn answer(parts: Vec<Part>) -> Vec<Value> {
 pub(super) fn read(draft: &mut Draft, chunk: &Value) -> Result<(), ModelFailure> {
     draft.identify(&chunk["responseId"], &chunk["modelVersion"]);
     let usage = &chunk["usageMetadata"];
-    if let Some(input) = usage["promptTokenCount"].as_u64() {
+    if let Some(prompt) = usage["promptTokenCount"].as_u64() {
+        let input = prompt.saturating_add(count(&usage["toolUsePromptTokenCount"]));
         let reasoning = count(&usage["thoughtsTokenCount"]);
+        let output = count(&usage["candidatesTokenCount"]).saturating_add(reasoning);
         draft.usage = Some(TokenUsage {
             input,
             cached: count(&usage["cachedContentTokenCount"]),
-            output: count(&usage["candidatesTokenCount"]).saturating_add(reasoning),
+            output: output_within(&usage["totalTokenCount"], input, output),
             reasoning,
         });
     }

@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use crane_core::model::{Message, ModelFailure, ModelRequest, StopReason, TokenUsage};
 use serde_json::{Value, json};
 
-use super::draft::{Draft, count, grow, list, string, text_of};
+use super::draft::{Draft, count, grow, list, output_within, string, text_of};
 use super::files;
 use crate::parts::{Extra, Part, filled, pick, split, with};
 use crate::provider::{Provider, Wire};
@@ -160,13 +160,12 @@ fn add_usage(draft: &mut Draft, usage: &Value) {
         &usage["cached_tokens"],
         &usage["prompt_cache_hit_tokens"],
     ];
-    // Some servers count reasoning only in the total.
-    let rest = count(&usage["total_tokens"]).saturating_sub(input);
+    let output = count(&usage["completion_tokens"]);
     draft.receipt.cache_write = count(&details["cache_write_tokens"]);
     draft.usage = Some(TokenUsage {
         input,
         cached: cached.into_iter().map(count).fold(0, u64::max),
-        output: count(&usage["completion_tokens"]).max(rest),
+        output: output_within(&usage["total_tokens"], input, output),
         reasoning: count(&usage["completion_tokens_details"]["reasoning_tokens"]),
     });
 }

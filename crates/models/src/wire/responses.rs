@@ -3,7 +3,7 @@
 use crane_core::model::{Message, ModelFailure, ModelRequest, StopReason, TokenUsage};
 use serde_json::{Value, json};
 
-use super::draft::{Draft, count, grow, list, string, text_of};
+use super::draft::{Draft, count, grow, list, output_within, string, text_of};
 use super::files;
 use crate::parts::{Extra, Part, filled, pick, split, with};
 use crate::provider::{Provider, Wire};
@@ -137,12 +137,9 @@ fn end(draft: &mut Draft, response: &Value) {
     draft.identify(&response["id"], &response["model"]);
     let usage = &response["usage"];
     draft.receipt.cache_write = count(&usage["input_tokens_details"]["cache_write_tokens"]);
-    draft.usage = usage["input_tokens"].as_u64().map(|input| TokenUsage {
-        input,
-        cached: count(&usage["input_tokens_details"]["cached_tokens"]),
-        output: count(&usage["output_tokens"]),
-        reasoning: count(&usage["output_tokens_details"]["reasoning_tokens"]),
-    });
+    // The tokens of the tool that draws images are not part of `usage`.
+    let images = read_usage(&response["tool_usage"]["image_gen"]).unwrap_or_default();
+    draft.usage = read_usage(usage).map(|own| own.plus(images));
     let refuses = draft
         .items
         .values()
@@ -154,6 +151,21 @@ fn end(draft: &mut Draft, response: &Value) {
         _ => StopReason::Length,
     });
     draft.is_over = true;
+}
+
+fn read_usage(usage: &Value) -> Option<TokenUsage> {
+    let input = usage["input_tokens"].as_u64()?;
+    let cached = count(&usage["input_tokens_details"]["cached_tokens"]);
+    Some(TokenUsage {
+        input,
+        cached: cached.max(count(&usage["cached_tokens"])),
+        output: output_within(
+            &usage["total_tokens"],
+            input,
+            count(&usage["output_tokens"]),
+        ),
+        reasoning: count(&usage["output_tokens_details"]["reasoning_tokens"]),
+    })
 }
 
 pub(super) fn parts(draft: &Draft) -> Vec<Part> {

@@ -11,13 +11,14 @@ mod refused;
 
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
-use axum::response::Response;
+use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
 use crane_actors::hooks::{Acceptance, Headers, NamedHook, Refusal, RefusalReason, Verdict};
 use crane_actors::runtime::ReadError;
 use crane_actors::submit;
 use crane_api_types::{ErrorType, HookResponse, HookSample};
 use crane_core::RunId;
+use crane_core::hook::Scheme;
 use crane_core::plan::Finding;
 use crane_router::ErrorKind;
 use serde_json::json;
@@ -96,7 +97,7 @@ impl Refused {
 /// Receives a webhook, and starts the stored plan or the workflow that has this `hook`.
 ///
 /// The request needs no token, but the signature that the hook's `verify` names. The body may be JSON, a form or text.
-/// All copies of a webhook start one run.
+/// All copies of a webhook start one run. A form of Slack gets an empty 200 in place of each 202 and 200.
 #[utoipa::path(
     post, path = "/hooks/{name}", tag = "plans", operation_id = "receive_webhook",
     params(("name" = String, Path, description = "The stored plan or the workflow")),
@@ -119,14 +120,53 @@ async fn post_hook(
     let hook = find(&api, &name).await;
     let hook = hook.map_err(|refused| refused.record(&api, &name, false))?;
     let (parts, body) = request.into_parts();
-    let received = match body::collect(&parts.headers, body, limit(&api)).await {
-        Ok(bytes) => {
-            let headers = named_headers(&parts.headers);
-            Box::pin(receive(&api, hook, headers, bytes)).await
-        }
-        Err(error) => Err(error.into()),
+    let received = async {
+        let bytes = body::collect(&parts.headers, body, limit(&api)).await?;
+        receive_from_sender(&api, hook, named_headers(&parts.headers), bytes).await
     };
-    respond(received.map_err(|refused| refused.record(&api, &name, true))?)
+    Box::pin(received)
+        .await
+        .map_err(|refused| refused.record(&api, &name, true))
+}
+
+/// Handles a webhook, and responds as its sender expects.
+async fn receive_from_sender(
+    api: &Api,
+    hook: NamedHook,
+    headers: Headers,
+    bytes: Bytes,
+) -> Result<Response, Refused> {
+    let is_standard = *hook.scheme() == Scheme::Standard;
+    // Commands, buttons and modals come as forms. Slack shows the body of the response to the user, and an error for
+    // any other status than 200.
+    let is_of_user = *hook.scheme() == Scheme::Slack
+        && !bytes.trim_ascii_start().starts_with(b"{")
+        && (headers.get("content-type")).is_some_and(|kind| kind.contains("x-www-form-urlencoded"));
+    // Slack's check of the certificate need not be signed.
+    if is_of_user
+        && bytes
+            .split(|byte| *byte == b'&')
+            .any(|field| field == b"ssl_check=1")
+    {
+        return Ok(StatusCode::OK.into_response());
+    }
+    let received = match receive(api, hook, headers, bytes).await {
+        // By this standard, 410 tells the sender to disable the address for all later webhooks.
+        Err(Refused(_, error)) if is_standard && error.error_type == ErrorType::Gone => {
+            let response = HookResponse {
+                duplicate: Some(true),
+                ..HookResponse::default()
+            };
+            (Acceptance::Duplicate, response)
+        }
+        received => received?,
+    };
+    let response = respond(received)?;
+    Ok(if is_of_user {
+        StatusCode::OK.into_response()
+    } else {
+        response
+    })
 }
 
 /// Signs a sample with the secret of a hook, and handles it as a webhook. This starts a real run.

@@ -67,6 +67,13 @@ pub struct ModelUse {
     pub stop: Option<StopReason>,
 }
 
+impl ModelUse {
+    /// The entry of `[models]` that has served its last attempt.
+    pub fn entry(&self) -> &str {
+        crate::model::entry_of(&self.model)
+    }
+}
+
 impl Unused for ModelCalls {
     fn unused() -> &'static Self {
         static UNUSED: ModelCalls = ModelCalls {

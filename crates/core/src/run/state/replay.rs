@@ -100,8 +100,8 @@ impl Run {
     pub(in crate::run) fn swapped(&self, model: Arc<str>) -> Arc<str> {
         let other = self
             .replay_options()
-            .and_then(|options| options.models.get(&*model));
-        other.map_or(model, |other| other.as_str().into())
+            .and_then(|options| options.swap(&model));
+        other.map_or(model, Into::into)
     }
 
     /// What [`ReplayTerms`] know a step by. The addresses of a function's calls depend on its record.

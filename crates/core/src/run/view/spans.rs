@@ -158,7 +158,7 @@ impl Run {
         let unsettled = Settlement::default();
         let settled = settled.unwrap_or(&unsettled);
         Some((
-            Operation::of_model(used.model.clone(), settled),
+            Operation::of_model(used.entry().into(), settled),
             settled.cost_usd,
         ))
     }

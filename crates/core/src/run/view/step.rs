@@ -298,7 +298,7 @@ pub fn waiting_for(run: &Run, step: StepIndex) -> Option<Waiting<'_>> {
         gives_up_at: run.gives_up_at(step),
         text: (run.cap_text(step).or(state.question.as_deref())).map(Cow::from),
         tool: run.tool(step),
-        model: run.model_use(step).map(|used| &*used.model),
+        model: run.model_use(step).map(ModelUse::entry),
         origin: http_origin(run, step),
         next_call_at: run.next_call_at(step),
         approvers: run.approvers(step),

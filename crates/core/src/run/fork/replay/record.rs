@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::calls::{Asked, sum};
 use crate::budget::BudgetKind;
@@ -74,6 +74,7 @@ impl Run {
             miss: self.miss().map(|miss| (**miss).clone()),
         };
         let (models, mut whole, mut children) = (self.around_models(), BTreeSet::new(), Vec::new());
+        let mut shown = BTreeSet::new();
         for step in self.in_order_of_source() {
             if self.outward_steps(step).any(|step| whole.contains(&step)) {
                 continue;
@@ -84,7 +85,7 @@ impl Run {
                 let (turns, cost) = self.answers_in(step);
                 record.turns += turns;
                 record.cost_usd = sum(record.cost_usd, cost);
-                record.calls.push(self.listed_call(step, asked));
+                record.calls.push(self.listed_call(step, asked, &mut shown));
                 whole.extend(is_one_call.then_some(step));
             } else if let Some(run) = self.child(step) {
                 let (step, after) = (self.name_of(step), record.calls.len());
@@ -124,7 +125,11 @@ impl Run {
         all
     }
 
-    fn listed_call(&self, step: StepIndex, asked: Asked) -> Call {
+    fn listed_call(&self, step: StepIndex, asked: Asked, shown: &mut BTreeSet<u128>) -> Call {
+        let input = match self.is_proxied(step) {
+            true => self.news_of_request(step, shown),
+            false => self.task_of_turn(step),
+        };
         let source = self.kept(step).and_then(|done| done.call.as_deref());
         let failed = self
             .step(step)
@@ -134,7 +139,7 @@ impl Run {
         Call {
             step: self.name_of(step),
             model: used.or_else(|| source?.model.clone()),
-            input: hide::json(&self.readable_input(step).unwrap_or(asked.input)).into_owned(),
+            input: hide::json(&input.unwrap_or(asked.input)).into_owned(),
             output: self
                 .output(step)
                 .map_or_else(Json::null, |output| self.whole_value(output)),
@@ -147,19 +152,37 @@ impl Run {
         }
     }
 
-    /// What a model was asked, where the input of its step does not show that: the task for the first turn of an agent,
-    /// and for a proxied call what it adds to the conversation.
-    fn readable_input(&self, step: StepIndex) -> Option<Json> {
-        if self.is_proxied(step) {
-            let request = self.stored_request(step)?;
-            let mut input = request
-                .head
-                .map_or_else(|| json!({}), |head| head.to_value());
-            let members = input.as_object_mut()?;
-            members.insert("route".to_owned(), json!(request.route));
-            members.insert("messages".to_owned(), json!(request.messages));
-            return Some(Json::from_value(&input));
-        }
+    /// The parts of a proxied request that no call before it in the record has: its head, with the system prompt, and its
+    /// new messages. `shown` has their hashes. What the call stores will not do, since a replay shares parts with calls
+    /// of its source that it has not made.
+    fn news_of_request(&self, step: StepIndex, shown: &mut BTreeSet<u128>) -> Option<Json> {
+        let terms = &self.proxy_around(step)?.requests.get(&step)?.terms;
+        let (is_new_head, links) = (shown.insert(terms.head), self.request_links(step));
+        let known = links
+            .iter()
+            .take_while(|link| shown.contains(*link))
+            .count();
+        shown.extend(links);
+        // Putting a request together reads all before it.
+        let (request, known) = match known.checked_sub(terms.shared as usize) {
+            Some(rest) if terms.has_head || !is_new_head => (self.stored_request(step)?, rest),
+            Some(_) | None => (self.whole_request(step)?, known),
+        };
+        let head = request
+            .head
+            .filter(|_| is_new_head)
+            .map(|head| head.to_value());
+        let mut input = head.filter(Value::is_object).unwrap_or_else(|| json!({}));
+        // The head has the system messages at the start of the conversation.
+        let mut messages = input["messages"].as_array().cloned().unwrap_or_default();
+        messages.extend(request.messages.iter().skip(known).map(Json::to_value));
+        input["route"] = json!(request.route);
+        input["messages"] = messages.into();
+        Some(Json::from_value(&input))
+    }
+
+    /// The task of an agent for its first turn, whose own input does not show it.
+    fn task_of_turn(&self, step: StepIndex) -> Option<Json> {
         let around = self.added_by(step).filter(|_| self.begins_turn(step))?;
         let is_first = self.facts.graph.added_at(around, 1, 0) == Some(step);
         let task = self.step(around).filter(|_| is_first)?.input.as_ref()?;

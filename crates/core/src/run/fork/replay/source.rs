@@ -100,7 +100,7 @@ impl Run {
         options: &Options,
     ) -> Selection {
         let is_swapped = |step| match self.answer_of_model(step) {
-            Some(used) => options.models.contains_key(&*used.model),
+            Some(used) => options.swap(&used.model).is_some(),
             // A fork does not know which model has given a kept answer.
             None => !options.models.is_empty(),
         };

@@ -133,6 +133,40 @@ fn lists_and_counts_only_the_answers_that_it_has_used() {
 }
 
 #[test]
+fn lists_what_each_request_adds_whichever_call_has_stored_it() {
+    let talk = |flow: &mut Flow, prompt: &str| {
+        let system = json!({"messages": [prompt]});
+        for messages in [&["Hi"][..], &["Hi", "Found"]] {
+            let head = Piece::plain(Json::from_value(&system));
+            let request = RequestDigest {
+                head,
+                ..digest("", messages)
+            };
+            flow.consult(None, request);
+        }
+        flow.say(json!({"end": {"output": 1}}));
+        let calls = flow.bench.case_record().calls;
+        Value::from_iter(
+            calls
+                .iter()
+                .map(|call| call.input.to_value()["messages"].take()),
+        )
+    };
+    let mut source = Flow::new();
+    assert_eq!(
+        talk(&mut source, "Help."),
+        json!([["Help.", "Hi"], ["Found"]])
+    );
+    for prompt in ["Help.", "Be brief."] {
+        let mut replay = source.replay(&Options::default());
+        assert_eq!(
+            talk(&mut replay, prompt),
+            json!([[prompt, "Hi"], ["Found"]])
+        );
+    }
+}
+
+#[test]
 fn diverges_at_tools_that_no_record_can_answer() {
     let searching = || RequestDigest {
         head: Piece::plain(Json::from_value(

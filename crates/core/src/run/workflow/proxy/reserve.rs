@@ -7,7 +7,7 @@ use crate::event::{Event, Reservation};
 use crate::ids::StepIndex;
 use crate::json::Json;
 use crate::limits;
-use crate::model::{ModelCall, ModelRequest, ModelSpec, Price, TokenUsage};
+use crate::model::{ModelCall, ModelRequest, ModelSpec, Price, TokenUsage, entry_of};
 use crate::proxy::{Forwarding, ProxyAnswer, ProxyInput, Refusal, RequestDigest};
 use crate::run::StepStatus;
 use crate::run::machine::spending::Shortfall;
@@ -33,7 +33,13 @@ pub(super) enum Lack {
 
 impl Serving<'_> {
     fn spec(&self, model: &str) -> Option<&ModelSpec> {
-        self.run.live.catalog.get()?.models().specs.get(model)
+        self.run
+            .live
+            .catalog
+            .get()?
+            .models()
+            .specs
+            .get(entry_of(model))
     }
 
     /// The innermost budget around the function that has this limit.
@@ -126,7 +132,7 @@ impl Serving<'_> {
                 let ticket = request.ticket;
                 start.proxied = Some(Forwarding { ticket, limit });
                 start.model = Some(Box::new(ModelCall {
-                    model: request.model.clone(),
+                    model: entry_of(&request.model).into(),
                     request: ModelRequest::default(),
                     estimate,
                     has_fallback: false,
@@ -150,7 +156,7 @@ impl Serving<'_> {
                     .refuse_call(step, short, self.now, self.limits, self.decision);
             }
             Some(Lack::Price(owner)) => {
-                let model = &request.model;
+                let model = entry_of(&request.model);
                 let error = ToolError::invalid_input(format!(
                     "model \"{model}\" {} cannot hold; set models.{model}.price in an entry of crane.toml that also has wire, url, model and key, or limit tokens instead",
                     crate::budget::NO_PRICE

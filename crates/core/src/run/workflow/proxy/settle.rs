@@ -11,7 +11,7 @@ use crate::budget::{BudgetKind, OnExhausted};
 use crate::event::{ErrorDetail, Event, Settlement};
 use crate::ids::StepIndex;
 use crate::limits::{self, Limits};
-use crate::model::{ModelFailure, StopReason};
+use crate::model::{ModelFailure, StopReason, entry_of};
 use crate::proxy::{Forwarded, StoredAnswer};
 use crate::run::machine::report::{bounded, unanswered};
 use crate::run::{Decision, Input, Outcome, Phase, Run, StepStatus, Turn};
@@ -87,7 +87,8 @@ impl Run {
         };
         let request = self.facts.models.request(step);
         let spec = self.live.catalog.get().zip(request);
-        let spec = spec.and_then(|(catalog, request)| catalog.models().specs.get(&request.model));
+        let spec = spec
+            .and_then(|(catalog, request)| catalog.models().specs.get(entry_of(&request.model)));
         let end = Settlement::of_answer(completion, spec.and_then(|spec| spec.price));
         let is_shortened = request.is_some_and(|request| request.is_shortened);
         if is_shortened && completion.stop == StopReason::Length {

@@ -1,5 +1,6 @@
 //! Cuts the body of a response into frames without changing a byte: the events of a stream, the elements of a JSON
-//! array and what stands between them, or one whole document. The first byte decides, as in the decoder.
+//! array and what stands between them, or one whole document.
+//! The first byte decides, since content types are often wrong.
 
 use std::mem::take;
 
@@ -8,7 +9,7 @@ use serde_json::Value;
 
 /// Cuts one body.
 #[derive(Debug, Default)]
-pub(super) struct Frames {
+pub(crate) struct Frames {
     /// `None` while there was only white space.
     layout: Option<Layout>,
     /// The frame that is not complete yet.
@@ -34,17 +35,18 @@ struct Nesting {
 }
 
 /// What a frame says.
-pub(super) enum Content {
+pub(crate) enum Content {
     Json(Value),
     /// The mark behind the last event.
     Done,
-    /// A comment, punctuation, or something unreadable.
+    /// A comment, a ping or punctuation.
     Nothing,
+    Invalid(serde_json::Error),
 }
 
 impl Frames {
     /// For a body that is one frame, whatever it looks like.
-    pub(super) fn whole() -> Self {
+    pub(crate) fn whole() -> Self {
         Self {
             layout: Some(Layout::Document),
             ..Self::default()
@@ -52,7 +54,7 @@ impl Frames {
     }
 
     /// Takes the next bytes, which may end anywhere, and returns the frames that they complete.
-    pub(super) fn push(&mut self, bytes: &[u8]) -> Vec<Vec<u8>> {
+    pub(crate) fn push(&mut self, bytes: &[u8]) -> Vec<Vec<u8>> {
         if self.layout.is_none() {
             self.layout = bytes.trim_ascii_start().first().map(|first| match first {
                 b'{' => Layout::Document,
@@ -91,8 +93,13 @@ impl Frames {
         frames
     }
 
+    /// The size of the frame that is not complete yet.
+    pub(crate) fn pending_bytes(&self) -> usize {
+        self.pending.len()
+    }
+
     /// The last frame, at the end of the body.
-    pub(super) fn rest(&mut self) -> Option<Vec<u8>> {
+    pub(crate) fn rest(&mut self) -> Option<Vec<u8>> {
         self.line = 0;
         Some(take(&mut self.pending)).filter(|rest| !rest.is_empty())
     }
@@ -112,7 +119,7 @@ impl Nesting {
 }
 
 impl Content {
-    pub(super) fn of(frame: &[u8]) -> Self {
+    pub(crate) fn of(frame: &[u8]) -> Self {
         let frame = frame.strip_prefix("\u{feff}".as_bytes()).unwrap_or(frame);
         // Gemini also ends a stream of events with a bare error.
         let mut data = match frame.trim_ascii_start().starts_with(b"{") {
@@ -122,13 +129,15 @@ impl Content {
                 Vec::from_iter(lines.filter_map(|line| line.strip_prefix(b"data:"))).concat()
             }
         };
-        if data.trim_ascii() == b"[DONE]" {
-            return Self::Done;
+        match data.trim_ascii() {
+            b"[DONE]" => return Self::Done,
+            b"" | b"ping" => return Self::Nothing,
+            _ => {}
         }
         let parsed = serde_json::from_slice(&data).or_else(|_| {
             replace_lone_surrogates(&mut data);
             serde_json::from_str(&String::from_utf8_lossy(&data))
         });
-        parsed.map_or(Self::Nothing, Self::Json)
+        parsed.map_or_else(Self::Invalid, Self::Json)
     }
 }
