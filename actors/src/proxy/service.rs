@@ -93,7 +93,12 @@ impl TaskService {
                 (ProxyAnswer::Refused(refusal), _) => Err(refused(refusal)),
                 (ProxyAnswer::Running(_), None) => Err(RefusalKind::Unavailable.into()),
                 (ProxyAnswer::Running(call), Some(response)) => {
-                    self.warn_of_dropped(id, &call, entry_of(&input.model), &sender.headers);
+                    self.warn_of_dropped(
+                        id,
+                        &call,
+                        &entry_of(&input.model).into(),
+                        &sender.headers,
+                    );
                     Ok((answered_by(call), response))
                 }
                 (ProxyAnswer::Recorded { call, answer }, _) => {

@@ -29,7 +29,7 @@ REQUESTS = "counts requests, for which Crane has no price"
 
 @dataclass
 class Wire:
-    """The usage of one wire. `charged` has a value for each field that counts, and `left_out` a reason for the others."""
+    """The usage of one wire. `charged` has a value for each field that counts, `left_out` a reason for the others."""
 
     route: str
     types: dict[str, list[type[BaseModel]]]
@@ -83,7 +83,10 @@ WIRES = {
             },
         },
         {
-            **{f"usage.input_tokens_details.cache_write_tokens_details.ttl_{ttl}_tokens": PART for ttl in ("12h", "30m")},
+            **{
+                f"usage.input_tokens_details.cache_write_tokens_details.ttl_{ttl}_tokens": PART
+                for ttl in ("12h", "30m")
+            },
             **{
                 f"tool_usage.image_gen.{details}{kind}_tokens": PART
                 for details in ("input_tokens_details.", "output_tokens_details.", "cached_tokens_details.cached_")
