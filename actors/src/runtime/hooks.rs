@@ -11,7 +11,7 @@ use super::{ReadError, Runtime};
 use crate::mail::submit::{Request, WorkflowRun};
 use crate::observe::activity::{AuditKind, AuditNote};
 use crate::triggers::hooks::{
-    Headers, NamedHook, Refusal, RefusalReason, Verdict, Verified, signature,
+    Headers, NamedHook, Refusal, RefusalReason, Verdict, Verified, senders, signature,
 };
 use crate::triggers::schedules::state::is_name;
 use crate::triggers::stored_plans;
@@ -136,6 +136,11 @@ impl Runtime {
         if let Some(challenge) = signed.challenge {
             return Ok(Ok(Verdict::Challenge(challenge)));
         }
+        let event = self.event_in_form(&named, body).await?;
+        let body = event.as_ref().unwrap_or(body);
+        if senders::is_notice(named.scheme(), &verified.headers, body) {
+            return Ok(Ok(Verdict::Ignored));
+        }
         let webhook = Webhook {
             body: Json::from_value(body),
             headers: Json::from_value(&json!(verified.headers)),
@@ -170,6 +175,23 @@ impl Runtime {
             };
             Ok(Verdict::Start(id, Box::new(request)))
         }))
+    }
+
+    /// The event in GitHub's form. It keeps the field of the form for whoever may read that: a plan that has its name,
+    /// and a workflow, whose code is unknown.
+    async fn event_in_form(
+        &self,
+        hook: &NamedHook,
+        body: &Value,
+    ) -> Result<Option<Value>, ReadError> {
+        let Some(mut event) = senders::event_in_form(hook.scheme(), body) else {
+            return Ok(None);
+        };
+        let plan = self.stored_plan(&hook.name).await?;
+        if plan.is_none_or(|plan| plan.text.as_str().contains(senders::PAYLOAD)) {
+            event[senders::PAYLOAD] = body[senders::PAYLOAD].clone();
+        }
+        Ok(Some(event))
     }
 
     /// The request for a run of a hook's plan or workflow, and which inputs that takes.
