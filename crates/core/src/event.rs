@@ -14,11 +14,13 @@
 //! * A new field goes to the end of its event, with `#[serde(default)]`: events that were stored
 //!   before it have its default value.
 //! * A field whose name outside begins with `_` is stored and never shown to users.
-//! * Code that must decide on each event lists all of them, so the compiler names the places for a new one.
+//! * Code that would lose data or show a secret by forgetting an event lists all of them, so the compiler names the
+//!   places for a new one. Other code asks for its class, or names only the events that it needs.
 //! * A step is named by its index in the plan, so that an event stays small; users see its id.
 
 mod accepted;
 mod child;
+mod class;
 mod failure;
 mod fork;
 mod form;
@@ -48,6 +50,7 @@ use crate::tool::ToolError;
 use crate::warning::Warning;
 pub use accepted::{Accepted, Labels};
 pub use child::{ChildEnd, Command, FailedItem, ParentOrder, Restart, Restarts};
+pub(crate) use class::Class;
 pub use failure::FailureReason;
 pub use fork::{Remembered, RememberedItems, TakenItems};
 pub(crate) use lease::Taken;
@@ -513,71 +516,16 @@ impl Event {
     }
 
     /// Whether this event ends a round of its run.
-    #[deny(clippy::wildcard_enum_match_arm)]
     pub fn is_terminal(&self) -> bool {
+        self.class() == Class::EndsRound
+    }
+
+    /// The text of the plan that this event brings, if it brings one.
+    pub fn plan(&self) -> Option<&Json> {
         match self {
-            Self::RunCompleted { .. } | Self::RunFailed { .. } | Self::RunCancelled => true,
-            Self::RunAccepted(_)
-            | Self::RunPlanned { .. }
-            | Self::RunStarted
-            | Self::StepStarted { .. }
-            | Self::StepAttemptFailed { .. }
-            | Self::StepAttemptLost { .. }
-            | Self::StepCompleted { .. }
-            | Self::StepFailed { .. }
-            | Self::StepSkipped
-            | Self::StepCancelled { .. }
-            | Self::RunCancelRequested
-            | Self::RunReopened { .. }
-            | Self::StepTaken { .. }
-            | Self::StepsAdded { .. }
-            | Self::StepWaiting { .. }
-            | Self::StepRepeats { .. }
-            | Self::SignalReceived { .. }
-            | Self::ModelCalled(_)
-            | Self::ModelSettled(_)
-            | Self::BudgetSet { .. }
-            | Self::BudgetExhausted { .. }
-            | Self::StepReleased { .. }
-            | Self::DeliverySet { .. }
-            | Self::RunForked { .. }
-            | Self::RunRemembered(_)
-            | Self::StepKept { .. }
-            | Self::RunPaused
-            | Self::RunResumed
-            | Self::RunUndoing { .. }
-            | Self::StepUndoing
-            | Self::ChildRequested { .. }
-            | Self::ChildAccepted
-            | Self::ChildEnded(_)
-            | Self::ParentOrdered(_)
-            | Self::RunAdmitted { .. }
-            | Self::StepRetryRequested
-            | Self::FormAdded { .. }
-            | Self::CallAdded(_)
-            | Self::CallRepeated { .. }
-            | Self::ValueRecorded { .. }
-            | Self::ErrorRaised(_)
-            | Self::CodeSuspended { .. }
-            | Self::CodeDiverged(_)
-            | Self::DivergenceResolved { .. }
-            | Self::CallsUnmatched { .. }
-            | Self::CallRemembered(_)
-            | Self::RecordInherited { .. }
-            | Self::ProxyOpened(_)
-            | Self::ProxyClosed
-            | Self::RequestReceived { .. }
-            | Self::ToolsUnrecorded { .. }
-            | Self::ErrorTraced(_)
-            | Self::ApproversNamed(_)
-            | Self::RunReplayed(_)
-            | Self::StepApproximated
-            | Self::CallsReused { .. }
-            | Self::WarningsGiven { .. }
-            | Self::ChangesRecorded { .. }
-            | Self::ChangesRemembered { .. }
-            | Self::SignalPassed { .. }
-            | Self::ReplayDiverged(_) => false,
+            Self::RunAccepted(accepted) => accepted.plan.as_ref(),
+            Self::RunPlanned { plan } => Some(plan),
+            _ => None,
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The value and the plan that an event carries, and the size of the event. A value may be stored apart.
+//! The value that an event carries, and the size of the event. A value may be stored apart.
 #![deny(clippy::wildcard_enum_match_arm)]
 
 use std::sync::Arc;
@@ -191,75 +191,5 @@ impl Event {
         };
         let length = |json: Option<&Json>| json.map_or(0, |json| json.as_str().len());
         strings + length(self.plan()) + length(self.value())
-    }
-
-    /// The text of the plan that this event brings, if it brings one.
-    pub fn plan(&self) -> Option<&Json> {
-        match self {
-            Self::RunAccepted(accepted) => accepted.plan.as_ref(),
-            Self::RunPlanned { plan } => Some(plan),
-            Self::RunStarted
-            | Self::StepStarted { .. }
-            | Self::StepAttemptFailed { .. }
-            | Self::StepAttemptLost { .. }
-            | Self::StepCompleted { .. }
-            | Self::StepFailed { .. }
-            | Self::StepSkipped
-            | Self::StepCancelled { .. }
-            | Self::RunCancelRequested
-            | Self::RunReopened { .. }
-            | Self::RunCompleted { .. }
-            | Self::RunFailed { .. }
-            | Self::RunCancelled
-            | Self::StepTaken { .. }
-            | Self::StepsAdded { .. }
-            | Self::StepWaiting { .. }
-            | Self::StepRepeats { .. }
-            | Self::SignalReceived { .. }
-            | Self::ModelCalled(_)
-            | Self::ModelSettled(_)
-            | Self::BudgetSet { .. }
-            | Self::BudgetExhausted { .. }
-            | Self::StepReleased { .. }
-            | Self::DeliverySet { .. }
-            | Self::RunForked { .. }
-            | Self::RunRemembered(_)
-            | Self::StepKept { .. }
-            | Self::RunPaused
-            | Self::RunResumed
-            | Self::RunUndoing { .. }
-            | Self::StepUndoing
-            | Self::ChildRequested { .. }
-            | Self::ChildAccepted
-            | Self::ChildEnded(_)
-            | Self::ParentOrdered(_)
-            | Self::RunAdmitted { .. }
-            | Self::StepRetryRequested
-            | Self::FormAdded { .. }
-            | Self::CallAdded(_)
-            | Self::CallRepeated { .. }
-            | Self::ValueRecorded { .. }
-            | Self::ErrorRaised(_)
-            | Self::CodeSuspended { .. }
-            | Self::CodeDiverged(_)
-            | Self::DivergenceResolved { .. }
-            | Self::CallsUnmatched { .. }
-            | Self::CallRemembered(_)
-            | Self::RecordInherited { .. }
-            | Self::ProxyOpened(_)
-            | Self::ProxyClosed
-            | Self::RequestReceived { .. }
-            | Self::ToolsUnrecorded { .. }
-            | Self::ErrorTraced(_)
-            | Self::ApproversNamed(_)
-            | Self::RunReplayed(_)
-            | Self::StepApproximated
-            | Self::CallsReused { .. }
-            | Self::WarningsGiven { .. }
-            | Self::ChangesRecorded { .. }
-            | Self::ChangesRemembered { .. }
-            | Self::SignalPassed { .. }
-            | Self::ReplayDiverged(_) => None,
-        }
     }
 }

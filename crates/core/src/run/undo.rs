@@ -30,74 +30,11 @@ impl Run {
     }
 
     /// Puts off the end of a run that has undos or children. Every way to fail passes here.
-    #[deny(clippy::wildcard_enum_match_arm)]
-    #[expect(clippy::too_many_lines, reason = "one arm for each event")]
     pub(super) fn defer_end(&self, event: &mut Event) {
         let (reason, error) = match event {
             Event::RunFailed { reason, error, .. } => (Some(*reason), Some(error.clone())),
             Event::RunCancelled => (None, None),
-            Event::RunAccepted(_)
-            | Event::RunPlanned { .. }
-            | Event::RunStarted
-            | Event::StepStarted { .. }
-            | Event::StepAttemptFailed { .. }
-            | Event::StepAttemptLost { .. }
-            | Event::StepCompleted { .. }
-            | Event::StepFailed { .. }
-            | Event::StepSkipped
-            | Event::StepCancelled { .. }
-            | Event::RunCancelRequested
-            | Event::RunReopened { .. }
-            | Event::RunCompleted { .. }
-            | Event::StepTaken { .. }
-            | Event::StepsAdded { .. }
-            | Event::StepWaiting { .. }
-            | Event::StepRepeats { .. }
-            | Event::SignalReceived { .. }
-            | Event::ModelCalled(_)
-            | Event::ModelSettled(_)
-            | Event::BudgetSet { .. }
-            | Event::BudgetExhausted { .. }
-            | Event::StepReleased { .. }
-            | Event::DeliverySet { .. }
-            | Event::RunForked { .. }
-            | Event::RunRemembered(_)
-            | Event::StepKept { .. }
-            | Event::RunPaused
-            | Event::RunResumed
-            | Event::RunUndoing { .. }
-            | Event::StepUndoing
-            | Event::ChildRequested { .. }
-            | Event::ChildAccepted
-            | Event::ChildEnded(_)
-            | Event::ParentOrdered(_)
-            | Event::RunAdmitted { .. }
-            | Event::StepRetryRequested
-            | Event::FormAdded { .. }
-            | Event::CallAdded(_)
-            | Event::CallRepeated { .. }
-            | Event::ValueRecorded { .. }
-            | Event::ErrorRaised(_)
-            | Event::CodeSuspended { .. }
-            | Event::CodeDiverged(_)
-            | Event::DivergenceResolved { .. }
-            | Event::CallsUnmatched { .. }
-            | Event::CallRemembered(_)
-            | Event::RecordInherited { .. }
-            | Event::ProxyOpened(_)
-            | Event::ProxyClosed
-            | Event::RequestReceived { .. }
-            | Event::ToolsUnrecorded { .. }
-            | Event::ErrorTraced(_)
-            | Event::ApproversNamed(_)
-            | Event::RunReplayed(_)
-            | Event::StepApproximated
-            | Event::CallsReused { .. }
-            | Event::WarningsGiven { .. }
-            | Event::ChangesRecorded { .. }
-            | Event::ChangesRemembered { .. }
-            | Event::SignalPassed { .. }
-            | Event::ReplayDiverged(_) => return,
+            _ => return,
         };
         if self.live.is_aborting {
             return;

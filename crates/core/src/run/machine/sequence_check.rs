@@ -23,7 +23,6 @@ pub enum Mark {
 
 impl Mark {
     /// That of an event.
-    #[deny(clippy::wildcard_enum_match_arm)]
     pub fn of(event: &Event) -> Self {
         match event {
             Event::RunReopened { round, .. } => Self::Reopened(*round),
@@ -31,65 +30,7 @@ impl Mark {
             Event::RunCompleted { .. } => Self::Ended(RunStatus::Completed),
             Event::RunFailed { .. } => Self::Ended(RunStatus::Failed),
             Event::RunCancelled => Self::Ended(RunStatus::Cancelled),
-            Event::RunPlanned { .. }
-            | Event::RunStarted
-            | Event::StepStarted { .. }
-            | Event::StepAttemptFailed { .. }
-            | Event::StepAttemptLost { .. }
-            | Event::StepCompleted { .. }
-            | Event::StepFailed { .. }
-            | Event::StepSkipped
-            | Event::StepCancelled { .. }
-            | Event::RunCancelRequested
-            | Event::StepTaken { .. }
-            | Event::StepsAdded { .. }
-            | Event::StepWaiting { .. }
-            | Event::StepRepeats { .. }
-            | Event::SignalReceived { .. }
-            | Event::ModelCalled(_)
-            | Event::ModelSettled(_)
-            | Event::BudgetSet { .. }
-            | Event::BudgetExhausted { .. }
-            | Event::StepReleased { .. }
-            | Event::DeliverySet { .. }
-            | Event::RunForked { .. }
-            | Event::RunRemembered(_)
-            | Event::StepKept { .. }
-            | Event::RunPaused
-            | Event::RunResumed
-            | Event::RunUndoing { .. }
-            | Event::StepUndoing
-            | Event::ChildRequested { .. }
-            | Event::ChildAccepted
-            | Event::ChildEnded(_)
-            | Event::ParentOrdered(_)
-            | Event::RunAdmitted { .. }
-            | Event::StepRetryRequested
-            | Event::FormAdded { .. }
-            | Event::CallAdded(_)
-            | Event::CallRepeated { .. }
-            | Event::ValueRecorded { .. }
-            | Event::ErrorRaised(_)
-            | Event::CodeSuspended { .. }
-            | Event::CodeDiverged(_)
-            | Event::DivergenceResolved { .. }
-            | Event::CallsUnmatched { .. }
-            | Event::CallRemembered(_)
-            | Event::RecordInherited { .. }
-            | Event::ProxyOpened(_)
-            | Event::ProxyClosed
-            | Event::RequestReceived { .. }
-            | Event::ToolsUnrecorded { .. }
-            | Event::ErrorTraced(_)
-            | Event::ApproversNamed(_)
-            | Event::RunReplayed(_)
-            | Event::StepApproximated
-            | Event::CallsReused { .. }
-            | Event::WarningsGiven { .. }
-            | Event::ChangesRecorded { .. }
-            | Event::ChangesRemembered { .. }
-            | Event::SignalPassed { .. }
-            | Event::ReplayDiverged(_) => Self::Within,
+            _ => Self::Within,
         }
     }
 

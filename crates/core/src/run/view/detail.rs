@@ -10,7 +10,7 @@ use serde_json::{Map, Value};
 use super::Rounds;
 use super::outline::{called_plan, dependencies};
 use super::step::{StepView, any_step_view};
-use crate::event::{Event, Record};
+use crate::event::{Class, Event, Record};
 use crate::ids::{Address, Attempt, Round, Seq, StepIndex};
 use crate::limits;
 use crate::plan::BodyKind;
@@ -55,7 +55,6 @@ struct AttemptView<'a> {
 }
 
 impl<'a> AttemptView<'a> {
-    #[deny(clippy::wildcard_enum_match_arm)]
     #[expect(clippy::too_many_lines, reason = "one arm for each event")]
     fn apply(&mut self, record: &'a Record) {
         let (status, duration_us) = match &record.event {
@@ -81,64 +80,14 @@ impl<'a> AttemptView<'a> {
             }
             Event::StepFailed { error, duration_us } => (self.fail(error), Some(*duration_us)),
             Event::StepCompleted { duration_us, .. } => ("completed", Some(*duration_us)),
-            Event::StepRepeats { .. } => ("completed", None),
             Event::CodeSuspended { .. } => ("suspended", None),
             Event::CodeDiverged(_) => ("diverged", None),
             Event::StepAttemptLost { .. } => ("lost", None),
             Event::StepCancelled { .. } => ("cancelled", None),
-            Event::RunAccepted(_)
-            | Event::RunPlanned { .. }
-            | Event::RunStarted
-            | Event::StepStarted { .. }
-            | Event::StepSkipped
-            | Event::RunCancelRequested
-            | Event::RunReopened { .. }
-            | Event::RunCompleted { .. }
-            | Event::RunFailed { .. }
-            | Event::RunCancelled
-            | Event::StepsAdded { .. }
-            | Event::StepWaiting { .. }
-            | Event::SignalReceived { .. }
-            | Event::ModelSettled(_)
-            | Event::BudgetSet { .. }
-            | Event::BudgetExhausted { .. }
-            | Event::StepReleased { .. }
-            | Event::DeliverySet { .. }
-            | Event::RunForked { .. }
-            | Event::RunRemembered(_)
-            | Event::StepKept { .. }
-            | Event::RunPaused
-            | Event::RunResumed
-            | Event::RunUndoing { .. }
-            | Event::StepUndoing
-            | Event::ChildRequested { .. }
-            | Event::ChildAccepted
-            | Event::ChildEnded(_)
-            | Event::ParentOrdered(_)
-            | Event::RunAdmitted { .. }
-            | Event::StepRetryRequested
-            | Event::FormAdded { .. }
-            | Event::CallAdded(_)
-            | Event::CallRepeated { .. }
-            | Event::ValueRecorded { .. }
-            | Event::ErrorRaised(_)
-            | Event::ApproversNamed(_)
-            | Event::RunReplayed(_)
-            | Event::StepApproximated
-            | Event::CallsReused { .. }
-            | Event::WarningsGiven { .. }
-            | Event::ChangesRecorded { .. }
-            | Event::ChangesRemembered { .. }
-            | Event::SignalPassed { .. }
-            | Event::ReplayDiverged(_)
-            | Event::DivergenceResolved { .. }
-            | Event::CallsUnmatched { .. }
-            | Event::CallRemembered(_)
-            | Event::RecordInherited { .. }
-            | Event::ProxyOpened(_)
-            | Event::ProxyClosed
-            | Event::RequestReceived { .. }
-            | Event::ToolsUnrecorded { .. } => return,
+            other if matches!(other.class(), Class::EndsAttempt | Class::EndsTurn) => {
+                ("completed", None)
+            }
+            _ => return,
         };
         self.status = status;
         self.completed_at = Some(record.at);

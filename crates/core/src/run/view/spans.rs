@@ -2,7 +2,7 @@
 //! and the node that ends one need not be the node that began it.
 
 use crate::budget::BudgetKind;
-use crate::event::{Event, Record, Settlement, WaitKind};
+use crate::event::{Class, Event, Record, Settlement, WaitKind};
 use crate::ids::{Round, StepIndex};
 use crate::money::Usd;
 use crate::run::{Run, StepState, StepStatus, StepWait};
@@ -32,9 +32,7 @@ impl Run {
 
     /// The first round is the root. It was sent when it ended, so each retry is a child of it.
     fn round_span(&self, record: &Record) -> Option<Span> {
-        let Ends::Round(outcome) = Ends::of(&record.event) else {
-            return None;
-        };
+        let outcome = record.event.is_terminal().then(|| outcome(&record.event))?;
         let accepted = self.accepted.as_ref()?;
         // A planner may name its plan after the prompt.
         let written = self.plan.as_ref().filter(|_| accepted.plan.is_some());
@@ -171,121 +169,47 @@ impl Run {
     }
 }
 
-/// The largest thing that an event ends.
-#[derive(Clone, Copy)]
-enum Ends {
-    Round(SpanOutcome),
-    /// With its attempt or its wait.
-    Step(SpanOutcome),
-    Attempt(SpanOutcome),
-    /// The attempt or the wait of a step that repeats.
-    Turn,
-    Wait,
-    Nothing,
-}
-
-impl Ends {
-    #[deny(clippy::wildcard_enum_match_arm)]
-    fn of(event: &Event) -> Self {
-        use SpanOutcome::{Cancelled, Completed, Failed};
-        match event {
-            Event::RunCompleted { .. } => Self::Round(Completed),
-            Event::RunFailed { reason, .. } => Self::Round(Failed(reason.as_str())),
-            Event::RunCancelled => Self::Round(Cancelled),
-            Event::StepCompleted { .. } => Self::Step(Completed),
-            Event::StepFailed { error, .. } => Self::Step(Failed(error.kind.as_str())),
-            Event::StepCancelled { .. } => Self::Step(Cancelled),
-            Event::StepAttemptFailed { error, .. } => match error.kind == ErrorKind::Unavailable {
-                // The tool was not called: the next attempt has the same number, and this time belongs to a wait.
-                true => Self::Nothing,
-                false => Self::Attempt(Failed(error.kind.as_str())),
-            },
-            Event::StepAttemptLost { .. } => Self::Attempt(Failed("lost")),
-            Event::CodeSuspended { .. } => Self::Attempt(Completed),
-            Event::CodeDiverged(_) => Self::Attempt(Failed(WaitKind::Diverged.as_str())),
-            Event::StepRepeats { .. } => Self::Turn,
-            Event::StepStarted { .. }
-            | Event::StepReleased { .. }
-            | Event::StepWaiting { .. }
-            | Event::DivergenceResolved { .. } => Self::Wait,
-            Event::RunAccepted(_)
-            | Event::RunPlanned { .. }
-            | Event::RunStarted
-            | Event::StepSkipped
-            | Event::RunCancelRequested
-            | Event::RunReopened { .. }
-            | Event::StepTaken { .. }
-            | Event::StepsAdded { .. }
-            | Event::SignalReceived { .. }
-            | Event::ModelCalled(_)
-            | Event::ModelSettled(_)
-            | Event::BudgetSet { .. }
-            | Event::BudgetExhausted { .. }
-            | Event::DeliverySet { .. }
-            | Event::RunForked { .. }
-            | Event::RunRemembered(_)
-            | Event::StepKept { .. }
-            | Event::RunPaused
-            | Event::RunResumed
-            | Event::RunUndoing { .. }
-            | Event::StepUndoing
-            | Event::ChildRequested { .. }
-            | Event::ChildAccepted
-            | Event::ChildEnded(_)
-            | Event::ParentOrdered(_)
-            | Event::RunAdmitted { .. }
-            | Event::StepRetryRequested
-            | Event::FormAdded { .. }
-            | Event::CallAdded(_)
-            | Event::CallRepeated { .. }
-            | Event::ValueRecorded { .. }
-            | Event::ErrorRaised(_)
-            | Event::CallsUnmatched { .. }
-            | Event::CallRemembered(_)
-            | Event::RecordInherited { .. }
-            | Event::ProxyOpened(_)
-            | Event::ProxyClosed
-            | Event::RequestReceived { .. }
-            | Event::ToolsUnrecorded { .. }
-            | Event::ErrorTraced(_)
-            | Event::ApproversNamed(_)
-            | Event::RunReplayed(_)
-            | Event::StepApproximated
-            | Event::CallsReused { .. }
-            | Event::WarningsGiven { .. }
-            | Event::ChangesRecorded { .. }
-            | Event::ChangesRemembered { .. }
-            | Event::SignalPassed { .. }
-            | Event::ReplayDiverged(_) => Self::Nothing,
+/// The outcome of the span that an event ends.
+fn outcome(event: &Event) -> SpanOutcome {
+    use SpanOutcome::{Cancelled, Completed, Failed};
+    match event {
+        Event::RunFailed { reason, .. } => Failed(reason.as_str()),
+        Event::StepFailed { error, .. } | Event::StepAttemptFailed { error, .. } => {
+            Failed(error.kind.as_str())
         }
+        Event::StepAttemptLost { .. } => Failed("lost"),
+        Event::CodeDiverged(_) => Failed(WaitKind::Diverged.as_str()),
+        Event::RunCancelled | Event::StepCancelled { .. } => Cancelled,
+        _ => Completed,
     }
 }
 
 fn end_of_step(event: &Event) -> Option<SpanOutcome> {
-    match Ends::of(event) {
-        Ends::Step(outcome) => Some(outcome),
-        Ends::Round(_) | Ends::Attempt(_) | Ends::Turn | Ends::Wait | Ends::Nothing => None,
-    }
+    (event.class() == Class::EndsStep).then(|| outcome(event))
 }
 
 fn end_of_attempt(event: &Event) -> Option<SpanOutcome> {
-    match Ends::of(event) {
-        Ends::Step(outcome) | Ends::Attempt(outcome) => Some(outcome),
-        Ends::Turn => Some(SpanOutcome::Completed),
-        Ends::Round(_) | Ends::Wait | Ends::Nothing => None,
-    }
+    let ends = match event {
+        // An unavailable tool was not called: the next attempt has the same number, and this time belongs to a wait.
+        Event::StepAttemptFailed { error, .. } => error.kind != ErrorKind::Unavailable,
+        _ => matches!(
+            event.class(),
+            Class::EndsStep | Class::EndsAttempt | Class::EndsTurn
+        ),
+    };
+    ends.then(|| outcome(event))
 }
 
 fn end_of_wait(kind: WaitKind, event: &Event) -> Option<SpanOutcome> {
-    match Ends::of(event) {
-        Ends::Step(outcome) => Some(outcome),
-        Ends::Turn | Ends::Wait => Some(SpanOutcome::Completed),
+    let ends = match event {
         // For all others, try-now only moves the time of the next attempt.
-        Ends::Nothing if kind == WaitKind::Diverged && *event == Event::StepRetryRequested => {
-            Some(SpanOutcome::Completed)
-        }
-        Ends::Round(_) | Ends::Attempt(_) | Ends::Nothing => None,
-    }
+        Event::StepRetryRequested => kind == WaitKind::Diverged,
+        _ => matches!(
+            event.class(),
+            Class::EndsStep | Class::EndsTurn | Class::EndsWait
+        ),
+    };
+    ends.then(|| outcome(event))
 }
 
 /// What a step waits for, unless that is only the pause between two attempts or turns.

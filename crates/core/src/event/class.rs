@@ -1,0 +1,93 @@
+//! What an event ends. Readers that only need to know that much ask for its class, and do not list the events.
+
+use super::Event;
+
+/// The largest thing in progress that an event ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Class {
+    /// A round of its run.
+    EndsRound,
+    /// A step, with its attempt or its wait.
+    EndsStep,
+    /// An attempt, after which the step goes on.
+    EndsAttempt,
+    /// The attempt or the wait of a step that repeats.
+    EndsTurn,
+    /// The wait of a step, if it has one.
+    EndsWait,
+    /// Nothing. A step that is skipped or kept has never been in progress.
+    Other,
+}
+
+impl Event {
+    #[inline]
+    #[deny(clippy::wildcard_enum_match_arm)]
+    pub(crate) fn class(&self) -> Class {
+        match self {
+            Self::RunCompleted { .. } | Self::RunFailed { .. } | Self::RunCancelled => {
+                Class::EndsRound
+            }
+            Self::StepCompleted { .. } | Self::StepFailed { .. } | Self::StepCancelled { .. } => {
+                Class::EndsStep
+            }
+            Self::StepAttemptFailed { .. }
+            | Self::StepAttemptLost { .. }
+            | Self::CodeSuspended { .. }
+            | Self::CodeDiverged(_) => Class::EndsAttempt,
+            Self::StepRepeats { .. } => Class::EndsTurn,
+            Self::StepStarted { .. }
+            | Self::StepReleased { .. }
+            | Self::StepWaiting { .. }
+            | Self::DivergenceResolved { .. } => Class::EndsWait,
+            Self::RunAccepted(_)
+            | Self::RunPlanned { .. }
+            | Self::RunStarted
+            | Self::StepSkipped
+            | Self::RunCancelRequested
+            | Self::RunReopened { .. }
+            | Self::StepTaken { .. }
+            | Self::StepsAdded { .. }
+            | Self::SignalReceived { .. }
+            | Self::ModelCalled(_)
+            | Self::ModelSettled(_)
+            | Self::BudgetSet { .. }
+            | Self::BudgetExhausted { .. }
+            | Self::DeliverySet { .. }
+            | Self::RunForked { .. }
+            | Self::RunRemembered(_)
+            | Self::StepKept { .. }
+            | Self::RunPaused
+            | Self::RunResumed
+            | Self::RunUndoing { .. }
+            | Self::StepUndoing
+            | Self::ChildRequested { .. }
+            | Self::ChildAccepted
+            | Self::ChildEnded(_)
+            | Self::ParentOrdered(_)
+            | Self::RunAdmitted { .. }
+            | Self::StepRetryRequested
+            | Self::FormAdded { .. }
+            | Self::CallAdded(_)
+            | Self::CallRepeated { .. }
+            | Self::ValueRecorded { .. }
+            | Self::ErrorRaised(_)
+            | Self::CallsUnmatched { .. }
+            | Self::CallRemembered(_)
+            | Self::RecordInherited { .. }
+            | Self::ProxyOpened(_)
+            | Self::ProxyClosed
+            | Self::RequestReceived { .. }
+            | Self::ToolsUnrecorded { .. }
+            | Self::ErrorTraced(_)
+            | Self::ApproversNamed(_)
+            | Self::RunReplayed(_)
+            | Self::StepApproximated
+            | Self::CallsReused { .. }
+            | Self::WarningsGiven { .. }
+            | Self::ChangesRecorded { .. }
+            | Self::ChangesRemembered { .. }
+            | Self::SignalPassed { .. }
+            | Self::ReplayDiverged(_) => Class::Other,
+        }
+    }
+}
