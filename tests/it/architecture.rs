@@ -101,6 +101,7 @@ const PURE: &[&str] = &[
     "petgraph",
     "serde",
     "serde_json",
+    "strsim",
     "strum",
     "thiserror",
     "uuid",

@@ -134,18 +134,23 @@ impl Findings {
 }
 
 /// `; did you mean "..."?` with the known name that is nearest to `wrong`, or nothing when none is
-/// near. Near means that at most a third of its letters are wrong.
+/// near. Near means that at most a third of its letters are wrong, missing, too many, or swapped with a neighbor.
 pub fn nearest<'n>(wrong: &str, known: impl IntoIterator<Item = &'n str>) -> String {
-    let wrong: Vec<char> = wrong.chars().take(NAME_CHARS + 1).collect();
-    if wrong.len() > NAME_CHARS {
+    let letters = wrong.chars().take(NAME_CHARS + 1).count();
+    if letters > NAME_CHARS {
         return String::new();
     }
-    let allowed = (wrong.len() / 3).max(1);
+    let (wrong, allowed) = (wrong.to_ascii_lowercase(), (letters / 3).max(1));
     let best = known
         .into_iter()
-        .filter(|name| name.len().abs_diff(wrong.len()) <= allowed)
+        .filter(|name| name.len().abs_diff(letters) <= allowed)
         .take(NAMES_COMPARED)
-        .map(|name| (distance(&wrong, name), name))
+        .map(|name| {
+            (
+                strsim::osa_distance(&wrong, &name.to_ascii_lowercase()),
+                name,
+            )
+        })
         .filter(|(distance, _)| *distance <= allowed)
         .min_by_key(|(distance, _)| *distance);
     best.map_or_else(String::new, |(_, name)| {
@@ -157,33 +162,6 @@ pub fn nearest<'n>(wrong: &str, known: impl IntoIterator<Item = &'n str>) -> Str
 const NAME_CHARS: usize = 40;
 /// No more names than this are compared with a wrong one.
 const NAMES_COMPARED: usize = 200;
-
-/// How many letters are wrong, missing, too many, or swapped with their neighbor (optimal string
-/// alignment distance, three rows of the matrix at a time), case ignored.
-fn distance(wrong: &[char], name: &str) -> usize {
-    let name: Vec<char> = name.chars().collect();
-    let same = |a: char, b: char| a.eq_ignore_ascii_case(&b);
-    let mut before: Vec<usize> = Vec::new();
-    let mut above: Vec<usize> = (0..=wrong.len()).collect();
-    for (line, letter) in name.iter().enumerate() {
-        let mut row = vec![line + 1];
-        for (column, other) in wrong.iter().enumerate() {
-            let mut cost = (above[column] + usize::from(!same(*letter, *other)))
-                .min(above[column + 1] + 1)
-                .min(row[column] + 1);
-            let swapped = line > 0
-                && column > 0
-                && same(*letter, wrong[column - 1])
-                && same(name[line - 1], *other);
-            if swapped {
-                cost = cost.min(before[column - 1] + 1);
-            }
-            row.push(cost);
-        }
-        before = std::mem::replace(&mut above, row);
-    }
-    above[wrong.len()]
-}
 
 #[cfg(test)]
 mod tests {
