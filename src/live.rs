@@ -221,7 +221,9 @@ impl Live {
         );
         match (&record.event, step) {
             // The function of a workflow mostly fails by the error of one of its calls.
-            (Event::ErrorTraced(_), Some(step)) if known.is_none() || !run.is_code(step) => {
+            (Event::ErrorTraced(_), Some(step))
+                if known.is_none() || !run.executor(step).is_body_of_parent() =>
+            {
                 self.traced = Some((run.id, step, sentence::address(run, step)));
             }
             (Event::StepCompleted { .. }, Some(_)) if known == step => self.traced = None,
@@ -276,9 +278,9 @@ impl Live {
 
     /// The sentence about an event, unless something else on the terminal shows it.
     fn sentence(&self, run: &Run, record: &Record) -> Option<String> {
-        let is_added_call = record
-            .step
-            .is_some_and(|(step, _)| run.graph().call(step).is_some() || run.is_code(step));
+        let is_added_call = record.step.is_some_and(|(step, _)| {
+            run.graph().call(step).is_some() || run.executor(step).is_body_of_parent()
+        });
         let has_bar = self.bars.is_some()
             && !is_added_call
             && matches!(record.event, Event::StepStarted { .. });

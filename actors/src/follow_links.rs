@@ -198,7 +198,7 @@ fn check_step(run: &Run, address: &str) -> Result<(), String> {
 /// The id of the plan's only step, if that is a workflow.
 fn workflow_of(run: &Run) -> Option<&str> {
     match run.plan.as_ref()?.root.steps.as_slice() {
-        [only] if only.is_workflow() => Some(only.id.as_str()),
+        [only] if run.executor(StepIndex(0)).keeps_a_record() => Some(only.id.as_str()),
         _ => None,
     }
 }

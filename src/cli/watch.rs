@@ -6,7 +6,6 @@ mod repeats;
 use crane_client::{Client, Error};
 use crane_core::event::FailureReason;
 use crane_core::payload::is_left_out;
-use crane_core::plan::Step;
 use crane_core::run::view::run_view;
 use crane_core::{Address, Json, Run, RunId, RunStatus};
 use serde::Deserialize;
@@ -123,9 +122,7 @@ pub(super) fn how_to_continue(run: &Run, option: &str) -> String {
 
 /// Whether the plan of a run has a workflow.
 pub(super) fn has_workflow(run: &Run) -> bool {
-    run.plan
-        .as_ref()
-        .is_some_and(|plan| plan.steps().any(Step::is_workflow))
+    run.plan.as_ref().is_some_and(|plan| plan.has_workflow())
 }
 
 /// A run as its node shows it, with its whole result.

@@ -124,7 +124,9 @@ impl Bars {
         // The workflow's own bar stands for its function.
         let is_suspended = matches!(record.event, Event::CodeSuspended { .. });
         match status {
-            StepStatus::Running if is_quiet || run.is_code(step) => self.remove((run.id, step)),
+            StepStatus::Running if is_quiet || run.executor(step).is_body_of_parent() => {
+                self.remove((run.id, step))
+            }
             StepStatus::Waiting if is_suspended => self.remove((run.id, step)),
             StepStatus::Running if attempt.0 <= 1 => self.show(run, step, "running", None),
             StepStatus::Running => {

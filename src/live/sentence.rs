@@ -22,7 +22,9 @@ pub(super) fn of(run: &Run, record: &Record, paint: Paint) -> Option<String> {
     };
     let text = match &record.event {
         Event::StepKept { .. } => paint.dim("kept"),
-        Event::StepStarted { .. } if run.is_code(step) => "runs again from the top".to_owned(),
+        Event::StepStarted { .. } if run.executor(step).sends_entries() => {
+            "runs again from the top".to_owned()
+        }
         Event::CodeDiverged(why) => held(why, paint),
         Event::CodeSuspended { resumes: false, .. } => {
             paint.dim("suspended until one of its calls ends")
@@ -127,7 +129,7 @@ fn started(run: &Run, step: StepIndex, input: &Json, paint: Paint) -> String {
     };
     match (run.recorded_call(step), run.graph().call(step)) {
         // Its input is a digest of the request, which `crane runs messages` shows.
-        _ if run.is_proxied(step) => "calls a model".to_owned(),
+        _ if run.executor(step).stores_a_request() => "calls a model".to_owned(),
         (Some(call), _) => calls(call.target.as_str(), &call.input),
         (None, Some(call)) => calls(call.name.as_str(), input),
         (None, None) => paint.step(StepStatus::Running),
@@ -253,7 +255,10 @@ fn received(run: &Run, record: &Record, name: &str, data: &Json) -> String {
     let what = match verdict.flatten() {
         Some(true) => "a yes".to_owned(),
         Some(false) => "a no".to_owned(),
-        None if record.step.is_some_and(|(step, _)| run.is_code(step)) => {
+        None if record
+            .step
+            .is_some_and(|(step, _)| run.executor(step).sends_entries()) =>
+        {
             format!("the answer {}", one_line(data.as_str(), CALL_CHARS))
         }
         None if is_answer => "the answer to its question".to_owned(),

@@ -88,7 +88,10 @@ impl Calls {
 
 /// Whether an event of a workflow's function tells nothing that those of the workflow and its calls do not.
 pub(super) fn is_routine(run: &Run, record: &Record) -> bool {
-    let Some((_, attempt)) = record.step.filter(|(step, _)| run.is_code(*step)) else {
+    let Some((_, attempt)) = record
+        .step
+        .filter(|(step, _)| run.executor(*step).is_body_of_parent())
+    else {
         return false;
     };
     match record.event {

@@ -1,8 +1,10 @@
 //! The direction of the crates, read from `cargo metadata`; the bounds of queues (`bounds.rs`), the
-//! circles of files (`circles.rs`) and the layout of the run machine (`run_machine.rs`).
+//! circles of files (`circles.rs`), the layout of the run machine (`run_machine.rs`) and who may tell the kinds of
+//! step apart (`executors.rs`).
 
 mod bounds;
 mod circles;
+mod executors;
 mod run_machine;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -10,7 +10,9 @@ use super::audit::{ANSWER, AuditKind, AuditNote};
 pub(super) fn of(run: &Run, record: &Record, batch: &[Record]) -> Option<AuditNote> {
     let (action, detail) = match &record.event {
         Event::SignalReceived { data, .. }
-            if record.step.is_some_and(|(step, _)| run.is_code(step)) =>
+            if record
+                .step
+                .is_some_and(|(step, _)| run.executor(step).sends_entries()) =>
         {
             // One of three words, and the decision on which a second payment may depend.
             let step = run.address(record.step?.0)?;

@@ -243,7 +243,8 @@ fn ended_call<'a>(run: &'a Run, record: &Record) -> Option<(&'a ToolName, u64, b
         _ => return None,
     };
     let (step, attempt) = record.step?;
-    let is_call = attempt.0 > 0 && run.definition(step)?.is_call() && !run.is_local(step);
+    let is_call =
+        attempt.0 > 0 && run.definition(step)?.is_call() && !run.executor(step).is_inline();
     is_call.then_some((run.tool(step)?, micros, has_failed))
 }
 

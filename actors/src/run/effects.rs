@@ -68,7 +68,7 @@ impl RunState {
     fn may_call(&self, start: &StartStep, is_of_worker: bool) -> bool {
         !self.run.is_replay()
             || start.model.is_some()
-            || self.run.is_code(start.step)
+            || self.run.executor(start.step).runs_in_replays()
             || !is_of_worker && crane_core::replay::is_harmless(start.tool.as_str())
     }
 
@@ -222,12 +222,12 @@ impl RunState {
 
     /// Counts the end of a step for its tool.
     fn count_end(&self, step: StepIndex, end: fn(&StepCounts) -> &Count) {
-        if self.run.is_local(step) {
+        if self.run.executor(step).is_inline() {
             return end(&self.services.metrics.local_steps).one();
         }
         // A workflow is counted by its function.
         let is_call = self.run.definition(step).is_some_and(Step::is_call)
-            || self.run.is_dynamic(step) && !self.run.is_workflow(step);
+            || self.run.is_dynamic(step) && !self.run.executor(step).keeps_a_record();
         let Some(tool) = self.run.tool(step).filter(|_| is_call) else {
             return;
         };

@@ -229,7 +229,7 @@ fn task_of(
         attempt: state.attempt,
     };
     let delivery = run.planned_delivery(step);
-    let is_function = run.is_code(step);
+    let is_function = run.executor(step).sends_entries();
     let (timeout, is_once) = match is_function {
         true => (Some(limits::LONGEST_DURATION), Some(false)),
         false => (
@@ -314,15 +314,18 @@ fn content_of(services: &Services, run: &Run, start: &StartStep) -> TaskContent 
         to_fill: None,
         links: Vec::new(),
         fits: Vec::new(),
-        function: run.is_code(start.step).then(|| GivenFunction {
-            is_recorded: run.has_record(start.step),
-            labels: labels.clone(),
-            replay_of: run.replayed_id(),
-            rules: Some(crane_core::workflow::RULES),
-            tenant_label: (services.tenants.label())
-                .filter(|_| !services.tenants.of(&labels).is_default())
-                .map(str::to_owned),
-        }),
+        function: run
+            .executor(start.step)
+            .sends_entries()
+            .then(|| GivenFunction {
+                is_recorded: run.has_record(start.step),
+                labels: labels.clone(),
+                replay_of: run.replayed_id(),
+                rules: Some(crane_core::workflow::RULES),
+                tenant_label: (services.tenants.label())
+                    .filter(|_| !services.tenants.of(&labels).is_default())
+                    .map(str::to_owned),
+            }),
         called_by: run.called_by(start.step),
         labels,
     }

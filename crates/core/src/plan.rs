@@ -200,15 +200,6 @@ impl Plan {
         !self.declares_input || self.input.get(name).is_some() || self.inputs.may_use(name)
     }
 
-    /// The workflow that the plan only stands for: it has its name, and one step that calls it.
-    pub fn only_workflow(&self) -> Option<&ToolName> {
-        let [step] = self.root.steps.as_slice() else {
-            return None;
-        };
-        let called = self.tool(step).filter(|_| step.is_workflow());
-        called.filter(|name| self.name.as_deref() == Some(name.as_str()))
-    }
-
     /// A list of steps.
     pub fn body(&self, index: BodyIndex) -> &Body {
         let nested = (index.0 as usize).checked_sub(1);
@@ -226,7 +217,7 @@ impl Plan {
     pub(crate) fn is_output_inside(&self, step: &Step) -> bool {
         let has_own = |body| self.body(body).output.is_some() && step.repeat.is_none();
         step.body().is_some_and(|body| !has_own(body))
-            && (step.driver().is_none() || step.is_workflow())
+            && step.driver().is_none_or(Driver::keeps_a_record)
             && self.slice_size(step) == 1
     }
 

@@ -203,7 +203,7 @@ impl Run {
     pub fn tool(&self, step: StepIndex) -> Option<&ToolName> {
         match self.facts.graph.call(step) {
             Some(call) => (!call.is_plan).then_some(&call.name),
-            None if self.is_local(step) => Some(&self.recorded_call(step)?.target),
+            None if self.executor(step).is_inline() => Some(&self.recorded_call(step)?.target),
             None => self.plan.as_deref()?.tool(self.definition(step)?),
         }
     }
@@ -266,7 +266,7 @@ impl Run {
 
     /// Whether the attempts of a step that has begun are carried out by an actor or as a task.
     fn has_own_attempts(&self, step: StepIndex) -> bool {
-        !self.facts.groups.contains_key(&step) && !self.is_local(step)
+        !self.facts.groups.contains_key(&step) && !self.executor(step).is_inline()
     }
 
     /// The steps with this status, in their order.
@@ -282,5 +282,10 @@ impl Run {
     fn name_of(&self, step: StepIndex) -> String {
         let address = self.address(step);
         address.map_or_else(|| format!("step {step}"), |address| address.to_string())
+    }
+
+    /// Whether a step was taken over from the source of the run.
+    pub fn is_kept(&self, step: StepIndex) -> bool {
+        self.kept(step).is_some()
     }
 }

@@ -57,7 +57,9 @@ pub(super) async fn print(arguments: Arguments) -> Result<u8, Failure> {
 fn last_conversation(run: &Run) -> Option<StepIndex> {
     let mut steps = (0..run.steps.len()).map(StepIndex::from_position);
     let call = steps.rfind(|step| run.model_use(*step).is_some())?;
-    let agent = run.added_by(call).filter(|by| !run.is_workflow(*by));
+    let agent = run
+        .added_by(call)
+        .filter(|by| !run.executor(*by).keeps_a_record());
     agent.or(Some(call))
 }
 

@@ -327,7 +327,9 @@ fn outcome(run: &Run, index: StepIndex, step: &Step, state: &StepState) -> Strin
             "suspended until one of its calls ends".to_owned()
         }
         // Its output is the provider's response as it came.
-        (Some(_), _) if run.is_proxied(index) => spending::of_step(run, index).unwrap_or_default(),
+        (Some(_), _) if run.executor(index).stores_a_request() => {
+            spending::of_step(run, index).unwrap_or_default()
+        }
         (Some(output), _) => payload(output),
         (None, Some(error)) => error.message.to_string(),
         (None, None) if state.held_up().is_some() => {

@@ -115,7 +115,7 @@ pub(super) fn with_call(run: &Run, step: StepIndex, text: String) -> String {
     let origin = http_origin(run, step).map(|origin| one_line(&origin, usize::MAX));
     // A function has no timeout of its own.
     let timeout = running_call(run, step)
-        .filter(|_| !run.is_code(step))
+        .filter(|_| run.executor(step).has_timeout())
         .and_then(|state| {
             let of_http = origin.as_ref().map(|_| STEP_TIMEOUT);
             match run.timeout(step).or(of_http) {
@@ -142,7 +142,7 @@ pub(super) fn questions(run: &Run, steps: impl Iterator<Item = StepIndex>) -> Ve
     let questions = steps.filter_map(|step| {
         let (address, state) = (run.address(step)?, run.step(step)?);
         let question = one_line(state.question.as_deref()?, usize::MAX);
-        (state.status == StepStatus::Waiting && !run.is_code(step))
+        (state.status == StepStatus::Waiting && !run.executor(step).sends_entries())
             .then(|| format!("\n{address} asks: {question}"))
     });
     questions.collect()
@@ -155,7 +155,9 @@ pub(super) fn is_suspended(run: &Run, step: StepIndex) -> bool {
             && state.held_up().is_none()
             && state.retry_at().is_none()
     };
-    run.is_code(step) && run.hold(step).is_none() && run.step(step).is_some_and(waits_for_calls)
+    run.executor(step).sends_entries()
+        && run.hold(step).is_none()
+        && run.step(step).is_some_and(waits_for_calls)
 }
 
 /// The first functions that are held, each with its address.

@@ -90,7 +90,8 @@ fn next_command(run: &Run, option: &str) -> String {
         };
         return format!("The run has ended because step {step} was rejected. To {again}: {retry}");
     }
-    let has_raised = repeats::with_status(run, StepStatus::Failed).any(|step| run.is_code(step));
+    let has_raised = repeats::with_status(run, StepStatus::Failed)
+        .any(|step| run.executor(step).sends_entries());
     if has_raised && run.status() == RunStatus::Failed {
         let kept = match run.undo_counts() {
             Some(_) => "Calls that were not undone",

@@ -59,7 +59,7 @@ pub(super) fn failed_calls(run: &Run) -> impl Iterator<Item = (StepIndex, ErrorK
     with_status(run, StepStatus::Failed).filter_map(move |step| {
         let (state, around) = (run.step(step)?, run.step(outermost(run, step)?)?);
         let counts = run.definition(step)?.is_call()
-            && !run.is_code(step)
+            && !run.executor(step).is_body_of_parent()
             && state.attempt.0 > 0
             && around.status != StepStatus::Completed;
         counts.then_some((step, state.error.as_ref()?.kind))

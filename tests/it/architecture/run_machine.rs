@@ -25,7 +25,7 @@ const KNOW_AGENTS: [&str; 4] = [
     "run::graph::dynamic",
 ];
 
-fn modules_of(folder: &str) -> Modules {
+pub(super) fn modules_of(folder: &str) -> Modules {
     let mut modules = Modules::new();
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     read(&root.join(folder), &[], &mut modules);
@@ -36,7 +36,7 @@ fn core() -> Modules {
     modules_of("crates/core/src")
 }
 
-fn sample(files: &[(&str, &str)]) -> Modules {
+pub(super) fn sample(files: &[(&str, &str)]) -> Modules {
     let file = |(path, text): &(&str, &str)| {
         (
             path.split("::").map(str::to_owned).collect(),

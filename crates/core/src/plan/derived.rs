@@ -47,7 +47,7 @@ impl Plan {
         *self.derived.uses.get_or_init(|| Uses {
             secrets: self.source.as_str().contains("secret://"),
             links: self.source.as_str().contains("signals"),
-            workflows: self.steps().any(Step::is_workflow),
+            workflows: self.has_workflow(),
             step_accounts: self.steps().any(|step| self.has_account(step)),
         })
     }

@@ -46,6 +46,14 @@ impl Driver {
         }
     }
 
+    /// Whether its step has a record of calls in place of turns, and the output of the driver's own step.
+    pub(crate) fn keeps_a_record(self) -> bool {
+        match self {
+            Self::Agent(_) => false,
+            Self::Workflow(_) => true,
+        }
+    }
+
     pub(super) fn body_mut(&mut self) -> &mut BodyIndex {
         match self {
             Self::Agent(body) | Self::Workflow(body) => body,

@@ -13,13 +13,29 @@ use super::findings::{Findings, nearest};
 use super::ids::Ids;
 use super::step::{Reader, short};
 use super::work::Reading;
-use super::{Action, Body, BodyKind, Driver, OnError, Step};
+use super::{Action, Body, BodyKind, Driver, OnError, Plan, Step};
 use crate::expr::Template;
 use crate::ids::{StepId, ToolName};
 use crate::tool::ToolCatalog;
 
 /// The input of a workflow that gets the whole input of its plan.
 const WHOLE_INPUT: &str = "${input}";
+
+impl Plan {
+    /// The workflow that the plan only stands for: it has its name, and one step that calls it.
+    pub fn only_workflow(&self) -> Option<&ToolName> {
+        let [step] = self.root.steps.as_slice() else {
+            return None;
+        };
+        let called = self.tool(step).filter(|_| step.is_workflow());
+        called.filter(|name| self.name.as_deref() == Some(name.as_str()))
+    }
+
+    /// Whether any of its steps carries out a workflow.
+    pub fn has_workflow(&self) -> bool {
+        self.steps().any(Step::is_workflow)
+    }
+}
 
 impl Reader<'_> {
     /// Reads a step that carries out a workflow.

@@ -25,7 +25,7 @@ use crate::tool::{ErrorKind, ToolError};
 impl Run {
     /// The limit that the next attempt of a tool would pass.
     pub(super) fn tool_shortfall(&self, step: StepIndex, now: Timestamp) -> Option<Shortfall> {
-        if !self.may_have_budget() || self.is_undoing() || self.is_code(step) {
+        if !self.may_have_budget() || self.is_undoing() || !self.executor(step).is_charged() {
             return None;
         }
         let calls = Amounts::of(

@@ -176,12 +176,7 @@ impl Run {
         Some(self.facts.memory.as_ref()?.source)
     }
 
-    /// Whether a step was taken over from the source of the run.
-    pub fn is_kept(&self, step: StepIndex) -> bool {
-        self.kept(step).is_some()
-    }
-
-    pub(super) fn kept(&self, step: StepIndex) -> Option<&Remembered> {
+    pub(in crate::run) fn kept(&self, step: StepIndex) -> Option<&Remembered> {
         let memory = self.facts.memory.as_ref()?;
         memory.steps.get(memory.kept.get(&step)?)
     }

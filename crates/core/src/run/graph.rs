@@ -10,42 +10,23 @@
 //! ```
 
 mod address;
-mod code;
 pub(super) mod dynamic;
-mod end_order;
+mod executor;
 mod grow;
 pub(super) mod places;
-mod proxied;
-pub(super) mod questions;
-mod record;
 pub(super) mod slices;
-mod track;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use crate::event::{AddedCall, CallKind, Event, Numbers, Record, RecordedCall};
+use crate::event::{AddedCall, Event, Numbers, Record, RecordedCall};
 use crate::ids::{BodyIndex, PartIndex, StepIndex};
 use crate::plan::{Body, Plan, Step};
 use dynamic::{NewStep, drive};
+pub use executor::Executor;
 
 /// The end of the address of the step that runs the function of a workflow.
 pub(super) const CODE: &str = ":code";
-
-/// What the step of a part is to the workflow around it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Role {
-    /// It is not directly inside of a workflow.
-    Other,
-    /// It runs the function.
-    Code,
-    /// It is a call that runs in the process of the function.
-    Local,
-    /// It is a request to a model that the function has sent through the proxy.
-    Proxied,
-    /// It is any other call of the function.
-    Call,
-}
 
 /// Steps that came into a run as a whole.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,7 +43,6 @@ pub struct Part {
     pub first: StepIndex,
     /// The step that it takes back, if it is an undo.
     pub undoes: Option<StepIndex>,
-    role: Role,
 }
 
 /// A step that a driver has added.
@@ -92,6 +72,8 @@ pub struct Graph {
     undos: BTreeMap<StepIndex, StepIndex>,
     /// Of steps that have begun again after undos: how many of their parts have done so.
     reached: BTreeMap<StepIndex, usize>,
+    /// The executor of each step, up to the last one that is not the node. For most runs it is empty.
+    executors: Vec<Executor>,
     /// Steps in all.
     steps: u32,
 }
@@ -122,10 +104,31 @@ impl Graph {
             body,
             first: StepIndex(self.steps),
             undoes: None,
-            role: Role::Other,
         });
-        let steps = StepIndex::from_position(plan.body(body).steps.len());
-        self.steps = self.steps.saturating_add(steps.0);
+        let steps = &plan.body(body).steps;
+        for (offset, definition) in steps.iter().enumerate() {
+            let step = StepIndex::from_position(self.steps as usize + offset);
+            self.assign(step, Executor::of(definition, None, None));
+        }
+        self.steps = self
+            .steps
+            .saturating_add(StepIndex::from_position(steps.len()).0);
+    }
+
+    /// Sets the executor of the newest step.
+    fn assign(&mut self, step: StepIndex, executor: Executor) {
+        if executor != Executor::Node {
+            self.executors.resize(step.position(), Executor::Node);
+            self.executors.push(executor);
+        }
+    }
+
+    #[inline]
+    pub(super) fn executor(&self, step: StepIndex) -> Executor {
+        self.executors
+            .get(step.position())
+            .copied()
+            .unwrap_or(Executor::Node)
     }
 
     fn push_added(
@@ -139,13 +142,13 @@ impl Graph {
         let (step, NewStep { name, body, call }) = (StepIndex(self.steps), new);
         let (position, call) = call.unzip();
         self.named.insert((by, name.clone()), step);
-        let role = match &recorded {
-            Some(call) if call.kind == CallKind::Model => Role::Proxied,
-            Some(_) if plan.body(body).steps.iter().any(Step::is_local) => Role::Local,
-            Some(_) => Role::Call,
-            None if &*name == CODE => Role::Code,
-            None => Role::Other,
-        };
+        self.push(plan, Some(by), (turn, position.unwrap_or(0)), body);
+        if let Some(definition) = plan.body(body).steps.first() {
+            self.assign(
+                step,
+                Executor::of(definition, Some(&name), recorded.as_deref()),
+            );
+        }
         self.added.insert(
             step,
             Added {
@@ -155,14 +158,10 @@ impl Graph {
                 recorded,
             },
         );
-        self.push(plan, Some(by), (turn, position.unwrap_or(0)), body);
-        if let Some(part) = self.parts.last_mut() {
-            part.role = role;
-        }
     }
 
     /// Adds a call of the function of a workflow. Returns its part and its step.
-    fn add_call(
+    pub(super) fn add_call(
         &mut self,
         plan: &Plan,
         workflow: StepIndex,
@@ -179,11 +178,6 @@ impl Graph {
         };
         self.push_added(plan, workflow, 1, new, Some(call.clone()));
         Some(added)
-    }
-
-    fn role(&self, step: StepIndex) -> Role {
-        self.part(self.part_of(step))
-            .map_or(Role::Other, |part| part.role)
     }
 
     /// What a function has asked for in a step.

@@ -8,6 +8,7 @@ pub(super) mod live;
 pub(super) mod part;
 pub(super) mod proxy;
 pub(super) mod readers;
+mod record;
 pub(super) mod replay;
 pub(super) mod status;
 pub(super) mod step;

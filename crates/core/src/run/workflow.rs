@@ -8,16 +8,18 @@
 //!   a request to a model ──> the recorded call that fits, or a new one                 proxy
 //! ```
 //!
-//! The function runs from the top in each attempt, and the record answers the calls that it has made before. The fold of
-//! that record belongs to the machine (`graph/track.rs`), since retries and forks need it, too.
+//! The function runs from the top in each attempt, and the record answers the calls that it has made before. [`fold`] builds
+//! that record. Other features read it in `state/record.rs`, and ask the executor of a step for its properties.
 
 mod answer;
 mod calls;
 mod changes;
 pub(super) mod driver;
 mod entry;
+mod fold;
 mod form;
 mod guard;
 mod proxy;
+mod record;
 mod request;
 mod resolve;

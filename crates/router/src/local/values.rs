@@ -78,7 +78,10 @@ impl Local {
         address: &str,
         is_whole: bool,
     ) -> Result<Option<Conversation>, Vec<Json>> {
-        let Some(step) = run.find(address).filter(|step| run.is_proxied(*step)) else {
+        let Some(step) = run
+            .find(address)
+            .filter(|step| run.executor(*step).stores_a_request())
+        else {
             return run.conversation_at(address, is_whole);
         };
         let exchanges = run.exchanges(step)?;

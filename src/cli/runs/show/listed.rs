@@ -26,7 +26,7 @@ pub(super) fn steps(run: &Run, all: bool) -> Vec<StepIndex> {
         let inside = inside.filter(|inner| run.graph().is_inside(*inner, step));
         if all {
             listed.extend(inside.filter(|step| !is_undo(step)));
-        } else if run.is_workflow(step) {
+        } else if run.executor(step).keeps_a_record() {
             listed.extend(calls(run, inside.filter(|step| !is_undo(step)).collect()));
         } else if run.is_dynamic(step) {
             let older = inside.clone().count().saturating_sub(INNER_STEPS);
@@ -53,7 +53,7 @@ pub(super) fn rest(run: &Run, listed: &[StepIndex]) -> Option<String> {
 fn is_notable(run: &Run, step: StepIndex) -> bool {
     run.step(step).is_some_and(|state| match state.status {
         StepStatus::Running | StepStatus::Waiting => true,
-        StepStatus::Failed => !run.is_code(step),
+        StepStatus::Failed => !run.executor(step).is_body_of_parent(),
         StepStatus::Pending
         | StepStatus::Completed
         | StepStatus::Skipped

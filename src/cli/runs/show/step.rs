@@ -67,7 +67,7 @@ pub(in super::super) fn print_step(
         let paths = output::one_line(&paths.join(", "), usize::MAX);
         output::note(&format!("changes: {paths}"));
     }
-    if format == Format::Table && run.is_proxied(step) {
+    if format == Format::Table && run.executor(step).stores_a_request() {
         output::note(
             "hint: `crane runs messages` shows this request and its answer as a conversation",
         );

@@ -79,7 +79,11 @@ pub(in crate::cli::runs) async fn hint(run: &Run, client: &Client, option: &str)
         let state = run.step(step).filter(|state| state.error.is_some())?;
         let counts = state.status != StepStatus::Completed && run.definition(step)?.is_call();
         // The function of a workflow mostly fails by the error of one of its calls.
-        counts.then_some((!run.is_code(step), state.attempted_at, step))
+        counts.then_some((
+            !run.executor(step).is_body_of_parent(),
+            state.attempted_at,
+            step,
+        ))
     });
     let address = run.address(failed.max()?.2)?;
     let step = attempts(run, client, address.as_str()).await?;

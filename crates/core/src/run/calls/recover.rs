@@ -72,7 +72,8 @@ impl Run {
         let waiting = waiting.filter_map(|step| Some((*step, self.step(*step)?)));
         let calls = running.chain(waiting.filter(|(_, state)| state.is_lost()));
         calls.filter(|(step, _)| {
-            self.delivery(*step) == Delivery::AtLeastOnce && !self.is_proxied(*step)
+            self.delivery(*step) == Delivery::AtLeastOnce
+                && self.executor(*step).repeats_by_itself()
         })
     }
 
@@ -134,8 +135,9 @@ impl Run {
         };
         let failing = self.phase == Phase::Failing || lost.iter().any(fails_run);
         let is_poisonous = |(step, _, state): &&(StepIndex, &Step, &StepState)| {
-            let may_repeat =
-                !once(*step) && !self.is_proxied(*step) && !self.part_of(*step).is_stopped;
+            let may_repeat = !once(*step)
+                && self.executor(*step).repeats_by_itself()
+                && !self.part_of(*step).is_stopped;
             may_repeat && alone && is_poison(state, limits)
         };
         let poison = lost.iter().find(is_poisonous).filter(|_| !failing);
@@ -151,7 +153,10 @@ impl Run {
             decision.note(unknown(*step, state.attempt, CRASHED));
             ended.push(*step);
         }
-        for (step, ..) in lost.iter().filter(|lost| self.is_proxied(lost.0)) {
+        for (step, ..) in lost
+            .iter()
+            .filter(|lost| !self.executor(lost.0).repeats_by_itself())
+        {
             decision.note(self.failure(*step, unanswered()));
             ended.push(*step);
         }

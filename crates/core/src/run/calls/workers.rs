@@ -128,7 +128,7 @@ impl Run {
         self.facts.calls.running += 1;
         self.facts.calls.outside += 1;
         // A function takes as long as its calls do.
-        if !self.is_code(step) {
+        if self.executor(step).has_timeout() {
             self.facts.agenda.deadlines.insert((until, step));
         }
         self.change(step, |state| {

@@ -111,7 +111,7 @@ impl Run {
                 preview.uncertain.push(name);
             } else if state.is_active() && !self.facts.groups.contains_key(&step) {
                 // Its own memory decides what a child run calls, and its code what a function does.
-                if self.facts.children.is_forked(step) || self.is_code(step) {
+                if self.facts.children.is_forked(step) || self.executor(step).always_runs_again() {
                     preview.uncertain.push(name.clone());
                 }
                 preview.called.push(name);

@@ -184,7 +184,7 @@ impl Run {
             from: Vec::new(),
             call: None,
         };
-        let (input, terms) = match self.is_proxied(step) {
+        let (input, terms) = match self.executor(step).stores_a_request() {
             true => self
                 .inherited_request(step, kept)
                 .map(|(input, terms)| (input, Some(terms)))?,

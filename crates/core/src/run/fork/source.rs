@@ -97,7 +97,7 @@ impl Run {
             if self.is_inherited(step) && !changed.contains(&step) && !is_decided {
                 whole.insert(step);
                 recorded.insert(step);
-            } else if self.is_workflow(step) {
+            } else if self.executor(step).keeps_a_record() {
                 workflows.push(step);
             } else if self.is_keepable(step) && !(changed.contains(&step) && inside.is_empty()) {
                 let remembered = self.remembered(step, inside, is_decided);

@@ -1,7 +1,7 @@
 //! The addresses of steps. They follow from the parts around a step, and are never stored.
 
 use super::dynamic::NAME_WORDS;
-use super::{CODE, Graph, Role};
+use super::{CODE, Graph};
 use crate::ids::{Address, PartIndex, StepIndex};
 use crate::plan::{BodyKind, Plan, Repeat};
 
@@ -37,7 +37,8 @@ impl Graph {
         if let Some(parent) = part.parent {
             self.write_address(plan, parent, any_turn, text)?;
             if let Some(added) = self.added.get(&step) {
-                text.extend([if part.role == Role::Code { "" } else { "." }, &added.name]);
+                let is_body = self.executor(step).is_body_of_parent();
+                text.extend([if is_body { "" } else { "." }, &added.name]);
                 return Some(());
             }
             match self.definition(plan, parent)?.repeat.as_deref() {

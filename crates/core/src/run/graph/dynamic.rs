@@ -8,8 +8,8 @@
 //! Each turn begins with a step of the driver's own, and may go on with calls. From the moment when they are added, these
 //! are steps like all others. The rest of the machine, the features and the views only ask the general questions here.
 //!
-//! Architecture Invariant: [`drive`] is the only place in a run that tells drivers apart. What the record of a workflow
-//! needs beyond that is in [`super::record`].
+//! Architecture Invariant: [`drive`] is the only place in a run that tells drivers apart. What else differs between
+//! steps is a property of their [`Executor`](super::Executor).
 
 use std::sync::Arc;
 
@@ -131,7 +131,7 @@ impl Run {
     /// Whether the step is dynamic, and does without all that it has added when it begins again after undos. A workflow
     /// keeps its record instead.
     pub(in crate::run) fn begins_anew(&self, step: StepIndex) -> bool {
-        self.is_dynamic(step) && !self.is_workflow(step)
+        self.is_dynamic(step) && !self.executor(step).keeps_a_record()
     }
 
     /// Asks the driver what comes next, and returns the event of its answer if that is within the limits of the run.

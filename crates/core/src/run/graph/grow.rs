@@ -6,7 +6,6 @@
 //!        └─ failed ──> the part is stopped: nothing new begins in it, what waits is given up, calls end
 //! ```
 
-use super::Role;
 use super::dynamic::drive;
 use crate::event::{AddedCall, Numbers};
 use crate::ids::{PartIndex, StepIndex};
@@ -47,19 +46,19 @@ impl Run {
         if !is_call || part.is_stopped {
             self.note(step);
         } else if !part.is_held {
-            match self.role(step) {
+            let executor = self.executor(step);
+            if executor.waits_for_a_slot() {
+                self.facts.agenda.ready.push_back(step);
+            } else if !executor.starts_on_request() {
                 // It needs no place, and the calls in the queue may be many.
-                Role::Code => self.facts.agenda.ready.push_front(step),
-                // It starts when its function sends it.
-                Role::Local | Role::Proxied => {}
-                Role::Call | Role::Other => self.facts.agenda.ready.push_back(step),
+                self.facts.agenda.ready.push_front(step);
             }
         }
     }
 
     /// Takes the calls from the front of the queue that cannot start any more. Those behind one that can are left
     /// for later: so what ends or is stopped costs no search, and the queue is empty when nothing can start.
-    pub(super) fn trim_ready(&mut self) {
+    pub(in crate::run) fn trim_ready(&mut self) {
         while let Some(step) = self.facts.agenda.ready.front().copied()
             && !self.can_start(step)
         {
@@ -95,7 +94,7 @@ impl Run {
             true => self.facts.graph.detach(step),
             false => self.facts.graph.rewind(step),
         }
-        if self.is_workflow(step) {
+        if self.executor(step).keeps_a_record() {
             self.begin_workflow(step, at);
         }
         self.facts.agenda.promised += self.promised_by(step);
@@ -387,5 +386,29 @@ impl Run {
                 self.close_part(part);
             }
         }
+    }
+
+    /// What can begin in a part that was opened again does so.
+    pub(in crate::run) fn admit(&mut self, index: PartIndex, at: Timestamp) {
+        let Some(plan) = self.plan.clone() else {
+            return;
+        };
+        let Some((first, body)) = self.facts.graph.steps_of(&plan, index) else {
+            return;
+        };
+        if let Some(part) = self.facts.parts.get_mut(index.0 as usize) {
+            part.is_held = false;
+        }
+        for offset in 0..body.steps.len() {
+            let step = first.plus(StepIndex::from_position(offset));
+            let free = self.step(step).filter(|state| state.blocked_by == 0);
+            match free.map(|state| state.status) {
+                Some(StepStatus::Pending) => self.release(step),
+                Some(StepStatus::Running) => self.resume_group(step, at),
+                _ => {}
+            }
+        }
+        // All of its steps may have been assumed to be done meanwhile.
+        self.close_part(index);
     }
 }

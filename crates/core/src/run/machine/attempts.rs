@@ -25,7 +25,7 @@ impl Run {
     /// The delivery that the plan sets for a call, if any. In a loop that is `at_most_once`, only pure calls may be
     /// repeated.
     pub fn planned_delivery(&self, step: StepIndex) -> Option<Delivery> {
-        if self.begins_turn(step) || self.is_proxied(step) {
+        if self.begins_turn(step) || !self.executor(step).repeats_by_itself() {
             // What a dynamic step sets is meant for its calls.
             return Some(Delivery::AtLeastOnce);
         }

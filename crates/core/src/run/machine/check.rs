@@ -207,7 +207,8 @@ impl Run {
     /// The same for an event of a step.
     #[expect(clippy::too_many_lines, reason = "one arm for each event")]
     fn may_follow_step(&self, event: &Event, step: Standing) -> bool {
-        let is_workflow = || step.running && self.record(step.index).is_some();
+        let executor = || self.executor(step.index);
+        let takes_calls = || step.running && self.record(step.index).is_some();
         let open = matches!(self.phase, Phase::Running | Phase::Failing);
         match event {
             Event::StepStarted { .. } => {
@@ -274,21 +275,21 @@ impl Run {
                     .plan
                     .as_ref()
                     .is_some_and(|plan| call.form < plan.form_count());
-                self.phase == Phase::Running && is_workflow() && has_form
+                self.phase == Phase::Running && takes_calls() && has_form
             }
-            Event::ValueRecorded { .. } | Event::RecordInherited { .. } => open && is_workflow(),
+            Event::ValueRecorded { .. } | Event::RecordInherited { .. } => open && takes_calls(),
             Event::CallRepeated { .. } => {
                 let stage = self.call_state(step.index).map(|call| call.stage);
-                let is_unanswered = self.is_proxied(step.index)
+                let is_unanswered = !executor().repeats_by_itself()
                     && self.status_of(step.index) == Some(StepStatus::Failed);
                 self.phase == Phase::Running && (stage == Some(Stage::Dormant) || is_unanswered)
             }
-            Event::RequestReceived { .. } => open && self.is_proxied(step.index),
+            Event::RequestReceived { .. } => open && executor().stores_a_request(),
             // A step waits while a child run does its work.
             Event::ErrorRaised(_) => open && (step.running || step.waiting && step.current),
             Event::ErrorTraced(_) => open && step.running,
             Event::WarningsGiven { .. } => self.takes_warnings(),
-            Event::ChangesRecorded { .. } => open && self.is_local(step.index),
+            Event::ChangesRecorded { .. } => open && executor().shares_arguments(),
             Event::SignalPassed { .. } => (open || self.phase == Phase::Cancelling) && step.waiting,
             Event::ApproversNamed(_) => open || self.phase == Phase::Cancelling,
             Event::CodeSuspended { .. }
@@ -296,7 +297,7 @@ impl Run {
             | Event::CallsUnmatched { .. }
             | Event::ProxyOpened(_)
             | Event::ProxyClosed
-            | Event::ToolsUnrecorded { .. } => open && step.running && self.is_code(step.index),
+            | Event::ToolsUnrecorded { .. } => open && step.running && executor().sends_entries(),
             Event::DivergenceResolved { .. } => {
                 open && step.current && self.divergence(step.index).is_some()
             }

@@ -146,7 +146,9 @@ impl Run {
         let reason = match cause.map(|error| error.kind) {
             Some(ErrorKind::Poisoned) => FailureReason::Poisoned,
             Some(ErrorKind::Budget) => FailureReason::Budget,
-            Some(ErrorKind::Limit) if step.is_some_and(|step| self.is_workflow(step)) => {
+            Some(ErrorKind::Limit)
+                if step.is_some_and(|step| self.executor(step).shares_limits_with_run()) =>
+            {
                 FailureReason::Limit
             }
             _ => FailureReason::Step,

@@ -157,7 +157,8 @@ impl Run {
                 round, undo: true, ..
             } => self.reopen_undos(*round, at),
             Event::RunReopened { round, restart, .. } => {
-                self.reopen(*round, restart.as_deref(), at)
+                self.reopen(*round, restart.as_deref(), at);
+                self.restage_all(at);
             }
             Event::RunCompleted { result } => {
                 self.result = Some(result.clone());

@@ -59,7 +59,7 @@ impl Run {
 
     /// Decides about a call of a replay that is about to start. Returns false only if it may be made.
     pub(super) fn intercept(&self, step: StepIndex, input: &Json, decision: &mut Decision) -> bool {
-        if !self.is_code(step) {
+        if !self.executor(step).runs_in_replays() {
             return self.replay_call(step, input, decision);
         }
         let group = self
@@ -109,7 +109,7 @@ impl Run {
         let is_reached = |step: &&StepIndex| {
             let call = self
                 .recorded_call(**step)
-                .filter(|_| !self.is_proxied(**step));
+                .filter(|_| self.executor(**step).is_matched_by_id());
             self.parent_of(**step) == Some(workflow)
                 && call.is_some_and(|call| !unreached.contains(&call.id))
         };

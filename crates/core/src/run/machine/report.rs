@@ -49,7 +49,9 @@ impl Run {
                 decision.events.extend(self.trace_of(step, trace));
                 return self.reported(step, *outcome, duration_us, now, limits, decision);
             }
-            _ if self.is_proxied(step) => self.settle_proxied(step, outcome, duration_us, decision),
+            _ if self.executor(step).stores_a_request() => {
+                self.settle_proxied(step, outcome, duration_us, decision)
+            }
             _ => self.settle_model(step, outcome, duration_us, now, decision),
         };
         let Some(outcome) = outcome else { return };

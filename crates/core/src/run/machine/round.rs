@@ -61,7 +61,7 @@ impl Run {
 
     /// The items or turns of a step that had not come to a good end.
     pub(in crate::run) fn open_parts(&self, step: StepIndex) -> Vec<PartIndex> {
-        if self.is_workflow(step) {
+        if self.executor(step).keeps_a_record() {
             return self.parts_to_repeat(step);
         }
         let parts = self.facts.graph.inside(step).iter().copied();
@@ -140,7 +140,7 @@ impl Run {
             let parts = self.stale_parts(step, is_undone, &affected);
             for part in parts.iter().filter_map(|part| self.facts.graph.part(*part)) {
                 // The earlier end of a function is never kept.
-                let is_undone = is_undone || self.is_code(part.first);
+                let is_undone = is_undone || self.executor(part.first).always_runs_again();
                 let steps = (part.first.0..).take(plan.body(part.body).steps.len());
                 open.extend(steps.map(|step| (StepIndex(step), is_undone)));
             }

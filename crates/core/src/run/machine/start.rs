@@ -98,20 +98,19 @@ impl Run {
         if self.facts.memory.is_some() && self.try_keep(step, limits, decision) {
             return Ok(());
         }
-        let definition = self.definition(step);
-        if definition.is_some_and(Step::is_local) {
+        let (definition, executor) = (self.definition(step), self.executor(step));
+        if executor.starts_on_request() {
             // It has waited for its next attempt or for a budget. Its function is told that it may send it.
-            self.let_local(
-                step,
-                Event::StepReleased { input: None },
-                now,
-                limits,
-                decision,
-            );
-            return Ok(());
-        }
-        if self.is_proxied(step) {
-            self.release_proxied(step, decision);
+            match executor.stores_a_request() {
+                true => self.release_proxied(step, decision),
+                false => self.let_local(
+                    step,
+                    Event::StepReleased { input: None },
+                    now,
+                    limits,
+                    decision,
+                ),
+            }
             return Ok(());
         }
         if definition.is_some_and(Step::is_child) {

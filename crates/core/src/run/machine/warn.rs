@@ -66,7 +66,7 @@ impl Run {
 
     /// Decides the warnings that the node gives a function.
     pub(super) fn warn(&self, code: StepIndex, given: &[Warning], decision: &mut Decision) {
-        if self.step(code).is_some() && self.is_code(code) {
+        if self.step(code).is_some() && self.executor(code).sends_entries() {
             decision.events.extend(self.warnings_of(code, given, None));
         }
     }
@@ -81,7 +81,7 @@ impl Run {
     /// Whether the nearest workflow around a step has switched this kind off.
     pub(in crate::run) fn is_quiet(&self, step: StepIndex, kind: &str) -> bool {
         let mut around = self.outward_steps(step);
-        let workflow = around.find(|step| self.is_workflow(*step));
+        let workflow = around.find(|step| self.executor(*step).keeps_a_record());
         let declared = workflow.and_then(|workflow| self.declaration(workflow));
         declared.is_some_and(|declared| declared.quiet.iter().any(|quiet| quiet == kind))
     }

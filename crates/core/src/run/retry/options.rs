@@ -17,7 +17,9 @@ impl Run {
     /// Whether the run failed because of its plan or input, so that a retry would fail again.
     pub fn fails_again(&self) -> bool {
         // The code of a workflow can be corrected meanwhile.
-        let failed = self.first_failure().filter(|step| !self.is_workflow(*step));
+        let failed = self
+            .first_failure()
+            .filter(|step| !self.executor(*step).depends_on_code());
         let failed = failed.and_then(|step| self.step(step));
         let error = failed.and_then(|state| state.error.as_ref());
         error.is_some_and(|error| {

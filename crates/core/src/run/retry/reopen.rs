@@ -43,26 +43,19 @@ impl Run {
         self.reset_stale(&plan, ended, restart);
         self.reopen_part(&plan, PartIndex(0), ended);
         self.admit(PartIndex(0), at);
-        self.restage_all(at);
     }
 
     /// Opens the part of a function's call that was withdrawn, or whose failure a retry has named. The call is dormant
-    /// until the function asks for it.
-    pub(in crate::run) fn reopen_call(&mut self, step: StepIndex, at: Timestamp) {
+    /// until the function asks for it. Returns its workflow, unless the part was open.
+    pub(in crate::run) fn reopen_call(&mut self, step: StepIndex) -> Option<StepIndex> {
         let part = self.facts.graph.part_of(step);
-        let Some((plan, workflow)) = self
-            .plan
-            .clone()
-            .zip(self.parent_of(step))
-            .filter(|_| self.part(part).is_over)
-        else {
-            return;
-        };
+        let workflow = self.parent_of(step).filter(|_| self.part(part).is_over)?;
+        let plan = self.plan.clone()?;
         self.reopen_part(&plan, part, Round(self.round.0.max(2) - 1));
         if let Some(group) = self.facts.groups.get_mut(&workflow) {
             group.open += 1;
         }
-        self.restage(workflow, step, at);
+        Some(workflow)
     }
 
     /// Opens a part: what is done in it is kept. Nothing of it begins before it is admitted.
@@ -96,7 +89,7 @@ impl Run {
             // Also a function that has returned runs again: only it can ask for the calls that start over.
             self.change(code, |state| state.status = StepStatus::Cancelled);
         }
-        let held = match self.is_workflow(step) {
+        let held = match self.executor(step).keeps_a_record() {
             true => code
                 .iter()
                 .map(|code| self.facts.graph.part_of(*code))
@@ -118,30 +111,6 @@ impl Run {
             };
         }
         self.facts.agenda.promised += self.promised_by(step);
-    }
-
-    /// What can begin in a part that was opened again does so.
-    pub(in crate::run) fn admit(&mut self, index: PartIndex, at: Timestamp) {
-        let Some(plan) = self.plan.clone() else {
-            return;
-        };
-        let Some((first, body)) = self.facts.graph.steps_of(&plan, index) else {
-            return;
-        };
-        if let Some(part) = self.facts.parts.get_mut(index.0 as usize) {
-            part.is_held = false;
-        }
-        for offset in 0..body.steps.len() {
-            let step = first.plus(StepIndex::from_position(offset));
-            let free = self.step(step).filter(|state| state.blocked_by == 0);
-            match free.map(|state| state.status) {
-                Some(StepStatus::Pending) => self.release(step),
-                Some(StepStatus::Running) => self.resume_group(step, at),
-                _ => {}
-            }
-        }
-        // All of its steps may have been assumed to be done meanwhile.
-        self.close_part(index);
     }
 
     /// A group or loop that had begun before a retry continues where it was.

@@ -7,6 +7,7 @@ use crate::approvers::Approvers;
 use crate::ids::StepIndex;
 use crate::plan::Step;
 use crate::run::Run;
+use crate::time::Timestamp;
 
 impl Run {
     /// The first approvers whose decision may be a part of the run's result.
@@ -36,5 +37,10 @@ impl Run {
                     .outward_steps(*step)
                     .all(|step| self.facts.graph.call(step).is_none())
         })
+    }
+
+    /// When somebody has answered the wait of a step.
+    pub fn answered_at(&self, step: StepIndex) -> Option<Timestamp> {
+        Some(self.facts.signals.answer(step)?.at)
     }
 }

@@ -271,7 +271,7 @@ impl Run {
         let is_new = self.step(step).is_some_and(|state| !state.is_counted);
         if is_new
             && !self.is_undoing()
-            && !self.is_code(step)
+            && self.executor(step).is_charged()
             && !self.definition(step).is_some_and(Step::is_model_call)
         {
             self.change(step, |state| state.is_counted = true);
@@ -285,7 +285,7 @@ impl Run {
     pub(in crate::run) fn takes_time(&self, step: StepIndex) -> bool {
         match self.step(step).map(|state| state.status) {
             // No budget limits an undo or a function, and a child has a clock of its own.
-            _ if self.is_undoing() || self.is_code(step) => false,
+            _ if self.is_undoing() || !self.executor(step).is_charged() => false,
             Some(StepStatus::Waiting) if self.definition(step).is_some_and(Step::is_child) => false,
             Some(StepStatus::Running) => !self.facts.groups.contains_key(&step),
             Some(StepStatus::Waiting) => {

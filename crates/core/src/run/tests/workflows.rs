@@ -19,7 +19,7 @@ mod warnings;
 
 use super::*;
 use crate::Address;
-use crate::event::TaskLease;
+use crate::event::{CallKind, TaskLease};
 use crate::run::graph::Graph;
 use crate::run::{Signal, SignalKind, SignalTo};
 use crate::workflow::{Answer, Entry, EntryInput};
@@ -214,6 +214,19 @@ impl Flow {
         }
         let statuses = |run: &Run| Vec::from_iter(run.steps.iter().map(|state| state.status));
         assert_eq!(statuses(&reader), statuses(run));
+        for step in (0..run.steps.len()).map(StepIndex::from_position) {
+            let (definition, name) = (run.definition(step).unwrap(), run.name_of(step));
+            let kind = run.recorded_call(step).map(|call| call.kind);
+            assert_eq!(run.is_workflow(step), definition.is_workflow(), "{name}");
+            assert_eq!(run.is_code(step), name.ends_with(":code"), "{name}");
+            assert_eq!(run.is_local(step), definition.is_local(), "{name}");
+            assert_eq!(
+                run.is_proxied(step),
+                kind == Some(CallKind::Model),
+                "{name}"
+            );
+            assert_eq!(graph.executor(step), run.executor(step), "{name}");
+        }
     }
 
     /// Sends an entry for the current attempt of a function, and returns the answer as its worker gets it.

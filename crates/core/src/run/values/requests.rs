@@ -87,7 +87,8 @@ impl Run {
     pub fn exchanges(&mut self, step: StepIndex) -> Result<Vec<Exchange>, Vec<Json>> {
         let (mut exchanges, mut next) = (Vec::new(), Some(step));
         let most = self.proxy_around(step).map_or(0, |proxy| proxy.ids.len());
-        while let Some(step) = next.filter(|step| self.is_proxied(*step) && exchanges.len() < most)
+        while let Some(step) =
+            next.filter(|step| self.executor(*step).stores_a_request() && exchanges.len() < most)
         {
             let answer = self
                 .recorded_answer(step)

@@ -103,7 +103,7 @@ impl<'a> Painter<'a> {
         let definition = run.definition(step)?;
         Some(match definition.body() {
             None => Siblings::chain([vec![self.single(step)]]),
-            Some(_) if definition.is_workflow() => {
+            Some(_) if run.executor(step).keeps_a_record() => {
                 self.calls(address, &[step], limits::DRAWN_INNER_STEPS)
             }
             Some(_) if definition.driver().is_some() => self.turns(address, &[step], true),
@@ -203,7 +203,7 @@ impl<'a> Painter<'a> {
             if shape.id.contains('*') {
                 return shape;
             }
-            let inside = match step.is_workflow() {
+            let inside = match step.driver().is_some_and(Driver::keeps_a_record) {
                 true => self.calls(&shape.id, steps, CALLS),
                 false => self.turns(&shape.id, steps, false),
             };

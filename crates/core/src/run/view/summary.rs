@@ -109,7 +109,8 @@ impl StepCounts {
                 .record(step)
                 .is_some_and(|record| !record.calls.is_empty());
             let counts = |status: &StepStatus| {
-                !(run.is_code(step) || has_calls && *status == StepStatus::Completed)
+                !(run.executor(step).is_body_of_parent()
+                    || has_calls && *status == StepStatus::Completed)
             };
             run.status_of(step).filter(counts)
         };

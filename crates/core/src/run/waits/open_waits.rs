@@ -54,11 +54,6 @@ impl Run {
             .map(|(step, kind)| (*step, *kind))
     }
 
-    /// When somebody has answered the wait of a step.
-    pub fn answered_at(&self, step: StepIndex) -> Option<Timestamp> {
-        Some(self.facts.signals.answer(step)?.at)
-    }
-
     /// How many such waits there are, by kind. Most runs have none, and then it costs nothing.
     pub fn count_waits(&self) -> Box<[OpenWaits]> {
         if self.facts.agenda.asking.is_empty() {

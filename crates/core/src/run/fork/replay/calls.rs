@@ -120,7 +120,9 @@ impl Run {
 
     /// What a step that has ended has called; `None` for a function, a time, and what only brings other steps.
     pub(super) fn asked_by(&self, step: StepIndex, is_one_call: bool) -> Option<Asked> {
-        let definition = self.definition(step).filter(|_| !self.is_code(step))?;
+        let definition = self
+            .definition(step)
+            .filter(|_| !self.executor(step).always_runs_again())?;
         if matches!(definition.action, Action::Wait(_)) {
             return self.asked_by_wait(step);
         } else if !definition.is_call() && !is_one_call {
@@ -195,10 +197,11 @@ impl Run {
     /// The hashes under which a call of the source is found. Nothing marks the member of a local call's input that has
     /// the id of a model's call, so there is one for each member that could be it.
     pub(super) fn call_digests(&self, step: StepIndex, asked: &Asked) -> Vec<u128> {
-        if self.begins_turn(step) || self.is_proxied(step) {
+        if self.begins_turn(step) || !self.executor(step).is_matched_by_id() {
             return Vec::new();
         }
-        let has_ids = self.is_local(step) && asked.input.size() <= SORTED_INPUT_BYTES;
+        let has_ids =
+            self.executor(step).shares_arguments() && asked.input.size() <= SORTED_INPUT_BYTES;
         let input = if has_ids {
             asked.input.to_value()
         } else {

@@ -150,7 +150,7 @@ impl Run {
     /// What a model was asked, where the input of its step does not show that: the task for the first turn of an agent,
     /// and for a proxied call what it adds to the conversation.
     fn readable_input(&self, step: StepIndex) -> Option<Json> {
-        if self.is_proxied(step) {
+        if self.executor(step).stores_a_request() {
             let request = self.stored_request(step)?;
             let mut input = request
                 .head

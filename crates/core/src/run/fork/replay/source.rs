@@ -119,7 +119,7 @@ impl Run {
             } else if models.contains(&step) {
                 selection.repeated.insert(step);
             }
-            if self.is_workflow(step) {
+            if self.executor(step).depends_on_code() {
                 let callers = self.outward_steps(step);
                 let tools = callers.filter(|step| self.facts.graph.call(*step).is_some());
                 selection.changed.extend(tools);
@@ -146,7 +146,7 @@ impl Run {
                 false => shown(&asked.input),
             },
             digests,
-            has_models: self.is_local(step) && models.contains(&step),
+            has_models: self.executor(step).is_inline() && models.contains(&step),
             is_assumed: self
                 .output(step)
                 .is_some_and(|output| !self.is_last_output(step, output)),
@@ -186,7 +186,9 @@ impl Run {
         selection: &Selection,
     ) -> Option<(Arc<str>, Vec<Arc<str>>)> {
         let calls = self.record(workflow)?.calls.iter();
-        let ended = calls.filter(|(step, _)| self.has_outcome(**step) && !self.is_proxied(**step));
+        let ended = calls.filter(|(step, _)| {
+            self.has_outcome(**step) && self.executor(**step).is_matched_by_id()
+        });
         let ended = BTreeMap::from_iter(ended.map(|(step, call)| (call.ended, *step)));
         let ids = ended
             .values()
@@ -227,7 +229,7 @@ impl Run {
             kind == Some(ErrorKind::Timeout) && is_own
         };
         // A function that has failed may well do so again, at once.
-        let is_cut = is_cut && (!self.is_workflow(step) || is_timeout());
+        let is_cut = is_cut && (!self.executor(step).depends_on_code() || is_timeout());
         is_cut.then(|| (self.replay_key(step), is_timeout()))
     }
 
@@ -238,7 +240,9 @@ impl Run {
         } else if let Some(problem) = self.unrecorded_problem() {
             return Some(problem);
         }
-        let requests = steps.iter().filter(|step| self.is_proxied(**step));
+        let requests = steps
+            .iter()
+            .filter(|step| self.executor(**step).stores_a_request());
         let mut heads = requests.filter_map(|step| self.stored_request(*step)?.head);
         heads.find_map(|head| provider_tool(&head))
     }

@@ -106,7 +106,7 @@ impl Run {
                         if self.call_state(step).is_some()
                             && self.status_of(step) == Some(StepStatus::Failed) =>
                     {
-                        self.reopen_call(step, at)
+                        self.open_call(step, at)
                     }
                     false => _ = self.facts.undos.released.insert(step),
                 }
@@ -162,7 +162,7 @@ impl Run {
                 }
             }
             Event::CallRepeated { after } => {
-                self.reopen_call(step, at);
+                self.open_call(step, at);
                 self.repeat_call(step, *after, at);
             }
             Event::ValueRecorded { id, parent, value } => {
@@ -259,6 +259,13 @@ impl Run {
         }
     }
 
+    /// Opens a function's call again, and lets its record follow.
+    fn open_call(&mut self, step: StepIndex, at: Timestamp) {
+        if let Some(workflow) = self.reopen_call(step) {
+            self.restage(workflow, step, at);
+        }
+    }
+
     fn lose_attempt(&mut self, step: StepIndex, suspected: bool) {
         self.facts.calls.is_suspect |=
             suspected || self.step(step).is_some_and(|state| state.losses > 0);
@@ -270,7 +277,7 @@ impl Run {
         self.change(step, |state| state.start(attempt, input, at));
         match self.definition(step).map(|step| &step.action) {
             Some(Action::Call(_)) => {
-                self.facts.calls.running += usize::from(!self.is_local(step));
+                self.facts.calls.running += usize::from(!self.executor(step).is_inline());
                 self.count_call(step, at);
             }
             Some(Action::Child(..)) => {
@@ -327,7 +334,7 @@ impl Run {
 
     /// Takes the step out of the lists and counts that its status and its wait have put it in.
     pub(in crate::run) fn leave(&mut self, step: StepIndex) {
-        let is_local = self.is_local(step);
+        let is_inline = self.executor(step).is_inline();
         let Some(state) = self.steps.get_mut(step.position()) else {
             return;
         };
@@ -341,7 +348,7 @@ impl Run {
         if let Some(until) = until {
             agenda.deadlines.remove(&(until, step));
         }
-        if state.status == StepStatus::Running && !is_local && !groups.contains_key(&step) {
+        if state.status == StepStatus::Running && !is_inline && !groups.contains_key(&step) {
             calls.running -= 1;
             calls.outside -= usize::from(until.is_some());
         }

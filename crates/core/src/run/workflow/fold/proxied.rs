@@ -5,7 +5,6 @@
 
 use std::sync::Arc;
 
-use super::Role;
 use crate::event::{ProxySession, RecordedCall, RequestTerms, Settlement};
 use crate::ids::{Attempt, Seq, StepIndex};
 use crate::json::Json;
@@ -15,24 +14,10 @@ use crate::run::{Run, StepStatus};
 use crate::tool::ErrorKind;
 
 impl Run {
-    /// Whether the step is a request to a model that a function has sent through the proxy.
-    pub fn is_proxied(&self, step: StepIndex) -> bool {
-        self.role(step) == Role::Proxied
-    }
-
     /// The tools whose results models have read though no step has recorded them, and the addresses of model calls
     /// that have missed the proxy; sorted.
     pub fn unrecorded_tools(&self) -> impl Iterator<Item = &Arc<str>> {
         self.facts.workflows.unrecorded.iter()
-    }
-
-    pub(in crate::run) fn proxy(&self, workflow: StepIndex) -> Option<&Proxy> {
-        self.record(workflow)?.proxy.as_deref()
-    }
-
-    /// The proxy of the workflow that a function or a call belongs to.
-    pub(in crate::run) fn proxy_around(&self, step: StepIndex) -> Option<&Proxy> {
-        self.proxy(self.parent_of(step)?)
     }
 
     fn used_proxy_mut(&mut self, workflow: StepIndex) -> Option<&mut Proxy> {

@@ -7,69 +7,24 @@
 //!   order.pack.1.tag.1  a call that was made in the local call order.pack.1
 //! ```
 //!
-//! All of them are parts directly inside of the workflow. Here are the questions that the machine, its features and the
-//! views ask about them; `track.rs` and `code.rs` have their fold.
+//! All of them are parts directly inside of the workflow. Here is what the machine, its features and the views read from
+//! the record, and the little that a fork writes to it. Its fold is in `run/workflow/fold.rs`.
 
 use std::sync::Arc;
 
 use serde_json::Value;
 
-use super::Role;
+use super::proxy::Proxy;
+use super::workflows::{CallState, Changes, Question, Stage, Workflow};
 use crate::event::{Divergence, ErrorDetail, Event, Record, RecordedCall};
-use crate::ids::{Address, PartIndex, StepIndex};
+use crate::ids::{Address, StepIndex};
 use crate::json::Json;
 use crate::limits::WORKFLOW_LEVELS;
-use crate::plan::{Action, Step};
-use crate::run::state::workflows::{CallState, Changes, Stage, Workflow};
-use crate::run::{Hold, Phase, Run, StepStatus};
+use crate::plan::Action;
+use crate::run::{Hold, Run, StepStatus, StepWait};
 use crate::workflow::WorkflowSpec;
 
 impl Run {
-    /// Whether the step carries out a function of a worker.
-    pub fn is_workflow(&self, step: StepIndex) -> bool {
-        self.definition(step).is_some_and(Step::is_workflow)
-    }
-
-    pub(in crate::run) fn role(&self, step: StepIndex) -> Role {
-        match self.facts.workflows.is_used() {
-            true => self.facts.graph.role(step),
-            false => Role::Other,
-        }
-    }
-
-    /// Whether the step runs the function of a workflow. Its attempts are tasks without a timeout.
-    pub fn is_code(&self, step: StepIndex) -> bool {
-        self.role(step) == Role::Code
-    }
-
-    /// Whether the step is a call that runs in the process of its function. It has no task.
-    pub fn is_local(&self, step: StepIndex) -> bool {
-        self.role(step) == Role::Local
-    }
-
-    /// The local call of this function with this id, while an attempt of it runs.
-    pub fn running_local(&self, code: StepIndex, id: &str) -> Option<StepIndex> {
-        let record = self.record_around(code)?;
-        let (step, _) = record.find(id)?;
-        record.running.contains(&step).then_some(step)
-    }
-
-    /// The local call of this function with this id, while it would start if the function sent it.
-    pub fn ready_local(&self, code: StepIndex, id: &str) -> Option<StepIndex> {
-        let (step, call) = self.record_around(code)?.find(id)?;
-        (call.stage == Stage::Ready && self.is_local(step)).then_some(step)
-    }
-
-    /// The local calls of this function that run, or would start if it sent them.
-    pub fn unended_locals(&self, code: StepIndex) -> impl Iterator<Item = StepIndex> {
-        let steps = self.record_around(code).into_iter().flat_map(|record| {
-            let calls = record.calls.iter();
-            let ready = calls.filter(|(_, call)| call.stage == Stage::Ready);
-            record.running.iter().chain(ready.map(|(step, _)| step))
-        });
-        steps.copied().filter(|step| self.is_local(*step))
-    }
-
     /// What a function has asked for in this step.
     pub fn recorded_call(&self, step: StepIndex) -> Option<&RecordedCall> {
         self.facts.graph.recorded(step)
@@ -164,7 +119,7 @@ impl Run {
         self.record_around(step)?.calls.get(&step)
     }
 
-    pub(super) fn call_state_mut(&mut self, step: StepIndex) -> Option<&mut CallState> {
+    pub(in crate::run) fn call_state_mut(&mut self, step: StepIndex) -> Option<&mut CallState> {
         // A run without workflows gets no state for them.
         self.call_state(step)?;
         self.record_mut(self.parent_of(step)?)?.calls.get_mut(&step)
@@ -172,10 +127,12 @@ impl Run {
 
     /// The input of a call as it was recorded, or that of a function. Their starts do not store it again.
     pub(in crate::run) fn recorded_input(&self, step: StepIndex) -> Option<&Json> {
-        match self.role(step) {
-            Role::Other => None,
-            Role::Code => self.step(self.parent_of(step)?)?.input.as_ref(),
-            Role::Local | Role::Proxied | Role::Call => Some(&self.recorded_call(step)?.input),
+        if !self.facts.workflows.is_used() {
+            return None;
+        }
+        match self.executor(step).is_body_of_parent() {
+            true => self.step(self.parent_of(step)?)?.input.as_ref(),
+            false => Some(&self.recorded_call(step)?.input),
         }
     }
 
@@ -230,33 +187,12 @@ impl Run {
             .collect()
     }
 
-    /// Whether a running function or local call has to end without a report. A function that is given up lets its local
-    /// calls finish, like the other calls of a stopped part. In a cancellation it is aborted with them.
-    pub(in crate::run) fn must_end(&self, step: StepIndex, is_stopped: bool) -> bool {
-        match self.role(step) {
-            Role::Other | Role::Proxied | Role::Call => false,
-            Role::Code => {
-                is_stopped
-                    && self.phase != Phase::Cancelling
-                    && self
-                        .record_around(step)
-                        .is_some_and(|record| record.running.is_empty())
-            }
-            Role::Local => self.was_orphaned_by_loss(step).is_some(),
-        }
-    }
-
-    /// For a local call whose function has ended its attempt without it: whether that attempt was lost.
-    pub(in crate::run) fn was_orphaned_by_loss(&self, step: StepIndex) -> Option<bool> {
-        self.record_around(step)?.orphans.get(&step).copied()
-    }
-
     /// Whether a call has failed, and its function has acted on that: by another call, or by returning.
     pub(in crate::run) fn is_failure_handled(&self, step: StepIndex) -> bool {
         let Some((record, call)) = self.record_around(step).zip(self.call_state(step)) else {
             return false;
         };
-        if self.is_proxied(step) {
+        if !self.executor(step).repeats_by_itself() {
             // Errors that its function has failed with are forgotten.
             return self.error_detail(step).is_some();
         }
@@ -268,42 +204,64 @@ impl Run {
             && (has_returned || call.is_kept || record.acted_on >= call.ended)
     }
 
-    /// The parts of a workflow that a retry opens again: its function, and the calls that have no outcome which counts.
-    pub(in crate::run) fn parts_to_repeat(&self, workflow: StepIndex) -> Vec<PartIndex> {
-        let Some(record) = self.record(workflow) else {
-            return Vec::new();
-        };
-        let repeats = |step: &StepIndex| match self.status_of(*step) {
-            // The next equal request opens it.
-            Some(status) if status.is_ended() && self.is_proxied(*step) => false,
-            Some(StepStatus::Completed) => false,
-            Some(StepStatus::Failed) => !self.is_failure_handled(*step),
-            // A wait begins anew whenever it is asked for.
-            Some(StepStatus::Cancelled) => !self.is_wait(*step),
-            _ => true,
-        };
-        let calls = record.calls.keys().copied().filter(repeats);
-        let steps = record.code.into_iter().chain(calls);
-        steps.map(|step| self.facts.graph.part_of(step)).collect()
-    }
-
     /// Whether the step is a `wait`.
     pub(in crate::run) fn is_wait(&self, step: StepIndex) -> bool {
         self.definition(step)
             .is_some_and(|step| matches!(step.action, Action::Wait(_)))
     }
 
-    /// Where a call stands by the state of its step.
-    pub(super) fn stage_of(&self, step: StepIndex) -> Stage {
-        let is_local = matches!(self.role(step), Role::Local | Role::Proxied);
-        match self.status_of(step).unwrap_or_default() {
-            StepStatus::Completed | StepStatus::Failed | StepStatus::Skipped => Stage::Ended,
-            StepStatus::Cancelled => Stage::Dormant,
-            _ if self.part_of(step).is_held => Stage::Dormant,
-            StepStatus::Waiting if self.hold(step) == Some(Hold::Approval) => Stage::Asking,
-            StepStatus::Waiting if is_local => Stage::Blocked,
-            StepStatus::Pending if is_local => Stage::Ready,
-            StepStatus::Pending | StepStatus::Running | StepStatus::Waiting => Stage::Open,
+    /// The fold of `changes_recorded`, and of a call that is kept or starts over. Its function is told with its stage.
+    pub(in crate::run) fn set_changes(&mut self, step: StepIndex, changes: Option<Changes>) {
+        if let Some(call) = self.call_state_mut(step) {
+            call.changes = changes.map(Box::new);
         }
+    }
+
+    /// The fold of `error_raised`.
+    pub(in crate::run) fn describe_error(&mut self, step: StepIndex, detail: ErrorDetail) {
+        self.facts.workflows.details.insert(step, detail);
+    }
+
+    pub(in crate::run) fn proxy(&self, workflow: StepIndex) -> Option<&Proxy> {
+        self.record(workflow)?.proxy.as_deref()
+    }
+
+    /// The proxy of the workflow that a function or a call belongs to.
+    pub(in crate::run) fn proxy_around(&self, step: StepIndex) -> Option<&Proxy> {
+        self.proxy(self.parent_of(step)?)
+    }
+
+    /// The question of a call, unless the guard has no use for it: it is dismissed, or it has let its own call start.
+    pub(in crate::run) fn guarded_question(&self, step: StepIndex) -> Option<&Question> {
+        let question = self.call_state(step)?.question.as_deref()?;
+        (!question.is_dismissed && !self.is_call_approved(step)).then_some(question)
+    }
+
+    /// The question that was asked in place of this one, the one in place of that, and so on.
+    pub(in crate::run) fn successors(&self, step: StepIndex) -> impl Iterator<Item = StepIndex> {
+        let record = self.record_around(step);
+        let next = move |step: &StepIndex| {
+            let question = record?.calls.get(step)?.question.as_ref()?;
+            Some(record?.find(question.successor.as_ref()?)?.0)
+        };
+        std::iter::successors(next(&step), next).take(self.steps.len())
+    }
+
+    /// The first of those that has ended, with any outcome.
+    pub(in crate::run) fn settled_by(&self, step: StepIndex) -> Option<StepIndex> {
+        let has_ended = |step: &StepIndex| {
+            let stage = self.call_state(*step).map(|call| call.stage);
+            stage == Some(Stage::Ended) || self.guarded_question(*step).is_none()
+        };
+        self.successors(step).find(has_ended)
+    }
+
+    /// Whether the step is a function that waits for nothing but its calls or a person.
+    pub(in crate::run) fn is_resting_code(&self, step: StepIndex) -> bool {
+        let waiting = self.step(step).and_then(|state| state.waiting);
+        matches!(
+            waiting,
+            Some(StepWait::Suspended | StepWait::Held(Hold::Diverged))
+        )
     }
 }

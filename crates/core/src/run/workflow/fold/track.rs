@@ -7,11 +7,11 @@
 
 use std::sync::Arc;
 
-use super::Role;
-use crate::event::{CallKind, ErrorDetail, RecordedCall};
+use crate::event::{CallKind, RecordedCall};
 use crate::ids::{Seq, StepIndex};
 use crate::json::Json;
-use crate::run::state::workflows::{CallState, Changes, DrawnValue, Slot, Stage};
+use crate::run::graph::Executor;
+use crate::run::state::workflows::{CallState, DrawnValue, Slot, Stage};
 use crate::run::{Run, StepStatus, StepWait};
 use crate::time::Timestamp;
 use crate::tool::ErrorKind;
@@ -105,13 +105,6 @@ impl Run {
         }
     }
 
-    /// The fold of `changes_recorded`, and of a call that is kept or starts over. Its function is told with its stage.
-    pub(in crate::run) fn set_changes(&mut self, step: StepIndex, changes: Option<Changes>) {
-        if let Some(call) = self.call_state_mut(step) {
-            call.changes = changes.map(Box::new);
-        }
-    }
-
     /// The fold of `call_repeated`, once the part of the call is open again.
     pub(in crate::run) fn repeat_call(&mut self, step: StepIndex, after: Seq, at: Timestamp) {
         let Some(workflow) = self.parent_of(step) else {
@@ -147,11 +140,6 @@ impl Run {
         }
     }
 
-    /// The fold of `error_raised`.
-    pub(in crate::run) fn describe_error(&mut self, step: StepIndex, detail: ErrorDetail) {
-        self.facts.workflows.details.insert(step, detail);
-    }
-
     /// The fold of `run_resumed`: local calls that the pause has kept from starting are news again.
     pub(in crate::run) fn offer_ready_calls(&mut self, at: Timestamp) {
         for (workflow, step) in self.all_calls() {
@@ -181,11 +169,14 @@ impl Run {
 
     /// Lets the workflow around a step follow its event, if the step is a function or a call.
     pub(in crate::run) fn track(&mut self, step: StepIndex, at: Timestamp) {
-        let role = self.role(step);
-        let Some(workflow) = self.parent_of(step).filter(|_| role != Role::Other) else {
+        let executor = self.executor(step);
+        let Some(workflow) = self
+            .parent_of(step)
+            .filter(|parent| self.is_workflow(*parent))
+        else {
             return;
         };
-        if role == Role::Code {
+        if executor == Executor::Function {
             return self.track_code(workflow, step);
         }
         if self.status_of(step) == Some(StepStatus::Cancelled) {
@@ -194,7 +185,7 @@ impl Run {
             self.stop(part);
             self.close_part(part);
         }
-        if role == Role::Local {
+        if executor == Executor::Local {
             self.track_local(workflow, step);
         }
         self.restage(workflow, step, at);

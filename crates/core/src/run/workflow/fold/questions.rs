@@ -1,21 +1,15 @@
 //! The approvals and questions in a record: which of them still stand against new calls, and the fold of that.
 //!
-//! A *question* here is a wait for a person, or a call that has asked for its own approval. `workflow/guard/questions.rs`
+//! A *question* here is a wait for a person, or a call that has asked for its own approval. `guard/questions.rs`
 //! decides with them.
 
 use crate::event::{ASK, Event, Fact, RecordedCall};
 use crate::ids::StepIndex;
 use crate::run::Run;
-use crate::run::state::workflows::{Question, Stage};
+use crate::run::state::workflows::Stage;
 use crate::tool::ErrorKind;
 
 impl Run {
-    /// The question of a call, unless the guard has no use for it: it is dismissed, or it has let its own call start.
-    pub(in crate::run) fn guarded_question(&self, step: StepIndex) -> Option<&Question> {
-        let question = self.call_state(step)?.question.as_deref()?;
-        (!question.is_dismissed && !self.is_call_approved(step)).then_some(question)
-    }
-
     /// Whether the step is a function's wait for an answer, as opposed to an approval.
     pub(in crate::run) fn is_ask(&self, step: StepIndex) -> bool {
         let is_ask = |call: &RecordedCall| call.target.as_str() == ASK;
@@ -37,25 +31,6 @@ impl Run {
             // A rejection would have failed it, so only a default can say no, and that is short.
             Some(_) => self.answered_at(step).is_some() || self.is_kept(step),
         })
-    }
-
-    /// The question that was asked in place of this one, the one in place of that, and so on.
-    pub(in crate::run) fn successors(&self, step: StepIndex) -> impl Iterator<Item = StepIndex> {
-        let record = self.record_around(step);
-        let next = move |step: &StepIndex| {
-            let question = record?.calls.get(step)?.question.as_ref()?;
-            Some(record?.find(question.successor.as_ref()?)?.0)
-        };
-        std::iter::successors(next(&step), next).take(self.steps.len())
-    }
-
-    /// The first of those that has ended, with any outcome.
-    pub(in crate::run) fn settled_by(&self, step: StepIndex) -> Option<StepIndex> {
-        let has_ended = |step: &StepIndex| {
-            let stage = self.call_state(*step).map(|call| call.stage);
-            stage == Some(Stage::Ended) || self.guarded_question(*step).is_none()
-        };
-        self.successors(step).find(has_ended)
     }
 
     /// The cancellation of a step that no function has asked for.

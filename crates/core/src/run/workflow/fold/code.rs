@@ -10,13 +10,13 @@ use std::sync::Arc;
 
 use crate::event::{Divergence, Resolution, Unmet, WaitKind};
 use crate::ids::{Address, PartIndex, StepIndex};
-use crate::run::{Hold, Run, StepStatus, StepWait};
+use crate::run::{Run, StepStatus, StepWait};
 use crate::time::Timestamp;
 use crate::tool::ErrorKind;
 
 impl Run {
     /// A workflow begins. After undos it may have a record already, and its function runs again.
-    pub(super) fn begin_workflow(&mut self, workflow: StepIndex, at: Timestamp) {
+    pub(in crate::run) fn begin_workflow(&mut self, workflow: StepIndex, at: Timestamp) {
         let code = self.facts.workflows.all.entry(workflow).or_default().code;
         let parts = self.facts.graph.inside(workflow).iter();
         let open = parts.filter(|part| !self.part(**part).is_over).count();
@@ -29,7 +29,7 @@ impl Run {
     }
 
     /// The part with the function of a workflow has come into the run.
-    pub(super) fn enter_code(&mut self, workflow: StepIndex, part: PartIndex) {
+    pub(in crate::run) fn enter_code(&mut self, workflow: StepIndex, part: PartIndex) {
         let code = self.facts.graph.part(part).map(|part| part.first);
         if let Some(record) = self.record_mut(workflow) {
             record.code = code;
@@ -175,14 +175,5 @@ impl Run {
         {
             record.unmatched = steps.to_vec();
         }
-    }
-
-    /// Whether the step is a function that waits for nothing but its calls or a person.
-    pub(in crate::run) fn is_resting_code(&self, step: StepIndex) -> bool {
-        let waiting = self.step(step).and_then(|state| state.waiting);
-        matches!(
-            waiting,
-            Some(StepWait::Suspended | StepWait::Held(Hold::Diverged))
-        )
     }
 }

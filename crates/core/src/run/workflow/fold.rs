@@ -1,0 +1,7 @@
+//! The fold of a workflow. The machine calls it for the events of workflows, and after each move of a step inside of one.
+
+mod code;
+mod end_order;
+mod proxied;
+mod questions;
+mod track;

@@ -1,0 +1,105 @@
+//! What the steps of a workflow are, and the questions about its record that depend on that.
+
+use crate::ids::{PartIndex, StepIndex};
+use crate::run::graph::Executor;
+use crate::run::state::workflows::Stage;
+use crate::run::{Hold, Phase, Run, StepStatus};
+
+impl Run {
+    /// Whether the step carries out a function of a worker.
+    pub fn is_workflow(&self, step: StepIndex) -> bool {
+        self.executor(step) == Executor::Workflow
+    }
+
+    /// Whether the step runs the function of a workflow. Its attempts are tasks without a timeout.
+    pub fn is_code(&self, step: StepIndex) -> bool {
+        self.executor(step) == Executor::Function
+    }
+
+    /// Whether the step is a call that runs in the process of its function. It has no task.
+    pub fn is_local(&self, step: StepIndex) -> bool {
+        self.executor(step) == Executor::Local
+    }
+
+    /// Whether the step is a request to a model that a function has sent through the proxy.
+    pub fn is_proxied(&self, step: StepIndex) -> bool {
+        self.executor(step) == Executor::Proxied
+    }
+
+    /// The local call of this function with this id, while an attempt of it runs.
+    pub fn running_local(&self, code: StepIndex, id: &str) -> Option<StepIndex> {
+        let record = self.record_around(code)?;
+        let (step, _) = record.find(id)?;
+        record.running.contains(&step).then_some(step)
+    }
+
+    /// The local call of this function with this id, while it would start if the function sent it.
+    pub fn ready_local(&self, code: StepIndex, id: &str) -> Option<StepIndex> {
+        let (step, call) = self.record_around(code)?.find(id)?;
+        (call.stage == Stage::Ready && self.is_local(step)).then_some(step)
+    }
+
+    /// The local calls of this function that run, or would start if it sent them.
+    pub fn unended_locals(&self, code: StepIndex) -> impl Iterator<Item = StepIndex> {
+        let steps = self.record_around(code).into_iter().flat_map(|record| {
+            let calls = record.calls.iter();
+            let ready = calls.filter(|(_, call)| call.stage == Stage::Ready);
+            record.running.iter().chain(ready.map(|(step, _)| step))
+        });
+        steps.copied().filter(|step| self.is_local(*step))
+    }
+
+    /// Whether a running function or local call has to end without a report. A function that is given up lets its local
+    /// calls finish, like the other calls of a stopped part. In a cancellation it is aborted with them.
+    pub(in crate::run) fn must_end(&self, step: StepIndex, is_stopped: bool) -> bool {
+        match self.executor(step) {
+            Executor::Node | Executor::Workflow | Executor::Proxied => false,
+            Executor::Function => {
+                is_stopped
+                    && self.phase != Phase::Cancelling
+                    && self
+                        .record_around(step)
+                        .is_some_and(|record| record.running.is_empty())
+            }
+            Executor::Local => self.was_orphaned_by_loss(step).is_some(),
+        }
+    }
+
+    /// For a local call whose function has ended its attempt without it: whether that attempt was lost.
+    pub(in crate::run) fn was_orphaned_by_loss(&self, step: StepIndex) -> Option<bool> {
+        self.record_around(step)?.orphans.get(&step).copied()
+    }
+
+    /// The parts of a workflow that a retry opens again: its function, and the calls that have no outcome which counts.
+    pub(in crate::run) fn parts_to_repeat(&self, workflow: StepIndex) -> Vec<PartIndex> {
+        let Some(record) = self.record(workflow) else {
+            return Vec::new();
+        };
+        let repeats = |step: &StepIndex| match self.status_of(*step) {
+            // The next equal request opens it.
+            Some(status) if status.is_ended() && self.is_proxied(*step) => false,
+            Some(StepStatus::Completed) => false,
+            Some(StepStatus::Failed) => !self.is_failure_handled(*step),
+            // A wait begins anew whenever it is asked for.
+            Some(StepStatus::Cancelled) => !self.is_wait(*step),
+            _ => true,
+        };
+        let calls = record.calls.keys().copied().filter(repeats);
+        let steps = record.code.into_iter().chain(calls);
+        steps.map(|step| self.facts.graph.part_of(step)).collect()
+    }
+
+    /// Where a call stands by the state of its step.
+    pub(super) fn stage_of(&self, step: StepIndex) -> Stage {
+        let is_sent = self.executor(step).starts_on_request();
+        match self.status_of(step).unwrap_or_default() {
+            StepStatus::Completed | StepStatus::Failed | StepStatus::Skipped => Stage::Ended,
+            StepStatus::Cancelled => Stage::Dormant,
+            _ if self.part_of(step).is_held => Stage::Dormant,
+            StepStatus::Waiting if self.hold(step) == Some(Hold::Approval) => Stage::Asking,
+            StepStatus::Waiting if is_sent => Stage::Blocked,
+            StepStatus::Pending if is_sent => Stage::Ready,
+            StepStatus::Pending | StepStatus::Running | StepStatus::Waiting => Stage::Open,
+        }
+    }
+}
