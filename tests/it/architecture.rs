@@ -1,9 +1,10 @@
 //! The direction of the crates, read from `cargo metadata`; the bounds of queues (`bounds.rs`), the
 //! circles of files and folders (`circles.rs`), the layout of all crates (`layout.rs`) and that of the run machine
-//! (`run_machine.rs`).
+//! (`run_machine.rs`), and who may tell the kinds of step and of run apart (`executors.rs`, `kinds.rs`).
 
 mod bounds;
 mod circles;
+mod executors;
 mod kinds;
 mod layout;
 mod run_machine;
@@ -104,6 +105,7 @@ const PURE: &[&str] = &[
     "petgraph",
     "serde",
     "serde_json",
+    "strsim",
     "strum",
     "thiserror",
     "uuid",

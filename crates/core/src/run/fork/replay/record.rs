@@ -126,7 +126,7 @@ impl Run {
     }
 
     fn listed_call(&self, step: StepIndex, asked: Asked, shown: &mut BTreeSet<u128>) -> Call {
-        let input = match self.is_proxied(step) {
+        let input = match self.executor(step).stores_a_request() {
             true => self.news_of_request(step, shown),
             false => self.task_of_turn(step),
         };
