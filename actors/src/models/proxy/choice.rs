@@ -7,7 +7,7 @@ use crane_core::plan::nearest;
 use crate::models::ModelLocation;
 
 /// The `model` of an entry that takes all other models of its provider.
-pub(super) const ANY: &str = "*";
+pub(crate) const ANY: &str = "*";
 
 /// What a request says about its model.
 #[derive(Clone, Copy, Debug)]
