@@ -182,7 +182,22 @@ fn filter(text: &str) -> Result<EnvFilter, Error> {
         .try_for_each(check_directive)
         .map_err(refused)?;
     // Users know the modules of this crate as those of `crane`, which exports them.
-    let here = text.replace("crane::", "crane_server::");
+    let mut here = text.replace("crane::", "crane_server::");
+    // They know those of the actors without their folders.
+    for folder in [
+        "admission",
+        "jobs",
+        "models",
+        "node",
+        "observe",
+        "ports",
+        "support",
+        "tools",
+        "triggers",
+    ] {
+        here.push(',');
+        here += &text.replace("crane_actors::", &format!("crane_actors::{folder}::"));
+    }
     // The MCP library logs whole messages, with the secrets in them.
     let parsed = EnvFilter::builder()
         .with_regex(false)
@@ -289,6 +304,19 @@ mod tests {
         assert!(logs_here("warn,crane::telemetry=debug"));
         assert!(!logs_here("warn,crane::api=debug"));
         assert!(!logs_here("crane=debug,crane::telemetry=warn"));
+    }
+
+    #[test]
+    fn finds_a_module_of_the_actors_without_its_folder() {
+        let logs = |text| {
+            let (subscriber, _) = lines(filter(text).unwrap(), Format::Json);
+            tracing::subscriber::with_default(
+                subscriber,
+                || tracing::enabled!(target: "crane_actors::triggers::notify", tracing::Level::DEBUG),
+            )
+        };
+        assert!(logs("warn,crane_actors::notify=debug"));
+        assert!(!logs("warn,crane_actors::schedules=debug"));
     }
 
     #[test]
