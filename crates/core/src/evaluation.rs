@@ -23,17 +23,18 @@ use crate::limits;
 use crate::money::Usd;
 use crate::plan::Finding;
 use crate::replay::{GROUP_PREFIX, OnMiss};
+use crate::run::RunKind;
 
 pub use case::{Case, Finished, Outcome, Scores, Side, add_scores, first_difference, scorer_input};
 pub use report::{Cost, Counts, Report, ScoreChange, Threshold};
 pub use waves::{Task, Waves};
 
 /// The tool of the steps of an evaluation. It is in no catalog, so plans of users cannot call it.
-pub const TOOL: &str = "crane:eval";
+pub const TOOL: &str = RunKind::EVALUATION_TOOL;
 /// The label of the run of an evaluation.
-pub const LABEL: (&str, &str) = ("eval", "run");
+pub const LABEL: (&str, &str) = (RunKind::EVALUATION_KEY, "run");
 /// The label of a scorer's run with the id of the run that it scores.
-pub const SCORED_LABEL: &str = "scored_run";
+pub const SCORED_LABEL: &str = RunKind::SCORED_LABEL;
 
 /// Bytes 6 and 7 of the id of a scorer's run: the UUID version for custom formats (RFC 9562), and twelve fixed bits.
 const SCORER_MARK: [u8; 2] = [0x85, 0xc0];

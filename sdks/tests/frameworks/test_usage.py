@@ -235,4 +235,4 @@ def test_charges_proxied_call_what_is_reported(lab: Lab, name: str, is_streamed:
     step = next(step for step in run["execution_log"] if step.get("model"))
     expect_charged(wire, run, step)
     assert step["model"] == f"policy via {family}"
-    assert step["model"] in [group["key"] for group in lab.site.api("GET", "/stats?by=model")["groups"]]
+    assert step["model"] in [group["key"] for group in lab.site.api("GET", "/stats?by=model")["selection"]["groups"]]

@@ -135,10 +135,7 @@ pub fn run_view_as<'a>(run: &'a Run, status: RunStatus, node: &'a str) -> RunVie
             .plan
             .as_ref()
             .map(|plan| ShownPlan::Built(PlanView(Plan::without_forms(plan)))),
-        input: accepted.map(|accepted| match run.hides_in_input() {
-            true => hide::json(&accepted.input),
-            false => Cow::Borrowed(&accepted.input),
-        }),
+        input: accepted.map(|accepted| run.shown_input(&accepted.input)),
         execution_log: ExecutionLog(run),
         waiting_for: run_waits_for(run, status),
         unused_signals: run.unused_signals(),

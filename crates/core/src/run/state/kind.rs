@@ -3,7 +3,6 @@
 //! No kind is stored. It follows from the id of a run, from its first events, or from the tool that its plan calls, so
 //! runs of earlier releases have theirs too.
 
-use crate::evaluation::{self, SCORED_LABEL};
 use crate::notify::{EVENT_LABEL, RUN_LABEL, SUBSCRIPTION_LABEL};
 use crate::replay::{self, EVALUATION_LABEL};
 use crate::run::Run;
@@ -139,8 +138,8 @@ const SCORER: Traits = Traits {
         index: None,
         ..TRIAL
     }),
-    own_labels: &[EVALUATION_LABEL, SCORED_LABEL],
-    origin_label: Some(SCORED_LABEL),
+    own_labels: &[EVALUATION_LABEL, RunKind::SCORED_LABEL],
+    origin_label: Some(RunKind::SCORED_LABEL),
     calls_tools: true,
     no_forks: None,
     ..REPLAY
@@ -157,7 +156,7 @@ const JOB: Traits = Traits {
 
 const EVALUATION: Traits = Traits {
     unlisted: Some(Unlisted {
-        found_by: &[evaluation::LABEL.0],
+        found_by: &[RunKind::EVALUATION_KEY],
         ..TRIAL
     }),
     has_plans_in_input: true,
@@ -181,6 +180,10 @@ impl RunKind {
     pub const BULK_TOOL: &str = "crane:bulk";
     /// That of an erasure.
     pub const ERASURE_TOOL: &str = "crane:erase";
+    pub(crate) const EVALUATION_TOOL: &str = "crane:eval";
+    /// The key of the label that the run of an evaluation has.
+    pub(crate) const EVALUATION_KEY: &str = "eval";
+    pub(crate) const SCORED_LABEL: &str = "scored_run";
 
     /// The row of the table.
     pub const fn traits(self) -> &'static Traits {
@@ -206,7 +209,7 @@ impl RunKind {
         match tool.map(|tool| tool.as_str()) {
             Some(Self::BULK_TOOL) => Self::Bulk,
             Some(Self::ERASURE_TOOL) => Self::Erasure,
-            Some(evaluation::TOOL) => Self::Evaluation,
+            Some(Self::EVALUATION_TOOL) => Self::Evaluation,
             _ => Self::Ordinary,
         }
     }

@@ -89,6 +89,14 @@ impl Run {
     pub fn hides_in_input(&self) -> bool {
         has_plan_in_input(self.id, self.plan.as_deref())
     }
+
+    /// Its input, which may have been loaded apart, as users see it.
+    pub(in crate::run) fn shown_input<'i>(&self, input: &'i Json) -> Cow<'i, Json> {
+        match self.hides_in_input() {
+            true => json(input),
+            false => Cow::Borrowed(input),
+        }
+    }
 }
 
 impl Event {

@@ -50,6 +50,7 @@ impl Run {
     /// The references whose payloads it needs first: see [`Run::lend`].
     pub fn case_record(&mut self) -> Result<(Record, Vec<ChildRecord>), Vec<Json>> {
         let accepted = self.accepted.as_deref();
+        let input = accepted.map_or_else(Json::null, |run| self.whole_value(&run.input));
         let mut record = Record {
             run_id: self.id,
             source: self.forked_from().filter(|_| self.is_replay()),
@@ -57,7 +58,7 @@ impl Run {
             reason: self.failure,
             error: self.error.clone(),
             labels: accepted.map(|run| run.labels.clone()).unwrap_or_default(),
-            input: accepted.map_or_else(Json::null, |run| self.whole_value(&run.input)),
+            input: self.shown_input(&input).into_owned(),
             result: self.result.as_ref().map(|result| self.whole_value(result)),
             calls: Vec::new(),
             turns: 0,
