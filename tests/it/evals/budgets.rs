@@ -79,7 +79,7 @@ fn a_model_without_a_price_cannot_have_a_budget() {
 }
 
 #[test]
-fn replays_are_not_among_the_costs_of_a_tenant() {
+fn replays_are_among_the_costs_of_a_tenant() {
     let desk = Desk::with("[tenants]\nlabel = \"customer\"\n");
     let (node, _) = desk.serve(1);
     let report = desk.report(&node, "--last 1 --plan rude.json", 0);
@@ -88,5 +88,5 @@ fn replays_are_not_among_the_costs_of_a_tenant() {
     node.post("/runs?wait=60s", &run);
     let cost = |tenant| node.get(&format!("/tenants/{tenant}")).json()["cost_today_usd"].take();
     eventually("the costs are written", || cost("last") == 2.0 * PRICE);
-    assert_eq!(cost("acme"), 2.0 * PRICE);
+    assert_eq!(cost("acme"), 4.0 * PRICE);
 }

@@ -110,7 +110,14 @@ fn replays_and_scorers_are_in_no_list_and_are_erased_with_their_source() {
     let desk = Desk::new();
     let (node, runs) = desk.serve(1);
     let report = desk.report(&node, "--last 1 --plan rude.json --score polite.json", 0);
-    assert_eq!(node.get("/runs").json().as_array().unwrap().len(), 2);
+    let listed = |query: &str| {
+        node.get(&format!("/runs{query}"))
+            .json()
+            .as_array()
+            .unwrap()
+            .len()
+    };
+    assert_eq!((listed(""), listed("?label=eval=run")), (1, 1));
     let erased = node.post(&format!("/runs/{}/erase?wait=60s", runs[0]), &json!({}));
     assert_eq!(erased.json()["result"]["runs"], 4);
     let id = report["run_id"].as_str().unwrap();

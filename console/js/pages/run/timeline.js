@@ -65,8 +65,8 @@ function row(run, step, isChosen) {
   const [since, until] = (step.kind !== "wait" && !step.waiting_for && run.waitOf(step)) || [0, 0];
   const detail = line(
     kindOf(step),
-    until - since >= LONG_WAIT_MS && `waited ${duration(until - since)}`,
     step.edited && "edited",
+    until - since >= LONG_WAIT_MS && `waited ${duration(until - since)}`,
     step.model,
     attempts > 1 && count(attempts, "attempt"),
     step.waiting_for && !isCode(step) && words(step.waiting_for.kind),
