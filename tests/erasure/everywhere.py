@@ -155,7 +155,8 @@ class Customer:
         ]
         label = {"case": self.at("filter-of-evaluation")}
         source = self.run(echo("${input.text}"), input={"text": self.at("scored")}, labels=label)
-        submit(self.node, "/evals", {"filter": {"labels": {"customer": self.name, **label}}, "scorers": scorers})
+        pairs = [f"customer={self.name}", f"case={label['case']}"]
+        submit(self.node, "/evals", {"filter": {"label": pairs}, "scorers": scorers})
         # One replay diverges, and one fails with the customer's text in its error.
         calculation = {"id": "say", "tool": "calculator", "input": {"expression": "${input.text}"}}
         for step in [todo("say", "${input.text}"), calculation]:

@@ -6,6 +6,7 @@ import { ApiError } from './errors.js'
 import { path } from './http.js'
 import type { Transport } from './transport.js'
 import type { Task } from './worker/protocol.js'
+import { hash } from './workflow/identity.js'
 import { currentScope, currentTool } from './workflow/scope.js'
 
 type Labels = Record<string, string>
@@ -21,6 +22,12 @@ export function privateKey(): string {
   return `${callingTask()?.run_id ?? ''}${randomUUID()}`
 }
 
+/** Whether a key is the user's, and not one that only the calling run can have. */
+function isShared(key: string | undefined, task: Task): boolean {
+  const own = currentScope()?.start?.key
+  return !!key && !key.includes(task.run_id) && !(own && key === hash(own))
+}
+
 function callingTask(): Task | undefined {
   return currentScope()?.attempt.task ?? currentTool()?.calling
 }
@@ -34,7 +41,7 @@ export async function start<T>(
 ): Promise<T> {
   const scope = currentScope()
   const task = callingTask()
-  const labels = task ? inherited(task, given ?? {}, key) : given
+  const labels = task ? inherited(task, given ?? {}, isShared(key, task)) : given
   const mayRepeat = ((scope?.start ?? task)?.attempt ?? 1) > 1
   if (task?.tenant && key && mayRepeat && (await isUsedWithoutTenant(transport, key))) {
     try {
@@ -53,7 +60,7 @@ export async function start<T>(
   }
 }
 
-function inherited({ run_id, tenant: name, workflow, labels }: Task, given: Labels, key?: string): Labels {
+function inherited({ run_id, tenant: name, workflow, labels }: Task, given: Labels, hasSharedKey: boolean): Labels {
   const own = workflow?.labels ?? labels ?? {}
   // The task of a tool does not say which label has its tenant.
   const tenant = Object.entries(own).filter(([one, value]) => value === name && one === (workflow?.tenant_label ?? one))
@@ -61,7 +68,7 @@ function inherited({ run_id, tenant: name, workflow, labels }: Task, given: Labe
   // A label that is `undefined` is not sent, and must not take the tenant away.
   given = Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined))
   // Any other client may send the same request with this key, and would be refused for other labels.
-  if (key && !key.includes(run_id)) return { ...Object.fromEntries(tenant), ...given }
+  if (hasSharedKey) return { ...Object.fromEntries(tenant), ...given }
   const choices = [
     { ...own, [STARTED_BY]: run_id, ...given },
     { ...own, ...given },

@@ -23,7 +23,8 @@ const PARALLEL: usize = 4;
 
 #[derive(Debug, Args)]
 #[command(
-    after_help = "The cases contain all inputs and outputs of the runs, with nothing hidden.\n\n\
+    after_help = "The cases contain all inputs and outputs of the runs. Only credentials in the headers of \
+        plans and calls are hidden.\n\n\
     Example:\n  crane eval export --label kind=support --last 200 > cases.jsonl"
 )]
 pub(crate) struct Export {

@@ -65,6 +65,30 @@ fn a_case_has_its_children_its_large_values_and_the_tools_of_workers() {
 }
 
 #[test]
+fn a_case_without_its_credentials_fits_the_plan_that_has_them() {
+    let home = Home::new();
+    let input = json!({"headers": {"Authorization": "Bearer s3cret"}});
+    let plan = json!({"steps": [{"id": "a", "tool": "ping", "input": input}]});
+    let node = Serving::start(&home);
+    let server = node.url();
+    let worker = home.start(&format!("work --tool ping --server {server} -- echo 1"));
+    eventually("the tool is declared", || {
+        node.get("/tools/ping").status == 200
+    });
+    let run = node.post("/runs?wait=60s", &json!({"plan": plan})).json();
+    assert_eq!(run["status"], "completed");
+    let exported = home.crane(&format!("eval export --last 1 --server {server}"));
+    drop((worker, node));
+    home.file("cases.jsonl", exported.stdout);
+    home.file("plan.json", plan.to_string());
+    let report = json_of(
+        &home.crane("eval run --cases cases.jsonl --plan plan.json --json"),
+        0,
+    );
+    assert_eq!(report["counts"]["same"], 1, "{report}");
+}
+
+#[test]
 fn a_damaged_line_is_named() {
     let desk = Desk::new();
     let good = export(&desk, &desk.serve(1).0, 1);

@@ -10,6 +10,8 @@ use crane_core::tool::ToolError;
 use crane_core::{RunId, RunStatus, evaluation, limits};
 use crane_store::{Error, LabelQuery, LabeledRun, RowQuery, RowWrite, Table, Write, commit, files};
 use futures_util::future::try_join_all;
+use percent_encoding::percent_decode_str;
+use serde_json::Value;
 use tokio::time::Instant;
 
 use super::Counts;
@@ -180,14 +182,14 @@ impl<'a> Turn<'a> {
             // Any run can have these labels.
             let Some(accepted) = run
                 .filter(|run| !run.traits().has_tenant)
-                .and_then(|run| run.accepted.clone())
+                .and_then(|run| run.accepted)
             else {
                 continue;
             };
             let input = self.services.payloads.whole(&accepted.input).await;
             let input = input.map_err(failed)?.to_value();
             let asked = input.get("request").unwrap_or(&input);
-            jobs.extend((asked["filter"]["labels"][label] == name).then_some(found));
+            jobs.extend((has_label(&asked["filter"], label, name)).then_some(found));
         }
         self.erase_family(&jobs).await
     }
@@ -283,6 +285,27 @@ impl<'a> Turn<'a> {
     }
 }
 
+/// Whether a filter of runs asks for this label, in any of the forms that the API takes.
+fn has_label(filter: &Value, key: &str, value: &str) -> bool {
+    let pair = format!("{key}={value}");
+    if let Value::String(query) = filter {
+        let values = query.split('&').filter_map(|one| one.split_once('='));
+        return values
+            .map(|(_, one)| percent_decode_str(one).decode_utf8_lossy())
+            .any(|one| one == pair);
+    }
+    [&filter["label"], &filter["labels"]]
+        .into_iter()
+        .any(|labels| match labels {
+            Value::Array(pairs) => pairs.iter().any(|one| *one == pair),
+            // A name may be written as a number.
+            Value::Object(labels) => labels
+                .get(key)
+                .is_some_and(|one| one.to_string().trim_matches('"') == value),
+            one => *one == pair,
+        })
+}
+
 /// The unfinished runs in the order in which they are aborted. A parent comes in an earlier wave than its children,
 /// since it would undo its steps when a child ends. Pending runs come first, or the freed slots would start them.
 fn waves(runs: &[LabeledRun]) -> Vec<Vec<RunId>> {
@@ -314,6 +337,20 @@ fn failed(error: impl Into<ReadError>) -> ToolError {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn finds_a_label_in_each_form_of_a_filter() {
+        for filter in [
+            r#"{"labels": {"customer": "a@b"}}"#,
+            r#"{"label": ["x=y", "customer=a@b"]}"#,
+            r#"{"label": "customer=a@b"}"#,
+            r#""status=failed&label=customer%3Da%40b""#,
+        ] {
+            let filter = serde_json::from_str(filter).unwrap();
+            assert!(has_label(&filter, "customer", "a@b"), "{filter}");
+            assert!(!has_label(&filter, "customer", "a"), "{filter}");
+        }
+    }
 
     #[test]
     fn parents_are_aborted_before_their_children_and_pending_runs_before_others() {

@@ -69,7 +69,7 @@ const TABLE: &[(&str, &str, Need)] = &[
     ("POST", "/runs/{id}/steps/{address}/reject", Need::Approver),
     ("POST", "/runs/bulk", OPERATE),
     ("POST", "/evals", OPERATE),
-    // It has the values of the run with nothing hidden.
+    // It has all values of the run, also those that no view shows.
     ("GET", "/runs/{id}/case", OPERATE),
     ("POST", "/plans/{name}/pause", OPERATE),
     ("POST", "/plans/{name}/resume", OPERATE),

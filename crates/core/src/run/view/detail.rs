@@ -55,7 +55,6 @@ struct AttemptView<'a> {
 }
 
 impl<'a> AttemptView<'a> {
-    #[expect(clippy::too_many_lines, reason = "one arm for each event")]
     fn apply(&mut self, record: &'a Record) {
         let (status, duration_us) = match &record.event {
             Event::StepTaken { worker, .. } => {

@@ -188,15 +188,13 @@ async fn no_plan_of_a_user_gets_the_tool_of_bulk_actions() {
         404
     );
     let fork = format!("/runs/{}/fork", run["run_id"].as_str().unwrap());
-    for (path, body) in [
-        ("/runs", one(tool, &json!({}))),
-        ("/runs", json!({"plan": run["plan"]})),
-        (&fork, json!({})),
+    for (path, body, refusal) in [
+        ("/runs", one(tool, &json!({})), "unknown tool"),
+        ("/runs", json!({"plan": run["plan"]}), "unknown tool"),
+        (&fork, json!({}), "cannot be forked"),
     ] {
-        assert!(
-            bench.post(path, &body).await.text.contains("unknown tool"),
-            "{path}"
-        );
+        let answer = bench.post(path, &body).await;
+        assert!(answer.text.contains(refusal), "{path}");
     }
 }
 

@@ -1,5 +1,6 @@
 //! The calls of a run as a replay sees them: their order, their names, and the hashes of their inputs.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -22,6 +23,17 @@ pub(super) struct Asked {
     pub(super) tool: Arc<str>,
     pub(super) kind: CallKind,
     pub(super) input: Json,
+}
+
+impl Asked {
+    /// The same call as an exported source has it, if that differs: without credentials.
+    pub(super) fn as_exported(&self) -> Option<Self> {
+        let Cow::Owned(input) = hide::json(&self.input) else {
+            return None;
+        };
+        let (tool, kind) = (self.tool.clone(), self.kind);
+        Some(Self { tool, kind, input })
+    }
 }
 
 /// An input without credentials; of a long one the beginning, as a string.

@@ -138,6 +138,11 @@ impl Run {
     /// A call with an equal input: the one at the same address, else the first unused one, else the last. What was sent
     /// to a wait is used only once, or a loop around the wait would never end.
     fn find_equal(&self, step: StepIndex, asked: &Asked, without: Option<&str>) -> Option<Seq> {
+        let found = self.find_exact(step, asked, without);
+        found.or_else(|| self.find_exact(step, &asked.as_exported()?, without))
+    }
+
+    fn find_exact(&self, step: StepIndex, asked: &Asked, without: Option<&str>) -> Option<Seq> {
         let replay = self.facts.replay.as_deref()?;
         let digest = without.and_then(|name| self.call_digest(asked, Some(name)));
         let digest = digest.or_else(|| self.call_digest(asked, None))?;
