@@ -6,6 +6,7 @@
     relay       carries one request to the node and its answer back, across failures of the node
     mcp         each `call_tool` of the MCP client as a step
     memories    warns of LangGraph's stores that a replay finds in another state
+    caches      keeps DSPy's cache from answering in place of the record
     traces      keeps replays out of a framework's traces
 
 `_workflows.traffic` has the state that the requests of one attempt share.
@@ -19,7 +20,7 @@ from .._workflows import threads
 from .._workflows.context import running_scope
 from .._workflows.scope import Abandoned
 from .._workflows.traffic import Traffic
-from . import aiohttp_client, clients, escapes, imports, mcp, memories, routes, traces
+from . import aiohttp_client, caches, clients, escapes, imports, mcp, memories, routes, traces
 
 _ROOTS = {"openai": "/openai/v1", "openai-responses": "/openai/v1", "anthropic": "/anthropic", "gemini": "/gemini"}
 _PLACEHOLDER = "crane-adds-the-key"
@@ -37,7 +38,13 @@ def instrument() -> None:
     watch()
     clients.start_routing()
     threads.carry()
-    imports.when_imported({"mcp.client.session": mcp.patch, "agents.tracing.provider": traces.patch_agents})
+    imports.when_imported(
+        {
+            "mcp.client.session": mcp.patch,
+            "agents.tracing.provider": traces.patch_agents,
+            "dspy.clients.cache": caches.patch_dspy,
+        }
+    )
 
 
 @functools.cache

@@ -19,7 +19,7 @@ def support(ticket: str) -> str:
 
 
 def cached(ticket: str) -> str:
-    """By default, DSPy answers a replay from its own cache, and leaves the recorded answers unused."""
+    """By default, DSPy has a cache of its own, which could answer a replay in place of the record."""
     with model(cache=True):
         return react(question=question(ticket, TURNS)).answer
 
