@@ -123,8 +123,15 @@ async fn handles_stay_valid_when_gossip_is_started_again() {
     while tasks.join_next().await.is_some() {}
     a.update(|info| info.zone = "north".into());
     let b = start(options("b", seed, "correct horse battery"), &mut tasks).await;
-    let again = a.start_again(first).await.expect("the port is free again");
-    tasks.spawn(again);
+    // The tasks that have the socket end a little later than the one that was aborted.
+    let mut again = a.start_again(first.clone()).await;
+    for _ in 0..200 {
+        if again.is_err() {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+            again = a.start_again(first.clone()).await;
+        }
+    }
+    tasks.spawn(again.expect("the port is free again"));
     wait_for(&a, |members| alive(members) == 1).await;
     wait_for(&b, |members| {
         let mut members = members.members.iter();
