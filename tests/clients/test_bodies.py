@@ -128,6 +128,9 @@ def requests_for(client, values):
         named = named.replace("{id}/case", "{source}/case").replace("{id}/comparison", "{replay}/comparison")
         named = named.replace("/evals/{id}", "/evals/{evaluation}")
         url = str(client.base_url) + named.format(**values, address=address)
+        if path.endswith("/audit"):
+            # Each export of a case adds an entry.
+            url += "?before=" + client.get(url, params={"limit": 1}).headers["x-next"]
         if path.endswith("/runs/events"):
             yield url, "*/*", True
             continue
