@@ -151,7 +151,8 @@ class Lab:
     def start(self, flow: str, stop_at: str = "", *, node: str = "", **request: Any) -> Ticket:
         """Starts a run with a new account, whose agent stops at the point `stop_at`. `node` chooses its owner."""
         name = flow.replace(".", "-")
-        for _ in range(50):
+
+        def start_at_node() -> Ticket | None:
             account = self.provider.open("start" if node else stop_at)
             run = self.site.api("POST", "/runs", {"workflow": name, "input": {"ticket": account.ticket}, **request})
             self._tickets.append(ticket := Ticket(self.site, run, name, account))
@@ -161,7 +162,10 @@ class Lab:
                 account.move_stop(stop_at)
                 return ticket
             ticket.cancel()
-        raise AssertionError(f"{node} gets no runs")
+            return None
+
+        # A node that has just joined has few shards, and gets the others one by one.
+        return until(start_at_node, lambda: f"{node} gets no runs")
 
     def kill_at(self, flow: str, *points: str, **settings: Any) -> list[Ticket]:
         """Starts a run for each point, replaces the worker when all stand there, and waits for their ends."""
