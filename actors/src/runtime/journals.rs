@@ -1,7 +1,7 @@
 //! Copies an ended run with its children from one store into another, so that it can be replayed there.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -100,7 +100,7 @@ impl Runtime {
     pub async fn export_journal(&self, id: RunId) -> Result<Journal, JournalError> {
         let store = &self.services.store;
         let (mut journal, mut named, mut bytes) = (Journal::default(), BTreeMap::new(), 0);
-        let mut unread = vec![id];
+        let (mut unread, mut counted) = (vec![id], BTreeSet::new());
         while let Some(id) = unread.pop() {
             let Some(image) = store.load(id).await? else {
                 continue;
@@ -109,15 +109,16 @@ impl Runtime {
             let mut records = codec::decode(&image.events)?;
             let run = self.services.fold_records(id, &records);
             let run = run.map_err(ReadError::from)?;
-            for record in &mut records {
-                self.hide_credentials(&mut record.event, &run).await?;
-            }
             for (hash, size) in named_payloads(&records) {
-                bytes += named.insert(hash, size).map_or(size, |_| 0);
+                bytes += usize::from(counted.insert(hash)) * size;
             }
             if bytes > limits::EXPORTED_CASE_BYTES {
                 return Err(JournalError::TooLarge);
             }
+            for record in &mut records {
+                self.hide_credentials(&mut record.event, &run).await?;
+            }
+            named.extend(named_payloads(&records));
             let Encoded { count, bytes } = codec::encode(&records);
             journal.runs.push((id, count, STANDARD.encode(bytes)));
             unread.extend(self.children_of(id).await?);
