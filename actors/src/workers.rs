@@ -16,6 +16,7 @@
 pub(crate) mod catalog;
 mod entries;
 mod files;
+mod held;
 mod hiding;
 pub(crate) mod intake;
 mod proxy;

@@ -39,7 +39,7 @@ impl RunState {
             });
             match held {
                 Some(held) => {
-                    (sent.worker, sent.lease) = held;
+                    (sent.worker, sent.lease, sent.code_version) = held;
                     queues.admit_local(id, sent, &self.run, now);
                 }
                 // The run knows why the attempt is over.

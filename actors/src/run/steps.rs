@@ -157,6 +157,7 @@ impl RunState {
                     until,
                     worker: None,
                     lease: None,
+                    code_version: None,
                 },
                 None => Input::StepReported {
                     step,

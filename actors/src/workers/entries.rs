@@ -139,6 +139,7 @@ fn input(id: TaskId, session: &SessionId, room: usize, entry: Entry) -> Box<Entr
             length: Duration::ZERO,
             is_once: false,
         }),
+        code_version: None,
         room,
         entry,
         withheld: BTreeSet::new(),

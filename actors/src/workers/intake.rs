@@ -254,6 +254,9 @@ fn task_of(
         ..Task::new(id, term.clone(), tool.clone(), state.attempted_at)
     });
     task.function.running_at = run.seq;
+    task.function.wish = is_function
+        .then(|| run.version_wish(step).cloned())
+        .flatten();
     task.look_at(task.since.after(limits::QUICK_TASK));
     Some(task)
 }
@@ -278,6 +281,7 @@ fn surviving(
         .zip(state.until.or(open_end))
         .map(|(lease, until)| Holder {
             worker: None,
+            code_version: None,
             lease,
             until,
             known_at: services.clock.now(),
@@ -389,6 +393,6 @@ fn check(
         let error = ToolError::invalid_input(tool.entry.schema().explain(input));
         return Err(services.secrets.mask_error(error));
     };
-    content.fits.push((hash.clone(), true));
+    content.fits.push((hash.clone(), Some(true)));
     Ok(())
 }

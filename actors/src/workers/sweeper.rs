@@ -36,6 +36,7 @@ impl Sweeper {
 
     /// Sweeps from when the queues are first used until the node goes down.
     pub(crate) fn start(&self) {
+        self.start_offering();
         let used = self.services.tasks.used.clone();
         let (services, shards) = (Arc::downgrade(&self.services), Arc::downgrade(&self.shards));
         background(async move {
@@ -71,6 +72,7 @@ impl Sweeper {
             match update {
                 TaskUpdate::Record(id) => drop(this.record(id).await),
                 TaskUpdate::End(id, outcome) => drop(this.end(id, outcome).await),
+                TaskUpdate::Held(run, served) => _ = this.offer_versions(run, served).await,
                 TaskUpdate::Fit(id, tool, hash) => {
                     let input = this.input(id).await.zip(tool.schema(&hash));
                     let room = this.services.memory.hold();
@@ -82,7 +84,7 @@ impl Sweeper {
                     this.services.tasks.lock().change(id, |task| {
                         if let Some(content) = &mut task.content {
                             content.fits.retain(|(known, _)| *known != hash);
-                            content.fits.extend(fits.map(|fits| (hash, fits)));
+                            content.fits.extend(fits.map(|fits| (hash, Some(fits))));
                         }
                     });
                 }

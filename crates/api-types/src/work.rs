@@ -46,6 +46,9 @@ pub struct WorkRequest {
     /// It also gets the tasks of runs with this `worker_group`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<String>,
+    /// With `false`, it gets only the functions of runs that have begun.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub new_runs: Option<bool>,
 }
 
 /// A tool that a worker serves.
@@ -267,4 +270,10 @@ pub struct WorkerSession {
     /// Its group.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<String>,
+    /// The version of its workflows' code.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub code_version: Option<String>,
+    /// `false` if it takes only runs that have begun.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub new_runs: Option<bool>,
 }

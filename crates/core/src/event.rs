@@ -233,6 +233,9 @@ pub enum Event {
         /// On which terms a worker holds it.
         #[serde(default, rename = "_lease")]
         lease: Option<Arc<TaskLease>>,
+        /// The code version of that worker, if the attempt is one of a function.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        code_version: Option<Arc<str>>,
     },
     /// The steps of a group, of an item or of a turn came into the run.
     StepsAdded {

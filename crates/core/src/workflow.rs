@@ -10,6 +10,7 @@
 mod answer;
 mod call;
 mod entry;
+mod version;
 
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
@@ -22,6 +23,7 @@ pub(crate) use call::{IfChanged, Options, ReplayMode, UndoOptions, UndoWord};
 pub use entry::{
     CallResult, End, Entry, EntryInput, Missed, RaisedError, RaisedKind, RecordedValue,
 };
+pub use version::{ServedVersion, VersionWish};
 
 /// The version of the protocol that this node speaks with functions. With 2, entries may have `warnings`, `missed` and
 /// the `changes` of results.

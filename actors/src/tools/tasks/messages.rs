@@ -68,6 +68,12 @@ pub struct WorkerUpdate {
     /// The group whose runs it serves, beside those without one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<Arc<str>>,
+    /// The version of its workflows' code; `None` changes nothing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub code_version: Option<Arc<str>>,
+    /// Whether it takes only the functions of runs that have begun.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub refuses_new_runs: bool,
     /// Set if the frontend takes hints for this poll; earlier versions ignore it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub relay: Option<Relay>,
@@ -357,6 +363,10 @@ pub struct SessionView {
     pub workflow_slots: Option<usize>,
     /// Its group.
     pub group: Option<Arc<str>>,
+    /// The version of its workflows' code.
+    pub code_version: Option<Arc<str>>,
+    /// Whether it takes runs that have not begun.
+    pub takes_new_runs: bool,
 }
 
 /// The workers and tasks of a declared tool.

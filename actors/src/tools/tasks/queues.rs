@@ -16,6 +16,8 @@ mod holding;
 mod lanes;
 mod local_calls;
 mod overdue;
+mod roster;
+mod routes;
 mod session;
 pub(crate) mod task;
 pub(crate) mod text;
@@ -47,6 +49,7 @@ use hints::{Listeners, Outbox};
 use lanes::{Lane, Lanes};
 use local_calls::LocalQueue;
 use overdue::{Overdue, OverdueSteps};
+use roster::Rosters;
 use session::Session;
 use task::{AttemptEnd, Task};
 use tool::TaskQueue;
@@ -127,6 +130,7 @@ pub(crate) struct TaskQueues {
     queues: HashMap<ToolName, TaskQueue>,
     sessions: HashMap<SessionId, Session>,
     dismissed: Dismissed,
+    pub(crate) rosters: Rosters,
     /// When the sweeper has to look at which task.
     due: BTreeSet<(Timestamp, TaskId)>,
     /// What the sweeper has to do besides.
@@ -167,6 +171,7 @@ impl TaskQueues {
             queues: HashMap::new(),
             sessions: HashMap::new(),
             dismissed: Dismissed::default(),
+            rosters: Rosters::default(),
             due: BTreeSet::new(),
             updates: Vec::new(),
             acknowledged: Default::default(),
@@ -234,14 +239,15 @@ impl TaskQueues {
     }
 
     /// Puts a task in the queues, and into the lists that its state puts it in.
-    pub(crate) fn insert(&mut self, task: Box<Task>) {
+    pub(crate) fn insert(&mut self, mut task: Box<Task>) {
         if task.term.is_over() {
             return task.hand_over();
         }
         let id = task.id;
         self.take_out(id);
+        self.route(&mut task);
         let queue = self.queue(&task.tool);
-        let lane = queue.lanes.of(task.group.as_ref());
+        let lane = queue.lanes.of(&task);
         queue.held += usize::from(task.holder.is_some());
         if task.is_offered() {
             queue.lanes.add(&lane);
@@ -280,7 +286,7 @@ impl TaskQueues {
         let task = self.tasks.remove(&id)?;
         self.due.remove(&(task.due, id));
         if let Some(queue) = self.queues.get_mut(&task.tool) {
-            let (lane, key) = (queue.lanes.of(task.group.as_ref()), (task.since, id));
+            let (lane, key) = (queue.lanes.of(&task), (task.since, id));
             if task.holder.is_some() {
                 queue.held -= 1;
                 if self.admission.has_tenants() {
@@ -336,6 +342,9 @@ impl TaskQueues {
         };
         if task.is_function {
             self.begin_overdue_steps(&task, end.stop());
+        }
+        if end.outcome == TaskOutcome::Diverged {
+            self.follow_hold(&task);
         }
         let session = task.session().and_then(|id| self.sessions.get_mut(id));
         match (end.stop(), session, &task.token) {

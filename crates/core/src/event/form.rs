@@ -41,6 +41,7 @@ impl Serialize for Data<'_> {
             until,
             worker,
             lease,
+            code_version,
         } = self.0
         else {
             return self.0.serialize(Content(serializer));
@@ -49,6 +50,7 @@ impl Serialize for Data<'_> {
             until: *until,
             worker: worker.clone(),
             at_most_once: lease.as_ref().is_some_and(|lease| lease.is_once),
+            code_version: code_version.clone(),
         };
         taken.serialize(serializer)
     }

@@ -29,6 +29,8 @@ pub(crate) struct Taken {
     pub(super) worker: Option<Arc<str>>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) at_most_once: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) code_version: Option<Arc<str>>,
 }
 
 impl Taken {
@@ -44,6 +46,7 @@ impl Taken {
             until: self.until,
             worker: self.worker,
             lease: self.at_most_once.then(|| Arc::new(lease)),
+            code_version: self.code_version,
         }
     }
 }

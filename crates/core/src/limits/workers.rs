@@ -28,6 +28,12 @@ pub const TASK_INPUT_BYTES: usize = 512 << 10;
 pub const TASK_LEASE: Duration = Duration::from_secs(15);
 /// The shortest lease; also that of repeatable tasks after their worker's connection was closed.
 pub const SHORTEST_LEASE: Duration = Duration::from_secs(3);
+/// The longest code version.
+pub const CODE_VERSION_BYTES: usize = 128;
+/// Versions that a node remembers having offered to its held runs.
+pub const OFFERED_VERSIONS: usize = 10_000;
+/// How often a node looks for shards whose held runs it has not offered its workers' versions.
+pub const HELD_SWEEP: Duration = Duration::from_secs(1);
 /// Heartbeats that a worker sends within a lease.
 pub const HEARTBEATS: u32 = 3;
 /// A task that ends within this time needs no event beside its start and its end.

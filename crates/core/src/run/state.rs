@@ -15,6 +15,7 @@ pub(super) mod status;
 pub(super) mod step;
 pub(super) mod storage;
 pub(super) mod undos;
+pub(super) mod versions;
 pub(super) mod wait;
 pub(super) mod warnings;
 pub(super) mod workflows;

@@ -23,3 +23,4 @@ mod proxy;
 mod record;
 mod request;
 mod resolve;
+mod versions;

@@ -26,6 +26,8 @@ pub struct EntryInput {
     pub worker: Option<Arc<str>>,
     /// On which terms the worker holds the attempt. The first entry records them, unless the run knows them already.
     pub lease: Arc<TaskLease>,
+    /// The code version of the worker, which is recorded with these terms.
+    pub code_version: Option<Arc<str>>,
     /// About how many bytes the record in the answer may have.
     pub room: usize,
     /// What the function says.

@@ -209,9 +209,11 @@ impl<'a> OpenPoll<'a> {
             session.links.get_mut(node)?.offers = Offers::default();
             Some(session.relay_to(node, &|shard| frontend.owner(shard)))
         });
-        let Some(update) = update.flatten() else {
+        let Some(mut update) = update.flatten() else {
             return false;
         };
+        // The node has had it since the link was made, and each batch repeats it.
+        update.code_version = None;
         let call = WorkCall::Take(Box::new(RelayedClaim {
             update,
             taken,

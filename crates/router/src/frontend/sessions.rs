@@ -81,9 +81,12 @@ impl Session {
         let (old, new) = (earlier.poll, &mut self.poll);
         let serves_others = new.tools.is_some() && new.tools != old.tools
             || new.group != old.group
+            || new.refuses_new_runs != old.refuses_new_runs
+            || new.code_version.is_some() && new.code_version != old.code_version
             || new.workflow_slots.is_some() != old.workflow_slots.is_some();
         new.tools = new.tools.take().or(old.tools);
         new.worker = new.worker.take().or(old.worker);
+        new.code_version = new.code_version.take().or(old.code_version);
         (self.links, self.stopped) = (earlier.links, earlier.stopped);
         self.mark(serves_others);
         if earlier.given.is_empty() && self.stopped.is_empty() {
@@ -234,6 +237,7 @@ impl Session {
             door: poll.door.clone(),
             tools: poll.tools.clone(),
             group: poll.group.clone(),
+            code_version: poll.code_version.clone(),
             ..*poll
         }
     }

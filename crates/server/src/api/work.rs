@@ -47,6 +47,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 /// Asks for tasks, and sends results, progress and heartbeats.
 #[utoipa::path(
     post, path = "/work", tag = "workers", operation_id = "work",
+    params(("x-crane-code-version" = Option<String>, Header, description = "The version of the code of the worker's workflows")),
     request_body(content = Option<WorkRequest>, content_type = "application/json"),
     responses(
         (status = OK, body = WorkResponse, description = "The results that are not refused are saved"),
@@ -59,8 +60,9 @@ async fn post_work(
     mut request: Request,
 ) -> Result<Response, ApiError> {
     let client = request.extensions_mut().remove::<ClientWatch>();
+    let version = request.headers_mut().remove(request::CODE_VERSION);
     let sent: Option<Json> = body::read_text(request, api.limits.request_bytes).await?;
-    let (update, ends) = request::read(&api, &caller, request::parse(sent.as_ref())?)?;
+    let (update, ends) = request::read(&api, &caller, request::parse(sent.as_ref())?, version)?;
     // It would be answered at once, again and again.
     if update.wait.is_some() && ends.is_empty() && api.life.phase() >= Phase::Draining {
         return Err(ApiError::stopping());
@@ -170,6 +172,8 @@ async fn get_workers(State(api): State<Api>) -> Result<Response, ApiError> {
         last_seen: view.seen_at,
         workflow_slots: view.workflow_slots,
         group: view.group.as_deref().map(str::to_owned),
+        code_version: view.code_version.as_deref().map(str::to_owned),
+        new_runs: (!view.takes_new_runs).then_some(false),
     });
     answer::json(StatusCode::OK, &sessions.collect::<Vec<_>>())
 }

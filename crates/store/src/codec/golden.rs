@@ -171,6 +171,7 @@ fn events() -> Vec<(String, Fact)> {
             until: Timestamp(1_700_000_000_000_001),
             worker: None,
             lease: None,
+            code_version: None,
         }),
         of(Event::StepsAdded {
             numbers: Numbers {
@@ -302,6 +303,7 @@ fn taken_by_worker() -> Event {
         until: Timestamp(1_700_000_000_000_001),
         worker: Some("orders".into()),
         lease: Some(lease.into()),
+        code_version: None,
     }
 }
 

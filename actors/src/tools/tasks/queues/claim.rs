@@ -217,7 +217,7 @@ impl TaskQueues {
                 return None;
             }
             asked.set(Some((tool, hash)));
-            Some(queue.lanes.open_to(session.group.as_deref()))
+            Some(queue.lanes.open_to(session))
         });
         let turn = self.waiting.next_in(open.flatten(), |_, (_, id), ()| {
             let task = self.tasks.get_mut(id).zip(asked.get());
@@ -250,9 +250,8 @@ impl TaskQueues {
                         .next()
                         .filter(|(of, _)| *of == lender)?;
                     let task = self.tasks.get_mut(id)?;
-                    let mut lanes = queue.lanes.open_to(session.group.as_deref());
                     let may_borrow = task.borrows_at <= now
-                        && lanes.any(|lane| lane.1 == task.group)
+                        && session.may_take(task)
                         && self.admission.can_borrow(task.request())
                         && suits(task, tool, hash, &mut self.updates);
                     may_borrow.then_some(*id)
@@ -266,10 +265,7 @@ impl TaskQueues {
             let id = turn.or_else(|| self.next_borrower(session, room))?;
             let task = self.tasks.get_mut(&id)?;
             let queue = self.queues.get_mut(&task.tool)?;
-            let (entry, lane) = (
-                &queue.declared()?.entry,
-                queue.lanes.of(task.group.as_ref()),
-            );
+            let (entry, lane) = (&queue.declared()?.entry, queue.lanes.of(task));
             // Its gate counts neither the tasks that were taken under an earlier declaration, nor overdue ones.
             let has_room = queue.held + queue.overdue < entry.spec().concurrency;
             match has_room.then(|| entry.admit_task(&self.admission, task.request(), &queue.waker))
@@ -325,6 +321,7 @@ impl TaskQueues {
             .declaration;
         let holder = Holder {
             worker: session.worker.clone(),
+            code_version: session.version_for(task),
             lease: Arc::new(TaskLease {
                 session: (!session.is_anonymous).then(|| to.clone()),
                 taken_at: now,
@@ -359,27 +356,25 @@ fn suits(
     may_leave(task)
         // The name may have been declared as the other kind since.
         && task.is_function == tool.is_workflow()
-        && hash.is_none_or(|hash| fits(task, tool, hash, updates))
+        && hash.is_none_or(|hash| fits(task, tool, hash, updates) == Some(true))
 }
 
-/// Whether the input of a task fits a schema. A large one does not until the sweeper has checked it.
-fn fits(
+/// Whether the input of a task fits a schema. For a large one that is unknown until the sweeper has checked it.
+pub(super) fn fits(
     task: &mut Task,
     tool: &Arc<DeclaredTool>,
     hash: &Arc<str>,
     updates: &mut Vec<TaskUpdate>,
-) -> bool {
-    let Some(content) = &mut task.content else {
-        return false;
-    };
+) -> Option<bool> {
+    let content = task.content.as_mut()?;
     if let Some((_, fits)) = content.fits.iter().find(|(known, _)| known == hash) {
         return *fits;
     }
     let is_small = content.input.size() <= limits::TASK_INPUT_BYTES;
-    let fits = is_small
-        && tool
-            .schema(hash)
-            .is_some_and(|schema| schema.accepts(&content.input.to_value()));
+    let fits = is_small.then(|| {
+        let schema = tool.schema(hash);
+        schema.is_some_and(|schema| schema.accepts(&content.input.to_value()))
+    });
     updates.extend((!is_small).then(|| TaskUpdate::Fit(task.id, tool.clone(), hash.clone())));
     content.fits.push((hash.clone(), fits));
     fits

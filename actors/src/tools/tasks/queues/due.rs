@@ -6,7 +6,8 @@ use std::sync::Arc;
 use crane_core::event::WaitKind;
 use crane_core::run::{Input, Outcome};
 use crane_core::tool::{BREAKER, ErrorKind, ToolError, UNAVAILABLE};
-use crane_core::{Timestamp, ToolName, limits};
+use crane_core::workflow::ServedVersion;
+use crane_core::{RunId, Timestamp, ToolName, limits};
 
 use super::TaskQueues;
 use super::task::Task;
@@ -22,6 +23,8 @@ pub(crate) enum TaskUpdate {
     End(TaskId, Outcome),
     /// Check its large input against the schema with this hash.
     Fit(TaskId, Arc<DeclaredTool>, Arc<str>),
+    /// Offer these versions to a run that has just been held.
+    Held(RunId, Arc<[ServedVersion]>),
 }
 
 impl TaskQueues {
@@ -48,6 +51,7 @@ impl TaskQueues {
         self.sweep_overdue(now);
         self.sweep_local(now);
         self.sweep_hints();
+        self.sweep_rosters(now);
         self.sessions.retain(|_, session| {
             let last = session
                 .last_poll
@@ -55,7 +59,8 @@ impl TaskQueues {
                 .unwrap_or_default()
                 .max(session.seen_at);
             let is_kept = !session.is_anonymous && now.since(last) < limits::SESSION_MEMORY;
-            is_kept || !session.tasks.held.is_empty() || now.since(last) < limits::QUICK_TASK
+            let is_needed = !session.tasks.held.is_empty() || session.code.is_enlisted();
+            is_kept || is_needed || now.since(last) < limits::QUICK_TASK
         });
         // For a rate or a breaker that admits calls again, and for an offer that its poll did not claim.
         for queue in self
@@ -127,6 +132,7 @@ impl TaskQueues {
                 until: holder.until,
                 worker: holder.worker.clone(),
                 lease: Some(holder.lease.clone()),
+                code_version: holder.code_version.clone(),
             },
             None => Input::StepQueued {
                 step,

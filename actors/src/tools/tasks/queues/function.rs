@@ -12,6 +12,8 @@ use super::{TaskQueues, TaskUpdate};
 use crate::tools::tasks::messages::{SessionId, TaskToken};
 use crate::tools::tasks::token::TaskId;
 
+type Speaker = (Option<Arc<str>>, Arc<TaskLease>, Option<Arc<str>>);
+
 /// The functions of a session whose records have changed since their last entries.
 #[derive(Debug, Default)]
 pub(super) struct News {
@@ -51,14 +53,14 @@ impl TaskQueues {
         }
     }
 
-    /// The label of the worker and the lease, if this session may speak for a function. It takes one that an earlier
+    /// The label of the worker, the lease and the code version, if this session may speak for a function. It takes one that an earlier
     /// owner of the run has given out without a record.
     pub(crate) fn admit(
         &mut self,
         (id, entry): (TaskId, &Entry),
         session: &SessionId,
         now: Timestamp,
-    ) -> Option<(Option<Arc<str>>, Arc<TaskLease>)> {
+    ) -> Option<Speaker> {
         let task = self.tasks.get_mut(&id).filter(|task| task.is_function)?;
         task.token.get_or_insert_with(|| (*entry.task).into());
         if task.is_waiting() {
@@ -76,7 +78,11 @@ impl TaskQueues {
         task.function.last_entry = task.function.last_entry.max(entry.n);
         task.texts.follow(entry);
         let holder = task.holder.as_ref()?;
-        Some((holder.worker.clone(), holder.lease.clone()))
+        Some((
+            holder.worker.clone(),
+            holder.lease.clone(),
+            holder.code_version.clone(),
+        ))
     }
 
     /// The first entry of a function has recorded who holds it.

@@ -1,22 +1,28 @@
-//! Where the tasks of one tool wait in the node's fair queue: a lane for each group of workers, so that no worker has
-//! to look at the tasks of another group.
+//! Where the tasks of one tool wait in the node's fair queue: a lane for each group and version of workers, so that no
+//! worker has to look at the tasks of another.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use crane_core::replay::is_replay_group;
 use crane_core::tenant::Tenant;
 
-/// The number of a tool's queue, and the group of workers that may take these tasks.
-pub(super) type Lane = (usize, Option<Arc<str>>);
+use super::routes::Route;
+use super::session::Session;
+use super::task::Task;
+
+/// The group of the workers that may take some tasks, and which of them.
+type Audience = (Option<Arc<str>>, Route);
+
+/// The number of a tool's queue, and who may take these tasks.
+pub(super) type Lane = (usize, Audience);
 
 /// The lanes of one tool.
 #[derive(Debug)]
 pub(super) struct Lanes {
-    /// For the tasks of runs without a group.
+    /// For the tasks that any worker may take.
     common: Lane,
-    /// Those in which tasks wait, each with their number.
-    grouped: HashMap<Arc<str>, (Lane, usize)>,
+    /// The others in which tasks wait, each with their number.
+    divided: HashMap<Audience, (Lane, usize)>,
     /// Where a cap has refused which tenant.
     parked: HashMap<Tenant, Vec<Lane>>,
     len: usize,
@@ -25,22 +31,23 @@ pub(super) struct Lanes {
 impl Lanes {
     pub(super) fn new(number: usize) -> Self {
         Self {
-            common: (number, None),
-            grouped: HashMap::new(),
+            common: (number, Audience::default()),
+            divided: HashMap::new(),
             parked: HashMap::new(),
             len: 0,
         }
     }
 
-    pub(super) fn of(&self, group: Option<&Arc<str>>) -> Lane {
-        (self.common.0, group.cloned())
+    pub(super) fn of(&self, task: &Task) -> Lane {
+        let audience = (task.group.clone(), task.function.route.clone());
+        (self.common.0, audience)
     }
 
     /// Counts a task that has come into a lane.
     pub(super) fn add(&mut self, lane: &Lane) {
         self.len += 1;
-        if let Some(group) = &lane.1 {
-            let known = self.grouped.entry(group.clone());
+        if *lane != self.common {
+            let known = self.divided.entry(lane.1.clone());
             known.or_insert_with(|| (lane.clone(), 0)).1 += 1;
         }
     }
@@ -48,12 +55,10 @@ impl Lanes {
     /// Counts one that has left it.
     pub(super) fn subtract(&mut self, lane: &Lane) {
         self.len -= 1;
-        if let Some(group) = &lane.1
-            && let Some((_, count)) = self.grouped.get_mut(group)
-        {
+        if let Some((_, count)) = self.divided.get_mut(&lane.1) {
             *count -= 1;
             if *count == 0 {
-                self.grouped.remove(group);
+                self.divided.remove(&lane.1);
             }
         }
     }
@@ -67,20 +72,31 @@ impl Lanes {
         self.parked.remove(tenant).unwrap_or_default()
     }
 
-    /// The lanes from which a worker of this group takes tasks. A replay worker gets only those of its group.
-    pub(super) fn open_to(&self, group: Option<&str>) -> impl Iterator<Item = &Lane> + use<'_> {
-        let own = group.and_then(|group| self.grouped.get(group));
-        let common = Some(&self.common).filter(|_| !is_replay_group(group));
-        common.into_iter().chain(own.map(|(lane, _)| lane))
+    /// The lanes from which a session takes tasks. A replay worker gets only those of its group.
+    pub(super) fn open_to<'a>(&'a self, session: &'a Session) -> impl Iterator<Item = &'a Lane> {
+        let takes_common = !session.is_for_replays();
+        let groups = self.is_divided().then(|| {
+            let own = session.group.clone().map(Some);
+            own.into_iter().chain(takes_common.then_some(None))
+        });
+        let audiences = groups.into_iter().flatten().flat_map(|group| {
+            let routes = session.code.routes();
+            routes.map(move |route| (group.clone(), route))
+        });
+        let divided = audiences.filter_map(|audience| Some(&self.divided.get(&audience)?.0));
+        takes_common
+            .then_some(&self.common)
+            .into_iter()
+            .chain(divided)
     }
 
     pub(super) fn all(&self) -> impl Iterator<Item = &Lane> {
-        std::iter::once(&self.common).chain(self.grouped.values().map(|(lane, _)| lane))
+        std::iter::once(&self.common).chain(self.divided.values().map(|(lane, _)| lane))
     }
 
     /// Whether some task cannot go to just any worker.
-    pub(super) fn has_groups(&self) -> bool {
-        !self.grouped.is_empty()
+    pub(super) fn is_divided(&self) -> bool {
+        !self.divided.is_empty()
     }
 
     /// How many tasks wait.

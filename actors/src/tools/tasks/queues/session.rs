@@ -10,6 +10,7 @@ use tokio::sync::Notify;
 use super::TaskQueues;
 use super::function::News;
 use super::hints::Remote;
+use super::roster::SessionCode;
 use super::task::Task;
 use crate::tools::tasks::messages::{
     PollId, ServedTool, SessionId, StopReason, TaskToken, WorkerUpdate,
@@ -36,6 +37,7 @@ pub(super) struct Session {
     /// Its free slots for the functions of workflows; `None` if it does not know them.
     pub(super) workflow_slots: Option<usize>,
     pub(super) group: Option<Arc<str>>,
+    pub(super) code: SessionCode,
     /// How many tasks of other nodes it holds.
     pub(super) held_elsewhere: usize,
     pub(super) since: Timestamp,
@@ -135,7 +137,19 @@ impl Session {
 
     /// Whether it may take a task of a tool that it serves.
     pub(super) fn may_take(&self, task: &Task) -> bool {
-        task.group == self.group || task.group.is_none() && !self.is_for_replays()
+        let is_of_group =
+            task.group == self.group || task.group.is_none() && !self.is_for_replays();
+        is_of_group && self.code.routes().any(|route| route == task.function.route)
+    }
+
+    /// The version to record if it takes this task. A node that has just started may get an entry before any poll,
+    /// and then assumes that the run has stayed with its version.
+    pub(super) fn version_for(&self, task: &Task) -> Option<Arc<str>> {
+        let wish = task.function.wish.as_ref();
+        match self.frontend {
+            Some(_) => self.code.version.clone().filter(|_| task.is_function),
+            None => wish.and_then(|wish| wish.pinned.clone()),
+        }
     }
 
     pub(super) fn is_open(&self, poll: &PollId) -> bool {
@@ -183,6 +197,10 @@ impl Session {
             self.frontend = Some(update.door.clone());
             self.remote.take_if(|_| update.relay.is_none());
             (self.slots, self.workflow_slots, self.group) = (1, None, update.group.clone());
+            self.code.refuses_new_runs = update.refuses_new_runs;
+        }
+        if update.code_version.is_some() {
+            self.code.version.clone_from(&update.code_version);
         }
         if let Some(tools) = &update.tools {
             // Beside a poll, an empty list is what a client sends that has nothing to change.
@@ -221,6 +239,7 @@ impl TaskQueues {
 
     /// Lets all open polls look at the queues again.
     pub(crate) fn wake_sessions(&mut self) {
+        self.reroute(|_| true);
         for session in self.sessions.values() {
             session.changed.notify_waiters();
         }
@@ -261,6 +280,7 @@ impl TaskQueues {
         session.lease = leases.fold(declared, Duration::min);
         session.holds_shorter_lease = session.lease < declared;
         let (number, lease) = (session.last_poll.number, session.lease);
+        self.enlist(&update.session, now);
         let unknown = match noted {
             Noted::Poll => self.compare(update, true, seal, now),
             Noted::Report if update.holding.is_some() => self.compare(update, false, seal, now),

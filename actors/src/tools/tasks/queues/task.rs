@@ -9,9 +9,11 @@ use crane_core::run::StartStep;
 use crane_core::tenant::Share;
 use crane_core::tool::{ErrorKind, ToolError};
 use crane_core::trace::{TraceContext, trace_id};
+use crane_core::workflow::VersionWish;
 use crane_core::{Address, Cause, Event, Json, Seq, Timestamp, ToolName, limits};
 
 use super::local_calls::LocalCalls;
+use super::routes::Route;
 use super::text::OpenTexts;
 use crate::admission::caps::Lender;
 use crate::admission::gate::Verdict;
@@ -84,6 +86,10 @@ pub(crate) struct FunctionState {
     pub(crate) running_at: Seq,
     /// The local calls of that function which caps count or hold back.
     pub(crate) local: LocalCalls,
+    /// Which workers its run asks for; `None` if any will do.
+    pub(crate) wish: Option<VersionWish>,
+    /// Which of those that are there may take it.
+    pub(super) route: Route,
 }
 
 /// What a dry run returned, and how long it took.
@@ -100,8 +106,8 @@ pub(crate) struct TaskContent {
     pub(crate) to_fill: Option<Box<(StartStep, usize)>>,
     /// The links in it, to hide them in the output.
     pub(crate) links: Vec<GivenSecret>,
-    /// Whether it fits the schemas that were asked for, by hash.
-    pub(crate) fits: Vec<(Arc<str>, bool)>,
+    /// Whether it fits the schemas that were asked for, by hash; `None` while that is being checked.
+    pub(crate) fits: Vec<(Arc<str>, Option<bool>)>,
     /// What a function needs in addition.
     pub(crate) function: Option<GivenFunction>,
     /// The workflow that has called the tool.
@@ -120,6 +126,8 @@ impl std::fmt::Debug for TaskContent {
 #[derive(Debug)]
 pub(crate) struct Holder {
     pub(crate) worker: Option<Arc<str>>,
+    /// Its code version, if the task is a function.
+    pub(crate) code_version: Option<Arc<str>>,
     pub(crate) lease: Arc<TaskLease>,
     /// When the task has taken too long.
     pub(crate) until: Timestamp,

@@ -66,8 +66,8 @@ impl TaskQueue {
         if !self.has_offers() {
             return;
         }
-        // The poll whose turn it is may be of another group.
-        if self.lanes.has_groups() {
+        // The poll whose turn it is may be of another group or version.
+        if self.lanes.is_divided() {
             self.offers.notify_waiters();
             self.replay_offers.notify_waiters();
             return self.hint(1);

@@ -58,7 +58,7 @@ impl TaskQueues {
         let may_fit = |hash: &Arc<str>| {
             let mut known = task.content.iter().flat_map(|content| &content.fits);
             tool.is_some_and(|tool| tool.schema(hash).is_some())
-                && known.all(|(other, fits)| *fits || other != hash)
+                && known.all(|(other, fits)| *fits != Some(false) || other != hash)
         };
         let mut served = self
             .serving(&task.tool, now)
@@ -135,6 +135,8 @@ impl TaskQueues {
                 seen_at: session.seen_at,
                 workflow_slots: session.workflow_slots,
                 group: session.group.clone(),
+                code_version: session.code.version.clone(),
+                takes_new_runs: !session.code.refuses_new_runs,
             })
         });
         let mut views: Vec<_> = views.collect();

@@ -80,6 +80,7 @@ impl Run {
                 until,
                 worker,
                 lease,
+                code_version,
             } => {
                 // The time of a task moves while its input or output waits for memory.
                 let is_same =
@@ -89,6 +90,7 @@ impl Run {
                     until,
                     worker,
                     lease,
+                    code_version,
                 };
                 (step, attempt, (!is_known).then_some(event))
             }
@@ -101,6 +103,7 @@ impl Run {
                     until,
                     worker: None,
                     lease: None,
+                    code_version: None,
                 };
                 (step, attempt, self.is_in_tool_queue(step).then_some(event))
             }

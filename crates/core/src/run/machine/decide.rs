@@ -57,6 +57,7 @@ impl Run {
                 Input::StepReported { step, attempt, .. },
             ) => return Err(Rejected::Stale { step, attempt }),
 
+            (_, Input::VersionsServed(served)) => self.try_versions(&served, decision),
             (_, input @ (Input::StepTaken { .. } | Input::StepQueued { .. })) => {
                 self.moved(input, decision)?
             }

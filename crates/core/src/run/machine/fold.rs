@@ -159,6 +159,7 @@ impl Run {
             Event::RunReopened { round, restart, .. } => {
                 self.reopen(*round, restart.as_deref(), at);
                 self.restage_all(at);
+                self.release_versions();
             }
             Event::RunCompleted { result } => {
                 self.result = Some(result.clone());

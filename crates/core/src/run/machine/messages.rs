@@ -70,7 +70,11 @@ pub enum Input {
         worker: Option<Arc<str>>,
         /// On which terms a worker holds it.
         lease: Option<Arc<TaskLease>>,
+        /// The code version of that worker, if the attempt is one of a function.
+        code_version: Option<Arc<str>>,
     },
+    /// Workers serve these versions. A held function runs again if one of them has not held it yet.
+    VersionsServed(Arc<[crate::workflow::ServedVersion]>),
     /// An attempt has been waiting for a worker for a while.
     StepQueued {
         /// The step.

@@ -190,6 +190,7 @@ impl Run {
             | Input::Planned(Err(_))
             | Input::StepReported { .. }
             | Input::StepTaken { .. }
+            | Input::VersionsServed(_)
             | Input::StepQueued { .. }
             | Input::CallQueued { .. }
             | Input::CallAdmitted { .. }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::proxy::Proxy;
 use super::storage::Unused;
+use super::versions::Versions;
 use crate::event::{CallSite, Divergence, ErrorDetail, RecordedCall};
 use crate::ids::{Address, Attempt, Seq, StepIndex, ToolName};
 use crate::json::Json;
@@ -73,6 +74,7 @@ pub(in crate::run) struct Workflow {
     pub(in crate::run) inherits: Option<Seq>,
     /// Its proxied model calls, once it has needed the proxy.
     pub(in crate::run) proxy: Option<Box<Proxy>>,
+    pub(in crate::run) versions: Versions,
 }
 
 /// A place in the record.

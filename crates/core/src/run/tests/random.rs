@@ -308,6 +308,7 @@ impl World {
         let (step, attempt) = self.attempt(which)?;
         let until = self.bench.now.after(Duration::from_millis(50));
         Some(Input::StepTaken {
+            code_version: None,
             step,
             attempt,
             until,

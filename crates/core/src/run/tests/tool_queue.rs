@@ -167,6 +167,7 @@ fn continues_outside_when_its_permit_was_not_recorded() {
     let mut bench = waiting(json!({"pure": true}));
     let until = bench.now.after(Duration::from_secs(30));
     bench.turn([Input::StepTaken {
+        code_version: None,
         step: A,
         attempt: Attempt(1),
         until,

@@ -95,6 +95,7 @@ fn entry_input(step: StepIndex, attempt: Attempt, entry: Entry, room: usize) -> 
         is_once: false,
     };
     Input::Entry(Box::new(EntryInput {
+        code_version: None,
         step,
         attempt,
         worker: None,

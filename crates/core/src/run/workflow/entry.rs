@@ -106,6 +106,7 @@ impl Deciding<'_> {
                 until: self.now.after(limits::LONGEST_DURATION),
                 worker: input.worker.clone(),
                 lease: Some(input.lease.clone()),
+                code_version: input.code_version.clone(),
             };
             self.apply(taken.of(code, input.attempt))?;
         }

@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::http::HeaderValue;
 use crane_actors::workers::messages::{ServedTool, SessionId, TaskEnd, TaskToken, WorkerUpdate};
 use crane_api_types::{TaskErrorKind, TaskResult, WorkRequest, WorkTool};
 use crane_core::plan::{Finding, parse_duration};
@@ -103,6 +104,7 @@ pub(super) fn read(
     api: &Api,
     caller: &Caller,
     sent: WorkRequest,
+    version: Option<HeaderValue>,
 ) -> Result<(WorkerUpdate, Vec<(TaskToken, TaskEnd)>), ApiError> {
     let mut check = FieldCheck::default();
     check.name("worker", sent.worker.as_deref());
@@ -155,6 +157,8 @@ pub(super) fn read(
             .workflow_slots
             .map(|slots| slots.min(limits::HELD_TASKS)),
         group: sent.group.map(Arc::from),
+        code_version: version.and_then(|version| code_version(&version, &mut check)),
+        refuses_new_runs: sent.new_runs == Some(false),
         relay: None,
     };
     for tool in update.tools.iter().flatten() {
@@ -172,6 +176,24 @@ pub(super) fn read(
         permit_task(caller, task)?;
     }
     check.finish().map(|()| (update, ends))
+}
+
+/// The header with a worker's code version. A node of an earlier release would refuse a field, but ignores this.
+pub(super) const CODE_VERSION: &str = "x-crane-code-version";
+
+fn code_version(sent: &HeaderValue, check: &mut FieldCheck) -> Option<Arc<str>> {
+    let version = sent.to_str().ok().filter(|version| {
+        (1..=limits::CODE_VERSION_BYTES).contains(&version.len())
+            && version.bytes().all(|byte| byte.is_ascii_graphic())
+    });
+    if version.is_none() {
+        let most = limits::CODE_VERSION_BYTES;
+        let rule = format!(
+            "must be 1 to {most} visible ASCII characters without spaces, such as a commit"
+        );
+        check.refuse(CODE_VERSION, rule);
+    }
+    version.map(Arc::from)
 }
 
 /// With the name of the token, so that another one cannot act for the session.

@@ -95,7 +95,13 @@ impl Run {
             Event::StepTaken { lease: None, .. } if self.is_in_tool_queue(step) => {
                 self.leave_tool_queue(step)
             }
-            Event::StepTaken { until, lease, .. } => {
+            Event::StepTaken {
+                until,
+                lease,
+                code_version,
+                ..
+            } => {
+                self.note_version(step, code_version.as_ref());
                 self.move_step(step, at, |run| run.give_out(step, *until, lease.clone()))
             }
             Event::StepReleased { input } => {
@@ -187,10 +193,13 @@ impl Run {
             Event::DivergenceResolved { answer } => {
                 self.move_step(step, at, |run| run.resolve_divergence(step, *answer))
             }
-            Event::StepRetryRequested if self.is_resting_code(step) => {
-                self.move_step(step, at, |run| run.resume_code(step))
+            Event::StepRetryRequested => {
+                self.release_version(step);
+                match self.is_resting_code(step) {
+                    true => self.move_step(step, at, |run| run.resume_code(step)),
+                    false => self.make_due(step, at),
+                }
             }
-            Event::StepRetryRequested => self.make_due(step, at),
             Event::ChildRequested {
                 child_run,
                 budget,

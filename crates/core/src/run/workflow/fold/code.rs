@@ -66,6 +66,7 @@ impl Run {
             .and_then(|workflow| self.record_mut(workflow))
         {
             record.divergence = Some(divergence.clone());
+            record.versions.hold();
         }
         self.change(code, |state| state.was_lost = false);
         self.begin_hold(code, WaitKind::Diverged, Some(&divergence.reason), at);
@@ -78,6 +79,7 @@ impl Run {
             .and_then(|workflow| self.record_mut(workflow))
             && let Some(divergence) = record.divergence.take()
         {
+            record.versions.answer();
             let site = divergence.call.as_ref().map(|call| call.site());
             let keep_for = site.clone().filter(|_| answer == Resolution::Keep);
             for step in &divergence.replaced {
@@ -125,7 +127,10 @@ impl Run {
         let is_running = status == StepStatus::Running;
         let was_running = std::mem::replace(&mut record.is_running, is_running);
         let orphans = match (was_running, is_running) {
-            (true, false) => std::mem::take(&mut record.running),
+            (true, false) => {
+                record.versions.end_attempt();
+                std::mem::take(&mut record.running)
+            }
             (false, true) => {
                 record.unmatched.clear();
                 Default::default()

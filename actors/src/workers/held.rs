@@ -1,0 +1,114 @@
+//! Offers the code versions of the workers to the held runs of this node, which are not in memory.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use crane_core::event::WaitKind;
+use crane_core::run::Input;
+use crane_core::workflow::ServedVersion;
+use crane_core::{RunId, ShardId, limits};
+use crane_store::{Fence, Filter, Lineage, Page};
+use futures_util::{StreamExt, stream};
+use tokio::sync::oneshot;
+
+use super::sweeper::Sweeper;
+use crate::mail::queued::{Queued, Reply};
+use crate::mail::shards::ShardMsg;
+use crate::support::background::background;
+use crate::support::error::ChangeError;
+
+impl Sweeper {
+    /// Does so whenever a version appears, and for each shard that the node gets.
+    pub(super) fn start_offering(&self) {
+        let appeared = self.services.tasks.lock().rosters.appeared.clone();
+        let (services, shards) = (Arc::downgrade(&self.services), Arc::downgrade(&self.shards));
+        background(async move {
+            appeared.notified().await;
+            let mut done = HashSet::new();
+            while let Some((services, shards)) = services.upgrade().zip(shards.upgrade())
+                && !services.is_stopping()
+            {
+                Self { services, shards }.offer_to_new(&mut done).await;
+                _ = tokio::time::timeout(limits::HELD_SWEEP, appeared.notified()).await;
+            }
+        });
+    }
+
+    /// `done` has the terms of the shards whose held runs know the present versions.
+    async fn offer_to_new(&self, done: &mut HashSet<Fence>) {
+        let owned = HashSet::from_iter(self.services.fences());
+        let served = {
+            let rosters = &mut self.services.tasks.lock().rosters;
+            if rosters.take_news() {
+                done.clear();
+            }
+            if owned.is_subset(done) {
+                return;
+            }
+            rosters.forget_gone();
+            rosters.served()
+        };
+        let shards = owned.difference(done).map(|fence| fence.shard).collect();
+        if served.is_empty() || self.offer_to_held(&shards, &served).await {
+            *done = owned;
+        }
+    }
+
+    /// Returns whether all held runs of these shards have got the offer.
+    async fn offer_to_held(
+        &self,
+        shards: &HashSet<ShardId>,
+        served: &Arc<[ServedVersion]>,
+    ) -> bool {
+        let filter = Filter {
+            waits: vec![WaitKind::Diverged],
+            lineage: Lineage::Any,
+            skips_total: true,
+            ..Filter::default()
+        };
+        let (mut page, mut is_done) = (Page::new(0, limits::BULK_PAGE), true);
+        loop {
+            let Ok(listed) = self.services.store.list(filter.clone(), page).await else {
+                return false;
+            };
+            let runs = listed.runs.iter().map(|(run, _)| *run);
+            let own = Vec::from_iter(runs.filter(|run| shards.contains(&run.shard())));
+            let offers = stream::iter(own).map(|run| self.offer_versions(run, served.clone()));
+            let mut offers = offers.buffer_unordered(limits::BULK_PARALLEL);
+            while let Some(is_taken) = offers.next().await {
+                is_done &= is_taken;
+            }
+            match listed
+                .runs
+                .last()
+                .filter(|_| listed.runs.len() == page.limit)
+            {
+                Some((run, summary)) => page.before = Some((summary.created_at, *run)),
+                None => return is_done,
+            }
+        }
+    }
+
+    /// Returns whether the run has decided on them, or is gone.
+    pub(super) async fn offer_versions(&self, run: RunId, served: Arc<[ServedVersion]>) -> bool {
+        for _ in 0..limits::ENDED_ACTOR_TRIES {
+            let (sender, answer) = oneshot::channel();
+            let queued = Queued {
+                input: Input::VersionsServed(served.clone()),
+                by: None,
+                reply: Reply::Durable(sender),
+            };
+            self.shards
+                .send(run.shard(), ShardMsg::Deliver(run, queued));
+            match answer.await {
+                Ok(Ok(()) | Err(ChangeError::NotFound(_) | ChangeError::Rejected(_))) => {
+                    return true;
+                }
+                Ok(Err(_)) => break,
+                // The run's actor ended before it got to it.
+                Err(_) => tokio::time::sleep(limits::ENDED_ACTOR_PAUSE).await,
+            }
+        }
+        false
+    }
+}

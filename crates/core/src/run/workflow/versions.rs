@@ -1,0 +1,86 @@
+//! Code versions: which one a run has, and when a held function tries another by itself.
+
+use std::sync::Arc;
+
+use crate::event::Event;
+use crate::ids::StepIndex;
+use crate::run::state::versions::Versions;
+use crate::run::{Decision, Phase, Run};
+use crate::workflow::{ServedVersion, VersionWish};
+
+impl Run {
+    /// The code version of the last attempt of a function that was not held.
+    pub fn code_version(&self) -> Option<&Arc<str>> {
+        let records = self.facts.workflows.all.values();
+        let latest = records.map(|record| &record.versions.own).max()?;
+        latest.1.as_ref()
+    }
+
+    /// Which workers should get the next attempt of this function. A replay has its own workers, and no wish.
+    pub fn version_wish(&self, code: StepIndex) -> Option<&VersionWish> {
+        let record = self.record_around(code).filter(|_| !self.is_replay());
+        record.map(|record| &record.versions.wish)
+    }
+
+    fn versions_mut(&mut self, code: StepIndex) -> Option<&mut Versions> {
+        let workflow = self.is_code(code).then(|| self.parent_of(code))??;
+        Some(&mut self.record_mut(workflow)?.versions)
+    }
+
+    /// The fold of `step_taken`.
+    pub(in crate::run) fn note_version(&mut self, step: StepIndex, version: Option<&Arc<str>>) {
+        let seq = self.seq;
+        if let Some(versions) = self.versions_mut(step) {
+            versions.take(version, seq);
+        }
+    }
+
+    /// The fold of `step_retry_requested`.
+    pub(in crate::run) fn release_version(&mut self, step: StepIndex) {
+        let is_held = self.divergence(step).is_some();
+        if let Some(versions) = self.versions_mut(step) {
+            versions.release(is_held);
+        }
+    }
+
+    /// A retry is meant for the newest code.
+    pub(in crate::run) fn release_versions(&mut self) {
+        let records = self.facts.workflows.all.values();
+        for code in Vec::from_iter(records.filter_map(|record| record.code)) {
+            if let Some(versions) = self.versions_mut(code) {
+                versions.release(false);
+                versions.answer();
+            }
+        }
+    }
+
+    /// Lets each held function run again for which one of these versions is new.
+    pub(in crate::run) fn try_versions(&self, served: &[ServedVersion], decision: &mut Decision) {
+        let group = self.accepted.as_ref();
+        let group = group.and_then(|accepted| accepted.worker_group.as_ref());
+        for code in self.facts.agenda.held.iter().copied() {
+            let Some(wish) = self.version_wish(code).filter(|_| self.may_try(code)) else {
+                continue;
+            };
+            let is_new = |served: &ServedVersion| {
+                self.tool(code) == Some(&served.workflow)
+                    && group.is_none_or(|group| served.group.as_ref() == Some(group))
+                    && !wish.was_held_by(Some(&served.version))
+            };
+            if served.iter().any(is_new) {
+                decision.note(self.about(code, Event::StepRetryRequested));
+            }
+        }
+    }
+
+    /// Whether a function is held for something that other code could avoid. An unknown outcome needs a person.
+    fn may_try(&self, code: StepIndex) -> bool {
+        let held = self.divergence(code).zip(self.record_around(code));
+        held.is_some_and(|(divergence, record)| {
+            let mut unknown = record.unknown.iter();
+            let is_in_doubt =
+                !divergence.may_keep && unknown.any(|(_, step)| divergence.replaced.contains(step));
+            self.phase == Phase::Running && !is_in_doubt
+        })
+    }
+}
