@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use crane_core::event::WaitKind;
 use crane_core::run::Input;
+use crane_core::run::view::Lineage;
 use crane_core::workflow::ServedVersion;
 use crane_core::{RunId, ShardId, limits};
-use crane_store::{Fence, Filter, Lineage, Page};
+use crane_store::{Fence, Filter, Page};
 use futures_util::{StreamExt, stream};
 use tokio::sync::oneshot;
 

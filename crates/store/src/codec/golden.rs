@@ -269,7 +269,11 @@ fn events() -> Vec<(String, Fact)> {
         let event = Event::run_failed(reason, "why".into());
         named.push((format!("run_failed_{}", reason.as_str()), event.into()));
     }
-    named.push(("step_taken_by_worker".into(), of(taken_by_worker())));
+    named.push(("step_taken_by_worker".into(), of(taken_by_worker(None))));
+    named.push((
+        "step_taken_by_version".into(),
+        of(taken_by_worker(Some("v2"))),
+    ));
     named.push(("steps_added_by_agent".into(), of(agents::calls())));
     named.extend(children::grown().map(|event| (format!("undone_{}", event.name()), event.into())));
     named.extend(forks::grown().map(|event| (format!("sliced_{}", event.name()), of(event))));
@@ -292,7 +296,7 @@ fn scheduled(mut accepted: Accepted) -> Fact {
     Event::RunAccepted(Box::new(accepted)).into()
 }
 
-fn taken_by_worker() -> Event {
+fn taken_by_worker(version: Option<&str>) -> Event {
     let lease = crane_core::event::TaskLease {
         session: Some("shop/7f3a".into()),
         taken_at: Timestamp(1_700_000_000_000_000),
@@ -303,7 +307,7 @@ fn taken_by_worker() -> Event {
         until: Timestamp(1_700_000_000_000_001),
         worker: Some("orders".into()),
         lease: Some(lease.into()),
-        code_version: None,
+        code_version: version.map(Into::into),
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod fairness;
 mod relaying;
+mod versions;
 
 use crane_actors::clock::Clock;
 use crane_core::Timestamp;
