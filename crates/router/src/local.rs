@@ -51,22 +51,26 @@ impl Local {
     async fn submit(&self, run: RunId, new: &NewRun, node: &NodeName) -> Answered {
         let open = self.is_open(run);
         let submitted = self.runtime.submit(&new.submission, new.wait.is_some());
-        let Submitted { run, created, end } = match submitted.await {
-            Ok(submitted) => submitted,
+        // A run is large, and the future of every request is copied with all that it may hold.
+        let (mut run, created, end) = match submitted.await {
+            Ok(Submitted { run, created, end }) => (Box::new(run), created, end),
             Err(error) => return of_submit(error, open),
         };
         let Some(wait) = new.wait.clone().filter(|_| !run.status().is_ended()) else {
-            return self.changed(run, node, created).await;
+            return self.changed(&mut run, node, created).await;
         };
         let ended = async {
             if let Some(end) = end
                 && let Ok(run) = end.await
             {
-                return Some(run);
+                return Some(Box::new(run));
             }
             // Its actor sleeps or starts over, or another request has submitted it. An error while
             // waiting changes nothing: the run is accepted.
-            self.runtime.ended(run.id).await.ok().flatten()
+            Box::pin(self.runtime.ended(run.id))
+                .await
+                .ok()?
+                .map(Box::new)
         };
         let ended = tokio::select! {
             biased;
@@ -74,7 +78,7 @@ impl Local {
             () = tokio::time::sleep(wait.at_most) => None,
             () = wait.stop => None,
         };
-        self.changed(ended.unwrap_or(run), node, created).await
+        self.changed(&mut ended.unwrap_or(run), node, created).await
     }
 
     /// Whether the run's shard accepts new runs on this node.
@@ -87,17 +91,26 @@ impl Local {
     where
         F: Future<Output = Result<Response, ReadError>>,
     {
-        match self.runtime.load(run).await {
-            Ok(Some(run)) => Box::pin(show(run))
-                .await
-                .or_else(|error| self.of_read(error)),
-            Ok(None) => Ok(Response::NotFound),
-            Err(error) => self.of_read(error),
-        }
+        let shown = async {
+            match self.runtime.load(run).await? {
+                Some(run) => show(run).await,
+                None => Ok(Response::NotFound),
+            }
+        };
+        Box::pin(shown).await.or_else(|error| self.of_read(error))
+    }
+
+    async fn shown(
+        &self,
+        mut run: Run,
+        budget: ValueBudget,
+        node: &NodeName,
+    ) -> Result<Response, ReadError> {
+        self.rendered(&mut run, budget, node, false).await
     }
 
     async fn end(&self, run: RunId, wait: Duration, node: &NodeName) -> Answered {
-        let show = |run| self.rendered(run, ValueBudget::default(), node, false);
+        let show = |run| self.shown(run, ValueBudget::default(), node);
         match tokio::time::timeout(wait, self.runtime.ended(run)).await {
             Ok(Ok(Some(run))) => show(run).await.or_else(|error| self.of_read(error)),
             Ok(Ok(None)) => Ok(Response::NotFound),
@@ -146,7 +159,7 @@ impl Local {
     }
 
     /// The response with a run that was accepted or changed.
-    async fn changed(&self, run: Run, node: &NodeName, created: bool) -> Answered {
+    async fn changed(&self, run: &mut Run, node: &NodeName, created: bool) -> Answered {
         let rendered = self.rendered(run, ValueBudget::default(), node, created);
         // No error may state that nothing was done.
         rendered.await.map_err(|_| Unanswered::Unknown)
@@ -219,20 +232,19 @@ impl Responder for Local {
         Box::pin(async move {
             match request {
                 Request::Submit(new) => self.submit(run, new, node).await,
-                Request::Load(budget) => {
-                    self.read(run, |run| self.rendered(run, *budget, node, false))
-                        .await
-                }
+                Request::Load(budget) => self.read(run, |run| self.shown(run, *budget, node)).await,
                 Request::Summarize => {
                     self.read(run, |run| ready(Ok(summarized(&self.runtime, &run, node))))
                         .await
                 }
                 Request::Command(command, by) => {
-                    let applied = self.runtime.command(run, command.clone(), by.clone());
-                    match Box::pin(applied).await {
-                        Ok(run) => self.changed(run, node, false).await,
-                        Err(error) => self.of_change(error),
-                    }
+                    Box::pin(async {
+                        match self.runtime.command(run, command.clone(), by.clone()).await {
+                            Ok(mut run) => self.changed(&mut run, node, false).await,
+                            Err(error) => self.of_change(error),
+                        }
+                    })
+                    .await
                 }
                 Request::Family(message) => Box::pin(self.family(run, message)).await,
                 Request::Signal(signal) => Box::pin(self.signal(run, signal, node)).await,
@@ -246,9 +258,9 @@ impl Responder for Local {
                 Request::Inspect(view) => Box::pin(self.inspect(run, view, node))
                     .await
                     .or_else(|error| self.of_read(error)),
-                Request::End { wait } => self.end(run, *wait, node).await,
-                Request::Events(after) => self.events(run, after).await,
-                Request::Link(link) => self.link(link).await,
+                Request::End { wait } => Box::pin(self.end(run, *wait, node)).await,
+                Request::Events(after) => Box::pin(self.events(run, after)).await,
+                Request::Link(link) => Box::pin(self.link(link)).await,
             }
         })
     }

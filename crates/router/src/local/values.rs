@@ -16,12 +16,12 @@ impl Local {
     /// The run, with the values that the budget admits.
     pub(super) async fn rendered(
         &self,
-        mut run: Run,
+        run: &mut Run,
         mut budget: ValueBudget,
         node: &NodeName,
         created: bool,
     ) -> Result<Response, ReadError> {
-        if !budget.admits_all_of(&run) {
+        if !budget.admits_all_of(run) {
             Box::pin(
                 self.runtime
                     .payloads()
@@ -29,7 +29,7 @@ impl Local {
             )
             .await?;
         }
-        Ok(self.response(&run, created, render::run(&run, node.as_str())))
+        Ok(self.response(run, created, render::run(run, node.as_str())))
     }
 
     /// A page of its steps.
