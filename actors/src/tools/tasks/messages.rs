@@ -74,6 +74,9 @@ pub struct WorkerUpdate {
     /// Whether it takes only the functions of runs that have begun.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub refuses_new_runs: bool,
+    /// Whether it only finishes what it holds, so that no run should wait for it. That is never taken back.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_stopping: bool,
     /// Set if the frontend takes hints for this poll; earlier versions ignore it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub relay: Option<Relay>,

@@ -81,10 +81,12 @@ impl Session {
         let (old, new) = (earlier.poll, &mut self.poll);
         let serves_others = new.tools.is_some() && new.tools != old.tools
             || new.group != old.group
+            || new.is_stopping && !old.is_stopping
             || new.refuses_new_runs != old.refuses_new_runs
             || new.code_version.is_some() && new.code_version != old.code_version
             || new.workflow_slots.is_some() != old.workflow_slots.is_some();
         new.tools = new.tools.take().or(old.tools);
+        new.is_stopping |= old.is_stopping;
         new.worker = new.worker.take().or(old.worker);
         new.code_version = new.code_version.take().or(old.code_version);
         (self.links, self.stopped) = (earlier.links, earlier.stopped);
@@ -114,6 +116,8 @@ impl Session {
             serves_others |= poll.tools != update.tools;
             poll.tools.clone_from(&update.tools);
         }
+        serves_others |= update.is_stopping && !poll.is_stopping;
+        poll.is_stopping |= update.is_stopping;
         poll.worker = update.worker.clone().or(poll.worker.take());
         poll.slots = update.slots.or(poll.slots);
         poll.workflow_slots = update.workflow_slots.or(poll.workflow_slots);

@@ -19,6 +19,7 @@ use crate::tools::tasks::messages::{ServedTool, SessionId};
 pub(super) struct SessionCode {
     pub(super) version: Option<Arc<str>>,
     pub(super) refuses_new_runs: bool,
+    pub(super) is_stopping: bool,
     /// As what the rosters count it.
     enlisted: Option<(Terms, Vec<ServedTool>)>,
 }
@@ -156,6 +157,7 @@ impl TaskQueues {
         is_there
             && session.workflow_slots.is_some()
             && !session.is_closing
+            && !session.code.is_stopping
             && !session.is_for_replays()
             && !self.is_dismissed(id, now)
     }

@@ -199,6 +199,7 @@ impl Session {
             (self.slots, self.workflow_slots, self.group) = (1, None, update.group.clone());
             self.code.refuses_new_runs = update.refuses_new_runs;
         }
+        self.code.is_stopping |= update.is_stopping;
         if update.code_version.is_some() {
             self.code.version.clone_from(&update.code_version);
         }
@@ -217,7 +218,8 @@ impl Session {
             false => update.slots.unwrap_or(self.slots),
         };
         let functions = update.workflow_slots.or(self.workflow_slots);
-        self.workflow_slots = functions.map(|slots| if self.is_closing { 0 } else { slots });
+        let takes_none = self.is_closing || self.code.is_stopping;
+        self.workflow_slots = functions.map(|slots| if takes_none { 0 } else { slots });
         self.changed.notify_waiters();
         wait.map_or(Noted::Report, |_| Noted::Poll)
     }

@@ -159,6 +159,7 @@ pub(super) fn read(
         group: sent.group.map(Arc::from),
         code_version: version.and_then(|version| code_version(&version, &mut check)),
         refuses_new_runs: sent.new_runs == Some(false),
+        is_stopping: false,
         relay: None,
     };
     for tool in update.tools.iter().flatten() {
@@ -180,6 +181,9 @@ pub(super) fn read(
 
 /// The header with a worker's code version. A node of an earlier release would refuse a field, but ignores this.
 pub(super) const CODE_VERSION: &str = "x-crane-code-version";
+
+/// The same for a worker that has begun to stop.
+pub(super) const STOPPING: &str = "x-crane-stopping";
 
 fn code_version(sent: &HeaderValue, check: &mut FieldCheck) -> Option<Arc<str>> {
     let version = sent.to_str().ok().filter(|version| {

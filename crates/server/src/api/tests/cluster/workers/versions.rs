@@ -153,7 +153,10 @@ async fn a_run_stays_with_its_version_until_that_stops() {
         old.waits_for("b").await;
         assert_eq!(fleet.version_of(&run).await, "v1");
         fleet.tell(&run, "signals/b", json!(1)).await;
-        old.close().await;
+        let mut stopping = post("/work", &json!({ "session": "old" }));
+        let yes = "true".parse().unwrap();
+        stopping.headers_mut().insert("x-crane-stopping", yes);
+        fleet.nodes[0].call(stopping).await;
         new.waits_for("c").await;
         assert_eq!(fleet.version_of(&run).await, "v2");
     }
