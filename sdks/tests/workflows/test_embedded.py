@@ -156,6 +156,19 @@ def test_continues_when_same_command_follows_signal(folder: Folder, end: signal.
         assert folder.charges() == [*items, "tea"]
 
 
+def test_completes_held_run_when_script_is_fixed(folder: Folder):
+    for version, variables, line in (("v1", dict[str, str](), "packing slow"), ("v2", {"CHARGE": "more"}, "is held")):
+        script = folder.run("slow", CRANE_CODE_VERSION=version, **variables)
+        script.read_until(line)
+        script.kill()
+        script.wait()
+    (folder.path / "slow").touch()
+
+    output = folder.run("slow", CRANE_CODE_VERSION="v3").rest()
+    assert "packed slow" in output and "joining" in output
+    assert folder.charges() == ["slow"]
+
+
 def test_pays_once_when_supervisor_restarts_script_after_unknown_outcome(folder: Folder):
     first = folder.run("tea", "stuck")
     first.read_until("charging")
@@ -198,8 +211,8 @@ def test_shares_node_but_no_run_when_processes_live_side_by_side(folder: Folder)
 
 def test_serves_run_only_by_script_that_started_it(folder: Folder):
     *interpreter, original = folder.script
-    # A copy beside the original finds the same packages.
-    copy = Path(original).with_stem(f"copy-{os.getpid()}") if interpreter == ["node"] else folder.path / "other.py"
+    # A copy beside the original finds the same packages. It is hidden, or it would change the code version of others.
+    copy = Path(original).with_stem(f".copy-{os.getpid()}") if interpreter == ["node"] else folder.path / "other.py"
     shutil.copy(original, copy)
     try:
         first = folder.run("ask", "slow")

@@ -101,7 +101,7 @@ export interface ForkOptions extends Pick<Submission, 'input' | 'labels' | 'prio
 }
 
 /** What `bulk` does to each run. */
-export type BulkAction = 'cancel' | 'retry' | 'pause' | 'resume' | 'try-now'
+export type BulkAction = 'cancel' | 'retry' | 'pause' | 'resume' | 'try-now' | 'keep' | 'repeat'
 
 /** Which runs `bulk` changes; at least one condition. */
 export interface BulkFilter {
@@ -121,6 +121,7 @@ export interface BulkFilter {
   paused?: boolean
   /** Kinds of waits, such as `breaker`. */
   waiting_for?: string | string[]
+  code_version?: string
   parent?: string
 }
 
@@ -147,6 +148,8 @@ export interface RunFilter {
   score?: string
   /** Only the runs that have warnings. */
   warnings?: boolean
+  /** Only the runs of workflows that have this code version. */
+  codeVersion?: string
 }
 
 /** Which question of a step is approved, rejected or answered. */
@@ -253,6 +256,7 @@ export class Client extends Administration {
       parent: parent && runId(parent),
       paused: paused?.toString(),
       warnings: options.warnings ? 'true' : undefined,
+      code_version: options.codeVersion,
       id_prefix: idPrefix,
       forked_from: forkedFrom && runId(forkedFrom),
     }

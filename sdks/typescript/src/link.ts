@@ -6,6 +6,7 @@ import { hostname } from 'node:os'
 import { parse } from 'node:path'
 import { inspect } from 'node:util'
 import { Client, type RunRef } from './client.js'
+import { CodeVersion } from './code-version.js'
 import { ApiError, CraneError, Permanent, recorded, RunFailed } from './errors.js'
 import { files, withFiles } from './files/value.js'
 import { type Connection, endpoints, path } from './http.js'
@@ -67,6 +68,7 @@ export const links = new WeakMap<object, Link>()
 /** The private part of a `Worker`. */
 export class Link implements Starter {
   readonly workflows = new Map<string, Definition>()
+  readonly codeVersion: CodeVersion
   #server: Promise<Server> | undefined
   /** The test's server, with the worker that serves there. */
   #test: { server: Server; serving: Serving } | undefined
@@ -83,6 +85,7 @@ export class Link implements Starter {
     readonly options: WorkerOptions,
     readonly tools: Map<string, Tool<never, unknown>>,
   ) {
+    this.codeVersion = new CodeVersion(options)
     register(this)
   }
 
@@ -292,6 +295,11 @@ export class Link implements Starter {
     )
     const { errors = [], logger = console } = options
     const hasWorkflows = workflows.size > 0
+    const code = hasWorkflows && {
+      workflowSlots,
+      version: this.codeVersion.read(),
+      refusesNewRuns: !replaying && !this.codeVersion.takesNewRuns(),
+    }
     const start = async (onReady: () => void) => {
       const { connection, embedded, isTest } = await connect()
       const session = embedded ? embedded.session + (embedded.sessions++ ? `.${embedded.sessions}` : '') : randomUUID()
@@ -307,8 +315,9 @@ export class Link implements Starter {
         isQuiet,
         isEmbedded: !!embedded,
         ...replaying,
+        ...code,
       }
-      return new Instance(hasWorkflows ? { ...setup, workflowSlots } : setup, {
+      return new Instance(setup, {
         call(task, context, nodes) {
           const call = () => tools.get(task.tool)!(task.input as never, context)
           // Tracking the context slows all promises down, so it is left out where nothing would use it.
@@ -402,7 +411,7 @@ export class Link implements Starter {
       signal?.throwIfAborted()
       signal?.addEventListener('abort', abort)
       const onHeld = (description: string) => server.isTest && held.abort(new CraneError(description))
-      const unwatch = shows || server.isTest ? outside(() => server.questions.watch(run.run_id, onHeld)) : undefined
+      const unwatch = shows || server.isTest ? outside(() => server.questions.watch(run, onHeld)) : undefined
       try {
         run = await server.client.wait(run, { signal: held.signal })
       } finally {

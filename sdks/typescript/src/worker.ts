@@ -8,6 +8,7 @@ import { Link, links } from './link.js'
 import { defineTool, type Tool, type ToolDefinition, type WorkerTool } from './tool.js'
 import { unreachable } from './tool/declaration.js'
 import { callable, defineWorkflow, type Workflow, type WorkflowOptions } from './workflow.js'
+import { callers } from './workflow/frames.js'
 import type { Logger } from './workflow/logger.js'
 import type { Recorded } from './workflow/outputs.js'
 
@@ -33,6 +34,13 @@ export interface WorkerOptions extends Connection {
   logger?: Logger
   /** Where the embedded node keeps its runs. It is used unless `server` or CRANE_SERVER is set. Default: ./crane-data. */
   dataDir?: string
+  /**
+   * Names its code. An open run stays with its version while a worker has that.
+   * Default: CRANE_CODE_VERSION, or else a hash of the workflows' source files.
+   */
+  version?: string
+  /** Whether it begins runs, besides continuing those of its version. Default: true, unless CRANE_NEW_RUNS is 0. */
+  newRuns?: boolean
 }
 
 /** A worker that serves beside other work of the program. */
@@ -78,6 +86,7 @@ export class Worker {
     const definition = defineWorkflow(name, options)
     this.#checkFree('workflow', name)
     this.#link.workflows.set(name, definition)
+    this.#link.codeVersion.add(callers(Worker.prototype.workflow, 1)[0])
     return callable(definition, this.#link)
   }
 

@@ -41,7 +41,7 @@ class _HasRun(Protocol):
 RunRef = str | uuid.UUID | Run | RunSummary | OpenWait | Event | _HasRun
 """A run's id, or anything that has one."""
 
-BulkAction = Literal["cancel", "retry", "pause", "resume"]
+BulkAction = Literal["cancel", "retry", "pause", "resume", "try-now", "keep", "repeat"]
 
 
 class Client(Administration):
@@ -193,6 +193,7 @@ class Client(Administration):
         plan: str | None = None,
         score: str | None = None,
         warnings: bool | None = None,
+        code_version: str | None = None,
     ) -> builtins.list[Run]:
         """Returns up to `limit` (at most 100) runs, newest first. Pass the last one as `before` to get more.
 
@@ -209,6 +210,7 @@ class Client(Administration):
             plan=plan,
             score=score,
             warnings=None if warnings is None else json.dumps(warnings),
+            code_version=code_version,
         )
         runs: builtins.list[Run] = []
         cursor = _id(before) if before else None

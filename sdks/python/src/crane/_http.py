@@ -110,9 +110,11 @@ class Connection:
         self.endpoint = endpoint
         self._socket: socket.socket | None = None
 
-    def request(self, method: str, path: str, body: bytes, timeout: float) -> bytes:
+    def request(
+        self, method: str, path: str, body: bytes, timeout: float, headers: Mapping[str, str] | None = None
+    ) -> bytes:
         """Returns the body of a successful response, or raises `ApiError`."""
-        self.send(self.endpoint.encode(method, path, body, {}), timeout)
+        self.send(self.endpoint.encode(method, path, body, headers or {}), timeout)
         response = Response()
         while not response.is_complete:
             self.receive(response, timeout)

@@ -47,8 +47,12 @@ class Ledger:
     that a question does not name, so forgetting one too early would run it twice.
     """
 
-    def __init__(self, identity: dict[str, object], slots: int, workflow_slots: int | None = None) -> None:
+    def __init__(
+        self, identity: dict[str, object], slots: int, workflow_slots: int | None = None, version: str | None = None
+    ) -> None:
         self.identity = identity
+        self.headers = {"x-crane-code-version": version} if version else {}
+        """Those of each request. Older nodes ignore them, and would refuse a new member."""
         self.slots = slots
         self.workflow_slots = workflow_slots
         """`None` in a worker without workflows, which older nodes accept only without that member."""

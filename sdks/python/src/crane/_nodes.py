@@ -3,7 +3,7 @@
 import logging
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import closing, suppress
 
 from ._channel import AsyncChannel, BlockingChannel, Channel
@@ -68,7 +68,13 @@ class Nodes:
             return backoff(self._failures // len(urls))
 
     def request(
-        self, method: str, path: str, body: bytes, is_abandoned: Callable[[], bool], timeout: float = 30
+        self,
+        method: str,
+        path: str,
+        body: bytes,
+        is_abandoned: Callable[[], bool],
+        timeout: float = 30,
+        headers: Mapping[str, str] | None = None,
     ) -> bytes:
         """Repeats a request on a connection of its own, until it succeeds, is refused or is abandoned."""
         failures = 0
@@ -76,7 +82,7 @@ class Nodes:
             node = self.current
             try:
                 with closing(Connection(node)) as connection:
-                    return connection.request(method, path, body, timeout)
+                    return connection.request(method, path, body, timeout, headers)
             except Error as error:
                 if not is_retryable(error) or is_abandoned():
                     raise

@@ -38,6 +38,7 @@ Stops = tuple[Future[None], Future[None]]
 """The first request to stop, and the second."""
 
 _KEPT_FAILURES = 64
+_NO_NEW_RUNS = ", taking no new runs"
 
 _services: "weakref.WeakKeyDictionary[Worker, list[Service]]" = weakref.WeakKeyDictionary()
 
@@ -99,6 +100,8 @@ class Service:
         """Not empty while code of this process waits for the result of a run."""
         self.failures = OrderedDict[tuple[str, str], BaseException]()
         """What functions have raised here lately, by run and address."""
+        self.version: str | None = None
+        """The code version, once it is ready. Only workflows have one."""
         self._place = place
         self._runner: Runner | None = None
 
@@ -159,7 +162,11 @@ class Service:
         hurry: "asyncio.Future[None]",
         on_ready: Callable[[], object] | None,
     ) -> None:
-        worker = self.worker
+        worker, takes_new_runs = self.worker, True
+        if self.workflows:
+            takes_new_runs = bool(self._replay_group) or worker.code_version.takes_new_runs()
+            functions = [one.function for one in self.workflows.values()]
+            self.version = await threads.run(lambda: worker.code_version.of(functions))
         place = self._place or await threads.run(lambda: place_of(worker, embeds=bool(self.workflows)))
         nodes = Nodes(endpoints(place.server, place.token, place.proxy))
         tools = await threads.run(lambda: self._declare(nodes, stop.done))
@@ -168,7 +175,11 @@ class Service:
         names = ", ".join([*worker.tools, *self.workflows])
         if self._replay_group:
             names = f"replays of {', '.join(self.workflows) or 'no workflow'}"
-        log.log(logging.DEBUG if self.is_implicit else logging.INFO, "serving %s for %s", names, nodes.current.url)
+        terms = (f" with code version {self.version}" if self.version else "") + (
+            "" if takes_new_runs else _NO_NEW_RUNS
+        )
+        level = logging.DEBUG if self.is_implicit else logging.INFO
+        log.log(level, "serving %s for %s%s", names, nodes.current.url, terms)
         if on_ready:
             on_ready()
         if not tools:
@@ -180,11 +191,15 @@ class Service:
         group = place.group or (os.environ.get("CRANE_WORKER_GROUP") if os.environ.get("CRANE_WORK") == "1" else None)
         group = self._replay_group or group
         identity = present(worker=worker.label, session=place.new_session(), tools=tools, group=group or None)
+        if not takes_new_runs:
+            # Only then, since a node of an earlier release refuses the member.
+            identity["new_runs"] = False
         hosting = None
         if self.workflows:
             hosting = Hosting(self.workflows, worker.workflow_slots, self.replays, self._note, self._shown)
             watch()
-        ledger = Ledger(identity, 0 if self._replay_group else worker.slots, worker.workflow_slots if hosting else None)
+        slots = 0 if self._replay_group else worker.slots
+        ledger = Ledger(identity, slots, worker.workflow_slots if hosting else None, self.version)
         self._runner = Runner(worker.tools, nodes, ledger, threads, hosting)
         self.ready.set_result(place)
         await self._runner.serve(stop, hurry, self.grace, is_quiet=self.is_implicit)

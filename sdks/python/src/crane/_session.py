@@ -31,6 +31,7 @@ _QUICK_RESULT_SECONDS = 0.001
 _PROGRESS_SECONDS = 0.1
 _PROGRESS_BYTES = 64 * 1024
 _OVERTAKING_SECONDS = 0.05
+_STOPPING = "x-crane-stopping"
 
 
 class Listener(Protocol):
@@ -117,8 +118,12 @@ class Session:
                 self._ledger.progress[task] = item
 
     def drain(self) -> None:
-        """Offers no more slots."""
+        """Offers no more slots, and says now that it stops, so that the runs of its version do not wait for it."""
         with self._lock:
+            if _STOPPING not in self._ledger.headers:
+                # A new dict, since another thread may be reading the old one.
+                self._ledger.headers = self._ledger.headers | {_STOPPING: "true"}
+                self._report_at = 0
             self._ledger.slots = 0
             self._ledger.workflow_slots = self._ledger.workflow_slots and 0
             self._wake_reporter.notify()
@@ -146,7 +151,9 @@ class Session:
             batch = self._ledger.batch(release=release, closing=True)
         give_up = time.monotonic() + 1
         try:
-            self._nodes.request("POST", "/work", batch.body, lambda: time.monotonic() > give_up, timeout=2)
+            self._nodes.request(
+                "POST", "/work", batch.body, lambda: time.monotonic() > give_up, 2, self._ledger.headers
+            )
         except Error as error:
             if release:
                 log.warning("cannot release %d tasks, so they wait for their lease: %s", len(release), error)
@@ -224,7 +231,8 @@ class Session:
     def _exchange(self, connection: Connection, batch: Batch, timeout: float) -> dict[str, Any] | None:
         timeout += len(batch.body) // _BYTES_PER_SECOND
         try:
-            response: dict[str, Any] = from_json(connection.request("POST", "/work", batch.body, timeout))
+            body = connection.request("POST", "/work", batch.body, timeout, self._ledger.headers)
+            response: dict[str, Any] = from_json(body)
         except Error as error:
             return self._recover(connection, batch, error)
         except ValueError as error:

@@ -11,6 +11,7 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypedDict, TypeVar, overload
 
+from ._code_version import CodeVersion
 from ._place import place_of
 from ._service import Service, request_stop, stop_at_signals
 from ._tool import Tool
@@ -64,6 +65,9 @@ class Worker:
 
     `workflow_slots` is the number of workflows whose functions it keeps in memory. Without a server, a worker with
     workflows starts a node of its own, which keeps its runs in `data_dir`, by default ./crane-data.
+
+    `version` names its code, by default CRANE_CODE_VERSION or else a hash of the workflows' source files. An open run
+    stays with its version while a worker has that. With `new_runs=False` or CRANE_NEW_RUNS=0 it begins no run.
     """
 
     def __init__(
@@ -77,6 +81,8 @@ class Worker:
         proxy: str | None = None,
         workflow_slots: int = _MAX_SLOTS,
         data_dir: str | os.PathLike[str] | None = None,
+        version: str | None = None,
+        new_runs: bool | None = None,
     ) -> None:
         if not 1 <= workflow_slots <= _MAX_SLOTS:
             raise ValueError(
@@ -93,6 +99,7 @@ class Worker:
         self.grace = grace
         self.workflow_slots = workflow_slots
         self.data_dir = Path(data_dir).absolute() if data_dir else None
+        self.code_version = CodeVersion(version, new_runs)
         self.tools: dict[str, Tool[..., Any]] = {}
         self.workflows: dict[str, Definition] = {}
         self._stops = (Future[None](), Future[None]())

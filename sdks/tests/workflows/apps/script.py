@@ -2,6 +2,7 @@
 
 The items "bug" and "ask" fail and wait for an approval, and those that begin with "slow" wait for a file of their name.
 "count" asks for a number, "web" serves as a web application does, and without its file, "stuck" hangs in its charge.
+The variable CHARGE stands for an edit of the code, which then charges for something else.
 """
 
 import asyncio
@@ -47,7 +48,7 @@ def weigh() -> None:
 @worker.workflow(lease=300)
 async def order(ctx: crane.Flow, item: str) -> str:
     share_loop()
-    await charge(item)
+    await charge(os.environ.get("CHARGE", item))
     if item == "bug":
         weigh()
     if item == "ask":

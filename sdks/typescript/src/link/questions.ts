@@ -6,9 +6,11 @@ import type { Client } from '../client.js'
 import { ApiError } from '../errors.js'
 import { decode } from '../json/decode.js'
 import { encode } from '../json/encode.js'
-import type { OpenWait } from '../values.js'
+import type { OpenWait, Run } from '../values.js'
 
 const POLL_MS = 300
+// The node offers a worker's code version to the held runs within this time.
+const OFFER_MS = 2_000
 const PROMPTS: Record<string, string | undefined> = {
   approval: 'y or n, and a comment if you like: ',
   ask: 'answer: ',
@@ -33,6 +35,8 @@ export class Questions {
   readonly #roots = new Map<string, string>()
   /** The waits that have been shown. Each is aborted when it is over. */
   readonly #shown = new Map<string, AbortController>()
+  /** When the holds began in which runs were joined just now. New code may end those by itself. */
+  readonly #earlierHolds = new Set<string>()
   #asking = Promise.resolve()
   #polling: AbortController | undefined
 
@@ -42,7 +46,12 @@ export class Questions {
   ) {}
 
   /** Watches a run until the returned function is called. */
-  watch(runId: string, onHeld: (description: string) => void): () => void {
+  watch({ run_id: runId, waiting_for: wait }: Run, onHeld: (description: string) => void): () => void {
+    if (wait?.kind === 'diverged' && wait.since) {
+      const hold = `${runId} ${wait.since}`
+      this.#earlierHolds.add(hold)
+      setTimeout(() => this.#earlierHolds.delete(hold), OFFER_MS).unref()
+    }
     const watchers = this.#runs.get(runId) ?? new Set()
     this.#runs.set(runId, watchers.add(onHeld))
     if (!this.#polling) void this.#poll((this.#polling = new AbortController()).signal)
@@ -74,7 +83,7 @@ export class Questions {
     for (const wait of await this.place.client.waits({ limit: 100 + this.#runs.size })) {
       const watchers = this.#runs.get(wait.run_id) ?? this.#runs.get(await this.#root(wait.run_id))
       if (signal.aborted) return
-      if (!watchers) continue
+      if (!watchers || this.#earlierHolds.has(`${wait.run_id} ${wait.since}`)) continue
       const key = `${wait.run_id} ${wait.step} ${wait.since}`
       open.add(key)
       if (wait.kind === 'diverged') for (const onHeld of watchers) onHeld(describe(wait))
@@ -185,7 +194,7 @@ function command(wait: OpenWait, flag: string): string {
   const lines = Object.entries(choices(wait)).map(
     ([answer, why]) => `${why}: crane runs answer ${where} --data ${answer}`,
   )
-  return [...lines, `after a fix of the code: crane runs try-now ${where}`].join('\n  ')
+  return [...lines, `changed code is tried by itself; after another fix: crane runs try-now ${where}`].join('\n  ')
 }
 
 /** A text as one word for a shell. */

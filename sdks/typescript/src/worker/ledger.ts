@@ -32,12 +32,17 @@ export class Ledger {
   readonly #overdue = new Set<string>()
   /** The same for the tasks of workflows whose steps may still run. */
   readonly working = new Set<string>()
+  /** Those of each request. Older nodes ignore them, and would refuse a new member. */
+  readonly headers: Record<string, string>
 
   constructor(
     readonly identity: object,
     public slots: number,
     public workflowSlots?: number,
-  ) {}
+    version?: string,
+  ) {
+    this.headers = version ? { 'x-crane-code-version': version } : {}
+  }
 
   /** How many more tasks the worker can take. A stopped task keeps its slot until its function returns. */
   get free(): number {

@@ -72,6 +72,9 @@ export interface Setup extends Connection {
   slots: number
   /** Missing without workflows, since older servers refuse it. */
   workflowSlots?: number
+  /** The code version. Only workflows have one. */
+  version?: string
+  refusesNewRuns?: boolean
   group?: string
   isEmbedded?: boolean
   /** Whether it is a replay worker, which declares only what the server lacks. */

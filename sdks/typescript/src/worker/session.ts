@@ -93,8 +93,10 @@ export class Session {
     this.ledger.progress.set(task, item)
   }
 
-  /** Offers no more slots. */
+  /** Offers no more slots, and says now that it stops, so that the runs of its version do not wait for it. */
   drain(): void {
+    this.ledger.headers['x-crane-stopping'] = 'true'
+    this.#reportAt = 0
     this.ledger.slots = 0
     this.ledger.workflowSlots &&= 0
     this.#wakeReporter.notify()
@@ -119,7 +121,7 @@ export class Session {
     const giveUp = performance.now() + 1_000
     try {
       await this.nodes.request(
-        { method: 'POST', path: '/work', body, timeoutMs: 2_000 },
+        { method: 'POST', path: '/work', body, headers: this.ledger.headers, timeoutMs: 2_000 },
         () => performance.now() > giveUp,
       )
     } catch (error) {
@@ -184,9 +186,8 @@ export class Session {
     timeoutMs += Math.floor(batch.body.length / BYTES_PER_MS)
     let response: WorkResponse
     try {
-      response = decode(
-        (await node.request({ method: 'POST', path: '/work', body: batch.body, timeoutMs })).body,
-      ) as WorkResponse
+      const request = { method: 'POST', path: '/work', body: batch.body, headers: this.ledger.headers, timeoutMs }
+      response = decode((await node.request(request)).body) as WorkResponse
     } catch (error) {
       const status = error instanceof ApiError ? error.status : 0
       if ([401, 403, 407].includes(status)) throw error

@@ -36,8 +36,11 @@ async function serve(setup: Setup): Promise<void> {
   if (setup.isEmbedded && setup.server) embeddedUrls.add(setup.server)
   const nodes = new Nodes(endpoints(setup), (message) => send({ type: 'log', message }))
   const tools: (string | { name: string; schema: string })[] = []
-  const identity = { worker: setup.name, session: setup.session, group: setup.group, tools }
-  const ledger = new Ledger(identity, setup.slots, setup.workflowSlots)
+  const { version, refusesNewRuns } = setup
+  // A node of an earlier release refuses this member, so it is sent only when it matters.
+  const newRuns = refusesNewRuns ? { new_runs: false } : {}
+  const identity = { worker: setup.name, session: setup.session, group: setup.group, tools, ...newRuns }
+  const ledger = new Ledger(identity, setup.slots, setup.workflowSlots, version)
   const session = new Session(nodes, ledger, send)
   parentPort?.on('message', (command: Command) => handle(session, command))
   for (const [name, body] of setup.declarations) {
@@ -55,7 +58,8 @@ async function serve(setup: Setup): Promise<void> {
   declaring = undefined
   const names = setup.declarations.map(([name]) => name).join(', ')
   const served = setup.isReplayWorker ? `replays of ${names || 'no workflow'}` : names
-  if (!setup.isQuiet) nodes.log(`serving ${served} for ${nodes.current.url}`)
+  const terms = (version ? ` with code version ${version}` : '') + (refusesNewRuns ? ', taking no new runs' : '')
+  if (!setup.isQuiet) nodes.log(`serving ${served} for ${nodes.current.url}${terms}`)
   send({ type: 'ready' })
   // Without any, another worker of this program has the workflows.
   if (tools.length) await session.run()

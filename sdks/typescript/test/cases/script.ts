@@ -38,7 +38,7 @@ const order = worker.workflow('order', {
   // A test that waited for this lease would time out.
   lease: '300s',
   async run({ item }, ctx) {
-    await charge(item)
+    await charge(process.env.CHARGE ?? item)
     if (item === 'bug') weigh()
     if (item === 'ask') await ctx.approve('Ship it?')
     if (item === 'count') item = `${(await ctx.ask('How many?', z.int())) + 1} boxes`

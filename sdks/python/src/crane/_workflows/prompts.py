@@ -6,6 +6,7 @@ import select
 import shlex
 import shutil
 import sys
+import time
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
@@ -23,6 +24,8 @@ from .._values import encode
 _Wait = dict[str, Any]
 
 _PAGES = 10
+# The node offers a worker's code version to the held runs within this time.
+_OFFER_SECONDS = 2
 _PROMPTS = {"approval": "y or n, and a comment if you like: ", "ask": "answer: ", "diverged": ""}
 
 
@@ -41,6 +44,10 @@ class Prompts:
         self._family: dict[str, bool] = {run["run_id"]: True}
         self._shown: set[tuple[str, str, str]] = set()
         self._question: _Wait | None = None
+        self._patient_until = time.monotonic() + _OFFER_SECONDS
+        joined: _Wait = run.get("waiting_for") or {}
+        self._earlier_hold = joined.get("since") if service.version and joined.get("kind") == "diverged" else None
+        """When the hold began in which the run was joined. New code may end that by itself."""
 
     def notice(self, event: bytes, frame: dict[bytes, bytes]) -> bool:
         """Takes note of an event. Returns whether it may have begun a wait that somebody can end."""
@@ -64,6 +71,8 @@ class Prompts:
         if self._service.replays:
             _refuse_holds(waits)
             return False
+        if time.monotonic() < self._patient_until:
+            waits = [wait for wait in waits if wait["since"] != self._earlier_hold]
         if self._question and _key(self._question) not in map(_key, waits):
             self._put_down("\n")
         for wait in waits:
@@ -135,7 +144,9 @@ class Prompts:
             return f"to continue: {program} runs signal {wait['run_id']} {shlex.quote(wait['text'])}{where} --data JSON"
         if wait["kind"] == "diverged":
             lines = [f"{why}: {program} runs answer {target} --data {word}" for word, why in _choices(wait).items()]
-            return "\n  ".join([*lines, f"after a fix of the code: {program} runs try-now {target}"])
+            return "\n  ".join(
+                [*lines, f"changed code is tried by itself; after another fix: {program} runs try-now {target}"]
+            )
         if wait["kind"] == "ask":
             return f"to answer: {program} runs answer {target} --data JSON"
         return f"to answer: {program} runs approve {target}   # or reject, in place of approve"
