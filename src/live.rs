@@ -44,6 +44,7 @@ pub struct Live {
     progress: (usize, usize),
     loops: Shown,
     calls: Calls,
+    versions: workflows::Versions,
     /// Of running steps, oldest first.
     texts: Vec<StepText>,
     bars: Option<Bars>,
@@ -78,6 +79,7 @@ impl Live {
             progress: (0, 0),
             loops: Shown::default(),
             calls: Calls::default(),
+            versions: workflows::Versions::default(),
             bars,
             texts: Vec::new(),
             held: None,
@@ -178,6 +180,10 @@ impl Live {
         let mut lines = Vec::new();
         if !is_quiet || index.is_some() || self.calls.is_notable(run, record) {
             lines = self.lines(run, record, index, standing.as_ref());
+        }
+        if self.versions.is_news(run.id, record) {
+            let line = sentence::of(run, record, self.paint);
+            lines.extend(line.map(|line| self.named(run, record, line)));
         }
         // On a terminal the run's bar has the same counts all the time.
         if let Some(counts) = self.calls.count(run, record)

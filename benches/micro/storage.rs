@@ -53,6 +53,7 @@ fn summary(number: u32, status: RunStatus) -> Summary {
         waits: Box::default(),
         is_certain: true,
         usage: Default::default(),
+        code_version: None,
     }
 }
 

@@ -127,6 +127,7 @@ fn append(fence: Fence, run: RunId, seq: u64, input: &Json) -> Append {
             waits: Box::default(),
             is_certain: true,
             usage: Default::default(),
+            code_version: None,
         },
         labels: None,
         payloads: Vec::new(),

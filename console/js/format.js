@@ -116,7 +116,7 @@ export function waiting({ kind, text, tool, model, origin, until, next_call_at: 
     rate: line(`Waits for a rate limit or pause of ${name}`, text),
     all_busy: line(`Waits for a free slot of ${name}`, text),
     concurrency: `Queued behind other runs of ${text}`,
-    no_worker: `No worker offers ${name}`,
+    no_worker: text ? `Waits for ${name}, since ${text}` : `No worker offers ${name}`,
     budget: text ?? "Waits for room in the budget",
   };
   const next = { breaker: "next check", retry: "due" }[kind] ?? "ends";

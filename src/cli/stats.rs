@@ -23,7 +23,7 @@ const KEY_CHARS: usize = 40;
     crane stats --by plan --score 'helpful<0.5' --json"
 )]
 pub(super) struct Arguments {
-    /// A row for each value of label:NAME, or for each plan, model or status
+    /// A row for each value of label:NAME, or for each plan, model, status or code_version
     #[arg(long, value_name = "GROUP")]
     by: Option<String>,
 

@@ -46,7 +46,16 @@ pub(super) fn of(run: &Run, record: &Record, paint: Paint) -> Option<String> {
             retry_at.since(record.at),
             paint,
         ),
-        Event::StepTaken { until, worker, .. } => taken(worker.as_deref(), until.since(record.at)),
+        Event::StepTaken {
+            until,
+            worker,
+            code_version,
+            ..
+        } => taken(
+            worker.as_deref(),
+            code_version.as_deref(),
+            until.since(record.at),
+        ),
         Event::StepAttemptLost { .. } => format!(
             "attempt {attempt} was {} with its process",
             paint.warn("lost")
@@ -267,11 +276,18 @@ fn received(run: &Run, record: &Record, name: &str, data: &Json) -> String {
     format!("received {what}{}", by.unwrap_or_default())
 }
 
-fn taken(worker: Option<&str>, limit: Duration) -> String {
+fn taken(worker: Option<&str>, version: Option<&str>, limit: Duration) -> String {
     let limit = duration(limit);
-    match worker.map(|worker| one_line(worker, ERROR_CHARS)) {
-        Some(worker) => format!("taken by {worker}, for at most {limit}"),
-        None => format!("taken by its tool, for at most {limit}"),
+    let worker = worker.map(|worker| one_line(worker, ERROR_CHARS));
+    match (worker, version) {
+        // Only functions have a version, and they have no timeout.
+        (worker, Some(version)) => format!(
+            "taken by {}, with code version {}",
+            worker.as_deref().unwrap_or("a worker"),
+            one_line(version, ERROR_CHARS)
+        ),
+        (Some(worker), None) => format!("taken by {worker}, for at most {limit}"),
+        (None, None) => format!("taken by its tool, for at most {limit}"),
     }
 }
 

@@ -1,6 +1,7 @@
 //! Workflows: the first calls of a run have lines of their own. Later ones are counted, unless they fail or wait.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 
 use crane_core::event::WaitKind;
 use crane_core::{Event, Record, Run, RunId, StepIndex};
@@ -83,6 +84,25 @@ impl Calls {
             }
             _ => false,
         }
+    }
+}
+
+/// The code version of the latest attempt of each run.
+#[derive(Debug, Default)]
+pub(super) struct Versions(HashMap<RunId, Arc<str>>);
+
+impl Versions {
+    /// Notes an event. Returns whether it gives a function that has run before to a version that may be another one.
+    pub(super) fn is_news(&mut self, run: RunId, record: &Record) -> bool {
+        let Event::StepTaken {
+            code_version: Some(version),
+            ..
+        } = &record.event
+        else {
+            return false;
+        };
+        let is_other = self.0.insert(run, version.clone()).as_ref() != Some(version);
+        is_other && record.step.is_some_and(|(_, attempt)| attempt.0 > 1)
     }
 }
 

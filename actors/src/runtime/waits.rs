@@ -18,7 +18,10 @@ impl Runtime {
     pub(super) fn with_waiting_calls(&self, mut run: Run) -> Run {
         if self.services.tasks.is_used() {
             let now = self.services.clock.now();
-            self.services.tasks.lock().show(&mut run, now);
+            let unserved = self.services.tasks.lock().show(&mut run, now);
+            for (step, why) in unserved {
+                run.show_unserved(step, &self.services.secrets.mask_text(why.text()));
+            }
         }
         run.show_queued();
         // Each node has its own gates.

@@ -90,6 +90,21 @@ impl Schema {
         sentences.chain(hint).collect::<Vec<_>>().join("; ")
     }
 
+    /// The first thing that is wrong with the input, if any. The sentence names the field and quotes no value, which
+    /// may be a secret.
+    pub(crate) fn misfit(&self, input: &Value) -> Option<String> {
+        let Some(errors) = self.errors(input) else {
+            return Some(TOO_DEEP.to_owned());
+        };
+        let error = errors.first()?;
+        Some(match error.kind() {
+            Kind::Required { .. } | Kind::Type { .. } | Kind::AdditionalProperties { .. } => {
+                self.sentence(error, &Nulls::of(self, input, &errors))
+            }
+            _ => format!("invalid {}", name(error.instance_path().as_str())),
+        })
+    }
+
     /// What the validator finds; `None` if that would take too long.
     fn errors<'a>(&'a self, input: &'a Value) -> Option<Vec<ValidationError<'a>>> {
         if self.accepts(input) {

@@ -87,7 +87,8 @@ class RunList {
   counts = {};
 
   constructor(root, filter, signal) {
-    const { text, content, tool, warnings, plan, since, label, score, parent } = filter;
+    const { text, content, tool, warnings, waiting_for, plan, code_version, since, label, score, parent } = filter;
+    const indexed = { plan, code_version, label, score, parent };
     const before = param("before");
     Object.assign(this, { root, filter, before });
     this.load = paced(signal, 2000, () => this.read(signal));
@@ -95,9 +96,9 @@ class RunList {
     // A search has no exact counts.
     const recount = paced(signal, 3000, async () => {
       const start = performance.now();
-      for (const status of text || content || tool || warnings ? [] : STATUSES) {
+      for (const status of text || content || tool || warnings || waiting_for ? [] : STATUSES) {
         this.counts[status] = (
-          await list(`/runs${query({ view: "summary", limit: 1, status, since, label, parent, plan, score })}`, signal)
+          await list(`/runs${query({ view: "summary", limit: 1, status, since, ...indexed })}`, signal)
         ).total;
       }
       draw();
@@ -105,7 +106,7 @@ class RunList {
       if (took > 1000) await sleep(Math.min(COUNT_PAUSE * took, 60_000));
     });
     // Without the status, so that the stream also has the runs that leave it.
-    follow(`/runs/events${query({ text, content, tool, plan, label, score, parent })}`, signal, (type, run) => {
+    follow(`/runs/events${query({ text, content, tool, ...indexed })}`, signal, (type, run) => {
       if (type !== "run") this.load();
       else if (!before || !this.page || this.known.has(run.run_id)) this.learn(run);
       recount();
@@ -128,9 +129,10 @@ class RunList {
   }
 
   matches(run) {
-    const { status, retrying, paused, warnings, since } = this.filter;
+    const { status, retrying, paused, warnings, waiting_for: waits, since } = this.filter;
     return (
       (!status || status.split(",").includes(run.status)) &&
+      (!waits || waits.split(",").includes(run.waiting_for?.kind)) &&
       (!retrying || retrying === String(run.retrying > 0)) &&
       (!paused || paused === String(run.waiting_for?.kind === "paused")) &&
       (!warnings || warnings === String("warnings" in run)) &&
@@ -205,8 +207,8 @@ class RunList {
   }
 
   chips() {
-    const { status, retrying, paused, warnings } = this.filter;
-    const only = (state) => refine({ status: "", retrying: "", paused: "", warnings: "", ...state });
+    const { status, retrying, paused, warnings, waiting_for: waits } = this.filter;
+    const only = (state) => refine({ status: "", retrying: "", paused: "", warnings: "", waiting_for: "", ...state });
     const of = (one) =>
       chip(
         only({ status: one }),
@@ -216,11 +218,12 @@ class RunList {
         one in this.counts && h("b", {}, number(this.counts[one])),
       );
     return [
-      chip(only({}), !status && !retrying && !paused && !warnings, "all"),
+      chip(only({}), !status && !retrying && !paused && !warnings && !waits, "all"),
       STATUSES.map(of),
       chip(only({ retrying: "true" }), retrying === "true", "retrying"),
       chip(only({ paused: "true" }), paused === "true", "paused"),
       chip(only({ warnings: "true" }), warnings === "true", "with warnings"),
+      !waits && chip(only({ waiting_for: "diverged" }), false, "held"),
       removable(this.filter),
     ];
   }

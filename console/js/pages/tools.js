@@ -1,4 +1,5 @@
-// Tools, workflows, models and workers. Breakers are described by what happens to calls, since "open" reads like its opposite.
+// Tools, workflows, models, workers and code versions. Breakers are described by what happens to calls, since "open"
+// reads like its opposite.
 
 import { param, runsLink } from "../address.js";
 import { get, may, path, post, request } from "../api.js";
@@ -22,9 +23,12 @@ export function toolsPage(root, signal) {
   root.append(h(".row.spread", {}, h("h1", {}, "Tools and models"), searchField("find", "Find by name", signal)), body);
   const refresh = poll(signal, 3000, async () => {
     const urls = ["/tools", "/models", "/workers", "/stats?window=1h&step=1m", "/cluster"];
+    // Only the versions need the store, and the rest matters most when that is down.
+    const counted = get("/versions", signal).catch(() => []);
     const [tools, models, workers, stats, cluster] = await Promise.all(urls.map((url) => get(url, signal)));
+    const versions = await counted;
     const matches = (item) =>
-      line(item.name, item.worker, item.tools).toLowerCase().includes(param("find").toLowerCase());
+      line(item.name, item.worker, item.code_version, item.tools).toLowerCase().includes(param("find").toLowerCase());
     const listed = (title, all, heads, row, hint) =>
       card(
         title,
@@ -40,6 +44,8 @@ export function toolsPage(root, signal) {
       others.length > 0 && note(`Each node has its own breakers. "State" and "Now" are those of ${cluster.node}.`),
       workflows.length > 0 &&
         listed("Workflows", workflows, ["Workflow", "State", "Now", "Settings", "Actions"], workflowRow),
+      versions.length > 0 &&
+        listed("Code versions", versions, ["Version", "State", "Open runs", "Workers"], versionRow),
       listed(
         "Models",
         models,
@@ -163,12 +169,22 @@ function modelRow(model, refresh) {
   ];
 }
 
-function workerRow({ worker, node, state, holding, slots, tools, last_seen: seen }) {
+function versionRow({ code_version: version, open_runs: runs, workers, new_runs: takesNewRuns }) {
+  const state = () => {
+    if (takesNewRuns) return badge("running", "takes new runs");
+    if (!workers) return badge("cancelled", "no worker");
+    return runs ? badge("waiting", "finishes its runs") : badge("completed", "can be stopped");
+  };
+  const link = runsLink({ code_version: version, status: "pending,running,waiting" });
+  return [version, h("b", {}, version), state(), h("a", { href: link }, count(runs, "run")), number(workers)];
+}
+
+function workerRow({ worker, node, state, holding, slots, tools, last_seen: seen, code_version, new_runs }) {
   const status = { idle: "completed", busy: "running" }[state] ?? "waiting";
   return [
     null,
-    [h("b", {}, worker ?? "unnamed"), note(`on ${node}`)],
-    badge(status, state),
+    [h("b", {}, worker ?? "unnamed"), note(line(`on ${node}`, code_version && `version ${code_version}`))],
+    [badge(status, state), new_runs === false && note("takes no new runs")],
     line(count(holding, "task"), count(slots, "slot")),
     cut(tools.join(", "), 200),
     moment(seen),

@@ -112,8 +112,8 @@ pub use wait::OpenWait;
 pub use waiting::{DecisionComment, Waiting};
 pub use warning::{NewWarning, RunWarning};
 pub use work::{
-    ProgressReport, Task, TaskError, TaskErrorKind, TaskNotice, TaskResult, TextPiece, TextRequest,
-    VersionedTool, WorkRequest, WorkResponse, WorkTool, WorkerSession,
+    CodeVersion, ProgressReport, Task, TaskError, TaskErrorKind, TaskNotice, TaskResult, TextPiece,
+    TextRequest, VersionedTool, WorkRequest, WorkResponse, WorkTool, WorkerSession,
 };
 pub use workflow::{Divergence, DivergentCall, WorkflowSettings, WorkflowTask};
 

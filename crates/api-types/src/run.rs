@@ -136,6 +136,9 @@ pub struct Run {
     /// Any JSON, once the run has completed.
     #[schema(value_type = Value)]
     pub result: Option<Json>,
+    /// The code version of the last attempt of its workflow that was not held, if that worker had one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub code_version: Option<String>,
     /// Where a replay may differ from the first attempt: at most 32 warnings, oldest first, if there are any.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<crate::RunWarning>,
@@ -216,6 +219,9 @@ pub struct RunSummary {
     /// What it waits for, while it waits; of several things the one that matters first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waiting_for: Option<Waiting>,
+    /// The code version of the last attempt of its workflow that was not held, if that worker had one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub code_version: Option<String>,
     /// Where a replay may differ from the first attempt: at most 32 warnings, oldest first, if there are any.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<crate::RunWarning>,

@@ -93,6 +93,8 @@ filters! {
     /// Only runs of the plan or workflow with this name. Runs that a version without this filter has written are not
     /// found
     plan: Option<String> = NAME, Everywhere;
+    /// Only runs with this code version
+    code_version: Option<String> = TEXT, Everywhere;
     /// Only runs with a score that meets this condition, such as `helpful<0.5`, with <, <=, >, >= or =; if repeated,
     /// all of them
     score: Vec<Condition> = SCORE, Everywhere;

@@ -44,6 +44,9 @@ pub struct RunSteps {
     /// What it waits for, while it waits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waiting_for: Option<Waiting>,
+    /// The code version of the last attempt of its workflow that was not held, if that worker had one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub code_version: Option<String>,
     /// Where a replay may differ from the first attempt: at most 32 warnings, oldest first, if there are any.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<crate::RunWarning>,
@@ -269,6 +272,9 @@ pub struct StepAttempt {
     /// The worker that had it, if that was recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub worker: Option<String>,
+    /// The code version of that worker, if the step is the function of a workflow.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub code_version: Option<String>,
     /// The model that it called.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub model: Option<String>,

@@ -23,7 +23,7 @@ pub struct Waiting {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = String, format = DateTime)]
     pub gives_up_at: Option<Timestamp>,
-    /// The question, or the name of the signal.
+    /// The question, the name of the signal, or why no worker or slot is there for the call.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = String)]
     pub text: Option<String>,

@@ -241,6 +241,20 @@ pub struct TaskNotice {
     pub reason: String,
 }
 
+/// A code version that a worker or an open run has.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct CodeVersion {
+    /// The version, as its workers have named it.
+    pub code_version: String,
+    /// Its runs that have not ended, with child runs and without replays.
+    pub open_runs: u64,
+    /// Its workers, without those that are stopping or serve only replays.
+    pub workers: usize,
+    /// Whether one of these takes new runs.
+    pub new_runs: bool,
+}
+
 /// One start of a worker process.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct WorkerSession {

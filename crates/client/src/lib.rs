@@ -75,7 +75,7 @@ use reqwest::Url;
 use reqwest::header::HeaderMap;
 
 pub use bench::BenchConnection;
-pub use crane_api_types::{Cap, CapSettings};
+pub use crane_api_types::{Cap, CapSettings, CodeVersion};
 pub use crane_api_types::{
     Divergence, DivergentCall, Event, FollowLink, HookResponse, HookSample, Message, NewFollowLink,
     NewRun, OpenWait, PlanRun, RefusedHook, Run, RunPlan, RunSummary, RunWarning, Schedule,

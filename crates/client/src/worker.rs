@@ -144,4 +144,12 @@ impl Client {
     pub async fn workers(&self) -> Result<Vec<WorkerSession>, Error> {
         self.get(self.route(&["workers"])).await
     }
+
+    /// The code versions that workers or open runs have.
+    ///
+    /// # Errors
+    /// As [`Client::run`].
+    pub async fn code_versions(&self) -> Result<Vec<crane_api_types::CodeVersion>, Error> {
+        self.get(self.route(&["versions"])).await
+    }
 }

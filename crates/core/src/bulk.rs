@@ -15,16 +15,22 @@ pub enum BulkAction {
     Resume,
     /// Makes every next attempt due, and runs held functions again.
     TryNow,
+    /// Answers its held functions with `keep`.
+    Keep,
+    /// Answers its held functions with `repeat`.
+    Repeat,
 }
 
 impl BulkAction {
     /// All actions.
-    pub const ALL: [Self; 5] = [
+    pub const ALL: [Self; 7] = [
         Self::Cancel,
         Self::Retry,
         Self::Pause,
         Self::Resume,
         Self::TryNow,
+        Self::Keep,
+        Self::Repeat,
     ];
 
     /// The action as users write it.
@@ -35,6 +41,8 @@ impl BulkAction {
             Self::Pause => "pause",
             Self::Resume => "resume",
             Self::TryNow => "try-now",
+            Self::Keep => "keep",
+            Self::Repeat => "repeat",
         }
     }
 }

@@ -149,13 +149,14 @@ impl From<Control> for RunCommand {
 }
 
 impl From<BulkAction> for RunCommand {
+    /// Answers are signals, so no command gives one. That for `keep` and `repeat` only runs held functions again.
     fn from(action: BulkAction) -> Self {
         match action {
             BulkAction::Cancel => Self::Cancel,
             BulkAction::Retry => Self::Retry(Box::default()),
             BulkAction::Pause => Self::Pause,
             BulkAction::Resume => Self::Resume,
-            BulkAction::TryNow => Self::TryAllNow,
+            BulkAction::TryNow | BulkAction::Keep | BulkAction::Repeat => Self::TryAllNow,
         }
     }
 }

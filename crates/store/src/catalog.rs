@@ -8,13 +8,13 @@
 //!   labels: the same kind of chunks, per label     (key, value) -> runs that carry it
 //!   waits:  the same for runs that ask somebody    kinds of open waits -> runs
 //!   doubts: the same for runs that may have a call with an unknown outcome
-//!   usages: a list beside the slots                plan, tokens and cost
+//!   usages: a list beside the slots                plan, tokens, cost and code version
 //!   sorted: a tree of ids, made by the first list by an id prefix
 //! ```
 //!
 //! A list skips whole chunks by their counts, so that totals are exact and a page deep inside a
 //! million runs costs a few thousand additions. A change of status changes two counters and moves
-//! nothing. Only a filter with a plan, several labels, or labels and waits looks at single runs: at those
+//! nothing. Only a filter with a plan, a version, several labels, or labels and waits looks at single runs: at those
 //! of its rarest criterion. One with an id prefix or with scores looks at the runs that have these.
 //!
 //! What never lives here: locks (the store has one around it), files, events.
@@ -190,6 +190,7 @@ impl Catalog {
         self.unindex(slot);
         self.labels.drop_set(self.slots.row(slot).labels);
         self.usages.set(slot, &RunUsage::default());
+        self.usages.set_version(slot, None);
         self.slots.free(slot);
         true
     }
@@ -250,7 +251,8 @@ impl Catalog {
             true => Box::default(),
             false => self.waits.of(slot),
         };
-        row.summary(waits, self.usages.of(slot).clone())
+        let version = self.usages.version(slot).cloned();
+        row.summary(waits, self.usages.of(slot).clone(), version)
     }
 
     fn put(
@@ -315,6 +317,7 @@ impl Catalog {
     fn index(&mut self, slot: SlotId, summary: &Summary) {
         self.waits.insert(&self.slots, slot, &summary.waits);
         self.usages.set(slot, &summary.usage);
+        self.usages.set_version(slot, summary.code_version.as_ref());
         if !summary.is_certain {
             self.in_doubt.insert(&self.slots, slot);
         }

@@ -115,6 +115,7 @@ macro_rules! conformance_suite {
             runs_are_found_by_any_of_their_labels,
             a_file_is_erased_with_its_last_run,
             figures_agree_with_a_plain_count,
+            a_run_is_found_by_its_latest_code_version,
             figures_list_the_most_expensive_groups,
             scores_are_kept_and_replaced,
             concurrent_scores_are_all_kept,

@@ -46,6 +46,8 @@ pub enum Grouping {
     Model,
     /// Their status.
     Status,
+    /// Their code version.
+    CodeVersion,
 }
 
 /// Periods of equal length that follow each other.

@@ -111,6 +111,7 @@ impl From<StoredSummary> for Summary {
             waits: Box::default(),
             is_certain: false,
             usage: Default::default(),
+            code_version: None,
         }
     }
 }

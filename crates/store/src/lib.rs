@@ -114,16 +114,20 @@ pub struct Summary {
     /// the run last, and a store need not return it.
     #[serde(default)]
     pub usage: RunUsage,
+    /// As [`Run::code_version`] gives it. A store need not return it.
+    #[serde(default)]
+    pub code_version: Option<Arc<str>>,
 }
 
 impl Serialize for Summary {
     /// Leaves out the fields at the end that have their default values.
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let has_usage = !self.usage.is_empty();
+        let has_version = self.code_version.is_some();
+        let has_usage = has_version || !self.usage.is_empty();
         let has_certainty = has_usage || self.is_certain;
         let has_waits = has_certainty || !self.waits.is_empty();
-        let count =
-            6 + usize::from(has_waits) + usize::from(has_certainty) + usize::from(has_usage);
+        let optional = [has_waits, has_certainty, has_usage, has_version];
+        let count = 6 + optional.into_iter().filter(|has| *has).count();
         let mut fields = serializer.serialize_struct("Summary", count)?;
         fields.serialize_field("seq", &self.seq)?;
         fields.serialize_field("status", &self.status)?;
@@ -139,6 +143,9 @@ impl Serialize for Summary {
         }
         if has_usage {
             fields.serialize_field("usage", &self.usage)?;
+        }
+        if has_version {
+            fields.serialize_field("code_version", &self.code_version)?;
         }
         fields.end()
     }
@@ -219,6 +226,7 @@ impl Append {
                 waits: run.count_waits(),
                 is_certain: !run.may_have_unknown_calls(),
                 usage: run.usage(),
+                code_version: run.code_version().cloned(),
             },
             labels,
             events: codec::encode(records),
@@ -292,6 +300,8 @@ pub struct Filter {
     pub id_prefix: Option<String>,
     /// Only runs of the plan or workflow with this name. It misses runs that a version without this filter has written.
     pub plan: Option<String>,
+    /// Only runs with this code version.
+    pub code_version: Option<String>,
     /// Only runs whose scores meet all of these.
     pub scores: Vec<Condition>,
     /// Nobody needs the total, so a store need not count: [`Listing::total`] may be a lower bound. It is above

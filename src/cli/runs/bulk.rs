@@ -23,7 +23,7 @@ use crate::output::{self, counted};
 #[derive(Debug, Args)]
 #[command(mut_group(Filters::GROUP, |group| group.required(true)))]
 pub(crate) struct Arguments {
-    /// cancel, retry, pause, resume or try-now
+    /// cancel, retry, pause, resume or try-now; for held runs also keep or repeat
     #[arg(value_parser = action)]
     action: BulkAction,
 
@@ -70,7 +70,12 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
         return arguments.count(&target).await;
     }
     let code = arguments.print_results(&apply(&arguments, &target).await?)?;
-    if target.is_local() && matches!(arguments.action, BulkAction::Cancel | BulkAction::Resume) {
+    if target.is_local()
+        && matches!(
+            arguments.action,
+            BulkAction::Cancel | BulkAction::Resume | BulkAction::Keep | BulkAction::Repeat
+        )
+    {
         output::note(&format!(
             "to execute steps and undos that are due: crane run --resume{}",
             target.option()
@@ -140,8 +145,12 @@ impl Arguments {
         let matches = format!("the filter matches {}", counted(count, "run"));
         match self.output {
             _ if !self.preview => {
+                let purpose = match self.action {
+                    BulkAction::Keep | BulkAction::Repeat => format!("answer them with {action}"),
+                    _ => format!("{action} them"),
+                };
                 return Err(Failure::usage(format!(
-                    "{matches}, and nothing was done; to {action} them, add --expect {count}"
+                    "{matches}, and nothing was done; to {purpose}, add --expect {count}"
                 )));
             }
             Shape::Json => output::print_json(&preview)?,

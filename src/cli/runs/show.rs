@@ -64,12 +64,13 @@ pub(super) async fn list(client: &Client, runs: &[api::RunSummary]) -> String {
         "STEPS",
         "CREATED",
         "TOOK",
+        "VERSION",
         "WAITS FOR",
         "SCORES",
         "GOAL",
         "PREVIEW",
     ];
-    let mut table = Table::new(columns).optional(&["TOOK", "CREATED"]);
+    let mut table = Table::new(columns).optional(&["VERSION", "TOOK", "CREATED"]);
     let goal_chars = match runs.iter().any(|run| run.preview.is_some()) {
         true => CELL_CHARS / 2,
         false => CELL_CHARS,
@@ -91,13 +92,17 @@ pub(super) async fn list(client: &Client, runs: &[api::RunSummary]) -> String {
             format!("{done}/{all}"),
             seconds(run.created_at),
             took(run.created_at, run.completed_at),
+            one_line(
+                run.code_version.as_deref().unwrap_or_default(),
+                CELL_CHARS / 2,
+            ),
             one_line(&wait.unwrap_or_default(), waits::REASON_CHARS),
             one_line(&scores.join(" "), CELL_CHARS / 2),
             one_line(&goal_or_error(&goal, run.error.as_deref()), CELL_CHARS),
             run.preview.as_ref().map(preview).unwrap_or_default(),
         ]);
     }
-    for column in ["WAITS FOR", "SCORES", "PREVIEW"] {
+    for column in ["VERSION", "WAITS FOR", "SCORES", "PREVIEW"] {
         table.remove_if_empty(column);
     }
     table.render()
@@ -188,11 +193,8 @@ pub(super) fn run(
     line("undone", watch::names(run, undone).unwrap_or_default());
     let unmatched = Vec::from_iter(run.unmatched_calls().map(|step| step.as_str()));
     line("unmatched", one_line(&unmatched.join(", "), CELL_CHARS));
-    line("scheduled", run.scheduled_at().unwrap_or_default());
-    if !run.priority().is_normal() {
-        line("priority", run.priority().to_string());
-    }
-    relatives(run).for_each(|(name, value)| line(name, value));
+    let about = settings(run).chain(relatives(run));
+    about.for_each(|(name, value)| line(name, value));
     line("goal", one_line(&goal(run), CELL_CHARS));
     if let Some(accepted) = &run.accepted {
         let labels: Vec<String> = accepted
@@ -254,6 +256,18 @@ fn steps(run: &Run, all: bool) -> Vec<String> {
     lines.extend(waiting::deadline(run));
     lines.extend(models::tables(run).map(|table| format!("\n{table}")));
     lines
+}
+
+/// When a run was due, how urgent it is, and which code it runs.
+fn settings(run: &Run) -> impl Iterator<Item = (&'static str, String)> {
+    let priority = run.priority();
+    [
+        run.scheduled_at().map(|at| ("scheduled", at)),
+        (!priority.is_normal()).then(|| ("priority", priority.to_string())),
+        (run.code_version()).map(|version| ("version", one_line(version, usize::MAX))),
+    ]
+    .into_iter()
+    .flatten()
 }
 
 /// The other runs that belong to a run.

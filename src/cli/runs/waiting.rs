@@ -49,6 +49,7 @@ pub(super) async fn add(run: &mut Run, client: &Client) -> Result<(), Error> {
             run.show_waiting(index, kind);
             if let Some(text) = &wait.text {
                 run.show_cap(index, kind, text, None);
+                run.show_unserved(index, text);
             }
             if let Some(at) = wait.next_call_at {
                 run.show_next_call(index, at);
@@ -61,8 +62,8 @@ pub(super) async fn add(run: &mut Run, client: &Client) -> Result<(), Error> {
 /// Why the tool of a step has not taken its call, beginning with the name that the JSON has.
 pub(super) fn reason(run: &Run, step: StepIndex) -> Option<String> {
     let kind = run.step(step)?.held_up()?;
-    if let Some(cap) = run.cap_text(step) {
-        return Some(format!("{}: {}", kind.as_str(), one_line(cap, usize::MAX)));
+    if let Some(text) = run.cap_text(step).or(run.unserved_text(step)) {
+        return Some(format!("{}: {}", kind.as_str(), one_line(text, usize::MAX)));
     }
     let is_http = run.tool(step).is_some_and(|tool| tool.as_str() == "http");
     let meaning = match kind {
@@ -187,12 +188,26 @@ pub(super) fn cut_errors(run: &Run, table: &str) -> Vec<String> {
     errors.take(WHOLE_ERRORS).collect()
 }
 
-/// The tools whose calls in this run wait for this reason.
+/// The tools whose calls in this run wait for this reason, and for none that says more.
 fn held_up_tools(run: &Run, kind: WaitKind) -> BTreeSet<&str> {
     watch::steps(run)
         .filter(|step| run.step(*step).and_then(|state| state.held_up()) == Some(kind))
+        .filter(|step| run.unserved_text(*step).is_none())
         .filter_map(|step| Some(run.tool(step)?.as_str()))
         .collect()
+}
+
+/// Why the workers that serve the tools of some steps do not take them.
+fn refusals(run: &Run, option: &str) -> Vec<String> {
+    let refused = watch::steps(run).filter_map(|step| {
+        let (address, text) = (run.address(step)?, run.unserved_text(step)?);
+        let text = one_line(text, usize::MAX);
+        Some(format!(
+            "hint: {address} waits, since {text}; start a worker that does\n\
+             to list the workers and their versions: crane workers{option}"
+        ))
+    });
+    refused.take(WHOLE_ERRORS).collect()
 }
 
 /// The last errors behind the breakers that calls of the run wait for. Their steps have no such error.
@@ -297,6 +312,7 @@ pub(super) async fn hints(run: &Run, client: &Client, option: &str) -> Vec<Strin
             ));
         }
     }
+    hints.extend(refusals(run, option));
     hints.extend(breaker_errors(run, client).await);
     hints.extend(rate_causes(run, client, option).await);
     if watch::steps(run).any(|step| run.cap_text(step).is_some()) {

@@ -60,6 +60,80 @@ fn shows_both_calls_of_a_held_workflow_and_takes_the_decision() {
 }
 
 #[test]
+fn shows_code_versions_and_what_no_worker_accepts() {
+    let home = Home::new();
+    let node = serve(&home);
+    let has_row = |text: &str, row: &str| {
+        let is_row = |line: &str| line.split_whitespace().eq(row.split(' '));
+        assert!(text.lines().any(is_row), "{row} in {text}");
+    };
+    let mut run = home.start("run --workflow order");
+    Function::take_as(&node, "v1").wait_for("a");
+    run.wait_for("order.");
+    home.crane("runs signal last a");
+    Function::take_as(&node, "v2").wait_for("b");
+    run.wait_for("order:code: taken by a worker, with code version v2");
+    has_row(&home.crane("runs show last").stdout, "version v2");
+    let step = home.crane("runs show last --step order").stderr;
+    assert!(
+        step.contains("v1 from attempt 1, v2 from attempt 2"),
+        "{step}"
+    );
+    for (version, count) in [("v1", 0), ("v2", 1)] {
+        let listed = home.crane(&format!("runs list --code-version {version}"));
+        assert_eq!(listed.stdout.matches(version).count(), count, "{listed:?}");
+    }
+
+    let schema = json!({"workflow": {}, "input_schema": {"required": ["amount"]}}).to_string();
+    let json = "content-type: application/json\r\n";
+    let hash = node
+        .ask("PUT", "/api/v1/tools/order", json, schema.as_bytes())
+        .json()["schema"]
+        .take();
+    home.crane("runs signal last b");
+    let poll = json!({
+        "session": "s", "tools": [{"name": "order", "schema": hash}], "workflow_slots": 1, "new_runs": false, "wait": "50ms",
+    });
+    let hint = "order:code waits, since no worker accepts its input: amount is required";
+    crate::program::process::eventually("the field", || {
+        node.post_with("/work", "x-crane-code-version: v3\r\n", &poll);
+        home.crane("runs show last").stderr.contains(hint)
+    });
+    let workers = home.crane("workers").stdout;
+    has_row(&workers, "v3 0 1 no");
+    has_row(&workers, "v2 1 0 no");
+    let worker = home.json("workers -o json")[0].take();
+    assert_eq!(
+        json!([
+            worker["code_version"],
+            worker["new_runs"],
+            worker["open_runs"]
+        ]),
+        json!(["v3", false, 0])
+    );
+    assert_eq!(home.crane("workers --versions -o ids").stdout, "v3\nv2\n");
+}
+
+#[test]
+fn answers_held_runs_in_bulk() {
+    let home = Home::new();
+    let node = serve(&home);
+    home.crane("run --workflow order --detach");
+    Function::diverge(&node, "visa");
+    let kept = home.crane("runs bulk keep --waiting-for diverged --expect 1");
+    assert_eq!(
+        (kept.code, kept.stdout.trim()),
+        (Some(0), "keep: 1 succeeded, 0 failed"),
+        "{kept:?}"
+    );
+    let again = home.crane("runs bulk repeat --plan order --expect 1");
+    assert!(
+        again.code == Some(1) && again.stdout.contains("is not held"),
+        "{again:?}"
+    );
+}
+
+#[test]
 fn counts_the_calls_of_a_long_workflow_and_shows_those_that_fail() {
     let home = Home::new();
     let node = serve(&home);

@@ -36,6 +36,46 @@ fn starts_a_workflow_and_compares_the_calls_that_hold_it() {
 }
 
 #[test]
+fn shows_code_versions_as_text_and_answers_all_held_runs() {
+    let Some(console) = Console::start("") else {
+        return;
+    };
+    let (node, old) = (&console.node, "'><img/src=x/id=planted>&old");
+    Function::declare(node);
+    for version in [old, "2f9c41d07ab3"] {
+        node.post("/runs", &json!({"workflow": "order"}));
+        Function::take_as(node, version).wait_for("go");
+    }
+    console.visit("/tools");
+    console.see("td", "takes new runs");
+    console.see("td", old);
+    if let Some(source) = axe() {
+        console.inject(&source);
+    }
+    check(&console, "");
+    console.click("tr[data-key$=old] a", "1 run");
+    console.see(".chip", &format!("version: {old}"));
+    console.until("document.querySelectorAll('.runs a.name').length === 1");
+    console.click(".runs a.name", "order");
+    console.see(".label", &format!("version {old}"));
+    console.run("location.hash += '?step=order:code'");
+    console.see("#side li", &format!("version {old}"));
+    check(&console, "");
+
+    node.post("/runs", &json!({"workflow": "order"}));
+    Function::diverge(node, "visa");
+    console.visit("/runs?waiting_for=diverged");
+    console.see(".chip", "waiting for: diverged");
+    console.click("button", "Act on all matching");
+    console.fill("dialog select", "keep");
+    console.see("dialog [type=submit]", "Apply to 1 run");
+    console.confirm();
+    let record = Function::take(node).send(json!({}));
+    assert_eq!(record["record"][0]["keep_for"]["target"], "charge");
+    console.assert_no_errors();
+}
+
+#[test]
 fn marks_a_run_with_warnings_and_shows_them_as_text() {
     let Some(console) = Console::start("") else {
         return;

@@ -244,6 +244,7 @@ const ALL: &[(&str, &str, &str, &str, u16)] = &[
     ("PUT", "/tools/{name}", "/tools/own", "{}", 200),
     ("POST", "/work", "/work", "{}", 200),
     ("GET", "/workers", "/workers", "", 200),
+    ("GET", "/versions", "/versions", "", 200),
     ("GET", "/work/{task}/input", "/work/TASK/input", "", 200),
     ("PUT", "/work/{task}/output", "/work/TASK/output", "1", 200),
     (

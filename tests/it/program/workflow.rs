@@ -23,10 +23,19 @@ impl<'a> Function<'a> {
 
     /// Waits for the next attempt.
     pub(crate) fn take(node: &'a Serving) -> Self {
+        Self::take_with(node, "")
+    }
+
+    /// The same as a worker of this code version.
+    pub(crate) fn take_as(node: &'a Serving, version: &str) -> Self {
+        Self::take_with(node, &format!("x-crane-code-version: {version}\r\n"))
+    }
+
+    fn take_with(node: &'a Serving, headers: &str) -> Self {
         let poll = json!({
             "session": "s", "tools": ["order"], "slots": 0, "workflow_slots": 1, "holding": [], "wait": "30s",
         });
-        let response = node.post("/work", &poll).json();
+        let response = node.post_with("/work", headers, &poll).json();
         let task = response["tasks"][0]["task"].clone();
         assert!(task.is_string(), "{response}");
         Self {
@@ -44,6 +53,13 @@ impl<'a> Function<'a> {
         let response = self.node.post("/work/calls", &body);
         assert_eq!(response.status, 200, "{}", response.text());
         response.json()["entries"][0].take()
+    }
+
+    /// Leaves the worker until the signal with this name comes.
+    pub(crate) fn wait_for(mut self, signal: &str) {
+        let after = self.send(json!({}))["after"].take();
+        let wait = json!({"id": signal, "wait": {"signal": signal}});
+        self.send(json!({"after": after, "calls": [wait], "suspend": true}));
     }
 
     /// Makes a call that changes `history`, and ends with a warning that was seen twice.

@@ -8,8 +8,9 @@ import { badge, moment, note, section, soft } from "../../parts/widgets.js";
 /**
  * @typedef {{traceback?: string, log?: string[]}} Details
  * @typedef {{attempt: number, round: number, status: string, duration_ms: number | null}} Progress
- * @typedef {{worker?: string, model?: string, error?: string, error_kind?: string, retry_at?: string}} Remarks
- * @typedef {Details & Progress & Remarks} Attempt
+ * @typedef {{worker?: string, code_version?: string, model?: string}} Callee
+ * @typedef {{error?: string, error_kind?: string, retry_at?: string}} Remarks
+ * @typedef {Details & Progress & Callee & Remarks} Attempt
  * @typedef {{status: string, history: Attempt[], error_data?: {traceback?: unknown}}} Step
  */
 
@@ -58,6 +59,7 @@ export function attempts(step) {
             one.round > 1 && `round ${one.round}`,
             one.duration_ms != null && duration(one.duration_ms),
             one.worker,
+            one.code_version && `version ${one.code_version}`,
             one.model,
             one.error_kind && words(one.error_kind),
           ),

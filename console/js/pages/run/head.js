@@ -1,6 +1,6 @@
 // The top of a run's page: its status, why it failed or waits, what it has spent, and the actions.
 
-import { here, param } from "../../address.js";
+import { here, param, runsLink } from "../../address.js";
 import { may, path, post, request } from "../../api.js";
 import { h } from "../../dom.js";
 import { ESTIMATED, cut, dollars, duration, milliseconds, number, waiting } from "../../format.js";
@@ -44,6 +44,8 @@ export function head(run, retried, reload) {
           button("Copy", () => copy(run.id), ".quiet"),
           soft("created ", moment(view.created_at), ` · on ${view.node}`),
           view.priority && soft(`· ${view.priority} priority`),
+          view.code_version &&
+            h("a.label", { href: runsLink({ code_version: view.code_version }) }, `version ${view.code_version}`),
           relatives(run),
           labels(view.labels),
         ),

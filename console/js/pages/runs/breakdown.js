@@ -38,15 +38,10 @@ export function breakdown({ groups, more_groups: more }) {
   /** @param {string | null} key */
   const title = (key) => {
     if (key === null)
-      return soft(
-        by.startsWith("label:")
-          ? `Without ${nameOf(by)}`
-          : by === "plan"
-            ? "Without a name"
-            : "No model, or in child runs",
-      );
+      return soft({ plan: "Without a name", model: "No model, or in child runs" }[by] ?? `Without ${nameOf(by)}`);
     if (by === "model") return key;
-    return h("a", { href: by === "plan" ? refine({ plan: key }) : narrow("label", `${nameOf(by)}=${key}`) }, key);
+    const href = by.startsWith("label:") ? narrow("label", `${nameOf(by)}=${key}`) : refine({ [by]: key });
+    return h("a", { href }, key);
   };
   const rows = groups.map((group) => [JSON.stringify(group.key), title(group.key), ...cells(group, mostUsd)]);
   const head = { plan: "Plan", model: "Model" }[by] ?? nameOf(by);

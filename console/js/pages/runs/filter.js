@@ -8,7 +8,7 @@ import { button, chip } from "../../parts/widgets.js";
 
 /** @typedef {Record<string, string | string[]>} Filter */
 
-const SINGLE = ["text", "content", "tool", "plan", "status", "retrying", "paused", "warnings", "parent"];
+const SINGLE = "text content tool plan code_version status retrying paused warnings waiting_for parent".split(" ");
 const COMPARISONS = { "<": "is below", "<=": "is at most", ">=": "is at least", ">": "is above" };
 
 /**
@@ -51,7 +51,15 @@ export const narrow = (name, value) => refine({ [name]: [...new Set([...address(
  * @param {Filter} filter
  */
 export function removable(filter) {
-  const prefixes = { parent: "children of ", tool: "tool: ", plan: "plan: ", label: "", score: "score: " };
+  const prefixes = {
+    parent: "children of ",
+    tool: "tool: ",
+    plan: "plan: ",
+    code_version: "version: ",
+    waiting_for: "waiting for: ",
+    label: "",
+    score: "score: ",
+  };
   return Object.entries(prefixes).map(([name, prefix]) => {
     const values = [filter[name]].flat().filter(Boolean);
     return values.map((one) =>

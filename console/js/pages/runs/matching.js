@@ -14,6 +14,8 @@ const ACTIONS = {
   pause: "Pause",
   resume: "Resume",
   "try-now": "Try now",
+  keep: "Held runs: keep the recorded result",
+  repeat: "Held runs: make the new call as well",
 };
 
 /** The button for the filters of a list, if it has any. */

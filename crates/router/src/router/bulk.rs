@@ -1,5 +1,7 @@
 //! Bulk actions: selects the runs once, submits the run that changes them, and applies the action to each.
 
+mod answers;
+
 use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
@@ -193,9 +195,23 @@ fn pending_first(
             runs.sort_by_key(|(_, status)| *status != RunStatus::Pending);
             runs.partition_point(|(_, status)| *status == RunStatus::Pending)
         }
-        BulkAction::Retry | BulkAction::Resume | BulkAction::TryNow => 0,
+        BulkAction::Retry
+        | BulkAction::Resume
+        | BulkAction::TryNow
+        | BulkAction::Keep
+        | BulkAction::Repeat => 0,
     };
     (runs.into_iter().map(|(run, _)| run).collect(), first)
+}
+
+/// An event that a run has got since it was selected.
+#[derive(Deserialize)]
+struct Later {
+    r#type: String,
+    #[serde(default)]
+    step: Value,
+    #[serde(default)]
+    answer: Value,
 }
 
 impl Routing {
@@ -208,16 +224,20 @@ impl Routing {
         seen: Seq,
         by: By,
     ) -> Result<(), RouteError> {
-        let request = Request::Command(action.into(), by);
         let event = match action {
             BulkAction::Cancel => "run_cancel_requested",
             BulkAction::Retry => "run_reopened",
             BulkAction::Pause => "run_paused",
             BulkAction::Resume => "run_resumed",
             BulkAction::TryNow => "step_retry_requested",
+            BulkAction::Keep | BulkAction::Repeat => {
+                return Box::pin(self.answer_holds(action.as_str(), id, seen, by)).await;
+            }
         };
+        let request = Request::Command(action.into(), by);
+        let is_done = |later: &Later| later.r#type == event;
         let until = tokio::time::Instant::now() + limits::BULK_SLOT_WAIT;
-        while !self.has_event(id, seen, event).await? {
+        while !self.events_after(id, seen).await?.iter().any(is_done) {
             match run_of(id, Box::pin(self.send(id, &request)).await?) {
                 // The runs that were retried before have all slots.
                 Err(error)
@@ -231,12 +251,8 @@ impl Routing {
         Ok(())
     }
 
-    async fn has_event(&self, id: RunId, mut seq: Seq, wanted: &str) -> Result<bool, RouteError> {
-        #[derive(Deserialize)]
-        struct Typed {
-            r#type: String,
-        }
-        let mut budget = ValueBudget::default();
+    async fn events_after(&self, id: RunId, mut seq: Seq) -> Result<Vec<Later>, RouteError> {
+        let (mut budget, mut all) = (ValueBudget::default(), Vec::new());
         budget.spend(usize::MAX);
         loop {
             let after = After {
@@ -251,11 +267,11 @@ impl Routing {
                 Response::Refused(error) => return Err(error),
                 Response::NotFound | Response::Run(_) => return Err(RouteError::not_found(id)),
             };
-            let read: Vec<Typed> = serde_json::from_slice(&[b"[", &*events.bytes, b"]"].concat())
+            let read: Vec<Later> = serde_json::from_slice(&[b"[", &*events.bytes, b"]"].concat())
                 .map_err(RouteError::internal)?;
-            let is_found = read.iter().any(|event| event.r#type == wanted);
-            if is_found || !events.more {
-                return Ok(is_found);
+            all.extend(read);
+            if !events.more {
+                return Ok(all);
             }
             seq = events.seen;
         }

@@ -235,16 +235,17 @@ fn summary_matches(summary: &[u8], search: &Search) -> bool {
         && search
             .warnings
             .is_none_or(|wanted| wanted == has_warnings(summary))
-        && has_plan_and_content(summary, search)
+        && has_names_and_content(summary, search)
 }
 
-fn has_plan_and_content(summary: &[u8], search: &Search) -> bool {
-    if search.plan.is_none() && search.content.is_none() {
+fn has_names_and_content(summary: &[u8], search: &Search) -> bool {
+    if search.plan.is_none() && search.code_version.is_none() && search.content.is_none() {
         return true;
     }
     let summary: Value = serde_json::from_slice(summary).unwrap_or_default();
     let previews = ["input", "result"].map(|value| summary["preview"][value].as_str());
     (search.plan.as_deref()).is_none_or(|plan| summary["plan_name"] == plan)
+        && (search.code_version.as_deref()).is_none_or(|version| summary["code_version"] == version)
         && search.admits_previews(previews.into_iter().flatten())
 }
 

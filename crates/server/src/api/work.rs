@@ -4,6 +4,7 @@ mod calls;
 mod declare;
 mod request;
 mod text;
+mod versions;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,6 +38,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     declare::routes()
         .merge(calls::routes())
         .merge(text::routes())
+        .merge(versions::routes())
         .routes(under_base(routes!(post_work)))
         .routes(under_base(routes!(get_input)))
         .routes(under_base(routes!(put_output)))
@@ -47,7 +49,10 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 /// Asks for tasks, and sends results, progress and heartbeats.
 #[utoipa::path(
     post, path = "/work", tag = "workers", operation_id = "work",
-    params(("x-crane-code-version" = Option<String>, Header, description = "The version of the code of the worker's workflows")),
+    params(
+        ("x-crane-code-version" = Option<String>, Header, description = "The version of the code of the worker's workflows"),
+        ("x-crane-stopping" = Option<bool>, Header, description = "Whether the worker has begun to stop, so that no run waits for its code version"),
+    ),
     request_body(content = Option<WorkRequest>, content_type = "application/json"),
     responses(
         (status = OK, body = WorkResponse, description = "The results that are not refused are saved"),
@@ -61,8 +66,10 @@ async fn post_work(
 ) -> Result<Response, ApiError> {
     let client = request.extensions_mut().remove::<ClientWatch>();
     let version = request.headers_mut().remove(request::CODE_VERSION);
+    let is_stopping = (request.headers().get(request::STOPPING)).is_some_and(|sent| sent == "true");
     let sent: Option<Json> = body::read_text(request, api.limits.request_bytes).await?;
-    let (update, ends) = request::read(&api, &caller, request::parse(sent.as_ref())?, version)?;
+    let (mut update, ends) = request::read(&api, &caller, request::parse(sent.as_ref())?, version)?;
+    update.is_stopping = is_stopping;
     // It would be answered at once, again and again.
     if update.wait.is_some() && ends.is_empty() && api.life.phase() >= Phase::Draining {
         return Err(ApiError::stopping());

@@ -7,7 +7,6 @@ use super::Catalog;
 use super::list::Rest;
 use super::order::{Mask, Selection};
 use crate::figures::UNCOUNTED;
-use crate::waits::WaitKinds;
 use crate::{Filter, Position, id_prefix};
 
 /// A run that counts.
@@ -18,6 +17,7 @@ pub(crate) struct Counted<'a> {
     pub(crate) created_at: Timestamp,
     pub(crate) completed_at: Option<Timestamp>,
     pub(crate) usage: &'a RunUsage,
+    pub(crate) code_version: Option<&'a str>,
     /// The value of the label that was asked for.
     pub(crate) label: Option<&'a str>,
 }
@@ -39,11 +39,7 @@ impl Catalog {
         };
         let orders = labels.iter().map(|label| self.labels.order(*label));
         let order = orders.min_by_key(|order| order.count(Mask::ANY));
-        let rest = Rest {
-            labels: &labels,
-            waits: WaitKinds::of(filter.waits.iter().copied()),
-            plan: filter.plan.as_deref(),
-        };
+        let rest = Rest::of(filter, &labels);
         let uncounted = UNCOUNTED.map(|key| self.labels.find(key, ""));
         let selection = Selection::of(filter).before(before);
         let mut slots = order
@@ -64,6 +60,7 @@ impl Catalog {
                     created_at: row.created_at,
                     completed_at: row.completed_at(),
                     usage: self.usages.of(slot),
+                    code_version: self.usages.version(slot).map(|version| &**version),
                     label: label.and_then(|key| self.labels.value(row.labels, key)),
                 });
             }

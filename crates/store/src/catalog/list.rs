@@ -18,10 +18,30 @@ use crate::{Filter, Listing, Page, id_prefix};
 /// What is compared run by run.
 #[derive(Clone, Copy)]
 pub(super) struct Rest<'a> {
-    pub(super) labels: &'a [LabelId],
+    labels: &'a [LabelId],
     /// A wait of one of these kinds; without any the run need not wait.
-    pub(super) waits: WaitKinds,
-    pub(super) plan: Option<&'a str>,
+    waits: WaitKinds,
+    plan: Option<&'a str>,
+    code_version: Option<&'a str>,
+}
+
+impl<'a> Rest<'a> {
+    /// All of a filter, whose labels have these ids.
+    pub(super) fn of(filter: &'a Filter, labels: &'a [LabelId]) -> Self {
+        Self {
+            labels,
+            waits: WaitKinds::of(filter.waits.iter().copied()),
+            plan: filter.plan.as_deref(),
+            code_version: filter.code_version.as_deref(),
+        }
+    }
+
+    fn is_empty(self) -> bool {
+        self.labels.is_empty()
+            && self.waits.is_empty()
+            && self.plan.is_none()
+            && self.code_version.is_none()
+    }
 }
 
 impl Catalog {
@@ -39,16 +59,10 @@ impl Catalog {
         };
         labels.sort_by_key(|label| self.labels.order(*label).count(mask));
         let rarest = labels.first().map(|label| self.labels.order(*label));
-        let waits = WaitKinds::of(filter.waits.iter().copied());
-        let waiting = self.waits.orders(waits);
+        let rest = Rest::of(filter, &labels);
+        let waiting = self.waits.orders(rest.waits);
         let counts = waiting.iter().map(|order| order.count(mask));
         let all_waiting: usize = counts.sum();
-        let (labels, plan) = (&labels[..], filter.plan.as_deref());
-        let rest = Rest {
-            labels,
-            waits,
-            plan,
-        };
         let ids = filter.id_prefix.as_deref().map(id_prefix::range);
         let (total, slots) = match (rarest, ids) {
             (_, Some(None)) => (0, Vec::new()),
@@ -91,7 +105,7 @@ impl Catalog {
         rest: Rest<'_>,
         page: Page,
     ) -> (usize, Vec<SlotId>) {
-        if rest.labels.is_empty() && rest.waits.is_empty() && rest.plan.is_none() {
+        if rest.is_empty() {
             let total = order.count_within(&self.slots, selection);
             return (total, order.page(&self.slots, selection, page));
         }
@@ -119,7 +133,12 @@ impl Catalog {
         let row = self.slots.row(slot);
         let has_waits = rest.waits.is_empty() || rest.waits.meets(row.waits);
         let has_plan = rest.plan.is_none() || rest.plan == self.usages.of(slot).plan.as_deref();
-        has_waits && has_plan && self.labels.has_all(row.labels, rest.labels)
+        let has_version = (rest.code_version).is_none_or(|wanted| {
+            self.usages
+                .version(slot)
+                .is_some_and(|own| **own == *wanted)
+        });
+        has_waits && has_plan && has_version && self.labels.has_all(row.labels, rest.labels)
     }
 
     /// How many of these runs match, and a page of them.

@@ -1,6 +1,8 @@
 //! Rows of the catalog, in pages of fixed size: growing never moves a row, and a row is one cache
 //! line.
 
+use std::sync::Arc;
+
 use crane_core::run::OpenWaits;
 use crane_core::usage::RunUsage;
 use crane_core::{Round, RunId, RunStatus, Seq, Timestamp};
@@ -79,8 +81,13 @@ impl Row {
         Some(self.completed_at).filter(|at| *at != NEVER)
     }
 
-    /// The summary of the run; its open waits and its usage are not in the row.
-    pub(super) fn summary(&self, waits: Box<[OpenWaits]>, usage: RunUsage) -> Summary {
+    /// The summary of the run; its open waits, its usage and its code version are not in the row.
+    pub(super) fn summary(
+        &self,
+        waits: Box<[OpenWaits]>,
+        usage: RunUsage,
+        code_version: Option<Arc<str>>,
+    ) -> Summary {
         Summary {
             seq: Seq(u64::from(self.seq)),
             status: self.status,
@@ -91,6 +98,7 @@ impl Row {
             waits,
             is_certain: self.is_certain,
             usage,
+            code_version,
         }
     }
 

@@ -36,6 +36,7 @@ fn summary(created_at: i64, status: RunStatus) -> Summary {
         waits: Box::default(),
         is_certain: true,
         usage: Default::default(),
+        code_version: None,
     }
 }
 

@@ -1,4 +1,4 @@
-//! The usage of each run, beside its row. Equal names of plans and models share their text.
+//! The usage and the code version of each run, beside its row. Equal names of plans, models and versions share their text.
 
 use std::collections::HashSet;
 use std::sync::{Arc, LazyLock};
@@ -14,6 +14,8 @@ static EMPTY: LazyLock<RunUsage> = LazyLock::new(RunUsage::default);
 pub(super) struct Usages {
     /// It ends at the last slot that has ever had one.
     all: Vec<RunUsage>,
+    /// So does this one.
+    versions: Vec<Option<Arc<str>>>,
     names: HashSet<Arc<str>>,
 }
 
@@ -36,9 +38,24 @@ impl Usages {
         self.all[slot as usize] = RunUsage { plan, models };
     }
 
+    pub(super) fn version(&self, slot: SlotId) -> Option<&Arc<str>> {
+        self.versions.get(slot as usize)?.as_ref()
+    }
+
+    pub(super) fn set_version(&mut self, slot: SlotId, version: Option<&Arc<str>>) {
+        if self.version(slot) == version {
+            return;
+        }
+        if self.versions.len() <= slot as usize {
+            self.versions.resize(slot as usize + 1, None);
+        }
+        self.versions[slot as usize] = version.map(|name| self.shared(name));
+    }
+
     pub(super) fn memory(&self) -> usize {
         let models: usize = self.all.iter().map(|usage| usage.models.len()).sum();
         self.all.capacity() * size_of::<RunUsage>()
+            + self.versions.capacity() * size_of::<Option<Arc<str>>>()
             + models * size_of::<(Option<Arc<str>>, Consumption)>()
             + self.names.iter().map(|name| name.len()).sum::<usize>()
     }

@@ -324,6 +324,7 @@ fn summary(status: RunStatus) -> Summary {
         waits: Box::default(),
         is_certain: false,
         usage: Default::default(),
+        code_version: None,
     }
 }
 
@@ -400,11 +401,14 @@ fn summaries_labels_and_writes_have_the_bytes_they_always_had() {
     };
     spending.usage.plan = Some("support".into());
     spending.usage.models = Box::new([(Some("smart".into()), spent), (None, spent)]);
+    let mut versioned = summary(RunStatus::Running);
+    versioned.code_version = Some("v1".into());
+    let versioned = ("summary_version".to_owned(), versioned);
     let spending = ("summary_usage".to_owned(), spending);
     for (name, summary) in RunStatus::ALL
         .map(named)
         .into_iter()
-        .chain([asking, certain, spending])
+        .chain([asking, certain, spending, versioned])
     {
         check(
             missing,

@@ -1,4 +1,4 @@
-//! Figures, and lists by plan and score: they agree with a plain count over the runs.
+//! Figures, and lists by plan, code version and score: they agree with a plain count over the runs.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -47,6 +47,8 @@ impl Known {
             && filter.since.is_none_or(|since| summary.created_at >= since)
             && filter.until.is_none_or(|until| summary.created_at < until)
             && (filter.plan.is_none() || filter.plan.as_deref() == summary.usage.plan.as_deref())
+            && (filter.code_version.is_none()
+                || filter.code_version.as_deref() == summary.code_version.as_deref())
             && (self.run.to_string()).starts_with(filter.id_prefix.as_deref().unwrap_or_default())
             && filter.scores.iter().all(has_score)
     }
@@ -65,6 +67,7 @@ impl Known {
         let key = match by {
             Grouping::Label(name) => self.labels.get(name).map(String::as_str),
             Grouping::Plan => usage.plan.as_deref(),
+            Grouping::CodeVersion => self.summary.code_version.as_deref(),
             Grouping::Status => Some(self.summary.status.as_str()),
             Grouping::Model if usage.models.is_empty() => None,
             Grouping::Model => {
@@ -122,6 +125,7 @@ async fn store_run(session: &Session, number: u64) -> Known {
     }
     if !number.is_multiple_of(10) {
         append.summary.usage = random_usage(random);
+        append.summary.code_version = NAMES.get(number as usize % 7).map(|name| (*name).into());
     }
     let (run, summary, mut scores) = (sample.run, append.summary.clone(), BTreeMap::new());
     session.write(append).await.expect("the batch is durable");
@@ -218,7 +222,7 @@ async fn compare(session: &Session, all: &[Known], query: &Query) -> Figures {
 /// Each of them selects some runs.
 fn filters(all: &[Known]) -> Vec<Filter> {
     let scores = |texts: &[&str]| texts.iter().filter_map(|text| text.parse().ok()).collect();
-    let changes: [&dyn Fn(&mut Filter); 11] = [
+    let changes: [&dyn Fn(&mut Filter); 12] = [
         &|_| {},
         &|filter| filter.lineage = Lineage::Any,
         &|filter| filter.lineage = Lineage::ChildrenOf(SampleRun::plain(0).run),
@@ -229,6 +233,7 @@ fn filters(all: &[Known]) -> Vec<Filter> {
             filter.until = Some(Timestamp(START + 900 * SECOND));
         },
         &|filter| filter.plan = Some(NAMES[2].to_owned()),
+        &|filter| filter.code_version = Some(NAMES[2].to_owned()),
         &|filter| {
             filter.plan = Some("a".to_owned());
             filter.labels = vec![("customer".to_owned(), "B".to_owned())];
@@ -256,7 +261,13 @@ pub async fn figures_agree_with_a_plain_count(open: &Open) {
     let mut session = Session::start(open).await;
     let all = store_runs(&session, limits::FIGURE_SLICE + 500).await;
     let customer = Grouping::Label("customer".to_owned());
-    let groupings = [customer, Grouping::Plan, Grouping::Model, Grouping::Status];
+    let groupings = [
+        customer,
+        Grouping::Plan,
+        Grouping::Model,
+        Grouping::Status,
+        Grouping::CodeVersion,
+    ];
     for _ in 0..2 {
         for filter in filters(&all) {
             let matching = all.iter().filter(|known| known.matches(&filter));
@@ -284,6 +295,36 @@ pub async fn figures_agree_with_a_plain_count(open: &Open) {
         }
         session.store.checkpoint().await.expect("a checkpoint");
         session = session.restart(open).await;
+    }
+}
+
+/// Also when nothing else of its summary changes, and when it has none again.
+pub async fn a_run_is_found_by_its_latest_code_version(open: &Open) {
+    let session = Session::start(open).await;
+    let mut sample = SampleRun::plain(1);
+    let epoch = session.epoch(sample.start().run);
+    for version in [None, Some("a"), Some("a"), Some("b"), None] {
+        let mut append = sample.step("1").next_batch(epoch);
+        append.summary.is_certain = true;
+        append.summary.code_version = version.map(Into::into);
+        session.write(append).await.expect("the batch is durable");
+        for (wanted, in_doubt) in [("a", false), ("b", false), ("a", true)] {
+            let filter = Filter {
+                code_version: Some(wanted.to_owned()),
+                in_doubt,
+                ..Filter::default()
+            };
+            let listing = session.store.list(filter, Page::new(0, 5)).await;
+            let expected = usize::from(version == Some(wanted) && !in_doubt);
+            assert_eq!(listing.expect("a list").total, expected, "{version:?}");
+        }
+        let query = Query {
+            by: Some(Grouping::CodeVersion),
+            ..Query::default()
+        };
+        let groups = session.store.figures(query).await.expect("figures").groups;
+        let groups = groups.iter().map(|(key, it)| (key.as_deref(), it.runs));
+        assert_eq!(Vec::from_iter(groups), [(version, 1)]);
     }
 }
 

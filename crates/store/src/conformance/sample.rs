@@ -246,6 +246,7 @@ impl SampleRun {
             waits: self.waits.clone(),
             is_certain: self.is_certain,
             usage: Default::default(),
+            code_version: None,
         }
     }
 

@@ -123,7 +123,8 @@ async fn scan(
     let among: Option<HashSet<&RunId>> = query.among.as_ref().map(|runs| runs.iter().collect());
     let label = match &query.by {
         Some(Grouping::Label(name)) => Some(name.as_str()),
-        Some(Grouping::Plan | Grouping::Model | Grouping::Status) | None => None,
+        Some(Grouping::Plan | Grouping::Model | Grouping::Status | Grouping::CodeVersion)
+        | None => None,
     };
     let (mut before, mut goes_on) = (None, true);
     loop {
@@ -149,6 +150,7 @@ fn each_group(run: &Counted<'_>, by: &Grouping, mut add: impl FnMut(Option<&str>
     match by {
         Grouping::Label(_) => add(run.label, usage.total()),
         Grouping::Plan => add(usage.plan.as_deref(), usage.total()),
+        Grouping::CodeVersion => add(run.code_version, usage.total()),
         Grouping::Status => add(Some(run.status.as_str()), usage.total()),
         Grouping::Model if usage.models.is_empty() => add(None, Consumption::default()),
         Grouping::Model => {

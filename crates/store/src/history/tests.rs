@@ -31,6 +31,7 @@ fn finished(number: u8, round: u32, payload: usize) -> FinishedRun {
             waits: Box::default(),
             is_certain: true,
             usage: Default::default(),
+            code_version: None,
         },
         labels: if number.is_multiple_of(2) {
             labels

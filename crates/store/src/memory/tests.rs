@@ -52,6 +52,7 @@ fn first(run: RunId, epoch: Epoch) -> Write {
             waits: Box::default(),
             is_certain: true,
             usage: Default::default(),
+            code_version: None,
         },
         labels: None,
         payloads: Vec::new(),

@@ -246,6 +246,7 @@ pub(crate) struct Columns<'a> {
     pub(crate) waits: Vec<Option<String>>,
     pub(crate) certain: Vec<bool>,
     pub(crate) usages: UsageColumns<'a>,
+    pub(crate) code_versions: Vec<Option<std::borrow::Cow<'a, str>>>,
     pub(crate) payloads: PayloadColumns<'a>,
 }
 
@@ -274,6 +275,7 @@ impl<'a> Columns<'a> {
             columns.waits.push(waits);
             columns.certain.push(summary.is_certain);
             columns.usages.push(&summary.usage);
+            (columns.code_versions).push(summary.code_version.as_deref().map(to_text));
             for append in &row.with_payloads {
                 columns.payloads.add_append(append);
             }

@@ -94,6 +94,7 @@ impl Parts {
         let key = match &query.by {
             None => "NULL::text".to_owned(),
             Some(Grouping::Plan) => "plan".to_owned(),
+            Some(Grouping::CodeVersion) => "code_version".to_owned(),
             Some(Grouping::Model) => "coalesce(m.model, runs.model)".to_owned(),
             Some(Grouping::Label(name)) => {
                 format!(

@@ -15,7 +15,7 @@ use crate::waits::WaitKinds;
 use crate::{Error, Filter, Listing, Page, id_prefix};
 
 const IS_CHILD: &str = r#"labels @> '{"=child": ""}'"#;
-const COLUMNS: &str = "run_id, status, round, created_at, completed_at, wake_at, waits, wait_kinds, labels, seq, certain_seq, plan";
+const COLUMNS: &str = "run_id, status, round, created_at, completed_at, wake_at, waits, wait_kinds, labels, seq, certain_seq, plan, code_version";
 
 /// A page of the runs that match.
 pub(crate) async fn list(shared: &Shared, filter: &Filter, page: Page) -> Result<Listing, Error> {
@@ -162,6 +162,10 @@ pub(super) fn conditions(
     }
     if let Some(plan) = &filter.plan {
         all.push(format!("plan = {}", values.add(to_text(plan).into_owned())));
+    }
+    if let Some(version) = &filter.code_version {
+        let version = values.add(to_text(version).into_owned());
+        all.push(format!("code_version = {version}"));
     }
     for score in &filter.scores {
         let (name, number) = (

@@ -35,13 +35,14 @@ pub(crate) const MIGRATIONS: &[Migration] =
 /// Pause between two looks at the leases of the nodes of format 1.
 const LEASE_POLL: Duration = Duration::from_millis(250);
 
-/// Additions that older versions can ignore, each with the name of a relation that it creates. They have no version, so
-/// that an older node can still start.
+/// Additions that older versions can ignore, each with the name of a relation or of a `table.column` that it creates.
+/// They have no version, so that an older node can still start.
 const ADDITIONS: &[(&str, &str)] = &[
     ("runs_in_doubt", include_str!("migrations/doubts.sql")),
     ("file_chunks", include_str!("migrations/files.sql")),
     ("erased_runs", include_str!("migrations/erasure.sql")),
     ("run_scores", include_str!("migrations/figures.sql")),
+    ("runs.code_version", include_str!("migrations/versions.sql")),
 ];
 
 /// Key of the advisory lock: `crane` as a number.
@@ -164,10 +165,11 @@ async fn apply(client: &Client, connector: &Connector, upto: usize) -> Result<()
 
 /// Applies the additions that the schema lacks.
 async fn add_missing(client: &Client) -> Result<(), Problem> {
-    for (relation, sql) in ADDITIONS {
-        let is_missing = client
-            .query_one("SELECT to_regclass($1) IS NULL", &[relation])
-            .await?;
+    let query = "SELECT NOT EXISTS (SELECT FROM pg_attribute \
+                 WHERE attrelid = to_regclass($1) AND $2::text IN ('', attname::text))";
+    for (name, sql) in ADDITIONS {
+        let (relation, column) = name.split_once('.').unwrap_or((name, ""));
+        let is_missing = client.query_one(query, &[&relation, &column]).await?;
         if is_missing.try_get(0)? {
             client.batch_execute(sql).await?;
         }

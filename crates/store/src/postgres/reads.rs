@@ -154,6 +154,7 @@ fn summary_of(row: &tokio_postgres::Row, first: usize, seq: Seq) -> Result<Summa
         waits: waits.unwrap_or_default(),
         is_certain: row.try_get("is_certain")?,
         usage: RunUsage::default(),
+        code_version: None,
     })
 }
 

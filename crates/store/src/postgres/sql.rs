@@ -38,8 +38,8 @@ macro_rules! append {
 /// * `looked` finds each run's last event. It comes from the statement's snapshot, which is enough:
 ///   only the owner of a shard appends to its runs, and it has seen the answers to all it sent, or
 ///   sends the same again, which the primary key of the journal stops.
-/// * The rows of `runs` change when a run is created, ends, changes its status, or waits for
-///   somebody else; and with every batch while it is in doubt, so that [`MARK_CERTAIN`] sees that.
+/// * The rows of `runs` change when a run is created, ends, changes its status or its code version, or
+///   waits for somebody else; and with every batch while it is in doubt, so that [`MARK_CERTAIN`] sees that.
 ///
 /// Sets are asked by `IN` where it cannot become a join (in a list of columns, or behind `IS
 /// TRUE`): that is a hash table, while the planner, which does not know how many rows there are,

@@ -272,6 +272,7 @@ impl Writer {
                 &usages.plan,
                 &usages.model,
                 &usages.models,
+                &columns.code_versions,
             ];
             let answer = if columns.payloads.is_empty() {
                 self.query(statement.plain, params).await

@@ -1,6 +1,6 @@
 //! One step of a run: its output, which is JSON, or all that is known of the step.
 
-use crane_api_types::StepDetail;
+use crane_api_types::{StepAttempt, StepDetail};
 use crane_core::run::view::step_view;
 use crane_core::{Run, StepIndex, StepStatus};
 use serde_json::{Value, json};
@@ -35,6 +35,7 @@ pub(in super::super) fn print_step(
     };
     let traces = detail.filter(|_| format == Format::Table);
     let traces = traces.map(|detail| traces::texts(run, detail));
+    let versions = detail.filter(|_| format == Format::Table);
     let mut code = 0;
     match (format, run.output(step)) {
         (Format::Json, _) => output::print_json(&with_history(entry(run, step, id)?, detail))?,
@@ -59,6 +60,7 @@ pub(in super::super) fn print_step(
     for text in traces
         .into_iter()
         .flatten()
+        .chain(versions.and_then(code_versions))
         .chain(output::caveats::lost_history(run, step))
     {
         output::note(&text);
@@ -75,10 +77,24 @@ pub(in super::super) fn print_step(
     Ok(code)
 }
 
-/// Adds the attempts to the JSON of a step, if any of them has a traceback or a log.
+/// The code versions of the attempts of a function, each with the first attempt that it has had.
+fn code_versions(detail: &StepDetail) -> Option<String> {
+    let attempts = detail.more.history.iter();
+    let mut taken =
+        Vec::from_iter(attempts.filter_map(|one| Some((one.code_version.as_ref()?, one.attempt))));
+    taken.dedup_by_key(|(version, _)| *version);
+    let parts = taken
+        .iter()
+        .map(|(version, attempt)| format!("{version} from attempt {attempt}"));
+    let text = output::one_line(&Vec::from_iter(parts).join(", "), usize::MAX);
+    (!text.is_empty()).then(|| format!("code version: {text}"))
+}
+
+/// Adds the attempts to the JSON of a step, if any of them has a traceback, a log or a code version.
 fn with_history(mut entry: Value, detail: Option<&StepDetail>) -> Value {
     let history = detail.map(|detail| &detail.more.history);
-    if let Some(history) = history.filter(|history| history.iter().any(traces::has_trace)) {
+    let is_telling = |one: &StepAttempt| traces::has_trace(one) || one.code_version.is_some();
+    if let Some(history) = history.filter(|history| history.iter().any(is_telling)) {
         entry["history"] = json!(history);
     }
     entry

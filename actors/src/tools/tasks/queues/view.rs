@@ -4,15 +4,40 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crane_core::event::WaitKind;
-use crane_core::{Run, Timestamp, ToolName};
+use crane_core::{Json, Run, StepIndex, Timestamp, ToolName, limits};
 
 use super::TaskQueues;
+use super::routes::Route;
 use super::session::Session;
 use super::task::Task;
 use crate::admission::Request;
 use crate::observe::metrics::tasks::{self, TaskLoad, TaskMetrics};
-use crate::tools::tasks::declaration::ToolRecord;
+use crate::tools::tasks::declaration::{DeclaredTool, ToolRecord};
 use crate::tools::tasks::messages::{SessionView, Staffing};
+
+/// Why none of the workers of a tool may take a task.
+#[derive(Debug)]
+pub(crate) enum Unserved {
+    /// Its run has not begun.
+    NoNewRuns,
+    /// Its input misses their schemas, of which the newest has this hash.
+    Misfit(Arc<DeclaredTool>, Arc<str>, Json),
+}
+
+impl Unserved {
+    /// The reason for people. It parses the input, so the queues should not be locked meanwhile.
+    pub(crate) fn text(&self) -> String {
+        let Self::Misfit(tool, hash, input) = self else {
+            return "no worker takes new runs".to_owned();
+        };
+        // A large input is not in memory.
+        let schema = (tool.schema(hash)).filter(|_| input.size() <= limits::TASK_INPUT_BYTES);
+        match schema.and_then(|schema| schema.misfit(&input.to_value())) {
+            Some(problem) => format!("no worker accepts its input: {problem}"),
+            None => "no worker accepts its input".to_owned(),
+        }
+    }
+}
 
 impl TaskQueues {
     /// The declarations, also the deleted ones.
@@ -72,8 +97,32 @@ impl TaskQueues {
         }
     }
 
-    /// Shows which steps of a run wait for workers now, and why.
-    pub(crate) fn show(&self, run: &mut Run, now: Timestamp) {
+    /// Why a task has no worker; `None` if that is because none serves its tool in its group.
+    fn unserved(&self, task: &Task, now: Timestamp) -> Option<Unserved> {
+        let sessions = self.serving(&task.tool, now);
+        let sessions = sessions.filter(|session| session.may_take(task));
+        let served = sessions.flat_map(|session| &session.tools);
+        let served = Vec::from_iter(served.filter(|served| served.name == task.tool));
+        if served.is_empty() {
+            let is_refused = task.function.route == Route::NewRuns
+                && self
+                    .rosters
+                    .of(&task.tool)
+                    .iter()
+                    .any(|crew| task.group.is_none() || task.group == crew.terms.group);
+            return is_refused.then_some(Unserved::NoNewRuns);
+        }
+        let tool = self.queues.get(&task.tool)?.declared()?;
+        let mut hashes = tool.schemas.iter().map(|(hash, _)| hash);
+        let hash =
+            hashes.find(|hash| served.iter().any(|one| one.schema.as_ref() == Some(*hash)))?;
+        let input = task.content.as_ref()?.input.clone();
+        Some(Unserved::Misfit(tool.clone(), hash.clone(), input))
+    }
+
+    /// Shows which steps of a run wait for workers now, and why. Returns those that no worker of their tool may take.
+    pub(crate) fn show(&self, run: &mut Run, now: Timestamp) -> Vec<(StepIndex, Unserved)> {
+        let mut unserved = Vec::new();
         for task in self.tasks_of(run.id) {
             let step = task.id.step;
             match &task.holder {
@@ -90,6 +139,9 @@ impl TaskQueues {
                         Request::task(&task.tool, &task.share),
                     );
                     run.show_waiting(step, reason);
+                    if reason == WaitKind::NoWorker {
+                        unserved.extend(self.unserved(task, now).map(|why| (step, why)));
+                    }
                     if reason == WaitKind::AllBusy
                         && let Some(blocked) = self.admission.cap_in_the_way(request)
                     {
@@ -98,6 +150,7 @@ impl TaskQueues {
                 }
             }
         }
+        unserved
     }
 
     pub(crate) fn staffing(&self, tool: &ToolName, now: Timestamp) -> Staffing {

@@ -7,7 +7,7 @@ use super::step::StepStatus;
 use super::wait::StepWait;
 use crate::event::WaitKind;
 use crate::ids::StepIndex;
-use crate::run::Run;
+use crate::run::{Run, StepState};
 use crate::time::Timestamp;
 
 /// What readers have added to a run.
@@ -17,6 +17,8 @@ pub(in crate::run) struct Readers {
     next_calls: BTreeMap<StepIndex, Timestamp>,
     /// For calls that wait for a cap, the sentence that names it.
     caps: BTreeMap<StepIndex, Arc<str>>,
+    /// For tasks that none of the workers of their tool may take, the sentence that says why.
+    unserved: BTreeMap<StepIndex, Arc<str>>,
 }
 
 impl Run {
@@ -117,6 +119,18 @@ impl Run {
     /// The text that [`Run::show_cap`] has set.
     pub fn cap_text(&self, step: StepIndex) -> Option<&str> {
         self.readers.caps.get(&step).map(|text| &**text)
+    }
+
+    /// Shows why a task has no worker although some serve its tool. Only for readers.
+    pub fn show_unserved(&mut self, step: StepIndex, text: &str) {
+        if self.step(step).and_then(StepState::held_up) == Some(WaitKind::NoWorker) {
+            self.readers.unserved.insert(step, text.into());
+        }
+    }
+
+    /// The text that [`Run::show_unserved`] has set.
+    pub fn unserved_text(&self, step: StepIndex) -> Option<&str> {
+        self.readers.unserved.get(&step).map(|text| &**text)
     }
 
     /// The time that [`Run::show_next_call`] has set.

@@ -47,6 +47,8 @@ struct AttemptView<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     worker: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    code_version: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     model: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     traceback: Option<&'a str>,
@@ -57,8 +59,12 @@ struct AttemptView<'a> {
 impl<'a> AttemptView<'a> {
     fn apply(&mut self, record: &'a Record) {
         let (status, duration_us) = match &record.event {
-            Event::StepTaken { worker, .. } => {
-                self.worker = worker.as_deref();
+            Event::StepTaken {
+                worker,
+                code_version,
+                ..
+            } => {
+                (self.worker, self.code_version) = (worker.as_deref(), code_version.as_deref());
                 return;
             }
             Event::ModelCalled(call) => {

@@ -47,6 +47,9 @@ pub struct Search {
     /// The name of its plan, which the router checks in the same way.
     #[serde(skip)]
     pub plan: Option<String>,
+    /// Its code version, which the router checks in the same way.
+    #[serde(skip)]
+    pub code_version: Option<String>,
     /// Whether it has warnings, which the router checks in the same way.
     #[serde(skip)]
     pub warnings: Option<bool>,

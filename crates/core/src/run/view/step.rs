@@ -291,12 +291,13 @@ pub fn waiting_for(run: &Run, step: StepIndex) -> Option<Waiting<'_>> {
     if state.status != StepStatus::Waiting {
         return None;
     }
+    let cause = run.cap_text(step).or(run.unserved_text(step));
     Some(Waiting {
         kind: state.wait_kind()?,
         since: state.attempted_at,
         until: state.until.or(state.retry_at()),
         gives_up_at: run.gives_up_at(step),
-        text: (run.cap_text(step).or(state.question.as_deref())).map(Cow::from),
+        text: cause.or(state.question.as_deref()).map(Cow::from),
         tool: run.tool(step),
         model: run.model_use(step).map(ModelUse::entry),
         origin: http_origin(run, step),

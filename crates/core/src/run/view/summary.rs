@@ -46,9 +46,11 @@ pub struct SummaryView<'a> {
     footer: Footer<'a>,
 }
 
-/// The last members of a run and of its summary: its warnings, how it has ended, what it has cost, and its times.
+/// The last members of a run and of its summary: its code version, its warnings, how it has ended, what it has cost, and its times.
 #[derive(Debug, Serialize)]
 pub(super) struct Footer<'a> {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    code_version: Option<&'a str>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<&'a Warning>,
     error: Option<&'a str>,
@@ -69,6 +71,7 @@ pub(super) struct Footer<'a> {
 impl<'a> Footer<'a> {
     pub(super) fn of(run: &'a Run, node: &'a str) -> Self {
         Self {
+            code_version: run.code_version().map(|version| &**version),
             warnings: run.warnings().collect(),
             error: run.error.as_deref(),
             reason: run.failure,

@@ -29,7 +29,7 @@ enum RunOrBulkPreview {
     Preview(BulkPreview),
 }
 
-/// Cancels, retries, pauses or resumes all runs that match a filter, or tries their steps now.
+/// Cancels, retries, pauses or resumes all runs that match a filter, tries their steps now, or answers their holds.
 ///
 /// The runs are selected once. A new run then changes them, also over restarts, and can be followed and cancelled like
 /// any other. Its result is `{total, succeeded, failed, results: [{run_id, ok, error}]}`.

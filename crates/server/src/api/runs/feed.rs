@@ -57,6 +57,7 @@ pub(super) async fn get_feed(
     let statuses = filter.statuses.iter().map(|status| status.as_str().into());
     (search.statuses, search.labels) = (statuses.collect(), filter.labels);
     (search.lineage, search.plan) = (filter.lineage, filter.plan);
+    search.code_version = filter.code_version;
     let cursor = match headers.get(LAST_EVENT_ID) {
         Some(id) => read_cursor(id.as_bytes()).ok_or_else(|| {
             ApiError::header(LAST_EVENT_ID, "must be the id of an event of this stream")

@@ -44,12 +44,13 @@ fn grouping(text: &str) -> Result<Grouping, ApiError> {
         ("plan", _) => Ok(Grouping::Plan),
         ("model", _) => Ok(Grouping::Model),
         ("status", _) => Ok(Grouping::Status),
+        ("code_version", _) => Ok(Grouping::CodeVersion),
         (_, Some(name)) if !name.is_empty() && !name.contains('=') => {
             Ok(Grouping::Label(name.to_owned()))
         }
         _ => Err(ApiError::parameter(
             "by",
-            "must be label:NAME, plan, model or status",
+            "must be label:NAME, plan, model, status or code_version",
         )),
     }
 }

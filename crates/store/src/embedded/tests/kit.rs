@@ -75,6 +75,7 @@ impl ModelRun {
                 waits: Box::default(),
                 is_certain: false,
                 usage: Default::default(),
+                code_version: None,
             },
             labels,
             events: Encoded::default(),

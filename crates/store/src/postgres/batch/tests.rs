@@ -26,6 +26,7 @@ fn append(run: u8, after: u64, count: u32, bytes: usize) -> Job {
             waits: Box::default(),
             is_certain: true,
             usage: Default::default(),
+            code_version: None,
         },
         labels: None,
         payloads: Vec::new(),

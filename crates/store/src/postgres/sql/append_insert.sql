@@ -14,7 +14,8 @@ ended AS MATERIALIZED (
            x.after > 0 AND (x.status >= 10 OR NOT x.is_certain OR r.certain_seq IS DISTINCT FROM r.seq
                OR (r.status, r.round, r.completed_at, r.wake_at, r.waits)
                   IS DISTINCT FROM (x.status, x.round, x.completed_at, x.wake_at, x.waits::jsonb)
-              ) AS differs
+              ) AS differs,
+           x.after > 0 AND r.code_version IS DISTINCT FROM x.code_version AS has_new_version
     FROM x LEFT JOIN runs r ON r.run_id = x.run_id AND x.after > 0
 ), added AS (
     INSERT INTO journal (run_id, after, seq, epoch, incarnation, events)
@@ -26,21 +27,23 @@ ended AS MATERIALIZED (
 ), created AS (
     INSERT INTO runs (run_id, shard, status, round, seq, created_at, completed_at, wake_at, labels,
                       wait_kinds, waits, certain_seq, tokens, input_tokens, output_tokens, cost, plan,
-                      model, models)
+                      model, models, code_version)
     SELECT l.run_id, l.shard, l.status, l.round, l.seq, l.created_at, l.completed_at, l.wake_at,
            coalesce(l.labels, '{}')::jsonb, l.wait_kinds, l.waits::jsonb,
            CASE WHEN l.is_certain THEN l.seq END, l.tokens, l.input_tokens, l.output_tokens, l.cost,
-           l.plan, l.model, l.models::jsonb
+           l.plan, l.model, l.models::jsonb, l.code_version
     FROM looked l
     WHERE l.after = 0 AND (l.run_id IN (SELECT a.run_id FROM added a)) IS TRUE
 ), changed AS (
+    -- A new version alone changes no column that an index has, so that no index is written for it.
     UPDATE runs r
-    SET status = l.status, round = l.round, seq = l.seq, completed_at = l.completed_at,
+    SET status = l.status, round = l.round, completed_at = l.completed_at,
         wake_at = l.wake_at, wait_kinds = l.wait_kinds, waits = l.waits::jsonb, history = NULL,
-        certain_seq = CASE WHEN l.is_certain THEN l.seq END, tokens = l.tokens,
+        seq = CASE WHEN l.differs THEN l.seq ELSE r.seq END,
+        certain_seq = CASE WHEN NOT l.differs THEN r.seq WHEN l.is_certain THEN l.seq END, tokens = l.tokens,
         input_tokens = l.input_tokens, output_tokens = l.output_tokens, cost = l.cost, plan = l.plan,
-        model = l.model, models = l.models::jsonb
+        model = l.model, models = l.models::jsonb, code_version = l.code_version
     FROM looked l
-    WHERE l.differs AND (l.run_id IN (SELECT a.run_id FROM added a)) IS TRUE
+    WHERE (l.differs OR l.has_new_version) AND (l.run_id IN (SELECT a.run_id FROM added a)) IS TRUE
       AND r.run_id = l.run_id
 )

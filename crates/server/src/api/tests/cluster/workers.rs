@@ -3,6 +3,7 @@
 mod fairness;
 mod relaying;
 mod versions;
+mod views;
 
 use crane_actors::clock::Clock;
 use crane_core::Timestamp;

@@ -1,0 +1,71 @@
+//! The bulk actions `keep` and `repeat`. They send the signal that a person's answer to a held function is.
+
+use crane_core::approvers::Sender;
+use crane_core::run::{Signal, SignalKind, SignalTo};
+use crane_core::{Address, Json, RunId, Seq, Timestamp};
+use serde::Deserialize;
+
+use super::Later;
+use crate::error::{ErrorKind, RouteError};
+use crate::protocol::{By, RenderedRun, Request, RunWaits};
+use crate::router::run_of;
+use crate::routing::Routing;
+
+#[derive(Deserialize)]
+struct Hold {
+    step: Address,
+    since: Timestamp,
+}
+
+impl Routing {
+    /// Answers the functions that have been held since the event `seen` or longer. A later hold may be about another
+    /// call, which nobody has decided on.
+    pub(super) async fn answer_holds(
+        &self,
+        answer: &str,
+        id: RunId,
+        seen: Seq,
+        by: By,
+    ) -> Result<(), RouteError> {
+        let request = Request::Waits(Box::new(RunWaits {
+            kinds: Vec::new(),
+            diverged: true,
+            after: None,
+            limit: usize::MAX,
+        }));
+        let open = self.send_to_run(id, &request).await?;
+        let open: Vec<Hold> = serde_json::from_slice(&open.text).map_err(RouteError::internal)?;
+        // Read afterwards, so that they have the beginning of each of these holds that is new.
+        let events = self.events_after(id, seen).await?;
+        let (new, selected): (Vec<_>, Vec<_>) = open.into_iter().partition(|hold| {
+            let begins = |it: &Later| it.r#type == "code_diverged" && it.step == hold.step.as_str();
+            events.iter().any(begins)
+        });
+        let is_done = |it: &Later| it.r#type == "divergence_resolved" && it.answer == answer;
+        if selected.is_empty() && !events.iter().any(is_done) {
+            let problem = match new.is_empty() {
+                true => "is not held, so there is nothing to answer",
+                false => "was held after it had been selected; look at it, and answer again",
+            };
+            let message = format!("run {id} {problem}");
+            return Err(RouteError::new(ErrorKind::Conflict, message));
+        }
+        for Hold { step, since } in selected {
+            let request = Request::Signal(Box::new(Signal {
+                to: SignalTo::Question(step, since),
+                data: Json::from_value(&answer.into()),
+                by: by.clone(),
+                key: None,
+                kind: SignalKind::Any,
+                sender: Sender::default(),
+            }));
+            self.send_to_run(id, &request).await?;
+        }
+        Ok(())
+    }
+
+    async fn send_to_run(&self, id: RunId, request: &Request) -> Result<RenderedRun, RouteError> {
+        let response = Box::pin(self.send(id, request)).await?;
+        run_of(id, response)?.ok_or_else(|| RouteError::not_found(id))
+    }
+}
