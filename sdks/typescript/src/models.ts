@@ -705,6 +705,8 @@ export interface components {
         /** @description A run. */
         Run: {
             budget?: components["schemas"]["BudgetLimits"] | null;
+            /** @description The code version of the last attempt of its workflow that was not held, if that worker had one. */
+            code_version?: string | null;
             /**
              * Format: date-time
              * @description When it ended.
@@ -837,6 +839,8 @@ export interface components {
             miss?: {
                 [key: string]: unknown;
             } | null;
+            /** @description In a rehearsal, the address of the source's function that it replays. Its result is the verdict. */
+            rehearses?: string | null;
             /** @description The run that it replays. */
             source: string;
         };
@@ -848,6 +852,8 @@ export interface components {
         /** @description A run without plans, inputs and outputs. */
         RunSummary: {
             budget?: components["schemas"]["BudgetLimits"] | null;
+            /** @description The code version of the last attempt of its workflow that was not held, if that worker had one. */
+            code_version?: string | null;
             /**
              * Format: date-time
              * @description When it ended.
@@ -1177,7 +1183,7 @@ export interface components {
              * @description Since when.
              */
             since: string;
-            /** @description The question, or the name of the signal. */
+            /** @description The question, the name of the signal, or why no worker or slot is there for the call. */
             text?: string;
             /** @description The tool that is to be called. */
             tool?: string;

@@ -10,7 +10,7 @@ use crane_actors::submit::{self, Derived};
 use crane_core::bulk::BulkAction;
 use crane_core::plan::Finding;
 use crane_core::run::view::{Lineage, Search, ValueBudget};
-use crane_core::{RunId, RunStatus, Seq, limits};
+use crane_core::{Json, RunId, RunStatus, Seq, limits};
 use crane_store::{Filter, Page};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use serde::Deserialize;
@@ -210,8 +210,7 @@ struct Later {
     r#type: String,
     #[serde(default)]
     step: Value,
-    #[serde(default)]
-    answer: Value,
+    data: Option<Json>,
 }
 
 impl Routing {

@@ -269,6 +269,12 @@ class RunReplay(BaseModel):
         dict[str, Any] | None,
         Field(description="Where it has diverged: `step`, `text`, the `call`, and the `nearest` call of the source."),
     ] = None
+    rehearses: Annotated[
+        str | None,
+        Field(
+            description="In a rehearsal, the address of the source's function that it replays. Its result is the verdict."
+        ),
+    ] = None
     source: Annotated[str, Field(description="The run that it replays.")]
 
 
@@ -475,7 +481,10 @@ class Waiting(BaseModel):
     ] = None
     origin: Annotated[str | None, Field(description="Scheme, host and port of an `http` call.")] = None
     since: Annotated[AwareDatetime, Field(description="Since when.")]
-    text: Annotated[str | None, Field(description="The question, or the name of the signal.")] = None
+    text: Annotated[
+        str | None,
+        Field(description="The question, the name of the signal, or why no worker or slot is there for the call."),
+    ] = None
     tool: Annotated[str | None, Field(description="The tool that is to be called.")] = None
     until: Annotated[AwareDatetime | None, Field(description="When it ends at the latest.")] = None
 
@@ -688,6 +697,12 @@ class RunSummary(BaseModel):
         protected_namespaces=(),
     )
     budget: BudgetLimits | None = None
+    code_version: Annotated[
+        str | None,
+        Field(
+            description="The code version of the last attempt of its workflow that was not held, if that worker had one."
+        ),
+    ] = None
     completed_at: Annotated[AwareDatetime | None, Field(description="When it ended.")] = None
     created_at: Annotated[AwareDatetime, Field(description="When it was accepted.")]
     error: Annotated[str | None, Field(description="Why it failed.")] = None
@@ -777,6 +792,12 @@ class Run(BaseModel):
         protected_namespaces=(),
     )
     budget: BudgetLimits | None = None
+    code_version: Annotated[
+        str | None,
+        Field(
+            description="The code version of the last attempt of its workflow that was not held, if that worker had one."
+        ),
+    ] = None
     completed_at: Annotated[AwareDatetime | None, Field(description="When it ended.")] = None
     created_at: Annotated[AwareDatetime, Field(description="When it was accepted.")]
     error: Annotated[str | None, Field(description="Why it failed.")] = None

@@ -41,7 +41,13 @@ impl Routing {
             let begins = |it: &Later| it.r#type == "code_diverged" && it.step == hold.step.as_str();
             events.iter().any(begins)
         });
-        let is_done = |it: &Later| it.r#type == "divergence_resolved" && it.answer == answer;
+        // The answer may be recorded long before the function follows it.
+        let is_done = |it: &Later| {
+            let is_function = it.step.as_str().is_some_and(|step| step.ends_with(":code"));
+            it.r#type == "signal_received"
+                && is_function
+                && (it.data.as_ref()).is_some_and(|members| members.to_value()["data"] == answer)
+        };
         if selected.is_empty() && !events.iter().any(is_done) {
             let problem = match new.is_empty() {
                 true => "is not held, so there is nothing to answer",

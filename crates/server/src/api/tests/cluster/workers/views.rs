@@ -48,7 +48,7 @@ impl Site {
         (request.headers_mut()).insert("x-crane-code-version", version.parse().unwrap());
         let answer = self.0.nodes[0].call(request).await;
         assert_eq!(answer.status, 200, "{answer:?}");
-        answer.json()["tasks"][0]["task"].take()
+        answer.json()["tasks"][0]["task"].clone()
     }
 
     /// Takes a function, and sends these entries. Returns the last answer.
