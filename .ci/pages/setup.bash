@@ -167,6 +167,18 @@ case $1 in
         # Controllers would create these.
         kubectl create serviceaccount default
         kubectl run crane-0 --image crane
+        sed s/v2/v1/g docker/kubernetes/application/worker.yaml | kubectl apply -f -
+        ;;
+    docs/changing-code.md)
+        serve crane serve
+        export CRANE_SERVER=$url
+        mkdir old new
+        save old/app.py $'import crane\nw = crane.Worker()\n@w.workflow\nasync def order(ctx): await ctx.signal("paid")\nw.run()'
+        cp old/app.py new
+        CRANE_CODE_VERSION=v1 python old/app.py &
+        await curl "$url/api/v1/tools/order"
+        curl -s "$url/api/v1/runs" --json '{"workflow": "order"}'
+        await find_waiting_run
         ;;
     docs/agents.md)
         with_model
