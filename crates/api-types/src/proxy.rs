@@ -39,4 +39,8 @@ pub struct ProxyOpening {
     /// Whether requests that differ in the current time count as different.
     #[serde(default)]
     pub exact: bool,
+    /// Whether a request may take the answer that another code version has got for other instructions, tool definitions
+    /// or sampling settings. Send it only if the task has `rules`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub conversation: bool,
 }

@@ -10,6 +10,7 @@
 //! Only the data is here, and none of it depends on a wire. The decisions are in `run/workflow/proxy`.
 
 mod digest;
+mod prompts;
 mod stored;
 
 use std::sync::Arc;
@@ -22,6 +23,7 @@ use crate::model::{Completion, ModelFailure};
 
 pub(crate) use digest::joined;
 pub use digest::{Piece, RequestDigest, ToolResult, WrittenTime, fingerprint};
+pub use prompts::{Head, Prompts};
 pub use stored::{Exchange, StoredAnswer};
 
 /// The member `proxy` of an entry: this run of the function will send requests to models.
@@ -40,6 +42,9 @@ pub struct Opening {
     /// Whether the clock rule is off.
     #[serde(default)]
     pub exact: bool,
+    /// Whether a request may take the answer that another code version has got for another prompt.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub conversation: bool,
     /// Set by the node: why the worker's token may not call models.
     #[serde(default, rename = "_refusal", skip_serializing_if = "Option::is_none")]
     pub refusal: Option<Arc<str>>,

@@ -5,6 +5,7 @@
 //!   request ── route ── canonical, times ──> digest, by which the run matches and reserves
 //!      └── edits ──> client::forward ──> frames ── answer ──> pieces for the caller, and the usage
 //!   stored request, answer ── blocks ──> conversation
+//!   a new and a stored request ── prompts ──> what an edit may change
 //! ```
 
 pub(crate) mod answer;
@@ -15,6 +16,7 @@ mod digest;
 pub(crate) mod edits;
 pub(crate) mod media;
 mod packing;
+mod prompts;
 pub(crate) mod route;
 mod spelling;
 mod times;

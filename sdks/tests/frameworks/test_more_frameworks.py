@@ -2,7 +2,7 @@
 
 import pytest
 
-from frameworks.ways import Way
+from frameworks.ways import EDITS, Way, effects
 
 REFUND = ["read", "refund"]
 EFFECTS = {
@@ -36,6 +36,18 @@ def test_does_same_as_without_crane(way: Way, name: str):
 @pytest.mark.parametrize("name", [name for name in EFFECTS if name.endswith((".support", ".batch"))])
 def test_budget_stops_first_request(way: Way, name: str):
     way.check_budget(name)
+
+
+@pytest.mark.parametrize("way", ["undisturbed"], indirect=True)
+@pytest.mark.parametrize("name", [name for name in EFFECTS if name.endswith(".support")])
+def test_edited_prompt_repeats_no_request(way: Way, name: str):
+    total = len(way.plain(name).requests)
+    old, new = way.deploy_edit(name, "conversation")
+    assert len(old + new) == total and [effect.split()[0] for effect in effects] == EFFECTS[name]
+    assert all(edit in new[0] and edit not in str(old) for edit in EDITS), new
+    # The negative control.
+    old, new = way.deploy_edit(name, "clock")
+    assert len(old + new) > total
 
 
 def test_bedrock_gets_warning_unless_it_is_called_in_step(way: Way):

@@ -6,9 +6,12 @@ import inspect
 import json
 import os
 import re
+import sys
+import threading
 import warnings
-from collections.abc import Callable
-from contextlib import ExitStack
+from collections.abc import Callable, Generator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -34,6 +37,8 @@ _AZURE = """
     key = "secret://PROVIDER"
     key_header = "api-key"
 """
+
+EDITS = ("Be BRIEF.", "Ask FIRST.")
 
 effects: list[str] = []
 """What the running program has done."""
@@ -131,6 +136,20 @@ class Way:
         seen = self.run(name, budget={"tokens": 5})
         assert (seen.effects, seen.requests, seen.warnings) == ([], [], {}) and "budget" in str(seen.result), seen
 
+    def deploy_edit(self, name: str, match: str) -> tuple[list[str], list[str]]:
+        """Edits the prompt while the approval waits. Returns the requests of the old version, and of the new one."""
+        account = self._open()
+        with _deployed(name, "1", match) as flow:
+            handle = flow.start(account.ticket)
+            until(lambda: [wait for wait in self._client.waits() if wait.run_id == handle.get().run_id])
+        made = len(account.requests)
+        with _edited(name), _deployed(name, "2", match):
+            run = until(lambda: self._advance(handle.get().model_dump(mode="json")), lambda: effects)
+            if run["status"] not in ENDS:
+                handle.cancel()
+        sent = [json.dumps(request.body) for request in account.requests]
+        return sent[:made], sent[made:]
+
     def _open(self) -> Account:
         effects.clear()
         self.attempts = 0
@@ -144,6 +163,44 @@ class Way:
             if wait.run_id == run["run_id"] and not (self.replays and any(host.executions for host in hosts)):
                 self._client.approve(wait, wait.step)
         return run if run["status"] in ENDS else None
+
+
+@contextmanager
+def _deployed(name: str, version: str, match: Any) -> Generator[Any, None, None]:
+    """Serves a program in a worker of its own, whose waits suspend at once."""
+    function = program(name)
+
+    async def awaiting(ticket: str) -> Any:
+        return to_jsonable_python(await function(ticket))
+
+    def blocking(ticket: str) -> Any:
+        return to_jsonable_python(function(ticket))
+
+    worker, ready = crane.Worker(version=version, workflow_slots=1), threading.Event()
+    body: Any = awaiting if inspect.iscoroutinefunction(function) else blocking
+    flow = worker.workflow(body, name=f"{name.replace('.', '-')}-{match}", match=match)
+    with ThreadPoolExecutor(1) as thread:
+        thread.submit(lambda: asyncio.run(worker.serve(on_ready=ready.set)))
+        try:
+            until(ready.is_set)
+            yield flow
+        finally:
+            worker.stop()
+
+
+@contextmanager
+def _edited(name: str) -> Generator[None, None, None]:
+    """Gives a program other instructions, and its refund another description."""
+    module, desk = sys.modules[program(name).__module__], sys.modules["frameworks.apps.styles.desk"]
+    with ExitStack() as stack:
+        stack.enter_context(mock.patch.dict(vars(module)))
+        stack.enter_context(mock.patch.object(desk, "instructions", EDITS[0]))
+        # ADK remembers the description of each function.
+        stack.enter_context(mock.patch.object(desk, "refund", desk.refund.options(approve=True)))
+        for function in (desk.refund, inspect.unwrap(desk.refund)):
+            stack.enter_context(mock.patch.object(function, "__doc__", EDITS[1]))
+        importlib.reload(module)
+        yield
 
 
 def _seen(result: object, account: Account) -> Seen:

@@ -57,10 +57,10 @@ export interface WorkflowOptions<S extends z.ZodType, R> {
   /** Whether a replay is held at any new call while a recorded one has not been made. Default: false. */
   strict?: boolean
   /**
-   * When a replay's request to a model gets the recorded answer: also if only the current time in it differs (the
-   * default), or only if it is the same.
+   * When a replay's request to a model gets the recorded answer: also if a new code version has edited its prompt (the
+   * default), also if the current time in it differs, or only if it is the same.
    */
-  match?: 'clock' | 'exact'
+  match?: 'conversation' | 'clock' | 'exact'
   /** The kinds of warnings that its runs do not get. */
   quiet?: readonly WarningKind[]
   schedule?: WorkflowSchedule
@@ -140,12 +140,12 @@ export function defineWorkflow(name: string, settings: Settings): Definition {
   }
   checkOptions(settings, SETTINGS, `workflow "${name}"`)
   const { input = z.object({}), output, run, description = name, strict, schedule, concurrency } = settings
-  const { match = 'clock', quiet = [] } = settings
+  const { match = 'conversation', quiet = [] } = settings
   if (!Array.isArray(quiet) || !quiet.every((kind: WarningKind) => KINDS.includes(kind))) {
     throw new TypeError(`invalid quiet "${quiet}" of workflow "${name}"; use an array of ${KINDS.join(', ')}`)
   }
-  if (match !== 'clock' && match !== 'exact') {
-    throw new TypeError(`invalid match "${match}" of workflow "${name}"; use 'clock' or 'exact'`)
+  if (match !== 'conversation' && match !== 'clock' && match !== 'exact') {
+    throw new TypeError(`invalid match "${match}" of workflow "${name}"; use 'conversation', 'clock' or 'exact'`)
   }
   const schema = input instanceof z.core.$ZodType && z.toJSONSchema(input, { io: 'input', unrepresentable: 'any' })
   if (!schema || (schema.type && schema.type !== 'object')) {
@@ -156,7 +156,7 @@ export function defineWorkflow(name: string, settings: Settings): Definition {
   const write = (value: unknown) => keepOutput(value, { what: `workflow "${name}"`, schema: output, isLast: true })
   adoptCaller()
   const begin = async (attempt: Attempt) => {
-    attempt.matchesExactly = match === 'exact'
+    attempt.match = match
     attempt.isStrict = !!strict
     attempt.quiet = quiet
     if (preparation.run) await (preparation.done ??= outside(preparation.run))

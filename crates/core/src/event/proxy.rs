@@ -20,6 +20,9 @@ pub struct ProxySession {
     pub exact: bool,
     /// Why the worker's token may not call models.
     pub refusal: Option<Arc<str>>,
+    /// Whether requests are also matched by their conversation. It is stored only if set, so no field may follow it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub conversation: bool,
 }
 
 /// What the fold keeps of a proxied request, so that matching reads no payload. Events have it inside, so it cannot get
@@ -48,6 +51,18 @@ pub struct RequestTerms {
     pub times: Vec<(u32, Stamp)>,
 }
 
+/// A request that has taken the answer to one with another prompt. Events have it inside, so it cannot get new fields.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct RequestMatch {
+    /// As [`RequestTerms::masked`].
+    pub masked: u128,
+    /// All of its times.
+    pub times: Vec<Stamp>,
+    /// The hash of both prompts.
+    pub edit: u128,
+}
+
 /// A date or a time in a request.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stamp {
@@ -55,6 +70,13 @@ pub struct Stamp {
     pub text: Arc<str>,
     /// Whether it lay between the start of the function and the request, by the worker's clock.
     pub is_now: bool,
+}
+
+impl RequestMatch {
+    pub(super) fn content_bytes(&self) -> usize {
+        let times = self.times.iter().map(|stamp| stamp.text.len() + 2);
+        2 * size_of::<u128>() + times.sum::<usize>()
+    }
 }
 
 impl RequestTerms {

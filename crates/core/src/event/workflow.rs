@@ -194,9 +194,12 @@ pub struct RememberedCall {
     pub is_value: bool,
     /// The class and data of its error.
     pub detail: Option<ErrorDetail>,
-    /// Of a proxied call: what requests are matched with. Other calls do not store this field, so none may follow it.
+    /// Of a proxied call: what requests are matched with. Other calls store no field from here on.
     #[serde(default, rename = "_terms", skip_serializing_if = "Option::is_none")]
     pub terms: Option<Arc<RequestTerms>>,
+    /// The requests with other prompts that have taken its answer. No field may follow this one.
+    #[serde(default, rename = "_matches", skip_serializing_if = "Vec::is_empty")]
+    pub matches: Vec<Arc<super::RequestMatch>>,
 }
 
 /// The target of a wait for a time.

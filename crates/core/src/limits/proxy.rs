@@ -1,5 +1,9 @@
 //! The bounds of proxied model calls in a run.
 
+use std::time::Duration;
+
+/// How long no recorded answer must have been claimed before the first request with an edited prompt takes one.
+pub const PROXY_QUIET: Duration = Duration::from_secs(1);
 /// Tokens that are reserved for an answer whose limit neither the request nor the model's entry names.
 pub const PROXY_ANSWER_TOKENS: u64 = 8_192;
 /// Tokens that are reserved for a continued response that the run does not know, if the model has no `context`.
@@ -8,7 +12,7 @@ pub const PROXY_EARLIER_TOKENS: u64 = 32_768;
 pub const PROXY_WAITING: usize = 4_096;
 /// By how many milliseconds a time in a request may be ahead of the worker's clock as the node knows it.
 pub const PROXY_CLOCK_SLACK_MS: i64 = 2_000;
-/// Recorded calls with which one request is compared time by time.
+/// Recorded calls with which one request is compared time by time, or piece by piece.
 pub const PROXY_CANDIDATES: usize = 64;
 /// Calls behind a model's answer among which the steps for the results of its tools are looked for.
 pub const PROXY_TOOL_WINDOW: usize = 512;

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::Prompts;
 use crate::json::Json;
 
 /// A hash of 128 bits that nobody can make two texts share.
@@ -39,6 +40,8 @@ pub struct RequestDigest {
     pub least_output: u64,
     /// How many answers it asks for; 0 for embeddings.
     pub answers: u64,
+    /// Tells its prompt from its conversation; `None` for embeddings.
+    pub prompts: Option<&'static dyn Prompts>,
 }
 
 /// The head of a request, or one of its messages.

@@ -43,7 +43,7 @@ pub(super) fn of(exchanges: &[Exchange]) -> Conversation {
     transcript.conversation
 }
 
-fn reply(route: &Route<'_>, stored: &StoredAnswer) -> Option<Reply> {
+pub(super) fn reply(route: &Route<'_>, stored: &StoredAnswer) -> Option<Reply> {
     if route.kind != Kind::Answer || !(200..300).contains(&stored.status) {
         return None;
     }

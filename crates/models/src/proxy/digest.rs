@@ -3,9 +3,10 @@
 use crane_actors::proxy::ProxyRequest;
 use crane_core::json::Json;
 use crane_core::limits;
-use crane_core::proxy::{RequestDigest, ToolResult};
+use crane_core::proxy::{Prompts, RequestDigest, ToolResult};
 use serde_json::Value;
 
+use super::ProviderWires;
 use super::blocks::{self, Author, Block, Call, OpenCalls, messages_name};
 use super::canonical::{Canonical, piece};
 use super::edits;
@@ -76,6 +77,7 @@ pub(super) fn of(
         } else {
             0
         },
+        prompts: is_answer.then_some::<&dyn Prompts>(&ProviderWires),
     })
 }
 

@@ -94,6 +94,71 @@ fn usual(path: &str) -> Value {
     turn(path, ["Be brief.", "Pens?", "Looking.", "12"], ["a", "b"])
 }
 
+/// The hash of what an edit of the prompt must leave alone, with the tools.
+fn fixed(path: &str, head: &Value) -> (u128, Vec<(String, Option<u128>)>) {
+    let mut body = turn(path, ["Help.", "Hi", "", ""], ["a", "b"]);
+    let members = head.as_object().unwrap().clone();
+    body.as_object_mut().unwrap().extend(members);
+    let digest = digest(path, &body);
+    let head = digest.prompts.unwrap().head(&digest.head.json);
+    assert_eq!(head.piece, digest.head);
+    (head.fixed, head.tools.into_iter().collect())
+}
+
+#[test]
+fn a_prompt_is_instructions_tools_and_settings_but_no_schema() {
+    let tool = json!({"name": "pay", "description": "Pays."});
+    let asked = json!({"role": "user", "content": "Hi"});
+    let told = json!({"role": "developer", "content": format!("It is {NOON}.")});
+    let prompts = [
+        json!({"messages": [told, told, asked], "tools": [{"function": tool}], "temperature": 0.3, "max_tokens": 9}),
+        json!({"input": [told, asked], "instructions": "Obey.", "tools": [tool], "text": {"verbosity": "low"}}),
+        json!({"system": [{"type": "text", "text": "Obey."}], "tools": [tool], "output_config": {"effort": "low"}}),
+        json!({"system_instruction": "Obey.", "tools": [{"function_declarations": [tool]}], "generationConfig": {"top_k": 3}}),
+    ];
+    let schemas = [
+        json!({"response_format": {"type": "json_object"}}),
+        json!({"text": {"format": {"type": "json_object"}}}),
+        json!({"output_config": {"format": {"type": "json_schema"}}}),
+        json!({"generation_config": {"responseSchema": {"type": "OBJECT"}}}),
+    ];
+    for ((path, prompt), schema) in PATHS.into_iter().zip(prompts).zip(schemas) {
+        let (usual, _) = fixed(path, &json!({}));
+        let tools = vec![("pay".to_owned(), None)];
+        assert_eq!(fixed(path, &prompt), (usual, tools), "{path}");
+        for other in [schema, json!({"model": "n"}), json!({"unknown": 1})] {
+            assert_ne!(fixed(path, &other).0, usual, "{path}: {other}");
+        }
+    }
+    let embedding = digest(EMBEDDINGS, &json!({"model": "m", "input": "Hi"}));
+    assert!(embedding.prompts.is_none());
+}
+
+#[test]
+fn a_tool_that_takes_the_answer_is_known_with_its_schema() {
+    let tools = ["Report", "final_result", "pay"].map(|it| json!({"name": it, "input_schema": {}}));
+    let head = json!({"tools": tools, "tool_choice": {"type": "tool", "name": "Report"}});
+    let (_, tools) = fixed(MESSAGES, &head);
+    let has_schema = Vec::from_iter(tools.iter().map(|(_, schema)| schema.is_some()));
+    assert_eq!(has_schema, [true, true, false]);
+}
+
+#[test]
+fn later_instructions_and_the_calls_of_an_answer_are_found() {
+    let messages = ["user", "system", "developer"].map(|it| json!({"role": it, "content": NOON}));
+    let digest = digest(CHAT, &json!({"model": "m", "messages": messages}));
+    let prompts = digest.prompts.unwrap();
+    for (at, message) in digest.messages.iter().enumerate() {
+        let found = prompts.instruction(&message.json);
+        assert_eq!(found.as_ref(), Some(message).filter(|_| at > 0));
+    }
+    let call = json!({"id": "a", "function": {"name": "pay", "arguments": "{}"}});
+    let body =
+        json!({"choices": [{"message": {"tool_calls": [call]}, "finish_reason": "tool_calls"}]});
+    let answer = ProviderWires.pack(200, "application/json", body.to_string().as_bytes());
+    assert_eq!(prompts.called(CHAT, &answer), ["pay"]);
+}
+
 #[test]
 fn ignores_what_the_model_never_reads_and_the_order_of_keys_and_results() {
     for path in PATHS {

@@ -53,6 +53,20 @@ async def fan_by_system(ticket: str) -> dict[str, str]:
     return await _fan(["fr", "de", "es", "it"], lambda about: (f"Translate {about}.", ticket))
 
 
+def _judge(about: str) -> str:
+    """The instructions of a judge. The setting `judges` lists those that are edited."""
+    is_edited = any(f"<{name}>" in about for name in shop.settings.get("judges", ()))
+    return f"Judge {about}{' strictly' * is_edited}."
+
+
+async def panel(ticket: str) -> dict[str, str]:
+    return await _fan(["fr", "de", "es", "it"], lambda about: (_judge(about), ticket))
+
+
+async def panel_in_turn(ticket: str) -> dict[str, str]:
+    return {name: await ask(_judge(f"ABOUT<{name}>"), ticket) for name in ("fr", "de", "es", "it")}
+
+
 async def fan_by_date(ticket: str) -> dict[str, str]:
     return await _fan([f"2020-01-0{day}" for day in range(1, 5)], lambda about: (ticket, f"Sales of {about}"))
 

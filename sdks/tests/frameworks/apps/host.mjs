@@ -26,6 +26,7 @@ if (settings.alone) {
   const worker = new crane.Worker({
     server: settings.url,
     name: settings.name,
+    version: settings.version,
     workflowSlots: settings.slots ?? 1000,
     onReady: () => writeFileSync(settings.name, ''),
   })

@@ -67,10 +67,20 @@ async def serve(functions: dict[str, Callable[..., Any]], settings: dict[str, An
 
     if settings.get("instrument", True):
         crane.instrument()
-    worker = crane.Worker(settings["url"], name=settings["name"], workflow_slots=settings.get("slots", 1000))
+    slots, version = settings.get("slots", 1000), settings.get("version")
+    worker = crane.Worker(settings["url"], name=settings["name"], workflow_slots=slots, version=version)
     for flow, function in functions.items():
         worker.workflow(function, name=flow.replace(".", "-"), lease=300, **settings.get("options", {}))
     await worker.serve(on_ready=Path(settings["name"]).touch)
+
+
+def load_described(settings: dict[str, Any]) -> dict[str, Callable[..., Any]]:
+    """Edits the description of the refund, and builds the agents again, which have read it at their import."""
+    for function in (shop.refund, inspect.unwrap(shop.refund)):
+        function.__doc__ = str(function.__doc__).replace("back.", f"back.{settings['describe']}")
+    for flow in settings["serve"]:
+        importlib.reload(sys.modules[flow.partition(".")[0]])
+    return {flow: load(flow) for flow in settings["serve"]}
 
 
 def fork(settings: dict[str, Any]) -> int:
@@ -81,6 +91,8 @@ def fork(settings: dict[str, Any]) -> int:
         return pid
     try:
         os.setsid()
+        if "describe" in settings:
+            functions = load_described(settings)
         asyncio.run(serve(functions, settings))
     finally:
         traceback.print_exc()

@@ -25,7 +25,8 @@ const refund = step(
   { idempotent: false, approve: true },
 )
 
-const tool = (id, shape, execute) => createTool({ id, description: id, inputSchema: z.object(shape), execute })
+const tool = (id, shape, execute, description = id) =>
+  createTool({ id, description, inputSchema: z.object(shape), execute })
 
 const agent = new Agent({
   id: 'desk',
@@ -35,7 +36,7 @@ const agent = new Agent({
   tools: {
     get_order: tool('get_order', { order: z.string() }, getOrder),
     check_stock: tool('check_stock', { item: z.string() }, shop.checkStock),
-    refund: tool('refund', { order: z.string(), note: z.string() }, refund),
+    refund: tool('refund', { order: z.string(), note: z.string() }, refund, shop.aboutRefund),
   },
 })
 

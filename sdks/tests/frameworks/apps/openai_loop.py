@@ -26,7 +26,8 @@ TOOLS = {tool.__name__: tool for tool in [*shop.TOOLS, ask_policy]}
 
 async def loop(system: str, user: str, tools: dict[str, Callable[..., Any]] = TOOLS) -> str:
     messages: list[Any] = [{"role": "system", "content": system}, {"role": "user", "content": user}]
-    offered = [{"type": "function", "function": {"name": name, "parameters": {"type": "object"}}} for name in tools]
+    described = ({"name": name, "description": tool.__doc__ or name} for name, tool in tools.items())
+    offered = [{"type": "function", "function": {**one, "parameters": {"type": "object"}}} for one in described]
 
     async def execute(call: dict[str, Any]) -> None:
         tool, arguments = tools[call["function"]["name"]], json.loads(call["function"]["arguments"])

@@ -19,6 +19,8 @@ export function instructions() {
 
 export const edit = () => settings.edit ?? ''
 
+export const aboutRefund = `Pays an order back.${settings.describe ?? ''}`
+
 export const question = (ticket) => `This is ${ticket}. My teapot is broken, and my cup is late. Please refund.`
 
 const pointOf = (tool, subject) => (tool === 'get_order' ? `${tool} ${subject.split('/')[1]}` : tool)

@@ -17,8 +17,8 @@ from pydantic import BaseModel
 import crane
 
 settings: dict[str, Any] = {}
-"""Those of this worker. `plain` lists tools that are no steps, `approve` makes the refund ask, and `edit`
-changes the prompts."""
+"""Those of this worker. `plain` lists tools that are no steps, `approve` makes the refund ask, `edit`
+changes the prompts, and `describe` the description of the refund."""
 
 
 class Order(BaseModel):

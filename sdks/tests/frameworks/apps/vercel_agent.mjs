@@ -10,7 +10,11 @@ import * as shop from './shop.mjs'
 const tools = {
   get_order: tool({ inputSchema: z.object({ order: z.string() }), execute: shop.getOrder }),
   check_stock: tool({ inputSchema: z.object({ item: z.string() }), execute: shop.checkStock }),
-  refund: tool({ inputSchema: z.object({ order: z.string(), note: z.string() }), execute: shop.refund }),
+  refund: tool({
+    description: shop.aboutRefund,
+    inputSchema: z.object({ order: z.string(), note: z.string() }),
+    execute: shop.refund,
+  }),
   ask_policy: tool({
     inputSchema: z.object({ task: z.string() }),
     execute: async ({ task }) => (await generateText({ model: openai.chat('policy'), prompt: task })).text,

@@ -69,7 +69,7 @@ export class Attempt {
   sending: readonly Piece[] = []
   readonly startedAt = Date.now()
   /** The settings of its workflow. */
-  matchesExactly = false
+  match = 'conversation'
   isStrict = false
   quiet: readonly string[] = []
   /** Those of its open scopes that have any. */

@@ -35,7 +35,8 @@ export class Traffic {
       key_sha256: createHash('sha256').update(key).digest('hex'),
       started_ms: attempt.startedAt,
       utc_offset_s: -60 * new Date().getTimezoneOffset(),
-      exact: attempt.matchesExactly,
+      exact: attempt.match === 'exact',
+      conversation: (attempt.hasRules && attempt.match === 'conversation') || undefined,
     }
     attempt.outbox.push({ list: 'proxy', json: JSON.stringify(opening).slice(1, -1) })
     attempt.wake()

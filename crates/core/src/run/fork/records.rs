@@ -14,7 +14,7 @@ use serde_json::json;
 
 use super::Done;
 use crate::event::{
-    CallKind, ErrorDetail, Event, Guard, RecordedCall, Remembered, RememberedCall, RequestTerms,
+    CallKind, Event, Guard, RecordedCall, Remembered, RememberedCall, RequestTerms,
 };
 use crate::ids::{Attempt, Seq, StepIndex, ToolName};
 use crate::json::Json;
@@ -201,6 +201,7 @@ impl Run {
             is_value: false,
             detail: self.error_detail(step).cloned(),
             terms,
+            matches: self.matches_of(step).to_vec(),
         };
         Some(Inherited {
             call,
@@ -262,6 +263,7 @@ impl Run {
                 is_value: true,
                 detail: None,
                 terms: None,
+                matches: Vec::new(),
             },
             outcome: None,
         }
@@ -349,19 +351,14 @@ impl Run {
         }
     }
 
-    /// The fold of a call or value that was taken over, if the workflow takes any. Returns the exception of that call,
-    /// and the terms of its request.
-    pub(in crate::run) fn take_inherited(
-        &mut self,
-        workflow: StepIndex,
-    ) -> Option<(Option<ErrorDetail>, Option<Arc<RequestTerms>>)> {
+    /// The fold of a call or value that was taken over, if the workflow takes any. Returns what is remembered of it.
+    pub(in crate::run) fn take_inherited(&mut self, workflow: StepIndex) -> Option<RememberedCall> {
         let taken = self
             .record(workflow)
             .filter(|record| record.code.is_none())?
             .inherits?;
         let calls = &self.facts.memory.as_ref()?.calls;
-        let RememberedCall { detail, terms, .. } = calls.get(&taken)?;
-        let found = (detail.clone(), terms.clone());
+        let found = calls.get(&taken)?.clone();
         let next = calls
             .range((Bound::Excluded(taken), Bound::Unbounded))
             .next();

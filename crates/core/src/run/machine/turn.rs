@@ -145,6 +145,9 @@ impl Run {
         }
         match &input {
             Input::Entry(entry) => self.take_entry(entry, now, limits, decision, turn),
+            Input::Proxy(request) if self.rehearsed().is_some() => {
+                self.rehearse_request(request, now, limits, turn)
+            }
             Input::Proxy(request) => self.take_proxied(request, now, limits, decision, turn),
             Input::Recovered { .. } => self.raise_all_news(),
             _ => self.note_child_input(&input, now),
@@ -258,6 +261,7 @@ impl Run {
         next.map(|(at, _)| *at)
             .chain(self.next_deadline())
             .chain(self.live.check_children_at)
+            .chain(self.live.requests.due)
             .min()
     }
 

@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
 use std::sync::Arc;
 
-use crate::event::{ProxySession, RequestTerms};
+use crate::event::{Divergence, ProxySession, RequestMatch, RequestTerms};
 use crate::ids::{Attempt, Seq, StepIndex};
 use crate::model::ToolCall;
 use crate::proxy::ProxyInput;
+use crate::time::Timestamp;
 
 /// The id of the local call in which requests are made; `None` for the function itself.
 pub(in crate::run) type Caller = Option<Arc<str>>;
@@ -44,6 +45,8 @@ pub(in crate::run) struct Proxy {
     pub(in crate::run) is_cut_off: bool,
     /// The [plain names](plain_name) of the other calls of the workflow.
     pub(in crate::run) step_names: HashSet<String>,
+    /// The [edits](RequestMatch::edit) with which requests have taken recorded answers.
+    pub(in crate::run) edits: HashSet<u128>,
 }
 
 /// The request of a proxied call.
@@ -54,6 +57,12 @@ pub(in crate::run) struct RecordedRequest {
     pub(in crate::run) asked: Occasion,
     /// The hash of the client's id for that try.
     pub(in crate::run) id: Option<u128>,
+    /// The code version of that try, and those of its `matches`.
+    pub(in crate::run) versions: Vec<Option<Arc<str>>>,
+    /// Whether that try was made in an attempt of the function or of a local call that has failed.
+    pub(in crate::run) is_of_failure: bool,
+    /// The requests with other prompts that have taken its answer.
+    pub(in crate::run) matches: Vec<Arc<RequestMatch>>,
 }
 
 /// A run of a function, by the event that has opened the proxy for it, and an attempt of a local call in it. On each
@@ -65,8 +74,10 @@ pub(in crate::run) type Occasion = (Seq, Attempt);
 pub(in crate::run) struct Requests {
     /// By workflow.
     pub(in crate::run) claims: BTreeMap<StepIndex, Claims>,
-    /// The requests of each function that wait for a place or for room in a budget, oldest first.
+    /// The requests of each function that wait for a place, for room in a budget or for a match, oldest first.
     pub(in crate::run) waiting: BTreeMap<StepIndex, VecDeque<ProxyInput>>,
+    /// When the first of them stops waiting, if only time keeps it.
+    pub(in crate::run) due: Option<Timestamp>,
     /// The tools that answers have called, until a request continues them. Such a request may only have their ids.
     pub(in crate::run) tool_calls: BTreeMap<StepIndex, Vec<ToolCall>>,
 }
@@ -83,6 +94,10 @@ pub(in crate::run) struct Claims {
     pub(in crate::run) callers: HashMap<Caller, CallerClaims>,
     /// In words, how the first request that the record could not answer differs from a call that is left.
     pub(in crate::run) difference: Option<String>,
+    /// When the replay will have been quiet for long enough that no recorded request is expected any more.
+    pub(in crate::run) quiet_at: Option<Timestamp>,
+    /// Why the function is held when its fenced attempt ends.
+    pub(in crate::run) divergence: Option<Arc<Divergence>>,
 }
 
 /// The same for one occasion.
@@ -93,6 +108,13 @@ pub(in crate::run) struct CallerClaims {
     pub(in crate::run) unused: BTreeSet<StepIndex>,
     /// The same under each of their hashes.
     pub(in crate::run) by_hash: BTreeSet<(u128, StepIndex)>,
+    /// The same under the hash of each of their [matches](RequestMatch::masked).
+    pub(in crate::run) by_match: BTreeSet<(u128, StepIndex)>,
+    /// The calls that have answered another prompt than their own, under [`RequestTerms::masked`].
+    pub(in crate::run) given_away: BTreeSet<(u128, StepIndex)>,
+    /// The conversation of each request that has looked for an edited prompt, with the hash of that request; `None` once
+    /// there are several.
+    pub(in crate::run) prompts: HashMap<u128, Option<u128>>,
     /// The call that has answered each id of a request.
     pub(in crate::run) by_id: HashMap<u128, StepIndex>,
     /// The call that has answered the latest request with each exact hash.

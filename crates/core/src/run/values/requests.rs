@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::event::{RequestTerms, Stamp};
+use crate::event::{RequestMatch, RequestTerms, Stamp};
 use crate::ids::StepIndex;
 use crate::json::Json;
 use crate::proxy::{Exchange, StoredAnswer};
@@ -148,6 +148,34 @@ impl Run {
             links.extend(&terms.links);
         }
         links
+    }
+
+    /// The link of one of these messages.
+    pub(in crate::run) fn request_link(&self, step: StepIndex, position: usize) -> Option<u128> {
+        let mut bases = self.bases(step);
+        let (_, terms) = bases.find(|(_, terms)| terms.shared as usize <= position)?;
+        terms.links.get(position - terms.shared as usize).copied()
+    }
+
+    /// What a person's `repeat` is remembered by, after the answer of this call has gone to the wrong request.
+    pub(in crate::run) fn match_waiver(&self, step: StepIndex) -> Arc<str> {
+        format!("match {}", self.name_of(step)).into()
+    }
+
+    /// Whether a person has decided that this call answers only its own request.
+    pub(in crate::run) fn is_kept_from_others(&self, step: StepIndex) -> bool {
+        let waived = self.record_around(step).map(|record| &record.waived);
+        waived.is_some_and(|all| !all.is_empty() && all.contains(&self.match_waiver(step)))
+    }
+
+    /// The requests with other prompts that get the answer of this call.
+    pub(in crate::run) fn matches_of(&self, step: StepIndex) -> &[Arc<RequestMatch>] {
+        let proxy = self.proxy_around(step);
+        let request = proxy.and_then(|proxy| proxy.requests.get(&step));
+        match request.filter(|it| !it.matches.is_empty() && !self.is_kept_from_others(step)) {
+            Some(request) => &request.matches,
+            None => &[],
+        }
     }
 
     /// The input of a proxied call; `None` if it is a payload that is not in memory.

@@ -1,7 +1,7 @@
 //! Decides the requests that a function sends through the model proxy.
 //!
 //! ```text
-//!   request ──> key and fence ──> match ─┬─ a call has or gets its answer ──> that one             matching
+//!   request ──> key and fence ──> match ─┬─ a call has or gets its answer ──> that one             matching, conversation
 //!                                        └─ none ──> budgets ─┬─ fits ──────> step_started         request, reserve
 //!                                                             ├─ may fit ───> waits in memory
 //!                                                             └─ does not ──> proxy_closed         fence
@@ -9,7 +9,9 @@
 //!
 //! As with entries, each part is applied before the next is decided, and none of the decisions waits for a payload.
 
+mod conversation;
 mod difference;
+mod edit;
 mod fence;
 mod matching;
 mod request;
@@ -91,6 +93,7 @@ impl Run {
         decision: &mut Decision,
         turn: &mut Turn,
     ) {
+        self.live.requests.due = None;
         for (code, mut waiting) in std::mem::take(&mut self.live.requests.waiting) {
             while let Some(input) = waiting.front() {
                 let serving = self.serving(code, now, limits, decision, turn);
@@ -167,6 +170,7 @@ impl Serving<'_> {
             utc_offset_s: opening.utc_offset_s,
             exact: opening.exact,
             refusal: opening.refusal.clone(),
+            conversation: opening.conversation && !opening.exact,
         };
         self.apply(
             self.run
@@ -191,7 +195,17 @@ impl Serving<'_> {
             return Some(ProxyAnswer::Allowed);
         };
         let keys = Keys::of(input, digest, &session, self.now);
-        match self.find(input, &keys, session.exact) {
+        let found = match self.find(input, &keys, session.exact) {
+            Found::Nothing if session.conversation => {
+                self.find_edited(input, digest, &keys, is_first)?
+            }
+            found @ Found::Call(_) => {
+                self.note_activity();
+                found
+            }
+            found @ (Found::GivenAway(_) | Found::PerhapsUsed | Found::Nothing) => found,
+        };
+        match found {
             Found::Call(step) => {
                 if self.run.is_unreached(step) {
                     let steps = Vec::from_iter(self.run.address(step));
@@ -201,7 +215,11 @@ impl Serving<'_> {
             }
             // The function runs again, with a key whose requests this actor sees from the first.
             Found::PerhapsUsed => Some(self.fence(input)),
-            Found::Nothing => self.call(input, digest, &keys, is_first),
+            // A replay has no guard.
+            Found::GivenAway(step) if !self.run.is_replay() => {
+                Some(self.hold_for_match(input, step))
+            }
+            Found::GivenAway(_) | Found::Nothing => self.call(input, digest, &keys, is_first),
         }
     }
 

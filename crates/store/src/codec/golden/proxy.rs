@@ -2,10 +2,13 @@
 
 use std::sync::Arc;
 
-use crane_core::Event;
 use crane_core::event::{
-    CallKind, ErrorTrace, Guard, ProxySession, RememberedCall, RequestTerms, Stamp,
+    CallKind, ErrorTrace, Fact, Guard, ProxySession, RememberedCall, RequestMatch, RequestTerms,
+    Stamp,
 };
+use crane_core::{Event, Seq, Timestamp};
+
+use crate::codec;
 
 fn terms() -> Arc<RequestTerms> {
     let stamp = Stamp {
@@ -34,6 +37,7 @@ pub(super) fn events() -> [Event; 5] {
         utc_offset_s: 60,
         exact: true,
         refusal: Some("no".into()),
+        conversation: false,
     };
     let trace = ErrorTrace {
         traceback: Some("line 1".into()),
@@ -45,6 +49,7 @@ pub(super) fn events() -> [Event; 5] {
         Event::RequestReceived {
             id: Some(9),
             terms: Some(terms()),
+            matched: None,
         },
         Event::ToolsUnrecorded {
             names: vec!["refund".into()],
@@ -62,5 +67,30 @@ pub(super) fn remembered() -> Event {
         is_value: false,
         detail: None,
         terms: Some(terms()),
+        matches: Vec::new(),
     }))
+}
+
+#[test]
+fn the_fields_of_a_match_are_read_back() {
+    let mut matched = RequestMatch::default();
+    (matched.masked, matched.edit) = (1, 2);
+    let (matched, mut inherited) = (Arc::new(matched), remembered());
+    if let Event::CallRemembered(call) = &mut inherited {
+        call.matches.push(matched.clone());
+    }
+    let session = ProxySession {
+        conversation: true,
+        ..ProxySession::default()
+    };
+    let received = Event::RequestReceived {
+        id: None,
+        terms: None,
+        matched: Some(matched),
+    };
+    for event in [Event::ProxyOpened(Arc::new(session)), received, inherited] {
+        let record = Fact::from(event).record(Seq(1), Timestamp(0));
+        let bytes = codec::encode(std::slice::from_ref(&record)).bytes;
+        assert_eq!(codec::records(&bytes).next().unwrap().unwrap(), record);
+    }
 }

@@ -51,6 +51,7 @@ pub(super) fn events() -> [Event; 11] {
         is_value: false,
         detail: Some(detail.clone()),
         terms: None,
+        matches: Vec::new(),
     };
     [
         Event::FormAdded {

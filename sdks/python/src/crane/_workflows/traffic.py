@@ -56,7 +56,8 @@ class Traffic:
             "key_sha256": hashlib.sha256(key.encode()).hexdigest(),
             "started_ms": int(attempt.started_at * 1000),
             "utc_offset_s": time.localtime().tm_gmtoff,
-            "exact": attempt.definition.matches_exactly,
+            "exact": attempt.definition.match == "exact",
+            **({"conversation": True} if attempt.has_rules and attempt.definition.match == "conversation" else {}),
         }
 
     @staticmethod

@@ -73,9 +73,9 @@ class WorkflowSettings(TypedDict, total=False):
     """Default: the function's docstring."""
     strict: bool
     """Whether every new call holds the run while a replay has left out a recorded one. Default: false."""
-    match: Literal["clock", "exact"]
-    """When a replay's request to a model gets the recorded answer: also if only the current time in it differs
-    (the default), or only if it is the same."""
+    match: Literal["conversation", "clock", "exact"]
+    """When a replay's request to a model gets the recorded answer: also if a new code version has edited its prompt
+    (the default), also if the current time in it differs, or only if it is the same."""
     quiet: Sequence[Kind]
     """The kinds of warnings that its runs do not get."""
     schedule: str | Mapping[str, Any]
@@ -109,9 +109,9 @@ class Definition(Tool[..., Any]):
     def __init__(self, function: Callable[..., Any], settings: Mapping[str, Any]) -> None:
         own = with_durations(present(**settings), "timeout", "lease")
         name, outer = own.pop("name", None), {key: own.pop(key) for key in ("description", "lease") if key in own}
-        if (match := own.pop("match", "clock")) not in ("clock", "exact"):
-            raise ValueError(f'invalid match "{match}" of a workflow; use "clock" or "exact"')
-        self.matches_exactly: bool = match == "exact"
+        if (match := own.pop("match", "conversation")) not in ("conversation", "clock", "exact"):
+            raise ValueError(f'invalid match "{match}" of a workflow; use "conversation", "clock" or "exact"')
+        self.match: str = match
         self.is_strict: bool = bool(own.get("strict"))
         self.quiet: Sequence[str] = _checked_kinds(own.get("quiet", ()))
         if schedule := own.get("schedule"):

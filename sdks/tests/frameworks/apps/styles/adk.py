@@ -44,7 +44,8 @@ def looping(model: object) -> LoopAgent:
 
 
 async def support(ticket: str) -> list[object]:
-    return await converse(ticket, Agent(name="desk", model=MODEL, tools=[desk.get_order, desk.refund]))
+    agent = Agent(name="desk", model=MODEL, instruction=desk.instructions, tools=[desk.get_order, desk.refund])
+    return await converse(ticket, agent)
 
 
 async def state_and_actions(ticket: str) -> list[object]:

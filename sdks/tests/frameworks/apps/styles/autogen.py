@@ -18,7 +18,7 @@ async def get_order(order: str, cancellation_token: CancellationToken) -> str:
 
 def agent(*tools: object) -> AssistantAgent:
     client = OpenAIChatCompletionClient(model="gpt-4o-mini")
-    return AssistantAgent("desk", client, tools=list(tools), max_tool_iterations=5)
+    return AssistantAgent("desk", client, tools=list(tools), system_message=desk.instructions, max_tool_iterations=5)
 
 
 async def support(ticket: str) -> str:

@@ -3,12 +3,13 @@
 from crewai import Agent, Crew, Task
 from crewai.tools import tool
 
+from frameworks.apps.styles import desk
 from frameworks.apps.styles.desk import get_order, question, refund
 
 
 def crew(ticket: str) -> Crew:
     tools = [tool(get_order), tool(refund)]
-    agent = Agent(role="desk", goal="Help.", backstory="A clerk.", llm="openai/gpt-4o-mini", tools=tools)
+    agent = Agent(role="desk", goal=desk.instructions, backstory="A clerk.", llm="openai/gpt-4o-mini", tools=tools)
     return Crew(agents=[agent], tasks=[Task(description=question(ticket), expected_output="A report.", agent=agent)])
 
 

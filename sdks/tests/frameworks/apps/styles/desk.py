@@ -3,6 +3,8 @@
 import crane
 from frameworks.ways import effects
 
+instructions = "Help."
+
 
 def question(ticket: str, turns: str = "get_order refund") -> str:
     """Has the model call these tools in turn."""

@@ -2,11 +2,11 @@
 
 import dspy
 
-from frameworks.apps.styles.desk import get_order, question, refund
+from frameworks.apps.styles.desk import get_order, instructions, question, refund
 
 TURNS = "get_order refund submit"
 
-react = dspy.ReAct("question -> answer", tools=[get_order, refund])
+react = dspy.ReAct(dspy.Signature("question -> answer", instructions), tools=[get_order, refund])
 
 
 def model(cache: bool = False) -> object:

@@ -4,15 +4,18 @@ import json
 
 import litellm
 
-from frameworks.apps.styles.desk import get_order, publish, question, refund
+from frameworks.apps.styles.desk import get_order, instructions, publish, question, refund
 
 MODEL = "openai/gpt-4o-mini"
 FUNCTIONS = {"get_order": get_order, "refund": refund}
-TOOLS = [{"type": "function", "function": {"name": name, "parameters": {"type": "object"}}} for name in FUNCTIONS]
+TOOLS = [
+    {"type": "function", "function": {"name": name, "description": tool.__doc__, "parameters": {"type": "object"}}}
+    for name, tool in FUNCTIONS.items()
+]
 
 
 def support(ticket: str) -> str:
-    messages = [{"role": "user", "content": question(ticket)}]
+    messages = [{"role": "system", "content": instructions}, {"role": "user", "content": question(ticket)}]
     while (message := litellm.completion(MODEL, messages, tools=TOOLS).choices[0].message).tool_calls:
         messages.append(message)
         for call in message.tool_calls:

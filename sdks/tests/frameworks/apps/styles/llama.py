@@ -39,7 +39,9 @@ async def refund(ctx: Context, order: str, cents: int) -> str:
 
 def agent(*tools: object) -> FunctionAgent:
     model = OpenAI(model="gpt-4o-mini", api_base=os.environ["OPENAI_BASE_URL"])
-    return FunctionAgent(name="desk", description="Helps.", tools=list(tools), llm=model)
+    return FunctionAgent(
+        name="desk", description="Helps.", system_prompt=desk.instructions, tools=list(tools), llm=model
+    )
 
 
 async def support(ticket: str) -> str:

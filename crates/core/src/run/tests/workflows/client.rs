@@ -17,6 +17,8 @@ pub(super) struct ModelRules {
     pub(super) has_clock_rule: bool,
     /// Whether the provider keeps to the limit of an answer.
     pub(super) obeys_limit: bool,
+    /// Set if each attempt has another code version and another prompt: whether requests are matched by conversation.
+    pub(super) edits: Option<bool>,
 }
 
 /// Where the request of a branch stands.
@@ -36,6 +38,7 @@ fn second(attempt: Attempt) -> i64 {
 pub(super) fn opening_of(attempt: Attempt, rules: ModelRules) -> Opening {
     Opening {
         exact: !rules.has_clock_rule,
+        conversation: rules.edits != Some(false),
         ..opening(&attempt.to_string(), second(attempt))
     }
 }
@@ -48,7 +51,8 @@ impl World {
             && let Some((label, parent)) = function.next_request(self.flow.n + 1)
         {
             self.flow.n += 1;
-            let head = format!("It is @{}", second(task.1));
+            let version = self.has_edits().then_some(task.1);
+            let head = format!("It is @{} in {version:?}", second(task.1));
             self.labels.insert(self.flow.n, label.clone());
             self.turn([Input::Proxy(Box::new(ProxyInput {
                 ticket: self.flow.n,

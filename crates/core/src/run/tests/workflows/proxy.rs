@@ -1,6 +1,7 @@
 //! Requests to models through the proxy: a client that sends them, and a provider that answers.
 
 mod budgets;
+mod conversation;
 mod failures;
 mod matching;
 mod paying;
@@ -50,6 +51,7 @@ pub(super) fn digest(head: &str, messages: &[&str]) -> RequestDigest {
         max_output: None,
         least_output: 0,
         answers: 1,
+        prompts: Some(&conversation::Words),
     }
 }
 
@@ -63,6 +65,7 @@ pub(super) fn opening(key: &str, second: i64) -> Opening {
         key_sha256: key.into(),
         started_ms: second * 1_000,
         now_ms: second * 1_000,
+        conversation: true,
         ..Opening::default()
     }
 }

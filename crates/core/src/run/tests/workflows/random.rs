@@ -127,10 +127,22 @@ impl World {
     }
 
     pub(super) fn turn(&mut self, inputs: impl IntoIterator<Item = Input>) -> Option<Answer> {
+        let mut inputs = Vec::from_iter(inputs);
+        for input in &mut inputs {
+            if let Input::Entry(entry) = input
+                && self.has_edits()
+            {
+                entry.code_version = Some(entry.attempt.to_string().into());
+            }
+        }
         self.flow.try_turn(inputs);
         let answer = self.flow.last.answers.pop();
         self.follow();
         answer
+    }
+
+    pub(super) fn has_edits(&self) -> bool {
+        self.rules.models.is_some_and(|it| it.edits.is_some())
     }
 
     pub(super) fn has_fault(&mut self, one_in: usize) -> bool {
@@ -314,6 +326,8 @@ impl World {
                 return;
             } else if run.status() == RunStatus::Completed
                 || run.is_replay() && run.status().is_ended()
+                // A retry is meant to use the new prompt.
+                || self.has_edits() && run.round.0 > 1
                 || self.wrong == Some(Wrong::Overshoot)
             {
                 return;
@@ -430,7 +444,9 @@ fn run(rules: Rules) -> Option<Wrong> {
     }
     let mut world = World::new(Flow::of(&plan, limits), rules, 6);
     world.finish();
-    if rules.has_versions {
+    if world.has_edits() {
+        return world.wrong;
+    } else if rules.has_versions {
         return world
             .wrong
             .or(world.has_passed_approval().then_some(Wrong::Unapproved));
@@ -553,6 +569,7 @@ fn with_models(seed: u64, has_clock_rule: bool, obeys_limit: bool) -> Rules {
         models: Some(ModelRules {
             has_clock_rule,
             obeys_limit,
+            edits: None,
         }),
         ..rules(seed)
     }
@@ -571,6 +588,21 @@ fn many_programs_with_models() {
     for rules in (60..400).map(|seed| with_models(seed, true, true)) {
         assert_eq!(run(rules), None, "{rules:?}");
     }
+}
+
+fn with_edits(seed: u64, by_conversation: bool) -> Rules {
+    let mut rules = with_models(seed, true, true);
+    rules.models.as_mut().unwrap().edits = Some(by_conversation);
+    rules
+}
+
+#[test]
+fn programs_with_edited_prompts_pay_no_answer_twice() {
+    for rules in (0..60).map(|seed| with_edits(seed, true)) {
+        assert_eq!(run(rules), None, "{rules:?}");
+    }
+    let mut by_clock = (0..30).map(|seed| with_edits(seed, false));
+    assert!(by_clock.any(|rules| run(rules) == Some(Wrong::PaidTwice)));
 }
 
 #[test]

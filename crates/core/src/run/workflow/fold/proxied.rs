@@ -5,7 +5,9 @@
 
 use std::sync::Arc;
 
-use crate::event::{ProxySession, RecordedCall, RequestTerms, Settlement};
+use crate::event::{
+    ProxySession, RecordedCall, RememberedCall, RequestMatch, RequestTerms, Settlement,
+};
 use crate::ids::{Attempt, Seq, StepIndex};
 use crate::json::Json;
 use crate::run::state::proxy::{Occasion, Proxy, RecordedRequest, plain_name};
@@ -97,11 +99,13 @@ impl Run {
         };
         let (name, caller) = (call.id.clone(), call.parent.clone());
         let asked = self.occasion(workflow, caller.as_deref());
+        let versions = vec![self.present_version(workflow)];
         let Some(proxy) = self.proxy_mut(workflow) else {
             return;
         };
         if let Some(request) = proxy.requests.get_mut(&step) {
             (request.asked, request.id) = (asked, id);
+            (request.versions, request.is_of_failure) = (versions, false);
         } else if let Some(terms) = terms.cloned() {
             for link in &terms.links {
                 proxy.links.entry(*link).or_insert(step);
@@ -112,8 +116,65 @@ impl Run {
             proxy.ids.insert(name, step);
             proxy.by_caller.entry(caller).or_default().push(step);
             proxy.unanswered.insert((terms.exact, step));
-            let request = RecordedRequest { terms, asked, id };
+            let request = RecordedRequest {
+                terms,
+                asked,
+                id,
+                versions,
+                is_of_failure: false,
+                matches: Vec::new(),
+            };
             proxy.requests.insert(step, request);
+        }
+    }
+
+    fn present_version(&self, workflow: StepIndex) -> Option<Arc<str>> {
+        self.record(workflow)?.versions.latest.clone()
+    }
+
+    /// The fold of a call that a fork takes over, as far as it is a proxied one.
+    pub(in crate::run) fn inherit_request(&mut self, step: StepIndex, call: &RememberedCall) {
+        if call.terms.is_some() {
+            self.receive_request(step, None, call.terms.as_ref());
+        }
+        for matched in &call.matches {
+            self.note_match(step, matched);
+        }
+    }
+
+    /// The fold of `request_received` with a match.
+    pub(in crate::run) fn note_match(&mut self, step: StepIndex, matched: &Arc<RequestMatch>) {
+        let Some(workflow) = self.parent_of(step) else {
+            return;
+        };
+        let version = self.present_version(workflow);
+        if let Some(proxy) = self.used_proxy_mut(workflow)
+            && let Some(request) = proxy.requests.get_mut(&step)
+        {
+            request.versions.push(version);
+            request.matches.push(matched.clone());
+            proxy.edits.insert(matched.edit);
+        }
+    }
+
+    /// Notes the requests that this failed attempt of a function or of a local call has sent.
+    fn note_failed_attempt(&mut self, workflow: StepIndex, ended: StepIndex) {
+        let call = self.recorded_call(ended).filter(|_| !self.is_code(ended));
+        let caller = call.map(|call| call.id.clone());
+        let (opened, attempt) = self.occasion(workflow, caller.as_deref());
+        let Some(proxy) = self.used_proxy_mut(workflow) else {
+            return;
+        };
+        if caller.is_none() {
+            for request in proxy.requests.values_mut() {
+                request.is_of_failure |= request.asked.0 == opened;
+            }
+            return;
+        }
+        for step in proxy.by_caller.get(&caller).into_iter().flatten() {
+            if let Some(request) = proxy.requests.get_mut(step) {
+                request.is_of_failure |= request.asked == (opened, attempt);
+            }
         }
     }
 
@@ -210,6 +271,9 @@ impl Run {
         for step in &forgotten {
             self.facts.workflows.details.remove(step);
             self.index_answer(workflow, *step);
+        }
+        if has_failed {
+            self.note_failed_attempt(workflow, ended);
         }
         if let Some(proxy) = self.used_proxy_mut(workflow).filter(|_| is_code) {
             proxy.unread.drain(..forgotten.len());

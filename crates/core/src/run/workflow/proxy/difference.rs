@@ -155,7 +155,7 @@ impl Serving<'_> {
 }
 
 /// Both texts around their first difference, apart from these times of the old one.
-fn excerpts(old: &str, times: &[std::sync::Arc<str>], new: &Piece) -> String {
+pub(super) fn excerpts(old: &str, times: &[std::sync::Arc<str>], new: &Piece) -> String {
     let new_times = Vec::from_iter(new.times.iter().map(|time| time.text.clone()));
     let (old, new) = (with_times(old, times, &new_times), new.json.as_str());
     let same = old

@@ -62,7 +62,8 @@ impl Serving<'_> {
     }
 
     /// Suspends a fenced attempt, unless that would make the outcome of a local call unknown and the function has not
-    /// `given_up` itself. The next attempt starts at once, or when a person has raised the budget.
+    /// `given_up` itself. The next attempt starts at once, or when a person has raised the budget. An attempt
+    /// that has diverged is held instead.
     pub(in crate::run::workflow) fn end_closed(&mut self, given_up: bool) {
         let found = self
             .run
@@ -78,6 +79,10 @@ impl Serving<'_> {
                 .any(|step| self.is_running_once(*step))
         {
             return;
+        }
+        let claims = self.run.live.requests.claims.get(&self.workflow);
+        if let Some(divergence) = claims.and_then(|claims| claims.divergence.clone()) {
+            return self.apply(self.run.about(self.code, Event::CodeDiverged(divergence)));
         }
         let resumes = proxy.held == 0;
         // Those that are cut off would wake the function, only to be cut off again.

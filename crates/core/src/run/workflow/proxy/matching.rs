@@ -1,7 +1,8 @@
 //! Finds the recorded call for a request. It takes an unused one of the same caller:
 //!
 //! 1. the oldest that is equal;
-//! 2. else the oldest that differs only in times, each of which was "now" in its own run of the function.
+//! 2. else the oldest that differs only in times, each of which was "now" in its own run of the function;
+//! 3. else the oldest whose answer such a request has taken before, by its [conversation](super::conversation).
 //!
 //! A request that the client sends again gets the call of its first try instead.
 
@@ -18,6 +19,8 @@ use crate::time::Timestamp;
 
 /// The hashes and times of a new request, as [`RequestTerms`] describes them.
 pub(super) struct Keys {
+    /// The hash of its caller, its route, its model and the response that it continues.
+    pub(super) place: u128,
     pub(super) exact: u128,
     pub(super) masked: u128,
     pub(super) clocked: Option<u128>,
@@ -33,11 +36,25 @@ pub(super) enum Found {
     Call(StepIndex),
     /// A call fits, but another actor may have given it to an earlier request of this run of the function.
     PerhapsUsed,
+    /// It is the request of this call, whose answer has gone to one with another prompt.
+    GivenAway(StepIndex),
     Nothing,
 }
 
-fn text_hash(text: Option<&str>) -> u128 {
+pub(super) fn text_hash(text: Option<&str>) -> u128 {
     text.map_or(0, |text| fingerprint(text.as_bytes()))
+}
+
+/// A hash joined with the times that were not "now".
+pub(super) fn data_hash(start: u128, times: &[Stamp]) -> u128 {
+    let data = |stamp: &Stamp| text_hash((!stamp.is_now).then_some(&*stamp.text));
+    times.iter().map(data).fold(start, joined)
+}
+
+/// Whether each time is the same in both, or by the clock rule was "now" in both.
+pub(super) fn agree(recorded: &[Stamp], new: &[Stamp], is_exact: bool) -> bool {
+    let agree = |(a, b): (&Stamp, &Stamp)| a.text == b.text || !is_exact && a.is_now && b.is_now;
+    recorded.len() == new.len() && recorded.iter().zip(new).all(agree)
 }
 
 impl Keys {
@@ -68,12 +85,12 @@ impl Keys {
             is_now: is_now(time, session, now),
         };
         let times = Vec::from_iter(pieces().flat_map(|piece| &piece.times).map(stamp));
-        let data = |stamp: &Stamp| text_hash((!stamp.is_now).then_some(&*stamp.text));
         let has_clock = times.iter().any(|stamp| stamp.is_now);
         Self {
+            place,
             exact: pieces().map(|piece| piece.exact).fold(place, joined),
             masked,
-            clocked: has_clock.then(|| times.iter().map(data).fold(masked, joined)),
+            clocked: has_clock.then(|| data_hash(masked, &times)),
             links,
             times,
             id: input.request_id.as_deref().map(|id| text_hash(Some(id))),
@@ -124,6 +141,8 @@ impl CallerClaims {
                 claims.unused.insert(step);
                 let entries = hashes(&request.terms).map(|hash| (hash, step));
                 claims.by_hash.extend(entries);
+                let matches = run.matches_of(step).iter();
+                claims.by_match.extend(matches.map(|it| (it.masked, step)));
             }
         }
         claims
@@ -143,7 +162,16 @@ impl CallerClaims {
             for hash in hashes(&request.terms) {
                 self.by_hash.remove(&(hash, step));
             }
+            for matched in &request.matches {
+                self.by_match.remove(&(matched.masked, step));
+            }
         }
+    }
+
+    fn give_away(&mut self, proxy: &Proxy, step: StepIndex) {
+        let request = proxy.requests.get(&step);
+        let entry = request.map(|request| (request.terms.masked, step));
+        self.given_away.extend(entry);
     }
 
     /// The call of the first try of a request that is sent again.
@@ -165,17 +193,29 @@ impl CallerClaims {
     /// The unused call that fits.
     fn fitting(&self, run: &Run, keys: &Keys, is_exact: bool) -> Option<StepIndex> {
         let oldest = |hash| under(&self.by_hash, hash).next();
-        let fits = |step: &StepIndex| {
-            let recorded = run.request_times(*step);
-            let agree = |(a, b): (&Stamp, &Stamp)| a.text == b.text || a.is_now && b.is_now;
-            recorded.len() == keys.times.len() && recorded.iter().zip(&keys.times).all(agree)
-        };
+        let fits = |step: &StepIndex| agree(&run.request_times(*step), &keys.times, false);
         oldest(keys.exact).or_else(|| {
             let clocked = keys.clocked.filter(|_| !is_exact)?;
             // A time that both have in common may have been "now" for only one of them.
             let mut others = under(&self.by_hash, keys.masked).take(PROXY_CANDIDATES);
             oldest(clocked).or_else(|| others.find(fits))
         })
+    }
+
+    /// The unused call whose answer such a request has taken in an earlier run of the function.
+    fn matched(&self, run: &Run, keys: &Keys, is_exact: bool) -> Option<StepIndex> {
+        let mut calls = under(&self.by_match, keys.masked).take(PROXY_CANDIDATES);
+        calls.find(|step| {
+            let mut matches = run.matches_of(*step).iter();
+            matches.any(|it| it.masked == keys.masked && agree(&it.times, &keys.times, is_exact))
+        })
+    }
+
+    /// What is left for a request that no unused call fits.
+    fn missed(&self, run: &Run, keys: &Keys, is_exact: bool) -> Found {
+        let mut calls = under(&self.given_away, keys.masked).take(PROXY_CANDIDATES);
+        let own = calls.find(|step| agree(&run.request_times(*step), &keys.times, is_exact));
+        own.map_or(Found::Nothing, Found::GivenAway)
     }
 }
 
@@ -216,18 +256,33 @@ impl Serving<'_> {
                 if let Some(step) = found.filter(|step| run.can_answer(*step)) {
                     break step;
                 }
-                found = claims.fitting(run, keys, is_exact);
+                let own = claims.fitting(run, keys, is_exact);
+                found = own.or_else(|| claims.matched(run, keys, is_exact));
                 match found {
                     Some(step) if !is_complete && run.can_answer(step) => {
                         return Found::PerhapsUsed;
                     }
                     Some(step) => claims.remove(proxy, step),
-                    None => return Found::Nothing,
+                    None => return claims.missed(run, keys, is_exact),
+                }
+                if let Some(step) = found.filter(|step| own.is_none() && run.can_answer(*step)) {
+                    claims.give_away(proxy, step);
                 }
             };
             claims.note(keys.id, keys.exact, step);
             Found::Call(step)
         })
+    }
+
+    /// Notes that this call answers a request with another prompt.
+    pub(super) fn claim_for_other(&mut self, input: &ProxyInput, keys: &Keys, step: StepIndex) {
+        let workflow = self.workflow;
+        self.claim(input, keys, step);
+        self.with_claims(input, |run, claims, _| {
+            if let Some(proxy) = run.proxy(workflow) {
+                claims.give_away(proxy, step);
+            }
+        });
     }
 
     /// Notes that a request has started this call.

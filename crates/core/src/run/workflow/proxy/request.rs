@@ -72,8 +72,9 @@ impl Serving<'_> {
                 (step, Some(Arc::new(terms)))
             }
         };
-        let id = keys.id;
-        self.apply(self.run.about(step, Event::RequestReceived { id, terms }));
+        let (id, matched) = (keys.id, None);
+        let event = Event::RequestReceived { id, terms, matched };
+        self.apply(self.run.about(step, event));
         Ok(step)
     }
 

@@ -1,0 +1,49 @@
+//! Which parts of a request are its prompt: instructions, tool definitions and sampling settings.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use super::{Piece, StoredAnswer};
+use crate::json::Json;
+
+/// Reads the pieces of new and stored requests. A run asks only when it compares requests of two code versions.
+pub trait Prompts: fmt::Debug + Sync {
+    /// The head of a request.
+    fn head(&self, head: &Json) -> Head;
+
+    /// The piece of a message, if that is an instruction.
+    fn instruction(&self, message: &Json) -> Option<Piece>;
+
+    /// The names of the tools that an answer calls.
+    fn called(&self, route: &str, answer: &StoredAnswer) -> Vec<String>;
+}
+
+/// A reader has no data, so it makes no two requests unequal.
+impl PartialEq for dyn Prompts {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+/// What the head of a request says.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Head {
+    /// All of it.
+    pub piece: Piece,
+    /// The hash of what is not its prompt, such as the model and the schema of the answer.
+    pub fixed: u128,
+    /// The tools by their names. One through which the model gives its answer has the hash of its schema.
+    pub tools: BTreeMap<String, Option<u128>>,
+}
+
+impl Head {
+    /// A head with these parts.
+    pub fn new(piece: Piece, fixed: u128, tools: BTreeMap<String, Option<u128>>) -> Self {
+        Self {
+            piece,
+            fixed,
+            tools,
+        }
+    }
+}

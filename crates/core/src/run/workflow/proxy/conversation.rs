@@ -1,0 +1,234 @@
+//! The last rule of matching: a request takes an answer of another code version whose request differs only in its prompt.
+//!
+//! ```text
+//!   one prompt fits ──> the edit is known, or a second is quiet ──> request_received with the match
+//!   the recorded request comes after all ──> proxy_closed ──> code_diverged
+//! ```
+//!
+//! Equal messages under several prompts are a panel of judges, whether they are recorded or new. Nothing tells which
+//! answer is whose, so none is given.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use super::Serving;
+use super::edit::{Divided, Edit};
+use super::matching::{Found, Keys};
+use crate::event::{Divergence, Event, RequestMatch, ShownCall, Unmet};
+use crate::ids::{Round, StepIndex, ToolName};
+use crate::json::Json;
+use crate::limits::{PROXY_CANDIDATES, PROXY_QUIET};
+use crate::model::LLM;
+use crate::proxy::{ProxyAnswer, ProxyInput, RequestDigest, StoredAnswer};
+use crate::run::Run;
+use crate::run::state::proxy::{CallerClaims, Claims, RecordedRequest};
+use crate::warning::WarningKind;
+
+type Similar<'r> = (StepIndex, &'r RecordedRequest);
+
+impl Run {
+    /// Whether a request may take the answer to another prompt. Forks, evaluations and retries exist to try a new one.
+    pub(in crate::run) fn makes_new_matches(&self) -> bool {
+        self.facts.memory.is_none() && !self.is_replay() && self.round == Round(1)
+    }
+
+    /// Whether the present attempt of a function may take the answer of this call for another prompt.
+    fn is_of_other_version(&self, workflow: StepIndex, step: StepIndex) -> bool {
+        let found = self.record(workflow).zip(self.proxy(workflow));
+        found.is_some_and(|(record, proxy)| {
+            proxy.requests.get(&step).is_some_and(|request| {
+                !request.is_of_failure && !request.versions.contains(&record.versions.latest)
+            })
+        })
+    }
+
+    /// Whether the answer of a call needs a tool that an edit has lost; `None` while there is no answer to look at.
+    fn needs_lost_tool(&self, step: StepIndex, new: &Divided<'_>, edit: &Edit) -> Option<bool> {
+        if edit.lost_tools.is_empty() {
+            return Some(false);
+        }
+        let answer = StoredAnswer::read(self.payload(self.recorded_answer(step)?)?);
+        let called = answer.map(|answer| new.prompts.called(&new.digest.route, &answer));
+        Some(called.is_none_or(|names| names.iter().any(|name| edit.lost_tools.contains(name))))
+    }
+}
+
+impl Serving<'_> {
+    fn claims(&mut self) -> Option<&mut Claims> {
+        self.run.live.requests.claims.get_mut(&self.workflow)
+    }
+
+    fn claims_of(&self, input: &ProxyInput) -> Option<&CallerClaims> {
+        let claims = self.run.live.requests.claims.get(&self.workflow)?;
+        claims.callers.get(&input.parent)
+    }
+
+    /// Notes that the replay is getting further, so that other requests may be about to come.
+    pub(super) fn note_activity(&mut self) {
+        let until = self.now.after(PROXY_QUIET);
+        if let Some(claims) = self.claims() {
+            claims.quiet_at = Some(until);
+        }
+    }
+
+    /// Finds the call for a request that no other rule has matched, and records the match; `None` if it has to wait.
+    pub(super) fn find_edited(
+        &mut self,
+        input: &ProxyInput,
+        digest: &RequestDigest,
+        keys: &Keys,
+        is_first: bool,
+    ) -> Option<Found> {
+        let (run, workflow) = (&*self.run, self.workflow);
+        let is_other = |step: &StepIndex| run.is_of_other_version(workflow, *step);
+        let applies = run.makes_new_matches()
+            && (self.claims_of(input)).is_some_and(|own| own.unused.iter().any(is_other));
+        let new = applies.then(|| Divided::of(digest, keys)).flatten();
+        let Some(new) = new.filter(|new| self.is_only_prompt(input, new) && is_first) else {
+            return Some(Found::Nothing);
+        };
+        let found = self.edited_call(input, &new).map(|(step, edit)| {
+            let needs_lost_tool = self.run.needs_lost_tool(step, &new, &edit);
+            (step, edit, needs_lost_tool)
+        });
+        // If a payload is missing, this asks for it.
+        if !(self.run).commit(self.decision, self.now, self.limits, self.turn) {
+            return None;
+        }
+        let (step, edit) = match found {
+            Some((step, edit, Some(false))) => (step, edit),
+            Some((_, _, None)) => return None,
+            Some((_, _, Some(true))) | None => return Some(Found::Nothing),
+        };
+        let is_known = self.run.proxy(workflow)?.edits.contains(&edit.hash);
+        let now = self.now;
+        let claims = self.claims()?;
+        if !claims.is_complete {
+            return Some(Found::PerhapsUsed);
+        } else if let Some(at) = claims.quiet_at.filter(|at| !is_known && *at > now) {
+            let due = &mut self.run.live.requests.due;
+            *due = Some(due.map_or(at, |other| other.min(at)));
+            return None;
+        }
+        self.claim_for_other(input, keys, step);
+        let matched = RequestMatch {
+            masked: keys.masked,
+            times: keys.times.clone(),
+            edit: edit.hash,
+        };
+        let event = Event::RequestReceived {
+            id: keys.id,
+            terms: None,
+            matched: Some(Arc::new(matched)),
+        };
+        self.apply(self.run.about(step, event));
+        if !is_known {
+            self.warn_of_edit(step, &edit.describe(digest));
+        }
+        Some(Found::Call(step))
+    }
+
+    /// Notes a new request. Returns whether all with its conversation have had its prompt so far.
+    fn is_only_prompt(&mut self, input: &ProxyInput, new: &Divided<'_>) -> bool {
+        let prompt = Some(new.keys.clocked.unwrap_or(new.keys.exact));
+        let claims = self.claims();
+        let Some(own) = claims.and_then(|claims| claims.callers.get_mut(&input.parent)) else {
+            return false;
+        };
+        let before = own.prompts.len();
+        let only = own.prompts.entry(new.conversation()).or_insert(prompt);
+        only.take_if(|only| Some(*only) != prompt);
+        let is_only = only.is_some();
+        if own.prompts.len() > before {
+            self.note_activity();
+        }
+        is_only
+    }
+
+    /// The calls that have as many messages as a request, and the same ones up to its first instruction among them. Those
+    /// without an answer count, too, unless a later version has asked again in their place.
+    fn similar_calls(&self, input: &ProxyInput, new: &Divided<'_>) -> Option<Vec<Similar<'_>>> {
+        let (run, last_equal) = (&*self.run, new.leading().checked_sub(1)?);
+        let (proxy, links) = (run.proxy(self.workflow)?, &new.keys.links);
+        let calls = proxy.by_caller.get(&input.parent)?.iter();
+        let calls = calls.filter_map(|step| Some((*step, proxy.requests.get(step)?)));
+        let mut calls = Vec::from_iter(calls.filter(|(step, request)| {
+            request.terms.shared as usize + request.terms.links.len() == links.len()
+                && run.request_link(*step, last_equal) == links.get(last_equal).copied()
+        }));
+        let (first, answered) = *calls.iter().find(|(step, _)| run.can_answer(*step))?;
+        calls.retain(|(step, it)| {
+            *step >= first || it.versions.first() == answered.versions.first()
+        });
+        Some(calls)
+    }
+
+    /// The oldest call that a request may take, if all calls with its conversation have one prompt. Those that it may not
+    /// take show a panel as well as the others do.
+    fn edited_call(&self, input: &ProxyInput, new: &Divided<'_>) -> Option<(StepIndex, Edit)> {
+        let (run, own) = (&*self.run, self.claims_of(input)?);
+        let (mut fitting, mut unfit, mut oldest) = (None, HashSet::new(), None);
+        for (step, RecordedRequest { terms, .. }) in self.similar_calls(input, new)? {
+            let request = terms.clocked.unwrap_or(terms.exact);
+            if unfit.contains(&request) {
+                continue;
+            }
+            if fitting.as_ref().is_none_or(|(known, _)| *known != request) {
+                match new.edit_of(run, step, terms) {
+                    Some(edit) if fitting.is_none() => fitting = Some((request, edit)),
+                    None if unfit.len() < PROXY_CANDIDATES => {
+                        unfit.insert(request);
+                        continue;
+                    }
+                    Some(_) | None => return None,
+                }
+            }
+            let is_free = own.unused.contains(&step)
+                && run.can_answer(step)
+                && run.is_of_other_version(self.workflow, step)
+                && !run.is_kept_from_others(step);
+            oldest = oldest.or(is_free.then_some(step));
+        }
+        oldest.zip(fitting.map(|(_, edit)| edit))
+    }
+
+    fn warn_of_edit(&mut self, step: StepIndex, difference: &str) {
+        let message = format!(
+            "a request has got the answer that another code version has recorded in {}, though it differs in \
+             {difference}; new requests use the new prompt, and match=\"clock\" would ask again",
+            self.run.name_of(step)
+        );
+        let kind = WarningKind::ChangedPrompt;
+        if let Some(warning) = self.run.warning(self.code, kind, &message) {
+            self.apply(warning);
+        }
+    }
+
+    /// Holds the function, whose request is that of a call which has answered another prompt.
+    pub(super) fn hold_for_match(&mut self, input: &ProxyInput, step: StepIndex) -> ProxyAnswer {
+        let reason = format!(
+            "the function makes the recorded request {}, but its answer has gone to an earlier request with the same \
+             messages and another prompt; with \"repeat\", that earlier request is sent to its model",
+            self.run.name_of(step)
+        );
+        let divergence = Divergence {
+            reason: reason.into(),
+            call: Some(ShownCall {
+                step: self.run.address(step),
+                target: ToolName::new(LLM),
+                name: None,
+                input: Json::null(),
+            }),
+            error: None,
+            recorded: Vec::new(),
+            replaced: Vec::new(),
+            passed: Vec::new(),
+            may_keep: false,
+            unmet: Some(Unmet::Missed(self.run.match_waiver(step))),
+        };
+        if let Some(claims) = self.claims() {
+            claims.divergence = Some(Arc::new(divergence));
+        }
+        self.fence(input)
+    }
+}

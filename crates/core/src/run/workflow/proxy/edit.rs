@@ -1,0 +1,162 @@
+//! Whether a new request is a recorded one with an edited prompt.
+//!
+//! Messages are compared by their links, so only the recorded head and changed instructions are read. That needs nothing
+//! in the record beside the request itself.
+
+use super::difference::excerpts;
+use super::matching::{Keys, agree, data_hash, text_hash};
+use crate::event::{RequestTerms, Stamp};
+use crate::ids::StepIndex;
+use crate::proxy::{Head, Piece, Prompts, RequestDigest, joined};
+use crate::run::Run;
+
+/// A new request, divided into its prompt and its conversation.
+pub(super) struct Divided<'r> {
+    pub(super) digest: &'r RequestDigest,
+    pub(super) keys: &'r Keys,
+    pub(super) prompts: &'r dyn Prompts,
+    head: Head,
+    /// For each piece, whether it belongs to the prompt. The first is the head.
+    is_prompt: Vec<bool>,
+    times: Times,
+}
+
+/// The times of a request, by where they stand.
+#[derive(Default)]
+struct Times {
+    of_prompt: Vec<Stamp>,
+    of_conversation: Vec<Stamp>,
+}
+
+/// How the prompt of a recorded request has been changed.
+pub(super) struct Edit {
+    /// The same for all requests with these two prompts.
+    pub(super) hash: u128,
+    /// The tools that are gone, or through which an answer has another schema now.
+    pub(super) lost_tools: Vec<String>,
+    /// The recorded pieces that may differ, each with its position. The head has 0.
+    old: Vec<(usize, Piece)>,
+}
+
+impl Times {
+    /// `pieces` has how many times each piece has, and whether it belongs to the prompt.
+    fn of(all: Vec<Stamp>, pieces: impl Iterator<Item = (usize, bool)>) -> Self {
+        let (mut times, mut all) = (Self::default(), all.into_iter());
+        for (count, is_prompt) in pieces {
+            match is_prompt {
+                true => times.of_prompt.extend(all.by_ref().take(count)),
+                false => times.of_conversation.extend(all.by_ref().take(count)),
+            }
+        }
+        times
+    }
+}
+
+fn pieces(digest: &RequestDigest) -> impl Iterator<Item = &Piece> {
+    std::iter::once(&digest.head).chain(&digest.messages)
+}
+
+impl<'r> Divided<'r> {
+    /// `None` for a request without a conversation.
+    pub(super) fn of(digest: &'r RequestDigest, keys: &'r Keys) -> Option<Self> {
+        let prompts = digest.prompts.filter(|_| !digest.messages.is_empty())?;
+        let messages = digest.messages.iter();
+        let instructs = messages.map(|message| prompts.instruction(&message.json).is_some());
+        let is_prompt = Vec::from_iter(std::iter::once(true).chain(instructs));
+        let counts = pieces(digest).map(|piece| piece.times.len());
+        Some(Self {
+            times: Times::of(keys.times.clone(), counts.zip(is_prompt.iter().copied())),
+            head: prompts.head(&digest.head.json),
+            digest,
+            keys,
+            prompts,
+            is_prompt,
+        })
+    }
+
+    /// The hash of all but its prompt.
+    pub(super) fn conversation(&self) -> u128 {
+        let marked = pieces(self.digest).zip(&self.is_prompt);
+        let messages = marked.filter_map(|(piece, is_prompt)| (!is_prompt).then_some(piece.masked));
+        let start = joined(self.keys.place, self.head.fixed);
+        data_hash(messages.fold(start, joined), &self.times.of_conversation)
+    }
+
+    /// How many messages come before the first instruction among them.
+    pub(super) fn leading(&self) -> usize {
+        let messages = self.is_prompt.iter().skip(1);
+        messages.take_while(|is_prompt| !**is_prompt).count()
+    }
+
+    /// The edit that turns the request of a call with as many messages into this one.
+    pub(super) fn edit_of(&self, run: &Run, step: StepIndex, terms: &RequestTerms) -> Option<Edit> {
+        let links = run.request_links(step);
+        let changed = self.changed_instructions(&links)?;
+        let owner = *run.proxy_around(step)?.heads.get(&terms.head)?;
+        let head = self.prompts.head(&run.stored_request(owner)?.head?);
+        // This proves that the route, the model and the continued response are the same.
+        let placed = joined(joined(self.keys.place, head.piece.masked), *links.last()?);
+        if placed != terms.masked || head.fixed != self.head.fixed {
+            return None;
+        }
+        let mut old = vec![(0, head.piece)];
+        if !changed.is_empty() {
+            let messages = run.whole_request(step)?.messages;
+            for at in changed {
+                old.push((at + 1, self.prompts.instruction(messages.get(at)?)?));
+            }
+        }
+        let recorded = Vec::from_iter(pieces(self.digest).enumerate().map(|(at, new)| {
+            let found = old.iter().find(|(position, _)| *position == at);
+            found.map_or(new, |(_, piece)| piece)
+        }));
+        let counts = recorded.iter().map(|piece| piece.times.len());
+        let marks = self.is_prompt.iter().copied();
+        let times = Times::of(run.request_times(step), counts.zip(marks.clone()));
+        let pairs = recorded.iter().zip(pieces(self.digest)).zip(marks);
+        let pairs = pairs.filter(|((old, new), is_prompt)| *is_prompt && old.masked != new.masked);
+        let hashes = pairs.map(|((old, new), _)| joined(old.masked, new.masked));
+        let hash = data_hash(hashes.fold(terms.head, joined), &times.of_prompt);
+        let lost = head.tools.into_iter();
+        let lost = lost.filter(|(name, schema)| match (schema, self.head.tools.get(name)) {
+            (Some(old), Some(Some(new))) => old != new,
+            (_, new) => new.is_none(),
+        });
+        agree(&times.of_conversation, &self.times.of_conversation, false).then(|| Edit {
+            hash: data_hash(hash, &self.times.of_prompt),
+            lost_tools: lost.map(|(name, _)| name).collect(),
+            old,
+        })
+    }
+
+    /// The positions of the messages that are not as in these links; `None` if one of them is no instruction.
+    fn changed_instructions(&self, links: &[u128]) -> Option<Vec<usize>> {
+        let before = std::iter::once(text_hash(Some(&self.digest.route)));
+        let steps = before.chain(links.iter().copied()).zip(links);
+        let numbered = steps.zip(&self.digest.messages).enumerate();
+        let changed = numbered
+            .skip(self.leading())
+            .filter(|(_, ((before, link), message))| joined(*before, message.masked) != **link);
+        changed
+            .map(|(at, _)| self.is_prompt.get(at + 1)?.then_some(at))
+            .collect()
+    }
+}
+
+impl Edit {
+    /// Its first difference in words.
+    pub(super) fn describe(&self, digest: &RequestDigest) -> String {
+        let with_new = self.old.iter();
+        let mut with_new =
+            with_new.filter_map(|(at, old)| Some((*at, old, pieces(digest).nth(*at)?)));
+        let Some((at, old, new)) = with_new.find(|(_, old, new)| old.masked != new.masked) else {
+            return "a date or a time in its instructions".to_owned();
+        };
+        let times = Vec::from_iter(old.times.iter().map(|time| time.text.clone()));
+        let shown = excerpts(old.json.as_str(), &times, new);
+        match at {
+            0 => format!("its system prompt, tools or settings: {shown}"),
+            number => format!("the instructions in message {number}: {shown}"),
+        }
+    }
+}
