@@ -29,6 +29,7 @@ mod functions;
 mod loading;
 mod memory;
 mod proxy;
+mod rehearsal;
 mod steps;
 mod tasks;
 

@@ -5,6 +5,7 @@ mod progress;
 mod run;
 mod selection;
 mod show;
+mod verdicts;
 mod worker;
 
 use clap::Subcommand;

@@ -12,6 +12,7 @@
 
 mod case;
 mod orders;
+mod rehearsal;
 mod scorer;
 
 use std::sync::LazyLock;
@@ -19,13 +20,15 @@ use std::sync::LazyLock;
 use crane_core::evaluation::{Finished, LABEL, Order, Report, TOOL, Task, Waves};
 use crane_core::event::Accepted;
 use crane_core::replay::EVALUATION_LABEL;
+use crane_core::replay::rehearsal::{Rehearsed, Report as Verdicts};
 use crane_core::run::view::Lineage;
 use crane_core::run::{StartStep, Submission};
 use crane_core::tool::ToolError;
-use crane_core::{Event, Json, RunId, RunStatus, limits};
+use crane_core::{Event, Json, RunId, RunStatus, Timestamp, limits};
 use crane_store::{Filter, Page, codec};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::jobs::services::Services;
@@ -74,6 +77,12 @@ enum Job {
     },
     Report {},
     Cancel {},
+    List {},
+    Rehearse {
+        index: usize,
+        since: i64,
+    },
+    Verdicts {},
 }
 
 /// The run that carries out a checked order. `request` describes it for people.
@@ -93,6 +102,16 @@ pub(crate) fn submission(
     scorers.into_iter().flatten().for_each(shorten);
     let input = json!({ "request": request, "order": order });
     crate::jobs::job::submission(&PLAN, LABEL, &input, request_hash)
+}
+
+/// The same for an order whose cases are open runs.
+pub(crate) fn rehearsal(
+    order: &Order,
+    request: Option<&Value>,
+    request_hash: Option<u128>,
+) -> Submission {
+    let input = json!({ "request": request, "order": order });
+    crate::jobs::job::submission(&rehearsal::PLAN, LABEL, &input, request_hash)
 }
 
 /// Carries out an attempt of a step of the evaluation `id`.
@@ -124,8 +143,32 @@ pub(crate) async fn call(
             json!(waves)
         }
         Job::Report {} => {
-            let finished = finished_tasks(services, id).await.map_err(again)?;
+            let finished = finished_tasks::<Finished>(services, id)
+                .await
+                .map_err(again)?;
             json!(Report::of(&order, &finished))
+        }
+        Job::List {} => {
+            json!({ "cases": Vec::from_iter(0..order.cases.len()), "since": services.clock.now().0 })
+        }
+        Job::Rehearse { index, since } => {
+            let source = order.cases.get(index);
+            let work = rehearsal::RunRehearsal {
+                services,
+                runs: &*runs,
+                evaluation: id,
+                order: &order,
+                source: *source.ok_or_else(|| ToolError::invalid_input("there is no such case"))?,
+                since: Timestamp(since),
+            };
+            json!(Box::pin(work.judge()).await?)
+        }
+        Job::Verdicts {} => {
+            json!(Verdicts::of(
+                finished_tasks::<Rehearsed>(services, id)
+                    .await
+                    .map_err(again)?
+            ))
         }
         Job::Cancel {} => {
             let mut count = cancel_runs(services, &*runs, id).await?;
@@ -144,10 +187,10 @@ fn again(error: impl std::fmt::Display) -> ToolError {
 }
 
 /// What has come of the tasks of an evaluation so far. Its journal is the only place that has those of all waves.
-pub(crate) async fn finished_tasks(
+pub(crate) async fn finished_tasks<T: DeserializeOwned>(
     services: &Services,
     id: RunId,
-) -> Result<Vec<Finished>, ReadError> {
+) -> Result<Vec<T>, ReadError> {
     let Some(image) = services.store.load(id).await? else {
         return Ok(Vec::new());
     };
@@ -158,7 +201,7 @@ pub(crate) async fn finished_tasks(
             && output.reference().is_none_or(|payload| payload.items == 0)
         {
             let output = services.payloads.whole(output).await?;
-            finished.extend(serde_json::from_str::<Finished>(output.as_str()).ok());
+            finished.extend(serde_json::from_str::<T>(output.as_str()).ok());
         }
     }
     Ok(finished)

@@ -68,6 +68,9 @@ impl RunState {
                 self.leave();
                 return Ok(());
             }
+            if self.run.rehearsed().is_some() {
+                Box::pin(self.lend_source()).await;
+            }
             let effects = self.take_turn();
             self.count_memory();
             self.carry_out(effects).await?;

@@ -40,7 +40,10 @@ impl RunState {
             match held {
                 Some(held) => {
                     (sent.worker, sent.lease, sent.code_version) = held;
-                    queues.admit_local(id, sent, &self.run, now);
+                    // No step runs in a rehearsal, so none takes a place under a cap.
+                    if self.run.rehearsed().is_none() {
+                        queues.admit_local(id, sent, &self.run, now);
+                    }
                 }
                 // The run knows why the attempt is over.
                 None if !is_running => {}

@@ -1,8 +1,9 @@
 //! Evaluations at the node that gets the request: checking an order, and telling how far one is.
 
-use crane_core::evaluation::Order;
+use crane_core::evaluation::{Finished, Order};
 use crane_core::plan::{Finding, with_plans};
-use crane_core::{RunId, RunStatus};
+use crane_core::replay::rehearsal::Rehearsed;
+use crane_core::{RunId, RunStatus, StepIndex};
 use serde_json::Value;
 
 use super::{ReadError, Runtime};
@@ -95,7 +96,13 @@ impl Runtime {
             return Ok(None);
         };
         let input = StoredInput::read(&self.services, accepted).await?;
-        let finished = finished_tasks(&self.services, id).await?;
+        let done = match input.request["open"] == true {
+            true => finished_tasks::<Rehearsed>(&self.services, id).await?.len(),
+            false => {
+                let finished = finished_tasks::<Finished>(&self.services, id).await?;
+                finished.iter().filter(|task| task.case.is_some()).count()
+            }
+        };
         let mut summary = None;
         if let Some(result) = &run.result {
             let mut report = self.payloads().whole(result).await?.to_value();
@@ -104,7 +111,7 @@ impl Runtime {
         }
         Ok(Some(EvaluationProgress {
             status: run.status(),
-            done: finished.iter().filter(|task| task.case.is_some()).count(),
+            done,
             total: input.order.cases.len(),
             request: input.request,
             summary,
@@ -119,6 +126,24 @@ impl Runtime {
     pub async fn is_case(&self, id: RunId) -> Result<Option<bool>, ReadError> {
         let run = self.services.load(id).await?;
         Ok(run.map(|run| run.traits().is_case))
+    }
+
+    /// The child runs that a run waits for.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn open_children(&self, id: RunId) -> Result<Vec<RunId>, ReadError> {
+        let Some(run) = self.services.load(id).await? else {
+            return Ok(Vec::new());
+        };
+        let steps = run
+            .steps
+            .iter()
+            .enumerate()
+            .filter(|(_, step)| !step.status.is_ended());
+        Ok(steps
+            .filter_map(|(at, _)| run.child(StepIndex::from_position(at)))
+            .collect())
     }
 }
 

@@ -37,6 +37,16 @@ impl Runtime {
                 request.input.as_ref(),
                 hash,
             )),
+            Some(Derived::Rehearsal(order)) => Ok(crate::jobs::evaluation::rehearsal(
+                order,
+                request.input.as_ref(),
+                hash,
+            )),
+            Some(Derived::RehearsedFunction {
+                source,
+                step,
+                evaluation,
+            }) => Box::pin(self.derive_rehearsed(request, (*source, step), *evaluation)).await,
             Some(Derived::Erase(subject)) => Ok(crate::jobs::erasure::submission(subject)),
             Some(Derived::Child { sources }) => {
                 let mut submission = submit::check(&self.services, request, hash)?;

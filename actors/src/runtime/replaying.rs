@@ -1,11 +1,12 @@
 //! Makes a replay of its source, and reads what a run has done so that the two can be compared.
 
-use crane_core::RunId;
+use crane_core::event::Accepted;
 use crane_core::replay::{self, Options, Record};
 use crane_core::run::{ChildSource, Inheritance, Submission};
 use crane_core::tenant::Priority;
 use crane_core::tool::ToolCatalog as _;
-use serde_json::Value;
+use crane_core::{Address, Json, Run, RunId, limits};
+use serde_json::{Value, json};
 
 use super::Runtime;
 use crate::mail::submit::{Request, SubmitError};
@@ -53,6 +54,51 @@ impl Runtime {
             .await?;
         replay.inheritance = Some(Box::new(inheritance));
         Ok(replay)
+    }
+
+    /// The submission of the replay of one open function. It has the labels of its source, and so its tenant.
+    pub(super) async fn derive_rehearsed(
+        &self,
+        request: &Request,
+        (id, step): (RunId, &Address),
+        evaluation: RunId,
+    ) -> Result<Submission, SubmitError> {
+        let _permit = self.forks.acquire().await;
+        let mut source = Source::read(&self.services, id).await?;
+        let functions = source.with_payloads(&mut 0, Run::open_functions).await?;
+        // It may have ended since it was listed.
+        let function = functions.into_iter().find(|open| open.step == *step);
+        let (function, accepted) = function
+            .zip(source.run.accepted)
+            .ok_or(SubmitError::NoSource(id))?;
+        let (name, timeout) = (
+            &function.workflow,
+            format!("{}s", limits::REHEARSAL_TIMEOUT.as_secs()),
+        );
+        let step =
+            json!({ "id": "rehearsal", "workflow": name, "input": "${input}", "timeout": timeout });
+        let mut labels = accepted.labels.clone();
+        labels.insert(replay::EVALUATION_LABEL.to_owned(), evaluation.to_string());
+        Ok(Submission {
+            inheritance: Some(Box::new(Inheritance::of_rehearsal(
+                id, &function, evaluation,
+            ))),
+            accepted: Accepted {
+                prompt: None,
+                plan: Some(Json::from_value(&json!({ "name": name, "steps": [step] }))),
+                input: function.input,
+                labels,
+                request_hash: None,
+                trace_id: None,
+                parent_span: None,
+                scheduled_at: None,
+                claims: Vec::new(),
+                worker_group: request.worker_group.clone(),
+                tenant: accepted.tenant.clone(),
+                priority: Priority::Low,
+            },
+            plan: None,
+        })
     }
 
     fn check_swaps(&self, options: &Options) -> Result<(), SubmitError> {

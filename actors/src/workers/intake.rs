@@ -310,10 +310,16 @@ fn content_of(services: &Services, run: &Run, start: &StartStep) -> TaskContent 
     let stored = run.step(start.step).and_then(|state| state.input.as_ref());
     let large = stored.filter(|input| input.size() > limits::TASK_INPUT_BYTES);
     let accepted = run.accepted.as_ref();
-    let labels = accepted.map(|run| run.labels.clone()).unwrap_or_default();
+    let mut labels = accepted.map(|run| run.labels.clone()).unwrap_or_default();
+    let (mut key, mut step) = (origin.idempotency_key(), origin.step);
+    // A rehearsed function sees what it sees in its source.
+    if let Some((function, own)) = run.rehearsed() {
+        (key, step) = (own.to_string(), function.clone());
+        labels.remove(crane_core::replay::EVALUATION_LABEL);
+    }
     TaskContent {
-        key: origin.idempotency_key(),
-        step: origin.step,
+        key,
+        step,
         trace: run.accepted.as_ref().and_then(|accepted| {
             accepted.span(run.id, SpanKey::Attempt(start.step, start.attempt))
         }),

@@ -9,6 +9,7 @@ import { poll } from "../pace.js";
 import { dialog } from "../parts/forms.js";
 import { badge, button, meter, moment, soft, tile } from "../parts/widgets.js";
 import { casesPanel } from "./evaluation/cases.js";
+import { rehearsalFindings, verdictsPanel } from "./evaluation/rehearsal.js";
 import { describe } from "./evaluation/request.js";
 import { figures, tables, verdict, verdictBadge, withKnownCosts } from "./evaluation/verdict.js";
 
@@ -32,23 +33,26 @@ export async function evaluationPage(root, signal, id) {
     ]);
     // One that has failed may be retried, so only a result ends the watch.
     const report = run.status === "completed" && (await get(path`/runs/${id}/result`, signal));
+    const { open } = evaluation.request;
+    const findings = () =>
+      open ? rehearsalFindings(report) : [verdict(report), figures(withKnownCosts(report)), tables(report)];
     patch(
       top,
-      head(run, report ? verdictBadge(report) : badge(run.status)),
+      head(open ? "Rehearsal" : "Evaluation", run, report ? verdictBadge(report) : badge(run.status)),
       describe(evaluation.request),
-      report ? [verdict(report), figures(withKnownCosts(report)), tables(report)] : progress(evaluation, run),
+      report ? findings() : progress(evaluation, run),
     );
     if (!report) return;
     finished.abort();
-    root.append(casesPanel(report.cases, signal));
+    if (report.cases.length) root.append((open ? verdictsPanel : casesPanel)(report.cases, signal));
   }
   root.replaceChildren(top);
   await refresh();
   poll(AbortSignal.any([signal, finished.signal]), 1000, refresh);
 }
 
-/** @type {(run: Run, state: Element) => Element} */
-function head(run, state) {
+/** @type {(title: string, run: Run, state: Element) => Element} */
+function head(title, run, state) {
   const { run_id: id } = run;
   const cancel = () =>
     dialog("Cancel this evaluation?", h("p", {}, "It then has no verdict."), "Cancel evaluation", () =>
@@ -60,7 +64,7 @@ function head(run, state) {
     h(
       ".stack.tight",
       {},
-      h(".row.title", {}, h("h1", {}, "Evaluation"), h("span", { role: "status" }, state)),
+      h(".row.title", {}, h("h1", {}, title), h("span", { role: "status" }, state)),
       h(".row.note", {}, h("code", {}, id), soft("created ", moment(run.created_at), ` · ${duration(elapsed(run))}`)),
     ),
     h(

@@ -7,6 +7,7 @@ import { cut, dollars, number, score } from "../format.js";
 import { change } from "../parts/outcomes.js";
 import { panel } from "../parts/panel.js";
 import { badge, empty, meter, moment, note, soft, table } from "../parts/widgets.js";
+import { tallyVerdicts } from "./evaluation/rehearsal.js";
 import { changesOf, selectionOf } from "./evaluation/request.js";
 import { tally, verdictBadge, withKnownCosts } from "./evaluation/verdict.js";
 
@@ -30,7 +31,7 @@ export function evaluationsPage(root, signal) {
     // Any run can have the label of an evaluation.
     const evaluation = known.get(run.run_id) ?? (await get(path`/evals/${run.run_id}`, signal).catch(unlessTemporary));
     // Without a ratio, only the cases tell whether the costs are known.
-    if (evaluation?.summary?.cost.ratio === null && !known.has(run.run_id))
+    if (evaluation?.summary?.cost?.ratio === null && !known.has(run.run_id))
       evaluation.summary = withKnownCosts(await get(path`/runs/${run.run_id}/result`, signal));
     if (evaluation?.summary) known.set(run.run_id, evaluation);
     return evaluation && row(run, evaluation);
@@ -73,9 +74,9 @@ function row({ run_id: id, created_at: created }, { status, done, total, request
     ],
     summary ? verdictBadge(summary) : badge(status),
     summary
-      ? [number(total), note(tally(summary))]
+      ? [number(total), note(request.open ? tallyVerdicts(/** @type {any} */ (summary)) : tally(summary))]
       : [`${number(done)} of ${number(total)}`, meter(done / total, status)],
     scores.length ? scores : soft("–"),
-    summary ? change(dollars(summary.cost.before_usd), dollars(summary.cost.after_usd)) : soft("–"),
+    summary?.cost ? change(dollars(summary.cost.before_usd), dollars(summary.cost.after_usd)) : soft("–"),
   ];
 }

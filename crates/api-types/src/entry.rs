@@ -68,6 +68,11 @@ pub struct WorkflowEntry {
     /// omits it. Only if the task accepts `overdue`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub overdue: Vec<String>,
+    /// Only after an answer with `rehearsal`: `{input_schema, strict}` with `after: 0`, and `{idle}` with all `unreached`
+    /// calls whenever the function has been quiet for a second.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Object>)]
+    pub rehearsal: Option<serde_json::Value>,
 }
 
 /// Something that the record notes and a replay has not met, such as a timer that has fired.
@@ -250,6 +255,9 @@ pub struct EntryAnswer {
     /// The warnings that the run has got since the entry's `after`, also with `over`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<crate::RunWarning>,
+    /// Whether the task is a rehearsal, whose next entry must have the declaration of the workflow.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub rehearsal: bool,
 }
 
 /// `ok`: all was stored. `diverges`: no call and no end was stored, since the run would be held. `replay`: run the

@@ -61,6 +61,10 @@ pub struct EvaluationRequest {
     /// The group of the replay worker that runs workflows; it begins with `replay:`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub worker_group: Option<String>,
+    /// Rehearses a deployment: replays the open runs among the selected ones, or all, up to the ends of their records.
+    /// It needs `worker_group`, and takes no other change, scorer or threshold.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub open: bool,
 }
 
 /// The runs that an evaluation would replay.

@@ -53,6 +53,9 @@ pub struct RunReplay {
     pub evaluation: Option<RunId>,
     /// Whether one of its own steps has taken the result of a call with another input.
     pub approximate: bool,
+    /// In a rehearsal, the address of the source's function that it replays. Its result is the verdict.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rehearses: Option<String>,
     /// Where it has diverged: `step`, `text`, the `call`, and the `nearest` call of the source.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<BTreeMap<String, Value>>)]

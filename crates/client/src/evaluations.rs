@@ -3,6 +3,7 @@
 use crane_api_types::{Comparison, Evaluation, EvaluationPreview, EvaluationRequest, ExportedCase};
 use crane_core::RunId;
 use crane_core::evaluation::Report;
+use crane_core::replay::rehearsal::{self, Forecast};
 
 use super::{Client, Error, Run};
 
@@ -44,6 +45,22 @@ impl Client {
     /// As [`Client::result`].
     pub async fn evaluation_report(&self, id: RunId) -> Result<Report, Error> {
         self.read(self.result(id).await?.as_str().as_bytes())
+    }
+
+    /// The report of a rehearsal that has completed.
+    ///
+    /// # Errors
+    /// As [`Client::result`].
+    pub async fn rehearsal_report(&self, id: RunId) -> Result<rehearsal::Report, Error> {
+        self.read(self.result(id).await?.as_str().as_bytes())
+    }
+
+    /// The grounds of the verdict that this replay of a rehearsal has found.
+    ///
+    /// # Errors
+    /// As [`Client::result`].
+    pub async fn forecast(&self, replay: RunId) -> Result<Forecast, Error> {
+        self.read(self.result(replay).await?.as_str().as_bytes())
     }
 
     /// A replay that has ended, beside its source.

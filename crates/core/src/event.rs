@@ -56,7 +56,7 @@ pub use fork::{Remembered, RememberedItems, TakenItems};
 pub(crate) use lease::Taken;
 pub use lease::TaskLease;
 pub use model::{AddedCall, AgentCall, Purpose, Reservation, Settlement};
-pub use proxy::{ProxySession, RequestTerms, Stamp};
+pub use proxy::{ProxySession, RequestMatch, RequestTerms, Stamp};
 pub use replay::{ReplayTerms, SourceCall};
 pub use trace::ErrorTrace;
 pub use wait::WaitKind;
@@ -417,6 +417,9 @@ pub enum Event {
         /// The first time: what later requests are matched with.
         #[serde(default, rename = "_terms")]
         terms: Option<Arc<RequestTerms>>,
+        /// Set if the request has another prompt, and takes the call's answer. No field may follow this one.
+        #[serde(default, rename = "_match", skip_serializing_if = "Option::is_none")]
+        matched: Option<Arc<RequestMatch>>,
     },
     /// The function uses these tools or models without a step, so they run again in each attempt.
     ToolsUnrecorded {
@@ -471,6 +474,13 @@ pub enum Event {
     SignalPassed {
         /// The `signal_received` event of that signal.
         signal: Seq,
+    },
+    /// The replay rehearses an open function of its source, and calls nothing at all. Stored together with the first event.
+    RunRehearsed {
+        /// The address of that function.
+        function: Address,
+        /// Its idempotency key.
+        key: Arc<str>,
     },
 }
 

@@ -2,6 +2,7 @@
 //! with its source. `run/fork/replay.rs` decides.
 
 mod provider_tools;
+pub mod rehearsal;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -21,7 +21,7 @@ pub use answer::{Answer, AnswerStatus, Item, ItemError, LocalStart, OverReason};
 pub use call::{Call, Callee};
 pub(crate) use call::{IfChanged, Options, ReplayMode, UndoOptions, UndoWord};
 pub use entry::{
-    CallResult, End, Entry, EntryInput, Missed, RaisedError, RaisedKind, RecordedValue,
+    CallResult, End, Entry, EntryInput, Missed, RaisedError, RaisedKind, RecordedValue, Rehearsing,
 };
 pub use version::{ServedVersion, VersionWish};
 

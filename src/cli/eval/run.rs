@@ -15,6 +15,7 @@ use serde_json::Value;
 
 use super::selection::Selection;
 use super::show::Findings;
+use super::verdicts::Verdicts;
 use super::worker::ReplayWorker;
 use super::{cases, progress};
 use crate::cli::failure::{FAILED, Failure, USAGE};
@@ -33,8 +34,9 @@ use crate::plan_file::Document;
     after_help = "Examples:\n  crane eval run --last 200 --plan new.yaml --score judge.yaml --min helpful=0.9\n  \
     crane eval run --label kind=support --last 200 --model smart=cheap --usd 5\n  \
     crane eval run --scored 'helpful<0.5' --work \"python app.py\"\n  \
+    crane eval run --open --work \"python app.py\"\n  \
     crane eval run --cases cases.jsonl --plan new.yaml --max-diverged 0.05\n\n\
-    Exit codes: 0 passed, 1 a threshold was missed, 2 invalid or incomplete, 130 interrupted (and cancelled)"
+    Exit codes: 0 passed, 1 a threshold was missed or an open run would not continue, 2 invalid or incomplete, 130 interrupted (and cancelled)"
 )]
 pub(crate) struct Arguments {
     /// Plan file that the replays have in place of their own
@@ -48,6 +50,13 @@ pub(crate) struct Arguments {
     /// Command that serves the new code of workflows, such as "python app.py"; it gets only the replays
     #[arg(long, value_name = "COMMAND", value_parser = WorkerConfig::of_line)]
     work: Option<WorkerConfig>,
+
+    /// Rehearse a deployment: replay the open runs, or those that are selected, with the code of --work up to the ends
+    /// of their records; no model and no step is called
+    #[arg(long, requires = "work", conflicts_with_all = [
+        "new_plan", "models", "scorers", "usd", "min", "max_cost_ratio", "max_diverged", "on_miss", "baseline", "cases",
+    ])]
+    open: bool,
 
     /// File with a token for that command, if the token of this one lacks the role work
     #[arg(long, value_name = "FILE", requires = "work")]
@@ -175,7 +184,9 @@ impl Arguments {
                 Access::Isolated,
             ),
             None => {
-                self.selection.require()?;
+                if !self.open {
+                    self.selection.require()?;
+                }
                 (self.place.find()?, Access::Execute)
             }
         };
@@ -192,7 +203,20 @@ impl Arguments {
             });
             cancelled.await?;
         }
-        let findings = evaluated?;
+        evaluated
+    }
+
+    /// Prints the report of a rehearsal, and returns the exit code.
+    fn show_verdicts(&self, verdicts: &Verdicts) -> Result<u8, Failure> {
+        match self.is_json() {
+            true => output::print_json(&verdicts.to_json())?,
+            false => output::print(&verdicts.to_text())?,
+        }
+        Ok(if verdicts.report.passed { 0 } else { FAILED })
+    }
+
+    /// The same for any other evaluation.
+    fn show_findings(&self, findings: &Findings) -> Result<u8, Failure> {
         match self.is_json() {
             true => output::print_json(&findings.to_json())?,
             false => output::print(&findings.to_text())?,
@@ -249,18 +273,19 @@ impl Arguments {
             max_diverged: self.max_diverged,
             on_miss: self.on_miss,
             baseline: self.baseline,
+            open: self.open,
             ..EvaluationRequest::default()
         };
         Ok(Prepared { request, files })
     }
 
-    /// Carries the evaluation out. `unfinished` has its run for as long as that would have to be cancelled.
+    /// Carries the evaluation out, and prints its report. `unfinished` has its run for as long as that would have to be cancelled.
     async fn evaluate(
         &self,
         (target, connection): (&Target, &Connection<'_>),
         prepared: &Prepared,
         unfinished: &Cell<Option<RunId>>,
-    ) -> Result<Findings, Failure> {
+    ) -> Result<u8, Failure> {
         let (client, mut request) = (&connection.client, prepared.request.clone());
         if let Some((path, local)) = self.cases.as_ref().zip(connection.local) {
             let runs = Box::pin(cases::load(path, local, client)).await?;
@@ -305,7 +330,14 @@ impl Arguments {
                 "the evaluation is incomplete: {why}"
             )));
         }
-        Ok(Box::pin(Findings::read(client, id, self.is_json())).await?)
+        match self.open {
+            true => {
+                self.show_verdicts(&Box::pin(Verdicts::read(client, id, self.is_json())).await?)
+            }
+            false => {
+                self.show_findings(&Box::pin(Findings::read(client, id, self.is_json())).await?)
+            }
+        }
     }
 }
 

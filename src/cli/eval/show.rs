@@ -250,7 +250,7 @@ impl Findings {
     }
 }
 
-fn line(text: &str) -> String {
+pub(super) fn line(text: &str) -> String {
     one_line(text, LINE_CHARS)
 }
 
@@ -260,7 +260,7 @@ fn figure(number: f64) -> String {
     text.trim_end_matches('0').trim_end_matches('.').to_owned()
 }
 
-fn money(amount: Usd, is_known: bool) -> String {
+pub(super) fn money(amount: Usd, is_known: bool) -> String {
     match is_known {
         true => Usd(amount.0.div_ceil(1_000).saturating_mul(1_000)).to_string(),
         false => "unknown".to_owned(),

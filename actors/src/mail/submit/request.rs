@@ -123,6 +123,17 @@ pub enum Derived {
         /// Those of its parent.
         options: crane_core::replay::Options,
     },
+    /// An evaluation of open runs.
+    Rehearsal(Box<crane_core::evaluation::Order>),
+    /// The replay of one open function in a rehearsal.
+    RehearsedFunction {
+        /// The open run.
+        source: RunId,
+        /// The address of the function.
+        step: crane_core::Address,
+        /// The run of the rehearsal.
+        evaluation: RunId,
+    },
 }
 
 /// Which calls with an unknown outcome a fork may make again. Sent to other nodes as it stands here.
@@ -162,7 +173,14 @@ impl Request {
     /// The kind of the run, unless that is a job.
     pub(crate) fn kind(&self) -> RunKind {
         match (self.derived.as_deref(), self.id) {
-            (Some(Derived::Replay { .. } | Derived::ReplayedChild { .. }), _) => RunKind::Replay,
+            (
+                Some(
+                    Derived::Replay { .. }
+                    | Derived::ReplayedChild { .. }
+                    | Derived::RehearsedFunction { .. },
+                ),
+                _,
+            ) => RunKind::Replay,
             (_, Some(id)) => RunKind::of(id, None),
             (_, None) => RunKind::Ordinary,
         }
@@ -171,7 +189,11 @@ impl Request {
     /// The run that was read to make this one.
     pub(crate) fn source(&self) -> Option<RunId> {
         match self.derived.as_deref() {
-            Some(Derived::Fork { source, .. } | Derived::Replay { source, .. }) => Some(*source),
+            Some(
+                Derived::Fork { source, .. }
+                | Derived::Replay { source, .. }
+                | Derived::RehearsedFunction { source, .. },
+            ) => Some(*source),
             None if self.order.is_none() => self
                 .labels
                 .get(self.kind().traits().origin_label?)?

@@ -18,25 +18,27 @@ import { button } from "../../parts/widgets.js";
  * @property {string} [on_miss]
  * @property {boolean} [baseline]
  * @property {string} [worker_group]
+ * @property {boolean} [open] Whether it is a rehearsal.
  *
  * @typedef {{run_id: string, status: string, done: number, total: number, request: Request, summary?: import("./verdict.js").Summary}} Evaluation
  */
 
 /** @param {Request} request */
-export function changesOf({ plan, models, worker_group: group }) {
+export function changesOf({ plan, models, worker_group: group, open }) {
+  if (open) return "rehearsal of new code";
   const swaps = Object.entries(models ?? {}).map(([from, to]) => `${from} → ${to}`);
   const changes = line(plan && `new plan ${plan.name ?? ""}`.trim(), group && "new code", ...swaps);
   return changes || "nothing changed";
 }
 
 /** @param {Request} request */
-export function selectionOf({ filter, runs, last }) {
+export function selectionOf({ filter, runs, last, open }) {
   const conditions = Object.entries(filter ?? {}).map(
     ([name, one]) => `${name} ${[one].flat().map(asText).join(", ")}`,
   );
   return (
     line(runs?.length && count(runs.length, "chosen run"), last && `newest ${number(last)}`, ...conditions) ||
-    "all runs"
+    (open ? "all open runs" : "all runs")
   );
 }
 

@@ -58,7 +58,7 @@ export function withKnownCosts({ cases, cost, ...summary }) {
 export function verdictBadge({ passed, complete, thresholds }) {
   if (!complete) return badge("waiting", "incomplete");
   if (!passed) return badge("failed", "not passed");
-  return badge("completed", thresholds.length ? "passed" : "finished");
+  return badge("completed", thresholds?.length === 0 ? "finished" : "passed");
 }
 
 /** @param {Summary} summary */

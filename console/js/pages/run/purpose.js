@@ -8,7 +8,7 @@ import { isEvaluation } from "../../model.js";
  * @param {object} run
  * @param {string} run.run_id
  * @param {Record<string, string>} run.labels
- * @param {{source: string, evaluation?: string, approximate: boolean}} [run.replay]
+ * @param {{source: string, evaluation?: string, approximate: boolean, rehearses?: string}} [run.replay]
  */
 export function purpose({ run_id: id, labels, replay }) {
   /** @type {(text: unknown, ...links: unknown[]) => Element} */
@@ -18,6 +18,11 @@ export function purpose({ run_id: id, labels, replay }) {
     const link = h("a", { href: evaluationLink(id) }, "Show its verdict and cases");
     return isEvaluation({ labels }) && banner(h("b", {}, "This run is an evaluation."), link);
   }
+  const source = h("a", { href: runLink(replay.source) }, "Source");
+  if (replay.rehearses && replay.evaluation) {
+    const text = [h("b", {}, "This run is part of a rehearsal. "), "It calls nothing, and its result is a verdict."];
+    return banner(text, source, h("a", { href: evaluationLink(replay.evaluation, id) }, "Rehearsal"));
+  }
   return banner(
     [
       h("b", {}, "This run is a replay. "),
@@ -25,7 +30,7 @@ export function purpose({ run_id: id, labels, replay }) {
       replay.approximate && " It is approximate: a call got the result of one with another input.",
     ],
     h("a", { href: comparisonLink(id) }, "Compare with the source"),
-    h("a", { href: runLink(replay.source) }, "Source"),
+    source,
     replay.evaluation && h("a", { href: evaluationLink(replay.evaluation, id) }, "Evaluation"),
   );
 }

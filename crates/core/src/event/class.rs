@@ -81,6 +81,7 @@ impl Event {
             | Self::ErrorTraced(_)
             | Self::ApproversNamed(_)
             | Self::RunReplayed(_)
+            | Self::RunRehearsed { .. }
             | Self::StepApproximated
             | Self::CallsReused { .. }
             | Self::WarningsGiven { .. }

@@ -70,6 +70,7 @@ macro_rules! value_of {
             | Event::ErrorTraced(_)
             | Event::ApproversNamed(_)
             | Event::RunReplayed(_)
+            | Event::RunRehearsed { .. }
             | Event::StepApproximated
             | Event::CallsReused { .. }
             | Event::WarningsGiven { .. }
@@ -127,7 +128,9 @@ impl Event {
             Self::CallRemembered(remembered) => {
                 remembered.call.content_bytes() + terms_bytes(remembered.terms.as_deref())
             }
-            Self::RequestReceived { terms, .. } => terms_bytes(terms.as_deref()),
+            Self::RequestReceived { terms, matched, .. } => {
+                terms_bytes(terms.as_deref()) + matched.as_ref().map_or(0, |it| it.content_bytes())
+            }
             Self::ToolsUnrecorded { names, .. }
             | Self::ChangesRecorded { paths: names, .. }
             | Self::ChangesRemembered { paths: names, .. } => {
@@ -145,6 +148,7 @@ impl Event {
             Self::CodeSuspended { ignored, .. } => ignored.iter().map(|id| id.len()).sum(),
             Self::CodeDiverged(divergence) => divergence.content_bytes(),
             Self::RunReplayed(terms) => terms.content_bytes(),
+            Self::RunRehearsed { function, key } => function.as_str().len() + key.len(),
             Self::ReplayDiverged(miss) => miss.text.len(),
             Self::CallsUnmatched { steps, .. } | Self::CallsReused { steps } => {
                 steps.iter().map(|step| step.as_str().len()).sum()

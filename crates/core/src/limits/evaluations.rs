@@ -6,6 +6,12 @@ use std::time::Duration;
 pub const EVALUATION_CASES: usize = 10_000;
 /// Cases that are in progress at a time.
 pub const PARALLEL_CASES: usize = 32;
+/// Open runs that a rehearsal works on at a time. Each of them is idle for a second or two.
+pub const PARALLEL_REHEARSALS: usize = 200;
+/// How long after its last request to a model a rehearsed function counts as stuck, if one has no answer.
+pub const REHEARSAL_SETTLING: Duration = Duration::from_millis(1_500);
+/// Longest time of the replay of one function in a rehearsal, with its wait for a worker.
+pub const REHEARSAL_TIMEOUT: Duration = Duration::from_secs(180);
 /// Cases that get their shares of the budget together.
 pub const WAVE_CASES: usize = 500;
 /// Scorers of one evaluation.

@@ -48,6 +48,8 @@ pub struct Inheritance {
     unknown_outcomes: Vec<String>,
     /// For a replay: its terms, and what keeps the source from being replayed.
     replay: Option<(ReplayTerms, Option<Miss>)>,
+    /// For a replay in a rehearsal: its `run_rehearsed`.
+    rehearsed: Option<Event>,
 }
 
 /// A step of the source, with what it has changed in its arguments if it is a local call.
@@ -90,6 +92,7 @@ impl Inheritance {
         });
         if let Some((terms, obstacle)) = self.replay {
             decision.note(Event::RunReplayed(Arc::new(terms)));
+            decision.events.extend(self.rehearsed.map(Into::into));
             if let Some(miss) = obstacle {
                 return decision.note(Event::ReplayDiverged(Arc::new(miss)));
             }

@@ -284,6 +284,7 @@ impl Graph {
             | Event::ErrorTraced(_)
             | Event::ApproversNamed(_)
             | Event::RunReplayed(_)
+            | Event::RunRehearsed { .. }
             | Event::StepApproximated
             | Event::CallsReused { .. }
             | Event::WarningsGiven { .. }

@@ -10,6 +10,7 @@ pub(super) mod part;
 pub(super) mod proxy;
 pub(super) mod readers;
 mod record;
+pub(super) mod rehearsal;
 pub(super) mod replay;
 pub(super) mod status;
 pub(super) mod step;

@@ -21,6 +21,7 @@ mod form;
 mod guard;
 mod proxy;
 mod record;
+mod rehearsal;
 mod request;
 mod resolve;
 mod versions;

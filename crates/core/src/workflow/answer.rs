@@ -40,6 +40,9 @@ pub struct Answer {
     /// The warnings that the run has got behind the `after` of the entry.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<Warning>,
+    /// Whether the task is a rehearsal, which shows the record only to an entry with the function's declaration.
+    #[serde(skip_serializing_if = "is_default")]
+    pub rehearsal: bool,
 }
 
 impl Answer {

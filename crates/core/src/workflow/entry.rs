@@ -85,6 +85,22 @@ pub struct Entry {
     /// How the function has ended.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub end: Option<End>,
+    /// What only a rehearsal needs to know.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rehearsal: Option<Rehearsing>,
+}
+
+/// What a function says in a rehearsal: its declaration with `after: 0`, and later that it has been quiet for a second.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct Rehearsing {
+    /// The schema of its input.
+    pub input_schema: Option<Json>,
+    /// Whether it is strict.
+    pub strict: bool,
+    /// Set if it has been quiet: whether it waits for nothing but calls.
+    pub idle: Option<bool>,
 }
 
 /// Something that the record notes and a replay has not met, such as a timer that has fired. Only its SDK knows of it.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crane_actors::submit::{self, Derived};
 use crane_core::evaluation::Order;
 use crane_core::plan::Finding;
-use crane_core::run::view::Search;
+use crane_core::run::view::{Lineage, Search};
 use crane_core::{RunId, RunStatus, limits};
 use crane_store::{Filter, Page};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
@@ -29,6 +29,8 @@ pub enum CaseSelection {
         /// Only so many of the newest.
         last: Option<usize>,
     },
+    /// For a rehearsal: the open runs among those, with their open children.
+    Open(Box<CaseSelection>),
 }
 
 impl Router {
@@ -37,17 +39,47 @@ impl Router {
     /// # Errors
     /// There are too many, or a run that is named cannot be replayed; the store is unavailable.
     pub async fn select_cases(&self, selection: &CaseSelection) -> Result<Vec<RunId>, RouteError> {
+        Box::pin(self.cases(selection, false)).await
+    }
+
+    async fn cases(
+        &self,
+        selection: &CaseSelection,
+        are_open: bool,
+    ) -> Result<Vec<RunId>, RouteError> {
         match selection {
-            CaseSelection::Runs(runs) => self.named_cases(runs).await,
+            CaseSelection::Open(selection) => {
+                let runs = Box::pin(self.cases(selection, true)).await?;
+                self.with_open_children(runs).await
+            }
+            CaseSelection::Runs(runs) => self.named_cases(runs, are_open).await,
             CaseSelection::Matching {
                 filter,
                 search,
                 last,
-            } => Box::pin(self.matching_cases(filter, search, *last)).await,
+            } => Box::pin(self.matching_cases(filter, search, *last, are_open)).await,
         }
     }
 
-    async fn named_cases(&self, runs: &[RunId]) -> Result<Vec<RunId>, RouteError> {
+    async fn with_open_children(&self, mut runs: Vec<RunId>) -> Result<Vec<RunId>, RouteError> {
+        let (mut seen, mut read) = (BTreeSet::from_iter(runs.iter().copied()), 0);
+        while read < runs.len() {
+            let parents = runs.get(read..).unwrap_or_default().to_vec();
+            read = runs.len();
+            let children = stream::iter(parents).map(|id| self.runtime.open_children(id));
+            let children: Vec<_> = children
+                .buffered(limits::PARALLEL_READS)
+                .try_collect()
+                .await?;
+            runs.extend(children.into_iter().flatten().filter(|id| seen.insert(*id)));
+            if runs.len() > limits::EVALUATION_CASES {
+                return Err(too_many("filter"));
+            }
+        }
+        Ok(runs)
+    }
+
+    async fn named_cases(&self, runs: &[RunId], are_open: bool) -> Result<Vec<RunId>, RouteError> {
         if runs.len() > limits::EVALUATION_CASES {
             return Err(too_many("runs"));
         }
@@ -59,7 +91,8 @@ impl Router {
             let problem = match (status, self.runtime.is_case(id).await?) {
                 (None, _) | (_, None) => "does not exist",
                 (_, Some(false)) => "is a replay, or a run that Crane has started for its own work",
-                (Some(status), _) if !status.is_ended() => "has not ended",
+                (Some(status), _) if !status.is_ended() && !are_open => "has not ended",
+                (Some(status), _) if status.is_ended() && are_open => "has ended",
                 (Some(_), Some(true)) => return Ok(id),
             };
             Err(invalid(
@@ -75,15 +108,31 @@ impl Router {
         filter: &Filter,
         search: &Search,
         last: Option<usize>,
+        are_open: bool,
     ) -> Result<Vec<RunId>, RouteError> {
         let mut filter = filter.clone();
-        if !filter.statuses.iter().all(|status| status.is_ended()) {
-            let message =
-                "only runs that have ended can be replayed; use completed, failed or cancelled";
+        if filter
+            .statuses
+            .iter()
+            .any(|status| status.is_ended() == are_open)
+        {
+            let message = match are_open {
+                true => "only open runs can be rehearsed; use pending, running or waiting",
+                false => {
+                    "only runs that have ended can be replayed; use completed, failed or cancelled, or rehearse open ones"
+                }
+            };
             return Err(invalid("filter.status", message.to_owned()));
         }
         if filter.statuses.is_empty() {
-            filter.statuses.push(RunStatus::Completed);
+            filter.statuses = match are_open {
+                true => vec![RunStatus::Pending, RunStatus::Running, RunStatus::Waiting],
+                false => vec![RunStatus::Completed],
+            };
+        }
+        // A deployment meets child runs like any others.
+        if are_open && filter.lineage == Lineage::TopLevel {
+            filter.lineage = Lineage::Any;
         }
         let most = limits::EVALUATION_CASES;
         if last.is_some_and(|last| !(1..=most).contains(&last)) {
@@ -125,11 +174,15 @@ impl Router {
         wait: Option<Wait>,
     ) -> Result<Accepted, RouteError> {
         order.cases = self.select_cases(selection).await?;
-        if order.cases.is_empty() {
+        let is_rehearsal = matches!(selection, CaseSelection::Open(_));
+        if order.cases.is_empty() && !is_rehearsal {
             let message = "no run matches, so there is nothing to evaluate; without a status, only completed runs do";
             return Err(invalid("filter", message.to_owned()));
         }
-        request.derived = Some(Box::new(Derived::Evaluation(Box::new(order))));
+        request.derived = Some(Box::new(match is_rehearsal {
+            true => Derived::Rehearsal(Box::new(order)),
+            false => Derived::Evaluation(Box::new(order)),
+        }));
         Box::pin(self.route_submit(request, wait)).await
     }
 }

@@ -47,7 +47,8 @@ enum RunOrEvaluationPreview {
 /// Replays recorded runs with another plan, model or code, and compares results, scores and cost.
 ///
 /// The runs are selected once. A new run then replays them, also over restarts, and can be followed and cancelled like
-/// any other. Its result is `{passed, complete, errors, warnings, counts, cost, scores, thresholds, cases}`.
+/// any other. Its result is `{passed, complete, errors, warnings, counts, cost, scores, thresholds, cases}`, and
+/// with `open` it is `{passed, complete, verdicts, cost_usd, cases}`.
 #[utoipa::path(
     post, path = "/evals", tag = "runs", operation_id = "start_evaluation",
     params(
@@ -126,6 +127,29 @@ fn read_request(mut fields: Map<String, Value>) -> Result<EvaluationRequest, Api
 }
 
 fn selection(asked: &EvaluationRequest) -> Result<CaseSelection, ApiError> {
+    if !asked.open {
+        return selected(asked);
+    }
+    let written = json!(asked);
+    let mut fields = written.as_object().into_iter().flat_map(Map::keys);
+    if let Some(field) = fields
+        .find(|name| !["open", "filter", "last", "runs", "worker_group"].contains(&name.as_str()))
+    {
+        return Err(invalid(
+            field,
+            "cannot be used with open, since a rehearsal calls no model; leave it out",
+        ));
+    }
+    if asked.worker_group.is_none() {
+        return Err(invalid(
+            "worker_group",
+            "is required with open; name the group of the replay worker that has the new code",
+        ));
+    }
+    Ok(CaseSelection::Open(Box::new(selected(asked)?)))
+}
+
+fn selected(asked: &EvaluationRequest) -> Result<CaseSelection, ApiError> {
     let has_filter = asked.filter.is_some() || asked.last.is_some();
     match (asked.runs.is_empty(), has_filter) {
         (false, false) => Ok(CaseSelection::Runs(asked.runs.clone())),
@@ -133,11 +157,11 @@ fn selection(asked: &EvaluationRequest) -> Result<CaseSelection, ApiError> {
             "runs",
             "cannot be used with filter or last; give one of them",
         )),
-        (true, false) => Err(invalid(
+        (true, false) if !asked.open => Err(invalid(
             "filter",
             "none of filter, last and runs is given; select the runs to replay",
         )),
-        (true, true) => {
+        (true, _) => {
             let (filter, search) = read_filter(asked.filter.as_ref().unwrap_or(&json!({})))?;
             Ok(CaseSelection::Matching {
                 filter: Box::new(filter),

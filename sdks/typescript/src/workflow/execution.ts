@@ -18,6 +18,7 @@ import { Entry, type Piece, type Result } from './outbox.js'
 import { Attempt } from './attempt.js'
 import { Overdue } from './overdue.js'
 import type { Answer } from './protocol.js'
+import { declared, watchQuiet } from './rehearsal.js'
 import { outside } from './scope.js'
 import { dropTimers, hasNearTimer } from './timers.js'
 import { Unsent, warn } from './warnings.js'
@@ -56,6 +57,8 @@ export class Execution implements Sender {
   #refusedAt: number | undefined
   #mostPieces = Infinity
   #wantsReplay = false
+  /** Set once the node has said that the task is a rehearsal. */
+  #rehearsal: NodeJS.Timeout | undefined
 
   constructor(
     readonly task: Task,
@@ -97,6 +100,7 @@ export class Execution implements Sender {
     if (this.isOver) return
     this.isOver = true
     clearTimeout(this.#timer)
+    clearInterval(this.#rehearsal)
     this.#attempt.close(reason)
     this.host.onOver(this, isReleased)
   }
@@ -111,6 +115,7 @@ export class Execution implements Sender {
     if (answer.status === 'replay') return this.#restart(true)
     this.#after = answer.after ?? this.#after
     this.#isReading = !!answer.more
+    if (answer.rehearsal) this.#rehearse()
     if (this.#hasBegun) this.#apply(entry, answer)
     else for (const item of answer.record ?? []) this.#attempt.record.load(item)
     // After an output that was never stored, no request may leave.
@@ -137,6 +142,19 @@ export class Execution implements Sender {
     this.#mostPieces = pieces.length > 1 ? pieces.length >> 1 : Infinity
     if (pieces.length > 1) this.#putBack(pieces)
     this.wake()
+  }
+
+  /** The node ends a rehearsal when its function gets no further. */
+  #rehearse(): void {
+    const activity = () =>
+      `${this.#n} ${!!this.#entry} ${this.#attempt.record.claims} ${this.#attempt.traffic?.activeAt}`
+    this.#rehearsal ??= watchQuiet(activity, () => {
+      if (this.#entry) return
+      const entry = new Entry()
+      entry.rehearsal = `{"idle":${this.isIdle && !hasNearTimer(this.#attempt)}}`
+      entry.unreached = this.#attempt.record.unreached
+      this.#send(entry)
+    })
   }
 
   #restart(isRecorded: boolean): void {
@@ -309,6 +327,7 @@ export class Execution implements Sender {
     this.#attempt.sending = entry.pieces
     this.#hasNews = false
     if (this.overdue.isUsed && this.#takesOverdue) entry.overdue = this.overdue.ids
+    if (this.#rehearsal && !this.#after) entry.rehearsal = declared(this.task.tool)
     this.host.channel.send(entry.encode(this.#taskJson, ++this.#n, this.#after), this)
   }
 

@@ -35,6 +35,8 @@ export class Entry {
   missed: string | undefined
   /** The calls whose bodies go on after their timeouts. */
   overdue: string[] | undefined
+  /** The JSON of the member `rehearsal`. */
+  rehearsal: string | undefined
   isTentative = false
   suspends = false
   #bytes = 0
@@ -68,6 +70,7 @@ export class Entry {
     if (unreached?.length) json += `,"unreached":${JSON.stringify(unreached)}`
     if (this.overdue?.length) json += `,"overdue":${JSON.stringify(this.overdue)}`
     if (this.missed) json += `,"missed":${this.missed}`
+    if (this.rehearsal) json += `,"rehearsal":${this.rehearsal}`
     if (this.isTentative) json += ',"tentative":true'
     if (this.suspends) json += ',"suspend":true'
     if (lists.end) json += `,"end":${lists.end}`

@@ -54,4 +54,5 @@ export interface Answer {
   ready?: string[]
   unrecorded_tools?: string[]
   warnings?: Warning[]
+  rehearsal?: boolean
 }

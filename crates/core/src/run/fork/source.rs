@@ -128,6 +128,7 @@ impl Run {
                 steps: vec![steps],
                 records,
                 replay: None,
+                rehearsed: None,
                 unknown_outcomes: Vec::from_iter(
                     self.unknown_calls().map(|step| self.name_of(step)),
                 ),

@@ -130,6 +130,7 @@ impl Run {
             | Event::CallRemembered(_)
             | Event::ChangesRemembered { .. }
             | Event::RunReplayed(_) => self.phase == Phase::Pending && self.facts.memory.is_some(),
+            Event::RunRehearsed { .. } => self.phase == Phase::Pending && self.is_replay(),
             Event::ReplayDiverged(_) => self.is_replay() && (open || self.phase == Phase::Pending),
             Event::RunAdmitted { .. } => self.is_queued(),
             Event::RunStarted => {
@@ -320,6 +321,7 @@ impl Run {
             | Event::FormAdded { .. }
             | Event::CallRemembered(_)
             | Event::RunReplayed(_)
+            | Event::RunRehearsed { .. }
             | Event::ChangesRemembered { .. }
             | Event::ReplayDiverged(_) => false,
         }

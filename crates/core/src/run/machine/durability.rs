@@ -98,6 +98,7 @@ impl Run {
             | Event::ErrorTraced(_)
             | Event::ApproversNamed(_)
             | Event::RunReplayed(_)
+            | Event::RunRehearsed { .. }
             | Event::StepApproximated
             | Event::CallsReused { .. }
             | Event::WarningsGiven { .. }

@@ -121,6 +121,7 @@ impl Run {
             Event::ModelSettled(end) => self.settle_planning(end),
             Event::RunForked { source } => self.begin_memory(*source),
             Event::RunReplayed(terms) => self.begin_replay(terms),
+            Event::RunRehearsed { function, key } => self.note_rehearsed(function, key),
             Event::ReplayDiverged(miss) => self.note_miss(miss),
             Event::RunRemembered(step) => self.remember(record.seq, step),
             Event::CallRemembered(call) => self.remember_call(record.seq, call),

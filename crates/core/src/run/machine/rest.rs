@@ -31,7 +31,9 @@ impl Run {
         let asleep = || self.wake_at().map_or(Rest::UntilTold, Rest::Until);
         match self.phase {
             _ if self.is_queued() => Rest::UntilTold,
-            Phase::Running if self.live.requests.need_actor() => Rest::Busy,
+            Phase::Running if self.live.requests.need_actor() || self.live.rehearsal.is_some() => {
+                Rest::Busy
+            }
             Phase::Running if is_outside && (self.is_paused() || is_settled && has_work) => {
                 asleep()
             }
@@ -60,6 +62,7 @@ impl Run {
             .into_iter()
             .chain(self.next_deadline())
             .chain(self.live.check_children_at)
+            .chain(self.live.requests.due)
             .min()
     }
 

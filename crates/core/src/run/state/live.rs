@@ -5,6 +5,7 @@ use std::fmt;
 use std::sync::{Arc, OnceLock};
 
 use super::proxy::Requests;
+use super::rehearsal::Rehearsal;
 use super::workflows::Functions;
 use crate::ids::{Seq, StepIndex};
 use crate::json::Json;
@@ -43,6 +44,10 @@ pub(in crate::run) struct Live {
     pub(in crate::run) check_children_at: Option<Timestamp>,
     pub(in crate::run) functions: Functions,
     pub(in crate::run) requests: Requests,
+    /// Set while a replay rehearses a function.
+    pub(in crate::run) rehearsal: Option<Box<Rehearsal>>,
+    /// In the copy of a rehearsed run: whether the new code is strict, whatever the node's declaration says.
+    pub(in crate::run) is_strict: Option<bool>,
 }
 
 /// The tools and models that a turn sees. The fold never does: what a decision takes from them is in its events.

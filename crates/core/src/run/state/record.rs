@@ -41,10 +41,12 @@ impl Run {
         self.record(workflow)?.code
     }
 
-    /// Whether the workflow of this function has any call or value in its record.
+    /// Whether the workflow of this function has any call or value in its record. A rehearsal has that of its source.
     pub fn has_record(&self, code: StepIndex) -> bool {
-        self.record_around(code)
-            .is_some_and(|record| !record.ids.is_empty())
+        self.rehearsed().is_some()
+            || self
+                .record_around(code)
+                .is_some_and(|record| !record.ids.is_empty())
     }
 
     /// Why this function is held for a person.

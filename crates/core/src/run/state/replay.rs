@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::event::{ReplayTerms, SourceCall};
-use crate::ids::{RunId, Seq, StepIndex};
+use crate::ids::{Address, RunId, Seq, StepIndex};
 use crate::replay::{Miss, Options};
 use crate::run::Run;
 
@@ -29,6 +29,8 @@ pub(in crate::run) struct Replay {
     /// The steps that have the outcome of another input.
     pub(in crate::run) approximate: BTreeSet<StepIndex>,
     pub(in crate::run) miss: Option<Arc<Miss>>,
+    /// In a rehearsal: the address and the key of the function in the source.
+    pub(in crate::run) rehearsed: Option<(Address, Arc<str>)>,
 }
 
 /// The order in which a function of the source has got the ends of its calls.
@@ -140,7 +142,15 @@ impl Run {
             unreached: BTreeSet::new(),
             approximate: BTreeSet::new(),
             miss: None,
+            rehearsed: None,
         }));
+    }
+
+    /// The fold of `run_rehearsed`.
+    pub(in crate::run) fn note_rehearsed(&mut self, function: &Address, key: &Arc<str>) {
+        if let Some(replay) = &mut self.facts.replay {
+            replay.rehearsed = Some((function.clone(), key.clone()));
+        }
     }
 
     /// The fold of `replay_diverged`. The first miss counts.

@@ -10,6 +10,7 @@ mod function;
 mod proxy;
 mod questions;
 mod random;
+mod rehearsals;
 mod replays;
 mod rounds;
 mod signals;

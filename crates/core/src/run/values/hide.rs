@@ -198,6 +198,7 @@ fn event(event: &Event) -> Cow<'_, Event> {
         | Event::ErrorTraced(_)
         | Event::ApproversNamed(_)
         | Event::RunReplayed(_)
+        | Event::RunRehearsed { .. }
         | Event::StepApproximated
         | Event::CallsReused { .. }
         | Event::WarningsGiven { .. }

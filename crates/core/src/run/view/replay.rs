@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use crate::ids::RunId;
+use crate::ids::{Address, RunId};
 use crate::replay::Miss;
 use crate::run::Run;
 
@@ -14,6 +14,8 @@ pub(super) struct ReplayView<'a> {
     evaluation: Option<RunId>,
     approximate: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
+    rehearses: Option<&'a Address>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     miss: Option<&'a Miss>,
 }
 
@@ -24,6 +26,7 @@ impl<'a> ReplayView<'a> {
             source: run.forked_from()?,
             evaluation: replay.terms.options.evaluation,
             approximate: !replay.approximate.is_empty(),
+            rehearses: replay.rehearsed.as_ref().map(|(function, _)| function),
             miss: replay.miss.as_deref(),
         })
     }

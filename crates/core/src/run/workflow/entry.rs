@@ -47,6 +47,9 @@ impl Run {
         decision: &mut Decision,
         turn: &mut Turn,
     ) {
+        if self.rehearsed().is_some() {
+            return self.rehearse_entry(input, now, limits, turn);
+        }
         let (code, attempt) = (input.step, input.attempt);
         let workflow = self
             .parent_of(code)

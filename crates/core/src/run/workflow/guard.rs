@@ -307,7 +307,8 @@ impl Run {
     }
 
     fn is_strict(&self, workflow: StepIndex) -> bool {
-        self.declaration(workflow).is_some_and(|spec| spec.strict)
+        let declared = || self.declaration(workflow).is_some_and(|spec| spec.strict);
+        self.live.is_strict.unwrap_or_else(declared)
     }
 
     /// Why a function must be held that returns, or raises this error. An error before the end of the record comes from
@@ -382,7 +383,10 @@ impl Run {
             .collect()
     }
 
-    fn shown_calls<'s>(&self, steps: impl Iterator<Item = &'s StepIndex>) -> Vec<ShownCall> {
+    pub(super) fn shown_calls<'s>(
+        &self,
+        steps: impl Iterator<Item = &'s StepIndex>,
+    ) -> Vec<ShownCall> {
         let shown = |step: &StepIndex| {
             let RecordedCall {
                 target,

@@ -60,3 +60,11 @@ pub(super) fn remembered() -> Event {
     }
     event
 }
+
+/// The event of a replay in a rehearsal.
+pub(super) fn rehearsed() -> Event {
+    Event::RunRehearsed {
+        function: Address::new("order:code"),
+        key: "k".into(),
+    }
+}

@@ -4,7 +4,7 @@ use crane_core::event::{Divergence, Unmet};
 use crane_core::warning::{Warning, WarningKind};
 use crane_core::{Address, Event, Json, Seq, StepIndex};
 
-pub(super) fn events() -> [Event; 4] {
+pub(super) fn events() -> [Event; 5] {
     let mut warning = Warning::new(WarningKind::ChangedValue, "why");
     (warning.step, warning.count) = (Some(Address::new("order.pay.1")), 300);
     let paths = || vec!["history".into()];
@@ -23,6 +23,7 @@ pub(super) fn events() -> [Event; 4] {
             changes: changes(),
         },
         Event::SignalPassed { signal: Seq(300) },
+        super::replays::rehearsed(),
     ]
 }
 

@@ -29,6 +29,10 @@ def apply(execution: "Execution", entry: Entry, answer: dict[str, Any]) -> None:
         execution.restart()
         return
     outbox.after = answer.get("after", 0)
+    if answer.get("rehearsal"):
+        # The node's declaration is that of the old code.
+        schema = attempt.definition.declaration.get("input_schema")
+        outbox.declared = {"input_schema": schema, "strict": attempt.definition.is_strict}
     if status == "diverges":
         outbox.restore_calls(entry)
         outbox.doubted, outbox.insists = entry.claims, False

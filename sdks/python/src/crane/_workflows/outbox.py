@@ -75,6 +75,10 @@ class Outbox:
         self.doubted: int | None = None
         """`Record.claims` when the guard last objected. The calls wait for another claim, or for `insists`."""
         self.insists = False
+        self.declared: dict[str, Any] | None = None
+        """Set in a rehearsal: what the node needs of the workflow's declaration."""
+        self.is_idle: bool | None = None
+        """Set when a rehearsed function has been quiet: whether it could be suspended."""
         self._task = encode(task)
         self._record = record
 
@@ -106,6 +110,8 @@ class Outbox:
             self._fill_with_notes(entry, parts)
         elif not is_reading and not self._fill_whole(entry, parts):
             self._fill(entry, parts)
+        if self.declared:
+            self._add_rehearsal(parts)
         entry.body = b",".join(parts) + b"}"
         return entry
 
@@ -120,6 +126,13 @@ class Outbox:
         self.calls = {call: None for call in entry.calls if not call.is_settled} | self.calls
         for name, note in (entry.notes or {}).items():
             self.notes[name] = note + self.notes.get(name, []) if name == "unrecorded" else note
+
+    def _add_rehearsal(self, parts: list[bytes]) -> None:
+        is_idle, self.is_idle = self.is_idle, None
+        if not self.after:
+            parts.append(b'"rehearsal":' + encode(self.declared))
+        elif is_idle is not None and len(parts) == 1:
+            parts.append(encode({"rehearsal": {"idle": is_idle}, "unreached": list(self._record.unreached)})[1:-1])
 
     def _fill_with_notes(self, entry: Entry, parts: list[bytes]) -> None:
         """A key lets requests through, so it goes behind all results and values that they may depend on."""

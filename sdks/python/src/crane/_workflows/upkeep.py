@@ -46,6 +46,11 @@ def tend(execution: "Execution", now: float) -> bool:
     if not outbox.is_empty:
         attempt.push()
         return False
+    if outbox.declared and now - execution.quiet_since >= GUARD_SECONDS:
+        # The node ends a rehearsal when its function gets no further.
+        outbox.is_idle = is_idle(attempt) and not timers.keeping(attempt)
+        execution.read()
+        return False
     if attempt.open:
         _suspend_if_due(execution, now)
     return True

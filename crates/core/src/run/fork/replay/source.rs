@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::calls::shown;
-use crate::event::{Remembered, ReplayTerms, SourceCall};
+use crate::event::{Event, Remembered, ReplayTerms, SourceCall};
 use crate::ids::{PartIndex, RunId, StepIndex};
 use crate::json::Json;
 use crate::plan::{OnError, Step};
+use crate::replay::rehearsal::OpenFunction;
 use crate::replay::{Miss, Options, provider_tool};
 use crate::run::fork::source::Selection;
 use crate::run::fork::{Done, Inheritance};
@@ -30,6 +31,22 @@ impl Inheritance {
             records: Vec::new(),
             unknown_outcomes: Vec::new(),
             replay: Some((terms, None)),
+            rehearsed: None,
+        }
+    }
+
+    /// That of a replay that rehearses an open function. It stores nothing of the record, which it reads when it runs.
+    pub fn of_rehearsal(source: RunId, function: &OpenFunction, evaluation: RunId) -> Self {
+        let options = Options {
+            evaluation: Some(evaluation),
+            ..Options::default()
+        };
+        Self {
+            rehearsed: Some(Event::RunRehearsed {
+                function: function.step.clone(),
+                key: function.key.as_str().into(),
+            }),
+            ..Self::of_new_child(source, source, options)
         }
     }
 }

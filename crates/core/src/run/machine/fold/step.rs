@@ -126,7 +126,10 @@ impl Run {
             }
             Event::ProxyOpened(session) => self.open_proxy(step, session),
             Event::ProxyClosed => self.close_proxy(step),
-            Event::RequestReceived { id, terms } => self.receive_request(step, *id, terms.as_ref()),
+            Event::RequestReceived { id, terms, matched } => match matched {
+                Some(matched) => self.note_match(step, matched),
+                None => self.receive_request(step, *id, terms.as_ref()),
+            },
             Event::ToolsUnrecorded { names, .. } => {
                 let unrecorded = &mut self.facts.workflows.unrecorded;
                 unrecorded.extend(names.iter().cloned());
@@ -159,12 +162,11 @@ impl Run {
             Event::CallAdded(call) => {
                 let added = StepIndex::from_position(self.steps.len());
                 self.add_call(step, call, at);
-                let (detail, terms) = self.take_inherited(step).unwrap_or_default();
-                if let Some(detail) = detail {
-                    self.describe_error(added, detail);
-                }
-                if terms.is_some() {
-                    self.receive_request(added, None, terms.as_ref());
+                if let Some(inherited) = self.take_inherited(step) {
+                    self.inherit_request(added, &inherited);
+                    if let Some(detail) = inherited.detail {
+                        self.describe_error(added, detail);
+                    }
                 }
             }
             Event::CallRepeated { after } => {
@@ -231,6 +233,7 @@ impl Run {
             | Event::FormAdded { .. }
             | Event::CallRemembered(_)
             | Event::RunReplayed(_)
+            | Event::RunRehearsed { .. }
             | Event::ChangesRemembered { .. }
             | Event::ReplayDiverged(_) => {}
         }

@@ -1,0 +1,51 @@
+//! Brings a replay that rehearses a function the copy of its source.
+
+use crane_core::Run;
+use crane_core::run::Input;
+use crane_core::workflow::EntryInput;
+
+use super::RunState;
+use crate::support::error::ReadError;
+use crate::tools::schema::Schema;
+
+impl RunState {
+    /// Reads the payloads that the copy lacks, and the source if a queued entry begins the function. What fails is tried
+    /// again with the next entry.
+    pub(super) async fn lend_source(&mut self) {
+        let missing = self.run.missing_in_source().to_vec();
+        if !missing.is_empty()
+            && let Ok(payloads) = self.services.payloads.read_all(&missing).await
+        {
+            self.run.lend_to_source(payloads);
+        }
+        let first = self.queue.iter().find_map(|queued| match &queued.input {
+            Input::Entry(input) if self.run.needs_source(input) => Some(input.clone()),
+            _ => None,
+        });
+        let Some(input) = first else { return };
+        match self.source_for(&input).await {
+            Ok((source, misfit)) => self.run.lend_source(&input, source, misfit),
+            Err(error) => {
+                tracing::warn!(run_id = %self.run.id, %error, "the source of a rehearsal cannot be read");
+            }
+        }
+    }
+
+    /// The source, and why the schema in the entry refuses the input of the function.
+    async fn source_for(&mut self, input: &EntryInput) -> Result<(Run, Option<String>), ReadError> {
+        let id = self.run.replayed_id().unwrap_or(self.run.id);
+        let source = self.services.load(id).await?;
+        let declared = input.entry.rehearsal.as_ref();
+        let schema = declared.and_then(|declared| declared.input_schema.as_ref());
+        let mut misfit = None;
+        if let Some((schema, accepted)) = schema.zip(self.run.accepted.clone()) {
+            let given = self.services.payloads.whole(&accepted.input).await?;
+            misfit = match Schema::compile(&schema.to_value()) {
+                Ok(schema) => schema.misfit(&given.to_value()),
+                Err(problem) => Some(format!("its input_schema is invalid: {problem:.300}")),
+            };
+        }
+        let misfit = misfit.map(|misfit| self.services.secrets.mask_text(misfit));
+        Ok((source.unwrap_or_else(|| Run::empty(id)), misfit))
+    }
+}

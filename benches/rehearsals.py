@@ -1,0 +1,89 @@
+#!/usr/bin/env python3
+"""How long a rehearsal of 1,000 open runs takes. The aim is at most 30 seconds.
+
+    cargo build --profile dist
+    PYTHONPATH=sdks/python/src python3 benches/rehearsals.py target/dist/crane
+
+Each run has made five steps, and waits for an approval. One line of JSON for the same code, and one for a changed step.
+Nothing else should run meanwhile.
+"""
+
+import http.client
+import json
+import re
+import shlex
+import subprocess
+import sys
+import tempfile
+import time
+from contextlib import closing
+from pathlib import Path
+from typing import Any
+
+from quick import scaled  # pyright: ignore[reportUnknownVariableType]
+
+RUNS = int(scaled(1000))  # pyright: ignore[reportUnknownArgumentType]
+APP = """
+import sys
+import crane
+
+worker = crane.Worker()
+
+@crane.step
+async def charge(cents: int) -> int:
+    return cents
+
+@worker.workflow
+async def order(ctx: crane.Flow) -> None:
+    for cents in range(5):
+        await charge(cents * int(sys.argv[1]))
+    await ctx.approve("Ship?")
+
+worker.run()
+"""
+
+
+def work(factor: int) -> str:
+    return shlex.join([sys.executable, "app.py", str(factor)])
+
+
+def send(address: str, path: str, body: object = None) -> Any:
+    with closing(http.client.HTTPConnection(address)) as connection:
+        method, text = ("GET", None) if body is None else ("POST", json.dumps(body))
+        connection.request(method, f"/api/v1{path}", text, {"content-type": "application/json"})
+        return json.load(connection.getresponse())
+
+
+def open_runs(address: str) -> None:
+    while "workflow" not in send(address, "/tools/order"):
+        time.sleep(0.1)
+    for run in [send(address, "/runs", {"workflow": "order"})["run_id"] for _ in range(RUNS)]:
+        while send(address, f"/runs/{run}?view=summary")["status"] != "waiting":
+            time.sleep(0.1)
+
+
+def rehearse(program: Path, folder: Path, address: str, factor: int, verdict: str) -> dict[str, Any]:
+    command = [program, "eval", "run", "--open", "--server", f"http://{address}", "--work", work(factor), "--json"]
+    began = time.monotonic()
+    ended = subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
+    seconds = time.monotonic() - began
+    assert ended.stdout and json.loads(ended.stdout)["verdicts"] == {verdict: RUNS}, ended.stdout[:999] + ended.stderr
+    return {"verdict": verdict, "runs": RUNS, "seconds": round(seconds, 3)}
+
+
+def measure(program: Path, folder: Path) -> None:
+    (folder / "app.py").write_text(APP)
+    command = [program, "serve", "--listen", "127.0.0.1:0", "--work", work(1)]
+    with subprocess.Popen(command, cwd=folder, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True) as node:
+        try:
+            address = next(found[1] for line in node.stdout or () if (found := re.search(r"http://([\d.:]+)", line)))
+            open_runs(address)
+            for factor, verdict in [(1, "continues"), (2, "would_be_held")]:
+                print(json.dumps(rehearse(program, folder, address, factor, verdict)), flush=True)
+        finally:
+            node.terminate()
+
+
+if __name__ == "__main__":
+    with tempfile.TemporaryDirectory() as directory:
+        measure(Path(sys.argv[1]).resolve(), Path(directory))

@@ -1,0 +1,376 @@
+//! The replay of one open function in a rehearsal.
+//!
+//! ```text
+//!   replay worker ── entries, requests ──> the replay ──> a copy of the source ── events, effects ──> dropped
+//!                 <──────── answers ────── (one step) <──┘
+//! ```
+//!
+//! The copy is in memory only. It takes entries and requests with the decisions of any run, so the guard and the matching
+//! are those of a deployment. It takes no turns, so nothing in it starts, ends or times out. When the function gets no
+//! further, [`forecast`] reads the copy, and the replay completes with that.
+//!
+//! Architecture Invariant: of a turn of the copy, only answers leave this module.
+
+mod forecast;
+mod functions;
+
+use std::sync::Arc;
+
+use crate::event::Event;
+use crate::ids::{Address, StepIndex};
+use crate::json::Json;
+use crate::limits::{self, Limits};
+use crate::payload::Payload;
+use crate::proxy::{ProxyAnswer, ProxyInput, Refusal};
+use crate::replay::rehearsal::{Forecast, Verdict};
+use crate::run::state::rehearsal::Rehearsal;
+use crate::run::{Decision, Effect, Outcome, Phase, Run, StepStatus, Turn};
+use crate::time::Timestamp;
+use crate::workflow::{Answer, AnswerStatus, EntryInput, OverReason, RaisedKind, ReplayMode};
+
+impl Run {
+    /// The function that this replay rehearses: its address in the source, and its key there.
+    pub fn rehearsed(&self) -> Option<&(Address, Arc<str>)> {
+        self.facts.replay.as_ref()?.rehearsed.as_ref()
+    }
+
+    /// Whether this entry begins a run of the function, so that it needs [`Run::lend_source`] first.
+    pub fn needs_source(&self, input: &EntryInput) -> bool {
+        let own = self.live.rehearsal.as_ref();
+        self.rehearsed().is_some()
+            && input.entry.after.0 == 0
+            && input.entry.rehearsal.is_some()
+            && self.over_reason(input.step, input.attempt).is_none()
+            && own.is_none_or(|own| own.began_with < (input.attempt, input.entry.n))
+    }
+
+    /// Gives the replay its source as it is now. `misfit` says why the schema of the new code refuses the input.
+    pub fn lend_source(&mut self, input: &EntryInput, source: Self, misfit: Option<String>) {
+        let unfit = |misfit| {
+            let reason = format!("the new code does not accept the input of the run: {misfit}");
+            Forecast::new(Verdict::CannotStart, reason)
+        };
+        self.live.rehearsal = Some(Box::new(Rehearsal {
+            began_with: (input.attempt, input.entry.n),
+            forecast: misfit.map(unfit),
+            recorded_steps: source.steps.len(),
+            copy: source,
+            code: None,
+            doubted: None,
+            joined: Vec::new(),
+            missing: Vec::new(),
+            requested_at: Timestamp(0),
+        }));
+    }
+
+    /// The references whose payloads the copy needs for a request that waits.
+    pub fn missing_in_source(&self) -> &[Json] {
+        self.live.rehearsal.as_ref().map_or(&[], |own| &own.missing)
+    }
+
+    /// Gives the copy those payloads.
+    pub fn lend_to_source(&mut self, payloads: Vec<Payload>) {
+        if let Some(own) = &mut self.live.rehearsal {
+            own.missing.clear();
+            own.copy.lend(payloads);
+        }
+    }
+
+    /// Lets the copy decide an entry.
+    pub(super) fn rehearse_entry(
+        &mut self,
+        input: &EntryInput,
+        now: Timestamp,
+        limits: &Limits,
+        turn: &mut Turn,
+    ) {
+        let (entry, is_over) = (&input.entry, self.over_reason(input.step, input.attempt));
+        turn.eager = true;
+        if let Some(reason) =
+            is_over.or((self.phase != Phase::Running).then_some(OverReason::Stale))
+        {
+            return turn.answers.push(Answer::over(reason));
+        }
+        self.live
+            .rehearsal
+            .take_if(|own| own.began_with.0 != input.attempt);
+        let mut own = self.live.rehearsal.take();
+        let decided = match (own.as_deref_mut(), entry.after.0, &entry.rehearsal) {
+            (None, 0, None) if entry.n > 1 => Err(concluded(&Forecast::new(
+                Verdict::CannotTell,
+                "the SDK of the new code does not know rehearsals; upgrade it",
+            ))),
+            (_, 0, None) => Ok(Answer {
+                rehearsal: true,
+                more: true,
+                ..Answer::default()
+            }),
+            // The source could not be read.
+            (None, 0, Some(_)) => Ok(Answer::later()),
+            // The copy was lost with an actor, so the function starts over.
+            (None, ..) => Err(Outcome::Released),
+            (Some(own), ..) => {
+                own.copy.live.catalog = self.live.catalog.clone();
+                let function = self.rehearsed().map(|(step, _)| step.as_str());
+                let answer = own.take_entry(function.unwrap_or_default(), input, now, limits, turn);
+                own.forecast
+                    .as_ref()
+                    .map_or(Ok(answer), |it| Err(concluded(it)))
+            }
+        };
+        self.live.rehearsal = own;
+        match decided {
+            Ok(answer) => {
+                turn.answers.push(answer);
+            }
+            Err(outcome) => {
+                self.end_rehearsal(input.step, outcome, now, limits, turn);
+                turn.answers.push(Answer::over(OverReason::Ended));
+            }
+        }
+    }
+
+    /// Ends the attempt of the replay's own function, and drops the copy.
+    fn end_rehearsal(
+        &mut self,
+        code: StepIndex,
+        outcome: Outcome,
+        now: Timestamp,
+        limits: &Limits,
+        turn: &mut Turn,
+    ) {
+        let (own, ended) = (
+            self.live.rehearsal.take(),
+            ProxyAnswer::Refused(Refusal::Ended),
+        );
+        let open = own.iter().flat_map(|own| own.open_requests());
+        turn.proxied
+            .extend(open.map(|ticket| (ticket, ended.clone())));
+        let mut decision = Decision::default();
+        self.reported(code, outcome, 0, now, limits, &mut decision);
+        self.commit(&mut decision, now, limits, turn);
+    }
+
+    /// Lets the copy decide a request to a model. One that the record does not answer gets no answer.
+    pub(in crate::run) fn rehearse_request(
+        &mut self,
+        input: &ProxyInput,
+        now: Timestamp,
+        limits: &Limits,
+        turn: &mut Turn,
+    ) {
+        let is_running = self.over_reason(input.step, input.attempt).is_none();
+        let own = self.live.rehearsal.as_deref_mut();
+        let own = own.filter(|own| is_running && own.began_with.0 == input.attempt);
+        // Without a digest it would be forwarded.
+        let Some((own, code)) = own
+            .and_then(|own| own.code.map(|code| (own, code)))
+            .filter(|_| input.digest.is_some())
+        else {
+            let answer = ProxyAnswer::Refused(Refusal::Ended);
+            return turn.proxied.push((input.ticket, answer));
+        };
+        own.requested_at = now;
+        let request = ProxyInput {
+            step: code,
+            attempt: own.copy.last_attempt(code),
+            ..input.clone()
+        };
+        own.serve(Some(request), now, &in_copy(limits, 0), turn);
+        if let Some(held) = own.copy.forecast_of_hold(code) {
+            self.end_rehearsal(input.step, concluded(&held), now, limits, turn);
+        }
+    }
+}
+
+fn concluded(forecast: &Forecast) -> Outcome {
+    Outcome::Completed(Json::from_value(&serde_json::json!(forecast)))
+}
+
+/// The limits in a copy, which stores nothing apart. Without `places`, a new request waits instead of starting a call.
+fn in_copy(limits: &Limits, places: usize) -> Limits {
+    Limits {
+        inline_bytes: usize::MAX,
+        parallel_steps: places,
+        ..limits.clone()
+    }
+}
+
+impl Rehearsal {
+    /// The tickets of the requests that have no answer.
+    fn open_requests(&self) -> impl Iterator<Item = u64> {
+        let waiting = self.copy.live.requests.waiting.values().flatten();
+        waiting
+            .map(|request| request.ticket)
+            .chain(self.joined.iter().copied())
+    }
+
+    fn take_entry(
+        &mut self,
+        function: &str,
+        input: &EntryInput,
+        now: Timestamp,
+        limits: &Limits,
+        turn: &mut Turn,
+    ) -> Answer {
+        if self.code.is_none() && self.forecast.is_none() {
+            match self.copy.begin_rehearsal(function, input, now) {
+                Ok(code) => self.code = Some(code),
+                Err(forecast) => self.forecast = Some(*forecast),
+            }
+        }
+        let Some(code) = self.code else {
+            return Answer::default();
+        };
+        let (entry, closed) = (&input.entry, in_copy(limits, 0));
+        let answer = self.decide(code, input.clone(), now, &closed);
+        if answer.status == AnswerStatus::Diverges {
+            self.doubted = Some(input.clone());
+        } else if !entry.calls.is_empty() {
+            self.doubted = None;
+        }
+        self.serve(None, now, &closed, turn);
+        let is_idle = entry.rehearsal.as_ref().and_then(|it| it.idle);
+        let is_idle = is_idle.or(entry.suspend.then_some(true));
+        // A request may only be waiting for its match.
+        let has_settled = now.since(self.requested_at) >= limits::REHEARSAL_SETTLING;
+        let is_stuck = match self.open_requests().next() {
+            Some(_) => is_idle.is_some() && has_settled,
+            None => is_idle == Some(true) && answer.record.is_empty(),
+        };
+        if is_stuck
+            || answer.status == AnswerStatus::Over
+            || self.copy.forecast_of_hold(code).is_some()
+        {
+            if let Some(mut doubted) = self.doubted.take() {
+                (doubted.entry.n, doubted.entry.tentative) = (entry.n, false);
+                doubted.entry.unreached.clone_from(&entry.unreached);
+                self.decide(code, doubted, now, &closed);
+            }
+            // The waiting requests become calls of the copy, which notes how they differ from recorded ones.
+            self.serve(None, now, &in_copy(limits, usize::MAX), turn);
+            self.forecast = Some(
+                self.copy
+                    .forecast(code, self.recorded_steps, &entry.unreached),
+            );
+        }
+        answer
+    }
+
+    /// The answer of the copy. It lets a body run only if that has recorded calls inside, and is declared harmless.
+    fn decide(
+        &mut self,
+        code: StepIndex,
+        mut input: EntryInput,
+        now: Timestamp,
+        limits: &Limits,
+    ) -> Answer {
+        let (copy, mut turn) = (&mut self.copy, Turn::default());
+        (input.step, input.attempt, input.entry.suspend) = (code, copy.last_attempt(code), false);
+        // The further attempts of a deployment would raise the same.
+        if let Some(error) = input.entry.end.as_mut().and_then(|end| end.error.as_mut()) {
+            error.kind = RaisedKind::Permanent;
+        }
+        copy.take_entry(&input, now, limits, &mut Decision::default(), &mut turn);
+        copy.answer_functions(&mut turn);
+        let mut answer = turn.answers.pop().unwrap_or_default();
+        let is_entered = |id: &Arc<str>| {
+            let options = input
+                .entry
+                .calls
+                .iter()
+                .find(|call| call.id == *id)
+                .map(|call| call.read_options());
+            options.is_some_and(|it| it.is_ok_and(|it| it.replay == Some(ReplayMode::Enter)))
+                && copy
+                    .record_around(code)
+                    .is_some_and(|record| record.parents.contains(id))
+        };
+        answer.start.retain(|start| is_entered(&start.id));
+        // The worker would log them as those of a real run.
+        (answer.warnings, answer.unrecorded_tools) = Default::default();
+        answer
+    }
+
+    /// Decides the waiting requests again, and a new one. Each is first in line, since those before it may wait for ever.
+    fn serve(&mut self, new: Option<ProxyInput>, now: Timestamp, limits: &Limits, turn: &mut Turn) {
+        let (copy, mut own) = (&mut self.copy, Turn::default());
+        let mut left = std::mem::take(&mut copy.live.requests.waiting);
+        let requests = Vec::from_iter(left.values_mut().flat_map(std::mem::take));
+        for request in requests.into_iter().chain(new) {
+            copy.take_proxied(&request, now, limits, &mut Decision::default(), &mut own);
+            for (code, waiting) in std::mem::take(&mut copy.live.requests.waiting) {
+                left.entry(code).or_default().extend(waiting);
+            }
+        }
+        left.retain(|_, waiting| !waiting.is_empty());
+        copy.live.requests.waiting = left;
+        for effect in own.effects {
+            if let Effect::Load(missing) = effect {
+                self.missing = missing;
+            }
+        }
+        if !self.missing.is_empty() {
+            self.requested_at = now;
+        }
+        for (ticket, answer) in own.proxied {
+            self.requested_at = now;
+            match answer {
+                ProxyAnswer::Running(_) | ProxyAnswer::Allowed => self.joined.push(ticket),
+                ProxyAnswer::Recorded { .. }
+                | ProxyAnswer::UnknownKey
+                | ProxyAnswer::Refused(_) => {
+                    turn.proxied.push((ticket, answer));
+                }
+            }
+        }
+    }
+}
+
+impl Run {
+    /// Lets the sender of an entry run a function of this copy from the top, whatever the function is waiting for.
+    fn begin_rehearsal(
+        &mut self,
+        function: &str,
+        input: &EntryInput,
+        now: Timestamp,
+    ) -> Result<StepIndex, Box<Forecast>> {
+        let unable = |reason: &str| Box::new(Forecast::new(Verdict::CannotTell, reason));
+        let Some(code) = self.find(function) else {
+            return Err(match self.facts.memory {
+                Some(_) => unable("the fork has not taken its record over yet; try again"),
+                None => Box::default(),
+            });
+        };
+        let Some(workflow) = self.parent_of(code).filter(|step| self.runs_again(*step)) else {
+            return Err(Box::default());
+        };
+        self.live.is_strict = input.entry.rehearsal.as_ref().map(|new| new.strict);
+        self.facts.open_claims = 0;
+        let mut facts = Vec::from_iter(self.is_paused().then(|| Event::RunResumed.into()));
+        // An attempt that runs goes on, so that its local calls do not end without an outcome.
+        let mut attempt = self.last_attempt(code);
+        if self.status_of(code) != Some(StepStatus::Running) {
+            attempt = attempt.next();
+            let input = Json::null();
+            facts.push(Event::StepStarted { input }.of(code, attempt));
+        }
+        if let Some(record) = self.record_mut(workflow) {
+            record.versions.end_attempt();
+            if let Some(proxy) = &mut record.proxy {
+                proxy.is_closed = false;
+            }
+        }
+        let taken = Event::StepTaken {
+            until: now.after(limits::LONGEST_DURATION),
+            worker: input.worker.clone(),
+            lease: Some(input.lease.clone()),
+            code_version: input.code_version.clone(),
+        };
+        for fact in facts.into_iter().chain([taken.of(code, attempt)]) {
+            let applied = self.apply(&fact.record(self.seq.next(), now));
+            applied.map_err(|_| unable("the function is about to start over; try again"))?;
+        }
+        Ok(code)
+    }
+}

@@ -1,0 +1,80 @@
+//! Which functions of an open run a deployment would run, and why a run cannot be rehearsed.
+
+use crate::ids::{Address, StepIndex};
+use crate::json::Json;
+use crate::replay::rehearsal::OpenFunction;
+use crate::run::state::workflows::Stage;
+use crate::run::{Phase, Run};
+use crate::warning::WarningKind;
+
+impl Run {
+    /// The functions that will run again, or for the first time with an input that is known. Only for a copy of the run
+    /// that takes no turns.
+    ///
+    /// # Errors
+    /// The references whose payloads it needs first: see [`Run::lend`].
+    pub fn open_functions(&mut self) -> Result<Vec<OpenFunction>, Vec<Json>> {
+        let steps = (0..self.steps.len()).map(StepIndex::from_position);
+        let open = steps.filter(|step| self.runs_again(*step));
+        let functions = Vec::from_iter(open.filter_map(|step| self.open_function(step)));
+        self.unless_missing(functions)
+    }
+
+    /// Why no replay can tell what its functions would do. It names no value.
+    pub fn unrecorded_work(&self) -> Option<&'static str> {
+        if self.unrecorded_tools().next().is_some() {
+            Some("the run uses a tool or a model without a step, and a replay would call that")
+        } else {
+            self.has_warning(WarningKind::UnrecordedIo)
+                .then_some("the run does I/O outside of steps, and a replay would repeat that")
+        }
+    }
+
+    pub(super) fn has_warning(&self, kind: WarningKind) -> bool {
+        self.warnings()
+            .any(|warning| *warning.kind == *kind.as_str())
+    }
+
+    /// Whether the step is a workflow whose function can still make calls.
+    pub(super) fn runs_again(&self, workflow: StepIndex) -> bool {
+        let is_open = |step: StepIndex| {
+            !self.part_of(step).is_stopped && self.status_of(step).is_some_and(|it| !it.is_ended())
+        };
+        self.is_workflow(workflow)
+            && matches!(self.phase, Phase::Pending | Phase::Running)
+            && std::iter::once(workflow)
+                .chain(self.code_of(workflow))
+                .all(is_open)
+            && self
+                .call_state(workflow)
+                .is_none_or(|call| call.stage != Stage::Dormant)
+    }
+
+    fn open_function(&self, workflow: StepIndex) -> Option<OpenFunction> {
+        let state = self.step(workflow).filter(|state| state.blocked_by == 0)?;
+        let input = match &state.input {
+            Some(input) => self.payload(input)?.clone(),
+            None => self
+                .resolve_input(workflow, self.definition(workflow)?)
+                .ok()?,
+        };
+        let code = self.code_of(workflow);
+        let unbegun = || {
+            Address::new(format!(
+                "{}:{}",
+                self.name_of(workflow),
+                crate::run::graph::CODE
+            ))
+        };
+        let step = code
+            .and_then(|code| self.address(code))
+            .unwrap_or_else(unbegun);
+        let round = code.and_then(|code| self.step(code)?.key_round);
+        Some(OpenFunction {
+            key: step.idempotency_key(self.id, None, round.unwrap_or(self.round)),
+            step,
+            workflow: self.tool(workflow)?.clone(),
+            input,
+        })
+    }
+}

@@ -1,0 +1,47 @@
+"""A worker whose workflow asks a model through the proxy, and waits: `rehearsed.py SETTINGS`.
+
+The setting `edit` changes its "instructions", its "message" or its "input".
+"""
+
+import asyncio
+import json
+import urllib.request
+from typing import TYPE_CHECKING
+
+import crane
+
+if TYPE_CHECKING:
+    from workflows.apps import world
+else:
+    import world
+
+edit = world.settings["edit"]
+
+
+@crane.step
+def remember(text: str) -> None:
+    world.write("any", target="step", text=text)
+
+
+def consult(text: str) -> None:
+    system = "Be brief." if edit == "instructions" else "Help."
+    messages = [{"role": "system", "content": system}, {"role": "user", "content": text + "!" * (edit == "message")}]
+    body = json.dumps({"model": "m", "stream": True, "messages": messages}).encode()
+    headers = {"content-type": "application/json"}
+    urllib.request.urlopen(
+        urllib.request.Request(f"{crane.model_url('openai')}/chat/completions", body, headers)
+    ).read()
+
+
+async def main(ctx: crane.Flow, text: str) -> None:
+    await ctx.call(remember, f"{ctx.key} {dict(ctx.labels)}")
+    await asyncio.to_thread(consult, text)
+    await ctx.approve("Pay?")
+
+
+async def with_amount(ctx: crane.Flow, text: str, amount: int) -> None:
+    await main(ctx, text)
+
+
+world.worker.workflow(name=world.settings["flow"])(with_amount if edit == "input" else main)
+world.serve()
