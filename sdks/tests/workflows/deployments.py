@@ -64,10 +64,10 @@ class Deployment:
         """Waits until runs wait for a signal or have completed. Returns those that are held instead."""
 
         def look(case: Case) -> dict[str, Any] | None:
-            run = self.site.api("GET", f"{case.path}?view=summary")
+            run = case.get()
             assert run["status"] not in ("failed", "cancelled"), case.describe()
-            waiting: dict[str, Any] = run.get("waiting_for") or {}
-            is_there = run["status"] == "waiting" and waiting.get("text") == signal
+            waits = (step["waiting_for"] for step in run["execution_log"] if step.get("waiting_for"))
+            is_there = any(wait.get("text") == signal for wait in waits)
             return run if is_there or is_held(run) or run["status"] in ENDS else None
 
         return [case for case in cases if is_held(until(partial(look, case), case.describe))]
