@@ -22,6 +22,7 @@ mod session;
 pub(crate) mod task;
 pub(crate) mod text;
 mod tool;
+mod versions;
 mod view;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
@@ -247,7 +248,7 @@ impl TaskQueues {
         self.take_out(id);
         self.route(&mut task);
         let queue = self.queue(&task.tool);
-        let lane = queue.lanes.of(&task);
+        let lane = queue.lanes.of(task.audience());
         queue.held += usize::from(task.holder.is_some());
         if task.is_offered() {
             queue.lanes.add(&lane);
@@ -286,7 +287,7 @@ impl TaskQueues {
         let task = self.tasks.remove(&id)?;
         self.due.remove(&(task.due, id));
         if let Some(queue) = self.queues.get_mut(&task.tool) {
-            let (lane, key) = (queue.lanes.of(&task), (task.since, id));
+            let (lane, key) = (queue.lanes.of(task.audience()), (task.since, id));
             if task.holder.is_some() {
                 queue.held -= 1;
                 if self.admission.has_tenants() {

@@ -217,7 +217,7 @@ impl TaskQueues {
                 return None;
             }
             asked.set(Some((tool, hash)));
-            Some(queue.lanes.open_to(session))
+            Some(queue.lanes.open_to(session.group.as_ref(), &session.code))
         });
         let turn = self.waiting.next_in(open.flatten(), |_, (_, id), ()| {
             let task = self.tasks.get_mut(id).zip(asked.get());
@@ -265,7 +265,7 @@ impl TaskQueues {
             let id = turn.or_else(|| self.next_borrower(session, room))?;
             let task = self.tasks.get_mut(&id)?;
             let queue = self.queues.get_mut(&task.tool)?;
-            let (entry, lane) = (&queue.declared()?.entry, queue.lanes.of(task));
+            let (entry, lane) = (&queue.declared()?.entry, queue.lanes.of(task.audience()));
             // Its gate counts neither the tasks that were taken under an earlier declaration, nor overdue ones.
             let has_room = queue.held + queue.overdue < entry.spec().concurrency;
             match has_room.then(|| entry.admit_task(&self.admission, task.request(), &queue.waker))

@@ -4,14 +4,14 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use crane_core::replay::is_replay_group;
 use crane_core::tenant::Tenant;
 
+use super::roster::SessionCode;
 use super::routes::Route;
-use super::session::Session;
-use super::task::Task;
 
 /// The group of the workers that may take some tasks, and which of them.
-type Audience = (Option<Arc<str>>, Route);
+pub(super) type Audience = (Option<Arc<str>>, Route);
 
 /// The number of a tool's queue, and who may take these tasks.
 pub(super) type Lane = (usize, Audience);
@@ -38,8 +38,7 @@ impl Lanes {
         }
     }
 
-    pub(super) fn of(&self, task: &Task) -> Lane {
-        let audience = (task.group.clone(), task.function.route.clone());
+    pub(super) fn of(&self, audience: Audience) -> Lane {
         (self.common.0, audience)
     }
 
@@ -72,15 +71,19 @@ impl Lanes {
         self.parked.remove(tenant).unwrap_or_default()
     }
 
-    /// The lanes from which a session takes tasks. A replay worker gets only those of its group.
-    pub(super) fn open_to<'a>(&'a self, session: &'a Session) -> impl Iterator<Item = &'a Lane> {
-        let takes_common = !session.is_for_replays();
+    /// The lanes from which a worker takes tasks. A replay worker gets only those of its group.
+    pub(super) fn open_to<'a>(
+        &'a self,
+        group: Option<&'a Arc<str>>,
+        code: &'a SessionCode,
+    ) -> impl Iterator<Item = &'a Lane> {
+        let takes_common = !is_replay_group(group.map(|group| &**group));
         let groups = self.is_divided().then(|| {
-            let own = session.group.clone().map(Some);
+            let own = group.cloned().map(Some);
             own.into_iter().chain(takes_common.then_some(None))
         });
         let audiences = groups.into_iter().flatten().flat_map(|group| {
-            let routes = session.code.routes();
+            let routes = Route::leading_to(code);
             routes.map(move |route| (group.clone(), route))
         });
         let divided = audiences.filter_map(|audience| Some(&self.divided.get(&audience)?.0));

@@ -55,7 +55,7 @@ impl TaskQueues {
     pub(super) fn begin_overdue(&mut self, task: &Task) -> Option<()> {
         let (session, lease) = (task.session()?.clone(), task.holder.as_ref()?.lease.length);
         let queue = self.queues.get_mut(&task.tool)?;
-        let (lane, tenant) = (queue.lanes.of(task), task.share.tenant.clone());
+        let (lane, tenant) = (queue.lanes.of(task.audience()), task.share.tenant.clone());
         queue.overdue += 1;
         self.waiting.hold(&lane, &tenant);
         let request = Request::task(&task.tool, &task.share);

@@ -11,6 +11,7 @@ use super::TaskQueues;
 use super::function::News;
 use super::hints::Remote;
 use super::roster::SessionCode;
+use super::routes::Route;
 use super::task::Task;
 use crate::tools::tasks::messages::{
     PollId, ServedTool, SessionId, StopReason, TaskToken, WorkerUpdate,
@@ -139,7 +140,7 @@ impl Session {
     pub(super) fn may_take(&self, task: &Task) -> bool {
         let is_of_group =
             task.group == self.group || task.group.is_none() && !self.is_for_replays();
-        is_of_group && self.code.routes().any(|route| route == task.function.route)
+        is_of_group && Route::leading_to(&self.code).any(|route| route == task.function.route)
     }
 
     /// The version to record if it takes this task. A node that has just started may get an entry before any poll,

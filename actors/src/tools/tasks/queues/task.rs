@@ -12,6 +12,7 @@ use crane_core::trace::{TraceContext, trace_id};
 use crane_core::workflow::VersionWish;
 use crane_core::{Address, Cause, Event, Json, Seq, Timestamp, ToolName, limits};
 
+use super::lanes::Audience;
 use super::local_calls::LocalCalls;
 use super::routes::Route;
 use super::text::OpenTexts;
@@ -183,6 +184,11 @@ impl Task {
             let request = Request::task(&self.tool, &self.share);
             permit.lend(admission, request, (self.id.run, self.id.step));
         }
+    }
+
+    /// Who may take it.
+    pub(super) fn audience(&self) -> Audience {
+        (self.group.clone(), self.function.route.clone())
     }
 
     pub(crate) fn is_waiting(&self) -> bool {

@@ -162,6 +162,17 @@ async fn a_run_stays_with_its_version_until_that_stops() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_node_that_has_just_started_waits_for_the_workers_that_it_does_not_know() {
+    let fleet = Fleet::start(1, json!({ "workflow": {} })).await;
+    let old = fleet.hire("old", "v1").await;
+    woken(old).await;
+    old.close().await;
+    let new = fleet.hire("new", "v2").await;
+    new.gets_nothing().await;
+    new.waits_for("b").await;
+}
+
 /// The control: without versions, the other worker gets the attempt.
 #[tokio::test(start_paused = true)]
 async fn a_worker_without_a_version_pins_nothing() {
