@@ -15,10 +15,10 @@ def pytest_itemcollected(item: pytest.Item) -> None:
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Leaves out the cases in which a second language would only show the same rule of the server again."""
-    twins = [] if IS_FULL else [item for item in items if _is_twin(item)]
-    config.hook.pytest_deselected(items=twins)
-    items[:] = [item for item in items if item not in twins]
+    """Leaves out the long tests, and the cases in which a second language would only show the same rule again."""
+    left_out = [] if IS_FULL else [item for item in items if _is_twin(item) or item.get_closest_marker("long")]
+    config.hook.pytest_deselected(items=left_out)
+    items[:] = [item for item in items if item not in left_out]
 
 
 def _is_twin(item: pytest.Item) -> bool:

@@ -46,16 +46,7 @@ pub(super) fn of(run: &Run, record: &Record, paint: Paint) -> Option<String> {
             retry_at.since(record.at),
             paint,
         ),
-        Event::StepTaken {
-            until,
-            worker,
-            code_version,
-            ..
-        } => taken(
-            worker.as_deref(),
-            code_version.as_deref(),
-            until.since(record.at),
-        ),
+        Event::StepTaken { .. } => taken(record)?,
         Event::StepAttemptLost { .. } => format!(
             "attempt {attempt} was {} with its process",
             paint.warn("lost")
@@ -276,10 +267,19 @@ fn received(run: &Run, record: &Record, name: &str, data: &Json) -> String {
     format!("received {what}{}", by.unwrap_or_default())
 }
 
-fn taken(worker: Option<&str>, version: Option<&str>, limit: Duration) -> String {
-    let limit = duration(limit);
-    let worker = worker.map(|worker| one_line(worker, ERROR_CHARS));
-    match (worker, version) {
+fn taken(record: &Record) -> Option<String> {
+    let Event::StepTaken {
+        until,
+        worker,
+        code_version,
+        ..
+    } = &record.event
+    else {
+        return None;
+    };
+    let limit = duration(until.since(record.at));
+    let worker = worker.as_ref().map(|worker| one_line(worker, ERROR_CHARS));
+    Some(match (worker, code_version) {
         // Only functions have a version, and they have no timeout.
         (worker, Some(version)) => format!(
             "taken by {}, with code version {}",
@@ -288,7 +288,7 @@ fn taken(worker: Option<&str>, version: Option<&str>, limit: Duration) -> String
         ),
         (Some(worker), None) => format!("taken by {worker}, for at most {limit}"),
         (None, None) => format!("taken by its tool, for at most {limit}"),
-    }
+    })
 }
 
 fn ended(run: &Run, paint: Paint) -> String {

@@ -11,7 +11,6 @@ from typing import Any
 import pytest
 
 import crane
-from harness import IS_FULL
 from workflows.generator import Generator
 from workflows.programs import GO, call, gather, model, step, value, wait, workflow
 from workflows.provider import Provider
@@ -123,7 +122,7 @@ def test_names_field_that_new_code_requires_and_answers_model_from_record(alone:
     assert (len(provider.prompts), effects(alone)) == (asked, 1)
 
 
-@pytest.mark.skipif(not IS_FULL, reason="takes a quarter of a minute")
+@pytest.mark.long
 def test_random_programs_continue_unless_a_changed_call_holds_them(alone: Site):
     first = SEED * 1_000_000 + (alone.language == "python") * 500_000 + 450_000
     generators = [Generator(first + number) for number in range(PROGRAMS)]
@@ -142,7 +141,7 @@ def test_random_programs_continue_unless_a_changed_call_holds_them(alone: Site):
     assert sum(one["verdict"] == "would_be_held" for one in found.values()) >= PROGRAMS // 2
 
 
-@pytest.mark.skipif(not IS_FULL, reason="waits a minute for a worker")
+@pytest.mark.long
 def test_run_cannot_start_if_new_code_lacks_its_workflow(alone: Site):
     case = alone.start(GO, flow="replayed")
     case.suspended()

@@ -65,11 +65,9 @@ async fn post_work(
     mut request: Request,
 ) -> Result<Response, ApiError> {
     let client = request.extensions_mut().remove::<ClientWatch>();
-    let version = request.headers_mut().remove(request::CODE_VERSION);
-    let is_stopping = (request.headers().get(request::STOPPING)).is_some_and(|sent| sent == "true");
+    let code = request::CodeHeaders::of(request.headers());
     let sent: Option<Json> = body::read_text(request, api.limits.request_bytes).await?;
-    let (mut update, ends) = request::read(&api, &caller, request::parse(sent.as_ref())?, version)?;
-    update.is_stopping = is_stopping;
+    let (update, ends) = request::read(&api, &caller, request::parse(sent.as_ref())?, code)?;
     // It would be answered at once, again and again.
     if update.wait.is_some() && ends.is_empty() && api.life.phase() >= Phase::Draining {
         return Err(ApiError::stopping());

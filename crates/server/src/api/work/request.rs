@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::http::HeaderValue;
+use axum::http::{HeaderMap, HeaderValue};
 use crane_actors::workers::messages::{ServedTool, SessionId, TaskEnd, TaskToken, WorkerUpdate};
 use crane_api_types::{TaskErrorKind, TaskResult, WorkRequest, WorkTool};
 use crane_core::plan::{Finding, parse_duration};
@@ -104,7 +104,7 @@ pub(super) fn read(
     api: &Api,
     caller: &Caller,
     sent: WorkRequest,
-    version: Option<HeaderValue>,
+    code: CodeHeaders,
 ) -> Result<(WorkerUpdate, Vec<(TaskToken, TaskEnd)>), ApiError> {
     let mut check = FieldCheck::default();
     check.name("worker", sent.worker.as_deref());
@@ -157,11 +157,17 @@ pub(super) fn read(
             .workflow_slots
             .map(|slots| slots.min(limits::HELD_TASKS)),
         group: sent.group.map(Arc::from),
-        code_version: version.and_then(|version| code_version(&version, &mut check)),
+        code_version: (code.version).and_then(|version| code_version(&version, &mut check)),
         refuses_new_runs: sent.new_runs == Some(false),
-        is_stopping: false,
+        is_stopping: code.is_stopping,
         relay: None,
     };
+    permit(caller, &update, &mut check)?;
+    check.finish().map(|()| (update, ends))
+}
+
+/// Checks the tools and tasks that a request names.
+fn permit(caller: &Caller, update: &WorkerUpdate, check: &mut FieldCheck) -> Result<(), ApiError> {
     for tool in update.tools.iter().flatten() {
         permit_tool(caller, &tool.name)?;
         check.name("tools", Some(tool.name.as_str()));
@@ -176,14 +182,26 @@ pub(super) fn read(
     {
         permit_task(caller, task)?;
     }
-    check.finish().map(|()| (update, ends))
+    Ok(())
 }
 
-/// The header with a worker's code version. A node of an earlier release would refuse a field, but ignores this.
-pub(super) const CODE_VERSION: &str = "x-crane-code-version";
+const CODE_VERSION: &str = "x-crane-code-version";
 
-/// The same for a worker that has begun to stop.
-pub(super) const STOPPING: &str = "x-crane-stopping";
+/// What a worker says about its code. A node of an earlier release would refuse these as fields, but ignores headers.
+pub(super) struct CodeHeaders {
+    version: Option<HeaderValue>,
+    is_stopping: bool,
+}
+
+impl CodeHeaders {
+    pub(super) fn of(headers: &HeaderMap) -> Self {
+        let stopping = headers.get("x-crane-stopping");
+        Self {
+            version: headers.get(CODE_VERSION).cloned(),
+            is_stopping: stopping.is_some_and(|sent| sent == "true"),
+        }
+    }
+}
 
 fn code_version(sent: &HeaderValue, check: &mut FieldCheck) -> Option<Arc<str>> {
     let version = sent.to_str().ok().filter(|version| {

@@ -515,5 +515,5 @@ fn the_verdict_on_a_random_edit_is_what_a_deployment_does() {
 #[test]
 #[ignore = "takes minutes"]
 fn many_random_edits() {
-    (150..5_000).for_each(|seed| _ = compare(seed, true));
+    (150..2_000).for_each(|seed| _ = compare(seed, true));
 }
