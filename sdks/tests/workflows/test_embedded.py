@@ -149,11 +149,22 @@ def test_continues_when_same_command_follows_signal(folder: Folder, end: signal.
 
     output = folder.run(*items).rest()
     assert re.findall("^packed (.*)", output, re.MULTILINE) == folder.charges() == items
-    assert "packing tea" not in output
+    assert "packing tea" not in output and "still open" not in output
     assert len(re.findall("join|continu", output)) >= 3
     if end == signal.SIGKILL:
         folder.run("tea").rest()
         assert folder.charges() == [*items, "tea"]
+
+
+def test_mentions_interrupted_run_when_input_has_changed(folder: Folder):
+    first = folder.run("ask")
+    run_id = first.read_until(r"runs approve (\S+)")[1]
+    first.kill()
+    first.wait()
+
+    output = folder.run("tea", "milk").rest()
+    assert output.count("an interrupted one with another input is still open") == 1
+    assert f"runs show {run_id}" in output and f"runs cancel {run_id}" in output
 
 
 def test_completes_held_run_when_script_is_fixed(folder: Folder):

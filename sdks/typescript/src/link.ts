@@ -13,7 +13,16 @@ import { type Connection, endpoints, path } from './http.js'
 import { attach, type Embedded } from './link/embedded.js'
 import { Handle } from './link/handle.js'
 import { Questions, word } from './link/questions.js'
-import { explainKey, headerKey, isDeclared, note, retryAdvice, runWithSameFiles, submission } from './link/runs.js'
+import {
+  explainKey,
+  headerKey,
+  isDeclared,
+  note,
+  openRunAdvice,
+  retryAdvice,
+  runWithSameFiles,
+  submission,
+} from './link/runs.js'
 import { Serving } from './link/serving.js'
 import { isReplayWorker, replayConnection, replayGroup, withoutTriggers } from './replay-worker.js'
 import { clients, privateKey } from './starter.js'
@@ -173,6 +182,10 @@ export class Link implements Starter {
       }
       if (mayJoin && Date.parse(run.created_at) < notes.attachedAt) {
         this.log(`joining run ${run.run_id} of ${definition.name}, which this script had started before it was stopped`)
+        notes.mentioned.add(run.run_id)
+      } else if (mayJoin) {
+        const { flag } = server.questions.place
+        for (const advice of await openRunAdvice(server.connection, notes, definition.name, flag)) this.log(advice)
       }
       return readResult(definition, await this.#result(server, definition, run, { shows: true, notes }))
     })
@@ -295,11 +308,8 @@ export class Link implements Starter {
     )
     const { errors = [], logger = console } = options
     const hasWorkflows = workflows.size > 0
-    const code = hasWorkflows && {
-      workflowSlots,
-      version: this.codeVersion.read(),
-      refusesNewRuns: !replaying && !this.codeVersion.takesNewRuns(),
-    }
+    const code = hasWorkflows && { workflowSlots, version: this.codeVersion.read() }
+    const refusesNewRuns = !replaying && !this.codeVersion.takesNewRuns()
     const start = async (onReady: () => void) => {
       const { connection, embedded, isTest } = await connect()
       const session = embedded ? embedded.session + (embedded.sessions++ ? `.${embedded.sessions}` : '') : randomUUID()
@@ -312,6 +322,7 @@ export class Link implements Starter {
         declarations,
         session,
         group,
+        refusesNewRuns,
         isQuiet,
         isEmbedded: !!embedded,
         ...replaying,

@@ -37,6 +37,8 @@ export interface Embedded extends Greeting {
   sessions: number
   /** How often each workflow has been run with each input. */
   occurrences: Map<string, number>
+  /** The runs of earlier processes that this one has joined, or has said to be open. */
+  mentioned: Set<string>
   /** Whether a `run` has thrown because of one, so that the next process must not make that call again. */
   hasUnknownOutcome?: boolean
 }
@@ -81,7 +83,13 @@ async function keep(directory: string, log: (message: string) => void): Promise<
     return greeting
   }
   const greeting = await connect()
-  const embedded: Embedded = { ...greeting, attachedAt: Date.now(), sessions: 0, occurrences: new Map() }
+  const embedded: Embedded = {
+    ...greeting,
+    attachedAt: Date.now(),
+    sessions: 0,
+    occurrences: new Map(),
+    mentioned: new Set(),
+  }
   process.on('exit', (code) =>
     detach(child, !(isInterrupted || embedded.hasUnknownOutcome || SIGNAL_CODES.includes(code))),
   )

@@ -6,12 +6,14 @@ import { ApiError } from '../errors.js'
 import { byContent } from '../files/value.js'
 import { type Connection, endpoints, path } from '../http.js'
 import { Transport } from '../transport.js'
-import type { Run } from '../values.js'
+import type { Run, RunSummary } from '../values.js'
 import type { Definition, RunOptions } from '../workflow.js'
 import { canonical, hash } from '../workflow/identity.js'
 import { budgetOf } from '../workflow/requests.js'
 import type { Embedded } from './embedded.js'
 import { word } from './questions.js'
+
+const MENTIONED_RUNS = 5
 
 /** What starts a run, but for its key. */
 export function submission({ name }: Definition, input: unknown, options: RunOptions): Submission {
@@ -67,6 +69,29 @@ export function retryAdvice(
     (isNoted
       ? `\nto give the run up, and let the program make a new one: crane runs mark-checked ${run_id}${flag}`
       : '')
+  )
+}
+
+/** What to say of the runs that an interrupted script has left open, when its next process starts another. */
+export async function openRunAdvice(
+  connection: Connection,
+  { attachedAt, mentioned }: Embedded,
+  name: string,
+  flag: string,
+): Promise<string[]> {
+  const filter = { plan: name, status: 'pending,running,waiting', until: new Date(attachedAt).toISOString() }
+  const target = `/runs?view=summary&limit=${MENTIONED_RUNS}&${new URLSearchParams(filter)}`
+  // The new run has begun, and must not be left for the sake of a hint.
+  const runs = await new Transport(endpoints(connection), 15_000).request('GET', target).then(
+    ({ body }) => JSON.parse(body) as RunSummary[],
+    () => [],
+  )
+  const ids = runs.map(({ run_id }) => run_id).filter((id) => !mentioned.has(id))
+  for (const id of ids) mentioned.add(id)
+  return ids.map(
+    (id) =>
+      `this is a new run of ${name}; an interrupted one with another input is still open` +
+      `\n  to see it: crane runs show ${id}${flag}\n  to end it: crane runs cancel ${id}${flag}`,
   )
 }
 

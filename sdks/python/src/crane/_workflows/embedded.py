@@ -39,6 +39,8 @@ class Attachment:
         """Whether the last `run` was left before its end, so that the next process should join it."""
         self.has_unknown_outcome = False
         """Whether a `run` has raised because of one, so that the next process must not make that call again."""
+        self.mentioned = set[str]()
+        """The runs of earlier processes that this one has joined, or has said to be open."""
         self._occurrences = Counter[str]()
         self._sessions = itertools.count()
         self._folder = os.getcwd()

@@ -24,6 +24,7 @@ from .._values import encode
 _Wait = dict[str, Any]
 
 _PAGES = 10
+_MENTIONED_RUNS = 5
 # The node offers a worker's code version to the held runs within this time.
 _OFFER_SECONDS = 2
 _PROMPTS = {"approval": "y or n, and a comment if you like: ", "ask": "answer: ", "diverged": ""}
@@ -177,6 +178,25 @@ def explain_failure(run: dict[str, Any], service: Service, place: Place, is_note
         f"  if it has not, call it again: {retry} {repeat}\n"
         f"  {otherwise}\n"
     )
+
+
+async def mention_open_runs(name: str, service: Service, place: Place, transport: Transport) -> None:
+    """Prints the runs of a workflow that an interrupted script has left open, when its next process starts another."""
+    if not (node := place.node):
+        return
+    program, where = _program(service, place)
+    until = f"{node.since:%Y-%m-%dT%H:%M:%S.%fZ}"
+    query = urlencode({"plan": name, "status": "pending,running,waiting", "until": until, "limit": _MENTIONED_RUNS})
+    # The new run has begun, and must not be left for the sake of a hint.
+    with suppress(Error):
+        for run in from_json((await transport.request("GET", f"/runs?view=summary&{query}"))[0]):
+            if (run_id := run["run_id"]) not in node.mentioned:
+                node.mentioned.add(run_id)
+                say(
+                    f"crane: this is a new run of {name}; an interrupted one with another input is still open\n"
+                    f"  to see it: {program} runs show {run_id}{where}\n"
+                    f"  to end it: {program} runs cancel {run_id}{where}\n"
+                )
 
 
 def _program(service: Service, place: Place) -> tuple[str, str]:

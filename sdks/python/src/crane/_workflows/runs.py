@@ -26,7 +26,7 @@ from .handles import RunHandle, SyncRunHandle
 from .identity import digest
 from .options import with_durations
 from .outcomes import Outcome
-from .prompts import say
+from .prompts import mention_open_runs, say
 from .scope import Abandoned, current, running_loop
 from .serving import serving, serving_async
 
@@ -208,6 +208,9 @@ class Launch:
                 if node and may_join and Run.model_validate(run).created_at < node.since:
                     state = "has ended" if run["status"] in Outcome.ENDS else "continues"
                     say(f"crane: joining run {run['run_id']} of {name} from an interrupted start; it {state}\n")
+                    node.mentioned.add(run["run_id"])
+                elif may_join:
+                    await mention_open_runs(name, service, place, transport)
                 return await outcome.of(run)
             except KeyboardInterrupt:
                 advice = "; start the program again to continue it" if node else ""
