@@ -31,6 +31,57 @@ pub(super) async fn declare(
     declaration: &Declaration,
     schema: &Value,
 ) -> Result<Option<ToolRecord>, DeclareError> {
+    let hash = check(services, name, declaration, schema).await?;
+    let next = |stored: Option<&ToolRecord>| {
+        let schemas = with_schema(services, stored, 0, &hash, schema);
+        revised(services, stored, name, declaration, schemas)
+    };
+    let schedule = declaration
+        .workflow
+        .as_ref()
+        .and_then(|workflow| workflow.schedule.as_ref());
+    if schedule.is_none() {
+        end_schedule(services, name).await?;
+    }
+    let record = change(services, name, next).await?;
+    if schedule.is_some() {
+        starting::keep_schedule(services, name, schedule).await?;
+    }
+    Ok(record)
+}
+
+/// Adds the schema of a worker that takes no new runs to the older ones of a tool, and returns its hash. Only a tool
+/// that is not declared gets the declaration, without the members that start runs.
+pub(super) async fn declare_older(
+    services: &Services,
+    name: &ToolName,
+    declaration: &Declaration,
+    schema: &Value,
+) -> Result<(Arc<str>, Option<ToolRecord>), DeclareError> {
+    let mut declaration = declaration.clone();
+    if let Some(workflow) = &mut declaration.workflow {
+        (workflow.schedule, workflow.hook) = (None, None);
+    }
+    let hash = check(services, name, &declaration, schema).await?;
+    let next = |stored: Option<&ToolRecord>| {
+        let in_use = stored.filter(|stored| !stored.is_deleted);
+        let newest = in_use.and_then(|record| record.schemas.first());
+        let place = usize::from(newest.is_some_and(|(newest, _)| *newest != hash));
+        let schemas = with_schema(services, stored, place, &hash, schema);
+        let declaration = in_use.map_or(&declaration, |record| &record.declaration);
+        revised(services, stored, name, declaration, schemas)
+    };
+    let record = change(services, name, next).await?;
+    Ok((hash, record))
+}
+
+/// Checks a declaration, and returns the hash of its schema.
+async fn check(
+    services: &Services,
+    name: &ToolName,
+    declaration: &Declaration,
+    schema: &Value,
+) -> Result<Arc<str>, DeclareError> {
     check_name(services, name)?;
     check_schema("input_schema", schema, limits::ROW_BYTES)?;
     if let Some(schema) = &declaration.output_schema {
@@ -48,36 +99,57 @@ pub(super) async fn declare(
     }
     let mut sorted = schema.clone();
     sorted.sort_all_objects();
-    let hash: Arc<str> = format!("{:032x}", Json::from_value(&sorted).fingerprint()).into();
-    let next = |stored: Option<&ToolRecord>| {
-        let older = stored.iter().flat_map(|stored| &stored.schemas);
-        let older = older.filter(|(known, _)| *known != hash).cloned();
-        let schemas = std::iter::once((hash.clone(), schema.clone())).chain(older);
-        let mut record = ToolRecord {
-            name: name.clone(),
-            revision: stored.map_or(0, |stored| stored.revision),
-            is_deleted: false,
-            declaration: declaration.clone(),
-            schemas: schemas.take(limits::KEPT_SCHEMAS).collect(),
-        };
-        if stored == Some(&record) {
-            return None;
-        }
-        record.revision = next_revision(services, &record);
-        Some(record)
+    Ok(format!("{:032x}", Json::from_value(&sorted).fingerprint()).into())
+}
+
+/// The stored schemas with this one at `place`. Only a new schema displaces old ones, and then those that no worker serves.
+fn with_schema(
+    services: &Services,
+    stored: Option<&ToolRecord>,
+    place: usize,
+    hash: &Arc<str>,
+    schema: &Value,
+) -> Vec<(Arc<str>, Value)> {
+    let own = (hash.clone(), schema.clone());
+    let Some(stored) = stored else {
+        return vec![own];
     };
-    let schedule = declaration
-        .workflow
-        .as_ref()
-        .and_then(|workflow| workflow.schedule.as_ref());
-    if schedule.is_none() {
-        end_schedule(services, name).await?;
+    let others = stored.schemas.iter().filter(|(known, _)| known != hash);
+    let mut schemas = Vec::from_iter(others.cloned());
+    schemas.insert(place, own);
+    if schemas.len() > stored.schemas.len().max(limits::KEPT_SCHEMAS) {
+        let (older, now) = (
+            schemas.split_off(limits::KEPT_SCHEMAS),
+            services.clock.now(),
+        );
+        let queues = services.tasks.lock();
+        let older = older.into_iter();
+        schemas.extend(older.filter(|(hash, _)| queues.is_schema_served(&stored.name, hash, now)));
+        schemas.truncate(limits::SERVED_SCHEMAS);
     }
-    let record = change(services, name, next).await?;
-    if schedule.is_some() {
-        starting::keep_schedule(services, name, schedule).await?;
+    schemas
+}
+
+/// The next revision of a tool, unless the stored one is the same.
+fn revised(
+    services: &Services,
+    stored: Option<&ToolRecord>,
+    name: &ToolName,
+    declaration: &Declaration,
+    schemas: Vec<(Arc<str>, Value)>,
+) -> Option<ToolRecord> {
+    let mut record = ToolRecord {
+        name: name.clone(),
+        revision: stored.map_or(0, |stored| stored.revision),
+        is_deleted: false,
+        declaration: declaration.clone(),
+        schemas,
+    };
+    if stored == Some(&record) {
+        return None;
     }
-    Ok(record)
+    record.revision = next_revision(services, &record);
+    Some(record)
 }
 
 /// Deletes a tool; `None` if it was never declared.

@@ -39,6 +39,19 @@ impl TaskService {
         catalog::declare(&self.0.services, name, declaration, schema).await
     }
 
+    /// Declares a tool for a worker that takes no new runs, which replaces nothing. Returns the hash of its schema too.
+    ///
+    /// # Errors
+    /// As [`TaskService::declare`].
+    pub async fn declare_older(
+        &self,
+        name: &ToolName,
+        declaration: &Declaration,
+        schema: &Value,
+    ) -> Result<(Arc<str>, Option<ToolRecord>), DeclareError> {
+        catalog::declare_older(&self.0.services, name, declaration, schema).await
+    }
+
     /// Deletes a tool; `None` if it was never declared. Steps that need it wait until it is declared again.
     ///
     /// # Errors

@@ -22,7 +22,11 @@ def test_keeps_run_with_its_version_and_else_gives_it_to_the_latest(site: Site):
     deployment = Deployment(site)
     first = deployment.spawn("v1")
     (old,) = deployment.start(1, "a", "b")
+    # Newer code has declared a schedule, which the keeper leaves alone.
+    tool = f"/tools/{deployment.workflow}"
+    site.api("PUT", tool, {"workflow": {"schedule": {"cron": "0 0 29 2 *"}}})
     keeper = deployment.spawn("v1", new_runs=False)
+    assert site.api("GET", tool)["workflow"].get("schedule")
     site.stop(first)
     deployment.spawn("v2")
     new = deployment.start(6, "a")

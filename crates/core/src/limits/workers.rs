@@ -8,6 +8,8 @@ pub const DECLARED_TOOLS: usize = 1_000;
 pub const LABELED_TOOLS: usize = 200;
 /// Schemas of a declared tool that are kept for workers of earlier versions.
 pub const KEPT_SCHEMAS: usize = 4;
+/// The same, together with older ones that connected workers serve.
+pub const SERVED_SCHEMAS: usize = 16;
 /// How often nodes compare their declarations.
 pub const DECLARATION_SYNC: Duration = Duration::from_secs(5);
 /// Bytes of the id of a session, and of the label of a worker.

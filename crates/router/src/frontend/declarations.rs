@@ -30,6 +30,24 @@ impl WorkerFrontend {
         Ok(hash)
     }
 
+    /// The same for a worker that takes no new runs: a tool that is declared only gets one more schema.
+    ///
+    /// # Errors
+    /// As [`WorkerFrontend::declare`].
+    pub async fn declare_older(
+        &self,
+        name: &ToolName,
+        declaration: &Declaration,
+        schema: &Value,
+    ) -> Result<Arc<str>, RouteError> {
+        let (hash, record) = self
+            .service
+            .declare_older(name, declaration, schema)
+            .await?;
+        self.announce(record).await;
+        Ok(hash)
+    }
+
     /// Deletes a declared tool; that is durable when this returns.
     ///
     /// # Errors

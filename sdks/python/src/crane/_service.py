@@ -162,14 +162,14 @@ class Service:
         hurry: "asyncio.Future[None]",
         on_ready: Callable[[], object] | None,
     ) -> None:
-        worker, takes_new_runs = self.worker, True
+        worker = self.worker
+        takes_new_runs = bool(self._replay_group) or worker.code_version.takes_new_runs()
         if self.workflows:
-            takes_new_runs = bool(self._replay_group) or worker.code_version.takes_new_runs()
             functions = [one.function for one in self.workflows.values()]
             self.version = await threads.run(lambda: worker.code_version.of(functions))
         place = self._place or await threads.run(lambda: place_of(worker, embeds=bool(self.workflows)))
         nodes = Nodes(endpoints(place.server, place.token, place.proxy))
-        tools = await threads.run(lambda: self._declare(nodes, stop.done))
+        tools = await threads.run(lambda: self._declare(nodes, takes_new_runs, stop.done))
         if stop.done():
             return
         names = ", ".join([*worker.tools, *self.workflows])
@@ -204,13 +204,16 @@ class Service:
         self.ready.set_result(place)
         await self._runner.serve(stop, hurry, self.grace, is_quiet=self.is_implicit)
 
-    def _declare(self, nodes: Nodes, is_stopped: Callable[[], bool]) -> list[object]:
+    def _declare(self, nodes: Nodes, takes_new_runs: bool, is_stopped: Callable[[], bool]) -> list[object]:
         declared: list[object] = []
+        # The declarations belong to the workers that take new runs.
+        query = "" if takes_new_runs else "?new_runs=false"
         try:
             if self._replay_group:
                 return self._declare_missing(nodes, is_stopped)
             for name, tool in {**self.worker.tools, **self.workflows}.items():
-                response = nodes.request("PUT", path("tools", name), encode(tool.declaration), is_stopped, timeout=10)
+                target = path("tools", name) + query
+                response = nodes.request("PUT", target, encode(tool.declaration), is_stopped, timeout=10)
                 declared.append({"name": name, "schema": json.loads(response)["schema"]})
         except Error:
             if not is_stopped():

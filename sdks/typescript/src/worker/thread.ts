@@ -46,7 +46,9 @@ async function serve(setup: Setup): Promise<void> {
   for (const [name, body] of setup.declarations) {
     declaring = name
     const request = { path: path('tools', name), timeoutMs: 10_000 }
-    const declare = () => nodes.request({ ...request, method: 'PUT', body })
+    // The declarations belong to the workers that take new runs.
+    const query = refusesNewRuns ? '?new_runs=false' : ''
+    const declare = () => nodes.request({ ...request, path: request.path + query, method: 'PUT', body })
     if (setup.isReplayWorker) {
       // The declarations belong to the real workers, so a replay worker polls for its workflows by name alone.
       await nodes.request({ ...request, method: 'GET' }).catch((error: unknown) => {

@@ -23,7 +23,7 @@ use crate::api::error::{ApiError, shorten};
 use crate::api::openapi::under_base;
 use crate::api::state::Api;
 use crate::api::tools::{Named, find};
-use crate::api::{answer, body};
+use crate::api::{answer, body, query};
 use crate::token::Caller;
 use crate::tool_view;
 
@@ -36,7 +36,10 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 /// Declares a tool or a workflow that workers carry out. From then on plans may name it, whether a worker is there or not.
 #[utoipa::path(
     put, path = "/tools/{name}", tag = "workers", operation_id = "declare_tool",
-    params(("name" = String, Path, description = "The tool")),
+    params(
+        ("name" = String, Path, description = "The tool"),
+        ("new_runs" = Option<bool>, Query, description = "With `false`, a declared tool only gets one more schema that workers may poll for, and any other is declared without `schedule` and `hook`"),
+    ),
     request_body(content = Option<ToolDeclaration>, content_type = "application/json"),
     responses(
         (status = OK, body = Tool, description = "The tool is saved; `schema` is that of this declaration"),
@@ -52,8 +55,15 @@ async fn put_tool(
 ) -> Result<Response, ApiError> {
     let name = ToolName::new(name);
     permit_tool(&caller, &name)?;
+    let [new_runs] = query::values(request.uri().query(), ["new_runs"])?;
+    let new_runs = query::flag("new_runs", new_runs)?;
     let sent = body::read_options(request, api.limits.request_bytes).await?;
     let (declaration, schema) = read(name.as_str(), sent)?;
+    if new_runs == Some(false) {
+        let frontend = api.node.router().frontend();
+        let hash = frontend.declare_older(&name, &declaration, &schema).await?;
+        return respond(&api, &name, Some(&hash));
+    }
     let known = api
         .node
         .runtime()
@@ -84,10 +94,15 @@ async fn put_tool(
         let subject = format!("workflow {name}");
         auditor.record("put_hook", &subject, "its worker has changed the hook");
     }
+    respond(&api, &name, hash.as_deref())
+}
+
+/// The tool, with the hash of the schema that the request has declared.
+fn respond(api: &Api, name: &ToolName, hash: Option<&str>) -> Result<Response, ApiError> {
     let tool = Tool {
         // Another worker may have declared the tool since.
-        schema: hash.as_deref().map(str::to_owned),
-        ..tool_view::tool(&find(&api, name.as_str())?)
+        schema: hash.map(str::to_owned),
+        ..tool_view::tool(&find(api, name.as_str())?)
     };
     answer::json(StatusCode::OK, &tool)
 }

@@ -82,8 +82,61 @@ async fn gives_a_worker_only_inputs_that_fit_its_schema() {
     }
     assert_eq!(shop.run(&unfit).await["waiting_for"]["kind"], "no_worker");
     shop.start(json!({ "input": { "new": 1, "old": 1 } })).await;
+    for session in ["small", "large"] {
+        shop.work(json!({ "session": session, "closing": true }))
+            .await;
+    }
     shop.declare(requiring("fifth")).await;
     assert_eq!(count(&shop.question(question("forgotten")).await), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn serves_an_older_schema_that_replaces_nothing() {
+    let shop = Shop::open(requiring("old")).await;
+    let deploy = async |members: [&str; 4]| {
+        for member in members {
+            shop.declare(requiring(member)).await;
+        }
+    };
+    deploy(["a", "b", "c", "d"]).await;
+    let newest = shop.get("/tools/t").await.json();
+    let older = merged(requiring("old"), json!({ "description": "old" }));
+    let declared = shop.ask("PUT", "/tools/t?new_runs=false", &older).await;
+    assert_eq!(declared.status, 200, "{declared:?}");
+    assert_eq!(shop.get("/tools/t").await.json(), newest);
+    let tools = json!([{ "name": "t", "schema": declared.json()["schema"] }]);
+    let question = json!({ "tools": tools, "new_runs": false, "slots": 9, "wait": "1s" });
+    assert_eq!(count(&shop.question(question.clone()).await), 0);
+
+    deploy(["e", "f", "g", "new"]).await;
+    shop.start(json!({ "input": { "new": 1 } })).await;
+    let both = shop.start(json!({ "input": { "new": 1, "old": 1 } })).await;
+    let answer = shop.question(question).await;
+    assert_eq!(
+        (count(&answer), &answer["tasks"][0]["run_id"]),
+        (1, &json!(both))
+    );
+    shop.store.fail_next_write("nothing may be written");
+    shop.declare(requiring("new")).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn lets_no_worker_without_new_runs_change_a_schedule() {
+    let shop = Shop::open(json!({})).await;
+    let plain = json!({ "workflow": {} });
+    let scheduled = json!({ "workflow": { "schedule": { "every": "1h" } } });
+    for (query, declaration, schedules) in [
+        ("?new_runs=false", &scheduled, 0),
+        ("", &plain, 0),
+        ("?new_runs=false", &scheduled, 0),
+        ("?new_runs=true", &scheduled, 1),
+        ("?new_runs=false", &plain, 1),
+    ] {
+        let path = format!("/tools/tick{query}");
+        assert_eq!(shop.ask("PUT", &path, declaration).await.status, 200);
+        let listed = shop.get("/schedules").await.json();
+        assert_eq!(listed.as_array().unwrap().len(), schedules, "{path}");
+    }
 }
 
 #[tokio::test(start_paused = true)]
