@@ -97,7 +97,7 @@ pub(super) enum Command {
     /// A call whose outcome is unknown is not repeated on its own: name it with --repeat.
     /// The same command with --repeat starts no second fork, unless it has a new --key.
     Fork(fork::Arguments),
-    /// Cancel, retry, pause, resume or try now all runs that match a filter
+    /// Cancel, retry, pause, resume, try now, or answer keep or repeat for all runs that match a filter
     Bulk(bulk::Arguments),
     /// Erase an ended run for good, with its children, forks and files
     Erase(super::erase::EraseRun),

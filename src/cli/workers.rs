@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use super::failure::Failure;
 use super::format::Format;
 use super::remote::attend;
+use super::session::Access;
 use super::target::Place;
 use crate::output::{self, Table, one_line, seconds};
 
@@ -32,6 +33,12 @@ pub(super) struct Arguments {
 
 /// Executes the command.
 pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
+    // Open runs have their versions also while no node runs.
+    let target = arguments.place.find()?;
+    if arguments.versions && target.is_local() && !target.is_empty()? {
+        let read = target.call(Access::Read, async |client| client.code_versions().await);
+        return print_versions(&read.await?, arguments.output);
+    }
     let client = arguments.place.running_node()?;
     if arguments.versions {
         let versions = attend(async { Ok(client.code_versions().await?) }).await?;

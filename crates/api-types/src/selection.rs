@@ -94,7 +94,7 @@ filters! {
     /// found
     plan: Option<String> = NAME, Everywhere;
     /// Only runs with this code version
-    code_version: Option<String> = TEXT, Everywhere;
+    code_version: Option<String> = FILLED, Everywhere;
     /// Only runs with a score that meets this condition, such as `helpful<0.5`, with <, <=, >, >= or =; if repeated,
     /// all of them
     score: Vec<Condition> = SCORE, Everywhere;

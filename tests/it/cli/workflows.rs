@@ -115,6 +115,25 @@ fn shows_code_versions_and_what_no_worker_accepts() {
 }
 
 #[test]
+fn counts_the_runs_of_versions_without_a_node_and_refuses_an_empty_version() {
+    let home = Home::new();
+    let node = serve(&home);
+    home.crane("run --workflow order --detach");
+    Function::take_as(&node, "v1").wait_for("a");
+    let all = node.ask("GET", "/api/v1/runs?code_version=", "", b"");
+    assert!(all.text().contains("must not be empty"), "{}", all.text());
+    drop(node);
+
+    let listed = home.crane("workers --versions -o ids");
+    assert_eq!(listed.stdout, "v1\n", "{listed:?}");
+    let empty = home.crane("runs list --code-version=");
+    assert!(
+        empty.code == Some(2) && empty.stderr.contains("must not be empty"),
+        "{empty:?}"
+    );
+}
+
+#[test]
 fn answers_held_runs_in_bulk() {
     let home = Home::new();
     let node = serve(&home);

@@ -41,6 +41,10 @@ impl FilterKind {
 type Syntax<T> = (FilterKind, fn(&str) -> Result<T, String>);
 
 pub(super) const TEXT: Syntax<String> = (FilterKind::Text, |text| Ok(text.to_owned()));
+pub(super) const FILLED: Syntax<String> = (FilterKind::Text, |text| {
+    let filled = (!text.is_empty()).then(|| text.to_owned());
+    filled.ok_or_else(|| "must not be empty".to_owned())
+});
 pub(super) const NAME: Syntax<String> = (FilterKind::Name, TEXT.1);
 pub(super) const WAIT: Syntax<WaitKind> = (FilterKind::Wait, str::parse);
 pub(super) const FLAG: Syntax<bool> = (FilterKind::Flag, |text| {

@@ -85,7 +85,7 @@ pub(super) fn of_pairs(pairs: Vec<(String, String)>) -> Result<(Filter, Search),
         forked_from: asked.forked_from,
         id_prefix: asked.id_prefix,
         plan: given(asked.plan),
-        code_version: given(asked.code_version),
+        code_version: asked.code_version,
         scores: asked.score,
         ..Filter::default()
     };
