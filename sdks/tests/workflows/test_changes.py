@@ -252,6 +252,25 @@ def test_holds_changed_call_when_approved_one_has_not_started(site: Site):
     assert case.effects() == []
 
 
+def test_keeps_changed_call_before_rejected_approval(site: Site):
+    case = site.start(call("charge", "5"), wait("approve", "Pay?"), flow="replayed")
+    case.suspended()
+    case.deploy(call("charge", "6"), wait("approve", "Pay?"))
+    case.reply("approval.1", "reject")
+    assert case.held()["recorded"][0]["step"] == "replayed.charge.1"
+    case.decide("keep")
+    case.end("failed")
+    assert case.effects() == ["charge:5"]
+
+
+def test_ends_hold_when_approval_is_granted(site: Site):
+    case = site.start(gather(wait("approve", "Pay?"), GO), flow="replayed")
+    case.replay(call("mail"))
+    assert "still open" in case.held()["reason"]
+    case.reply("approval.1", "approve")
+    assert case.result() == ["mail:a"]
+
+
 def test_keeps_handled_failure_in_replay(site: Site):
     case = site.start(attempt(call("charge", how={"fail": "declined"}), call("bill")), GO, flow="replayed")
     case.suspended()

@@ -117,6 +117,7 @@ def test_names_field_that_new_code_requires_and_answers_model_from_record(alone:
 
     assert found("instructions", 0)["verdict"] == "continues"
     assert found("message", 1)["verdict"] == "pays_again"
+    assert found("name", 1)["verdict"] == "repeats_a_step"
     unfit = found("input", 1)
     assert unfit["verdict"] == "cannot_start" and "amount is required" in unfit["reason"]
     assert (len(provider.prompts), effects(alone)) == (asked, 1)
@@ -155,6 +156,7 @@ def test_refuses_what_does_not_belong_to_rehearsal(site: Site):
         "worker_group": {"open": True},
         "usd": {**group, "usd": 1},
         "filter.status": {**group, "filter": {"status": "completed"}},
+        "filter.plan": {**group, "filter": {"plan": "misspelled"}},
     }.items():
         status, error = ask(site.server.url, "POST", "/evals", request)
         assert status == 422 and field in json.dumps(error), error

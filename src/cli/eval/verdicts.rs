@@ -10,7 +10,9 @@ use futures_util::{StreamExt as _, stream};
 use serde_json::{Value, json};
 
 use super::show::{line, money};
-use crate::output::{COLORS, Table, counted};
+use crate::output::{COLORS, Table, counted, one_line};
+
+const REASON_CHARS: usize = 1_000;
 
 /// A report, with the grounds of the verdicts that are shown.
 pub(super) struct Verdicts {
@@ -117,27 +119,27 @@ impl Verdicts {
             COLORS.warn(case.verdict),
             line(workflow)
         )];
-        let mut add = |name: &str, text: &str| {
-            lines.push(format!(
-                "  {}{}",
-                COLORS.dim(format!("{name:10}")),
-                line(text)
-            ))
+        let mut add = |name: &str, text: String| {
+            lines.push(format!("  {}{text}", COLORS.dim(format!("{name:10}"))))
         };
-        let call = |call: &ShownCall| format!("{} {}", call.target, call.input.as_str());
+        let call = |call: &ShownCall| line(&format!("{} {}", call.target, call.input.as_str()));
         match self.forecasts.get(&case.source) {
             Some(forecast) => {
                 forecast
                     .call
                     .iter()
-                    .for_each(|new| add("called", &call(new)));
+                    .for_each(|new| add("called", call(new)));
                 forecast
                     .recorded
                     .iter()
-                    .for_each(|old| add("recorded", &call(old)));
-                add("because", &forecast.reason);
+                    .for_each(|old| add("recorded", call(old)));
+                // It ends with what differs, or with what may follow.
+                add("because", one_line(&forecast.reason, REASON_CHARS));
             }
-            None => case.reason.iter().for_each(|reason| add("because", reason)),
+            None => case
+                .reason
+                .iter()
+                .for_each(|reason| add("because", line(reason))),
         }
         lines.join("\n")
     }

@@ -99,6 +99,8 @@ pub struct Rehearsing {
     pub input_schema: Option<Json>,
     /// Whether it is strict.
     pub strict: bool,
+    /// The names of the steps that its program has defined outside of workflows.
+    pub steps: Option<Vec<Arc<str>>>,
     /// Set if it has been quiet: whether it waits for nothing but calls.
     pub idle: Option<bool>,
 }

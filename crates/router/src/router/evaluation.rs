@@ -156,10 +156,34 @@ impl Router {
             cases.extend(found.into_iter().flatten());
         }
         cases.truncate(wanted);
+        if let Some(name) = filter
+            .plan
+            .as_ref()
+            .filter(|_| are_open && cases.is_empty())
+        {
+            Box::pin(self.check_plan_name(name)).await?;
+        }
         match cases.len() > most {
             true => Err(too_many("filter")),
             false => Ok(cases),
         }
+    }
+
+    /// A rehearsal of no runs passes, so a misspelled name would open its gate.
+    async fn check_plan_name(&self, name: &str) -> Result<(), RouteError> {
+        let filter = Filter {
+            plan: Some(name.to_owned()),
+            skips_total: true,
+            ..Filter::default()
+        };
+        let has_runs = !self.list(filter, Page::new(0, 1)).await?.runs.is_empty();
+        if has_runs || self.runtime.named_plan(name).await?.plan.is_ok() {
+            return Ok(());
+        }
+        let message = format!(
+            "no workflow, stored plan or run has the name \"{name:.64}\"; check its spelling"
+        );
+        Err(invalid("filter.plan", message))
     }
 
     /// Selects the cases of a checked order, and submits the run that evaluates them. `request` has the key, the

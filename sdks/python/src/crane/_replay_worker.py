@@ -12,6 +12,9 @@ from ._errors import Error
 _VARIABLE = "CRANE_REPLAY_GROUP"
 _PREFIX = "replay:"
 
+steps: set[str] = set()
+"""The names of the steps that are defined outside of workflows. A rehearsal sees from them which ones are gone."""
+
 
 def is_active() -> bool:
     """Whether this process is a replay worker."""

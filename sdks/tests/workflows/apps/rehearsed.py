@@ -1,6 +1,6 @@
 """A worker whose workflow asks a model through the proxy, and waits: `rehearsed.py SETTINGS`.
 
-The setting `edit` changes its "instructions", its "message" or its "input".
+The setting `edit` changes its "instructions", its "message", its "input" or the "name" of its step.
 """
 
 import asyncio
@@ -18,7 +18,7 @@ else:
 edit = world.settings["edit"]
 
 
-@crane.step
+@crane.step(name="note" if edit == "name" else "remember")
 def remember(text: str) -> None:
     world.write("any", target="step", text=text)
 

@@ -15,6 +15,11 @@ const MOST_NAMES = 10_000
 
 const loaded = new Map<string, Set<string>>()
 
+/** The names of the steps that are defined outside of workflows, unless there are too many to keep. */
+export function stepNames(): string[] | undefined {
+  return loaded.size < MOST_NAMES ? [...loaded.keys()] : undefined
+}
+
 /** Which function a step has, and where it is defined. */
 export class Origin {
   readonly hash: string

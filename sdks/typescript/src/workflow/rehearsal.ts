@@ -1,6 +1,7 @@
 // What a function tells the node in a rehearsal: its declaration, and how far it has got whenever it is quiet.
 
 import { workers } from '../workers.js'
+import { stepNames } from './origins.js'
 import { outside } from './scope.js'
 
 const QUIET_MS = 1_000
@@ -11,7 +12,7 @@ export function declared(name: string): string {
   const owner = workers().find(({ workflows }) => workflows.has(name))
   const declaration = owner?.workflows.get(name)?.declaration
   const { strict } = (declaration?.workflow ?? {}) as { strict?: boolean }
-  return JSON.stringify({ input_schema: declaration?.input_schema, strict: !!strict })
+  return JSON.stringify({ input_schema: declaration?.input_schema, strict: !!strict, steps: stepNames() })
 }
 
 /** Calls `onQuiet` whenever `activity` has stayed the same for a second, until the timer is cleared. */

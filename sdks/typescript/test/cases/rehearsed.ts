@@ -5,7 +5,8 @@ import { z } from 'zod'
 import { settings, worker, write } from './world.js'
 
 const { edit } = settings as unknown as { edit: string }
-const remember = step('remember', ({ text }: { text: string }) => write('any', { target: 'step', text }))
+const name = edit === 'name' ? 'note' : 'remember'
+const remember = step(name, ({ text }: { text: string }) => write('any', { target: 'step', text }))
 
 async function consult(text: string): Promise<void> {
   const messages = [

@@ -72,6 +72,13 @@ impl Run {
                 self.settle(now, limits, &mut decision, &mut turn);
             }
             self.start_ready(now, limits, &mut decision, &mut turn);
+            let outdated = self.outdated_holds(&turn);
+            if !outdated.is_empty() {
+                decision.events.extend(outdated);
+                if self.commit(&mut decision, now, limits, &mut turn) && !self.must_pause(&turn) {
+                    continue;
+                }
+            }
             if self.is_replay()
                 && !self.must_pause(&turn)
                 && self.skip_idle_time(now, limits, &mut decision, &mut turn)

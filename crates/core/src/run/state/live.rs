@@ -16,6 +16,7 @@ use crate::run::child::slice::SliceInput;
 use crate::run::values::payloads::PayloadCache;
 use crate::time::Timestamp;
 use crate::tool::{ToolCatalog, ToolError};
+use crate::workflow::Rehearsing;
 
 /// What the live actor of a run knows beside the facts.
 #[derive(Clone, Debug, Default)]
@@ -46,8 +47,8 @@ pub(in crate::run) struct Live {
     pub(in crate::run) requests: Requests,
     /// Set while a replay rehearses a function.
     pub(in crate::run) rehearsal: Option<Box<Rehearsal>>,
-    /// In the copy of a rehearsed run: whether the new code is strict, whatever the node's declaration says.
-    pub(in crate::run) is_strict: Option<bool>,
+    /// In the copy of a rehearsed run: what the new code declares, whatever the node's declaration says.
+    pub(in crate::run) new_code: Option<Box<Rehearsing>>,
 }
 
 /// The tools and models that a turn sees. The fold never does: what a decision takes from them is in its events.

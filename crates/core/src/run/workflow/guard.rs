@@ -98,7 +98,7 @@ impl Run {
             Stage::Open => true,
             Stage::Ready | Stage::Blocked => has_started || self.is_call_approved(step),
             Stage::Dormant => self.awaits_repeat(step, state, guard),
-            Stage::Asking => false,
+            Stage::Asking => self.is_taken_as_granted(step),
         }
     }
 
@@ -162,15 +162,15 @@ impl Run {
             return Some(request.held_for(missed));
         }
         let all = requests.iter_mut().flatten();
-        if let Some(divergence) = self.guard_questions(record, &entry.unreached, all) {
-            return Some(divergence);
-        }
+        let for_question = self.guard_questions(record, &entry.unreached, all);
         let new = requests.iter_mut().flatten();
+        // A recorded call comes first, since `keep` avoids the new one. After `repeat`, the question holds that.
         self.guard_calls(
             workflow,
             &entry.unreached,
             new.filter(|request| is_new(request)),
         )
+        .or(for_question)
     }
 
     /// Why the first of these new calls must be held for a recorded one, if one must. It notes in a call with
@@ -308,7 +308,8 @@ impl Run {
 
     fn is_strict(&self, workflow: StepIndex) -> bool {
         let declared = || self.declaration(workflow).is_some_and(|spec| spec.strict);
-        self.live.is_strict.unwrap_or_else(declared)
+        let new_code = self.live.new_code.as_ref();
+        new_code.map_or_else(declared, |new| new.strict)
     }
 
     /// Why a function must be held that returns, or raises this error. An error before the end of the record comes from

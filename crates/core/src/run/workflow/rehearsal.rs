@@ -9,6 +9,9 @@
 //! are those of a deployment. It takes no turns, so nothing in it starts, ends or times out. When the function gets no
 //! further, [`forecast`] reads the copy, and the replay completes with that.
 //!
+//! A suspended function runs again when its approval has ended, so the guard of the copy takes open approvals as granted.
+//! The function is not told, and still stops at them.
+//!
 //! Architecture Invariant: of a turn of the copy, only answers leave this module.
 
 mod forecast;
@@ -26,7 +29,9 @@ use crate::replay::rehearsal::{Forecast, Verdict};
 use crate::run::state::rehearsal::Rehearsal;
 use crate::run::{Decision, Effect, Outcome, Phase, Run, StepStatus, Turn};
 use crate::time::Timestamp;
-use crate::workflow::{Answer, AnswerStatus, EntryInput, OverReason, RaisedKind, ReplayMode};
+use crate::workflow::{
+    Answer, AnswerStatus, EntryInput, OverReason, RaisedKind, Rehearsing, ReplayMode,
+};
 
 impl Run {
     /// The function that this replay rehearses: its address in the source, and its key there.
@@ -345,7 +350,11 @@ impl Run {
         let Some(workflow) = self.parent_of(code).filter(|step| self.runs_again(*step)) else {
             return Err(Box::default());
         };
-        self.live.is_strict = input.entry.rehearsal.as_ref().map(|new| new.strict);
+        self.live.new_code = input
+            .entry
+            .rehearsal
+            .as_ref()
+            .map(|new| Box::new(Rehearsing::clone(new)));
         self.facts.open_claims = 0;
         let mut facts = Vec::from_iter(self.is_paused().then(|| Event::RunResumed.into()));
         // An attempt that runs goes on, so that its local calls do not end without an outcome.

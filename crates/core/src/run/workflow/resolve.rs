@@ -4,11 +4,12 @@ use std::sync::LazyLock;
 
 use serde_json::{Value, json};
 
-use crate::event::{Event, Fact, Resolution};
+use crate::event::{Event, Fact, Resolution, Unmet};
 use crate::expr::Template;
 use crate::ids::StepIndex;
 use crate::plan::{Wait, WaitFor};
-use crate::run::{Hold, Rejected, Run, Signal, SignalKind, SignalTo};
+use crate::run::state::workflows::Stage;
+use crate::run::{Hold, Phase, Rejected, Run, Signal, SignalKind, SignalTo, Turn};
 use crate::tool::ToolError;
 
 /// What a held function waits for, to those who answer it.
@@ -76,6 +77,31 @@ impl Run {
             ),
             false => Ok(()),
         }
+    }
+
+    /// Lets each function run again that is held for a question which has ended in this turn, or stands no more. It then
+    /// goes on, or is held with a reason that is true again.
+    pub(in crate::run) fn outdated_holds(&self, turn: &Turn) -> Vec<Fact> {
+        let began = turn.records.first().map(|record| record.seq);
+        let is_settled = |step: &StepIndex| {
+            let ended = self.call_state(*step).zip(began);
+            !self.stands(*step)
+                || ended
+                    .is_some_and(|(call, began)| call.stage == Stage::Ended && call.ended >= began)
+        };
+        let is_outdated = |code: &StepIndex| {
+            let unmet = self.divergence(*code).and_then(|held| held.unmet.as_ref());
+            matches!(unmet, Some(Unmet::Questions(steps)) if steps.iter().any(is_settled))
+                && self.phase == Phase::Running
+                && !self.part_of(*code).is_stopped
+                && !self.is_hold_answered(*code)
+        };
+        let changed = self.live.functions.changed.iter();
+        let codes = changed.filter_map(|workflow| self.code_of(*workflow));
+        codes
+            .filter(is_outdated)
+            .map(|code| self.about(code, Event::StepRetryRequested))
+            .collect()
     }
 
     /// What follows from a person's answer to a held function.

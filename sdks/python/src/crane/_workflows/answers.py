@@ -2,6 +2,7 @@
 
 from typing import TYPE_CHECKING, Any
 
+from .. import _replay_worker
 from .._errors import Error
 from .._ledger import UNKNOWN
 from .._values import encode
@@ -32,7 +33,8 @@ def apply(execution: "Execution", entry: Entry, answer: dict[str, Any]) -> None:
     if answer.get("rehearsal"):
         # The node's declaration is that of the old code.
         schema = attempt.definition.declaration.get("input_schema")
-        outbox.declared = {"input_schema": schema, "strict": attempt.definition.is_strict}
+        steps = list(_replay_worker.steps)
+        outbox.declared = {"input_schema": schema, "strict": attempt.definition.is_strict, "steps": steps}
     if status == "diverges":
         outbox.restore_calls(entry)
         outbox.doubted, outbox.insists = entry.claims, False

@@ -106,6 +106,8 @@ class _Source:
         self.parameters.is_decorated = hasattr(function, "__wrapped__")
         self.passes_coroutine = not self.is_async and _passes_coroutine(function)
         self.origin = Origin(self.name, function)
+        if _replay_worker.is_active() and current.get() is None:
+            _replay_worker.steps.add(self.name)
         self.is_method = inspect.isfunction(function) and self.parameters.owner is not None
         self.owner: object = function.__self__ if inspect.ismethod(function) else None
         is_local = not inspect.isfunction(function) or "<locals>" in function.__qualname__

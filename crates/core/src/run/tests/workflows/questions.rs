@@ -216,6 +216,53 @@ fn a_person_reads_why_and_can_repeat_or_fail() {
 }
 
 #[test]
+fn a_changed_call_is_held_for_the_recorded_one_first_and_then_for_the_approval() {
+    let entry = json!({"unreached": ["old", "q"], "calls": [once("new", "charge")]});
+    let reason = |flow: &Flow| flow.view()["execution_log"][1]["divergence"]["reason"].to_string();
+    for (is_rejected, choice) in [
+        (false, "keep"),
+        (true, "keep"),
+        (false, "repeat"),
+        (true, "repeat"),
+    ] {
+        let mut flow = asking(approval("q"));
+        flow.run_local(once("old", "charge"));
+        if is_rejected {
+            flow.reply("q", false);
+        }
+        flow.say(entry.clone());
+        assert!(reason(&flow).contains("recorded call order.charge.1"));
+        flow.turn([answer("order:code", json!(choice))]);
+        assert_eq!(flow.item("old")["keep_for"].is_object(), choice == "keep");
+        assert!(flow.stops_payout(&["q"]));
+        if choice == "repeat" {
+            assert_eq!(flow.say(entry.clone())["reason"], "diverged");
+            assert!(reason(&flow).contains("approval order.approval.1"));
+        }
+    }
+}
+
+#[test]
+fn a_function_that_is_held_for_an_open_approval_runs_again_when_that_ends() {
+    for is_yes in [true, false] {
+        for (call, step) in [
+            (approval("q"), "order.approval.1"),
+            (approved("q"), "order.refund.1"),
+        ] {
+            let mut flow = asking(call);
+            let entry = json!({"unreached": ["q"], "calls": [payout()]});
+            assert_eq!(flow.say(entry.clone())["reason"], "diverged");
+            flow.turn([answer(step, json!({ "approved": is_yes }))]);
+            let code = flow.bench.index("order:code");
+            assert_eq!(flow.bench.run.status_of(code), Some(StepStatus::Running));
+            assert_eq!(flow.say(entry)["reason"] == "diverged", !is_yes);
+            flow.crash();
+            assert_eq!(flow.bench.run.divergence(code).is_some(), !is_yes);
+        }
+    }
+}
+
+#[test]
 fn an_edited_question_is_asked_again_and_takes_the_place_of_the_old_one() {
     let kinds: [fn(&str) -> Value; 3] = [approval, ask, approved];
     let fates: [Fate; 3] = [

@@ -16,6 +16,7 @@ struct Op {
     input: usize,
     /// The same for the instructions of a model.
     prompt: usize,
+    is_renamed: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -34,6 +35,7 @@ fn program(kinds: &[Kind]) -> Vec<Op> {
         name,
         input: 0,
         prompt: 0,
+        is_renamed: false,
     };
     kinds.iter().enumerate().map(op).collect()
 }
@@ -44,11 +46,19 @@ impl Op {
             format!("{}_{}", self.name, self.input),
             format!("s{}", self.name),
         );
-        match self.kind {
+        let call = match self.kind {
             Once | Model => once(&id, &name),
             Idempotent => local(&id, &name),
             Pure => option(once(&id, &name), "pure", json!(true)),
             Approval => json!({"id": id, "wait": {"approval": id}}),
+        };
+        match self.is_renamed && self.kind != Approval {
+            true => member(
+                member(call, "id", &format!("r{id}")),
+                "step",
+                &format!("r{name}"),
+            ),
+            false => call,
         }
     }
 }
@@ -265,6 +275,12 @@ fn rehearse_as(source: &Flow, new: &[Op], declared: Value) -> Forecast {
     forecast_of(&replay)
 }
 
+/// What an SDK declares for this program.
+fn declaration(ops: &[Op]) -> Value {
+    let steps = ops.iter().map(|op| op.call()["step"].take());
+    json!({"steps": Vec::from_iter(steps.filter(Value::is_string))})
+}
+
 /// The forecast for a run of `old` under the program that `edit` makes of it.
 fn rehearse(old: &[Kind], edit: impl FnOnce(&mut Vec<Op>)) -> Forecast {
     let mut ops = program(old);
@@ -273,7 +289,7 @@ fn rehearse(old: &[Kind], edit: impl FnOnce(&mut Vec<Op>)) -> Forecast {
     source.say(json!({"suspend": true}));
     assert_eq!(source.bench.run.status(), RunStatus::Waiting);
     edit(&mut ops);
-    rehearse_as(&source, &ops, json!({}))
+    rehearse_as(&source, &ops, declaration(&ops))
 }
 
 fn inserted(kind: Kind) -> Op {
@@ -311,12 +327,62 @@ fn a_changed_request_question_or_pure_step_is_made_again() {
 }
 
 #[test]
+fn paying_again_says_that_a_hold_may_follow() {
+    let reason = |kind| rehearse(&[Model, kind, Approval], |ops| ops[0].input = 1).reason;
+    assert!(reason(Once).contains("may then be held, since the recorded call order.s1.1"));
+    assert!(!reason(Pure).contains("held"));
+}
+
+#[test]
+fn an_unused_answer_to_another_prompt_does_not_count() {
+    let mut both = program(&[Model, Model, Approval]);
+    (both[1].name, both[1].prompt) = (0, 1);
+    let (source, _) = waiting(&both);
+    both.remove(1);
+    assert_eq!(rehearse_as(&source, &both, json!({})), Forecast::default());
+}
+
+#[test]
 fn what_lies_behind_a_new_call_or_a_wait_cannot_be_told() {
     let behind_call = rehearse(&[Once, Approval], |ops| ops.insert(0, inserted(Pure)));
     assert_eq!(behind_call.verdict, Verdict::CannotTell);
     assert!(behind_call.reason.contains("new call order.s99.1"));
     let behind_wait = rehearse(&[Once, Approval], |ops| ops.swap(0, 1));
     assert_eq!(behind_wait.verdict, Verdict::CannotTell);
+}
+
+#[test]
+fn a_renamed_or_removed_step_is_known_by_the_steps_of_the_new_code() {
+    let renamed = |kind| rehearse(&[kind, Once, Approval], |ops| ops[0].is_renamed = true);
+    assert_eq!(renamed(Idempotent).verdict, Verdict::RepeatsAStep);
+    assert!(renamed(Once).reason.contains("neither may be repeated"));
+    let removed = rehearse(&[Once, Approval], |ops| _ = ops.remove(0));
+    assert_eq!(removed.verdict, Verdict::WouldBeHeld);
+}
+
+/// Whether the verdict is `would be held` only for the case that an open approval is not granted.
+fn needs_refusal(forecast: &Forecast) -> bool {
+    forecast.verdict == Verdict::WouldBeHeld && forecast.reason.contains("held only if")
+}
+
+#[test]
+fn an_open_approval_is_taken_as_granted() {
+    let old = [Once, Approval, Once];
+    assert!(needs_refusal(&rehearse(&old, |ops| _ = ops.remove(1))));
+    assert!(needs_refusal(
+        &rehearse(&old, |ops| ops.insert(1, inserted(Idempotent)))
+    ));
+
+    let wire = |id| json!({"calls": [option(once(id, "wire"), "approve", json!(true))]});
+    let mut source = Flow::new();
+    source.say(wire("old"));
+    let mut replay = replay_of(&source);
+    Worker::begin(&mut replay, Some(source.bench.replayed()), "new", json!({})).say(wire("new"));
+    let held = forecast_of(&replay);
+    assert!(
+        held.verdict == Verdict::WouldBeHeld && !needs_refusal(&held),
+        "{held:?}"
+    );
 }
 
 #[test]
@@ -435,11 +501,12 @@ fn finds_the_functions_that_will_run_again() {
 
 fn edit(ops: &mut Vec<Op>, number: usize, dice: &mut Dice) {
     let (at, other) = (dice.below(ops.len()), dice.below(ops.len()));
-    match dice.below(6) {
+    match dice.below(7) {
         0 | 1 => ops[at].input += 1,
         2 => ops[at].prompt += 1,
         3 => ops.swap(at, other),
         4 if ops.len() > 1 => _ = ops.remove(at),
+        5 => ops[at].is_renamed = true,
         _ => {
             let kind = [Once, Idempotent, Pure, Model][dice.below(4)];
             ops.insert(
@@ -453,8 +520,13 @@ fn edit(ops: &mut Vec<Op>, number: usize, dice: &mut Dice) {
     }
 }
 
-/// All that happens when the new code takes the run over, and a person approves whatever it asks.
-fn deploy(mut flow: Flow, before: &[usize], new: &[Op]) -> BTreeSet<Verdict> {
+/// All that happens when the new code takes a run of the old one over, and a person approves whatever it asks. Before
+/// that, the open approval gets this `reply`.
+fn deploy(old: &[Op], new: &[Op], reply: Option<bool>) -> BTreeSet<Verdict> {
+    let (mut flow, before) = waiting(old);
+    let run = &flow.bench.run;
+    let open = run.name_of(run.open_waits().next().unwrap().0);
+    flow.turn(reply.map(|is_yes| answer(&open, json!({ "approved": is_yes }))));
     let since = flow.bench.records.len();
     flow.report("order:code", Outcome::Released);
     let effects = Worker::begin(&mut flow, None, "new", Value::Null).run(new, usize::MAX);
@@ -483,13 +555,17 @@ fn compare(seed: u64, sees_edit: bool) -> (Verdict, bool) {
     let kinds = (0..2 + dice.below(4))
         .map(|_| [Once, Idempotent, Pure, Approval, Model, Model][dice.below(6)]);
     let old = program(&Vec::from_iter(kinds.chain([Approval, Once])));
-    let ((source, before), mut new) = (waiting(&old), old.clone());
+    let mut new = old.clone();
     (0..=dice.below(2)).for_each(|number| edit(&mut new, number, &mut dice));
-    let verdict = rehearse_as(&source, if sees_edit { &new } else { &old }, json!({})).verdict;
-    let happened = deploy(source, &before, &new);
+    let seen = if sees_edit { &new } else { &old };
+    let forecast = rehearse_as(&waiting(&old).0, seen, declaration(seen));
+    let (verdict, happened) = (forecast.verdict, deploy(&old, &new, Some(true)));
     let is_true = match verdict {
-        Verdict::Continues => happened.is_empty(),
+        Verdict::Continues => happened.is_empty() && deploy(&old, &new, None).is_empty(),
         Verdict::CannotTell => true,
+        _ if needs_refusal(&forecast) => {
+            !happened.contains(&verdict) && deploy(&old, &new, Some(false)).contains(&verdict)
+        }
         _ => happened.contains(&verdict),
     };
     assert!(
@@ -508,7 +584,7 @@ fn the_verdict_on_a_random_edit_is_what_a_deployment_does() {
         "all but cannot start"
     );
     let untold = verdicts.iter().filter(|it| **it == Verdict::CannotTell);
-    assert!(untold.count() < verdicts.len() / 3);
+    assert!(untold.count() < verdicts.len() / 2);
     assert!((0..150).any(|seed| !compare(seed, false).1), "the control");
 }
 

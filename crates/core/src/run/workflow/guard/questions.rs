@@ -49,7 +49,8 @@ impl Run {
                     true => self.settled_by(later).is_some(),
                     false => self.is_decided(later),
                 };
-                standing.extend((self.stands(step) && !later.any(settles)).then_some(entry));
+                let stands = self.stands(step) && !self.is_taken_as_granted(step);
+                standing.extend((stands && !later.any(settles)).then_some(entry));
                 vacant.extend(is_vacant.then_some(entry));
             }
         }
@@ -79,6 +80,17 @@ impl Run {
             }
         }
         None
+    }
+
+    /// Whether this is the copy in a rehearsal, and the approval or one that was asked in its place is open.
+    pub(in crate::run::workflow) fn is_taken_as_granted(&self, step: StepIndex) -> bool {
+        let is_open = |step| {
+            let stage = self.call_state(step).map(|call| call.stage);
+            matches!(stage, Some(Stage::Open | Stage::Asking))
+                && self.guarded_question(step).is_some()
+                && !self.is_ask(step)
+        };
+        self.live.new_code.is_some() && (is_open(step) || self.successors(step).any(is_open))
     }
 
     /// The questions that may have been asked in place of this one under the first rules, which did not note that: those

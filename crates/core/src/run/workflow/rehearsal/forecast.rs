@@ -4,17 +4,21 @@
 //! |---|---|
 //! | the guard has held the function | would be held |
 //! | a new call stands for one that is left | asks again, repeats a step or pays again |
+//! | the function waits, and an at-most-once call is left whose step the new code lacks | would be held |
 //! | the function has raised | cannot tell |
 //! | a call or an answer is left, and the function may still come to it or not | cannot tell |
+//! | a new call has passed an open approval | would be held, if that is not granted |
 //! | else | continues |
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::event::{CallKind, RecordedCall, SLEEP};
+use crate::event::{CallKind, Guard, RecordedCall, SLEEP};
 use crate::ids::StepIndex;
+use crate::model::LLM;
 use crate::money::Usd;
 use crate::replay::rehearsal::{Forecast, Verdict};
+use crate::run::machine::round;
 use crate::run::state::workflows::{Stage, Workflow};
 use crate::run::{Run, StepStatus};
 use crate::warning::WarningKind;
@@ -60,14 +64,7 @@ impl Run {
         };
         let unreached = unreached.iter().filter_map(|id| Some(record.find(id)?.0));
         let unreached = BTreeSet::from_iter(unreached);
-        if let Some(mut held) = self.forecast_of_hold(code) {
-            // The guard names an open approval first, though the changed call is what a reader looks for.
-            let target = held.call.as_ref().map(|call| &call.target);
-            let is_alike =
-                |step: &&StepIndex| self.recorded_call(**step).map(|call| &call.target) == target;
-            let alike = self.shown_calls(unreached.iter().filter(is_alike).take(1));
-            held.recorded.retain(|call| !alike.contains(call));
-            held.recorded.splice(..0, alike);
+        if let Some(held) = self.forecast_of_hold(code) {
             return held;
         }
         let (recorded, new): (Vec<_>, _) = record
@@ -85,7 +82,12 @@ impl Run {
         stop.left = Vec::from_iter(recorded.into_iter().filter(|step| stop.is_left(*step)));
         let repeats = stop.new.iter().filter_map(|step| stop.repeat(*step));
         let worst = repeats.rev().max_by_key(|forecast| forecast.verdict);
-        worst.or_else(|| stop.doubt(code)).unwrap_or_default()
+        let unless_granted = stop.new.iter().find_map(|step| stop.unless_granted(*step));
+        worst
+            .or_else(|| stop.removal())
+            .or_else(|| stop.doubt(code, unless_granted.is_some()))
+            .or(unless_granted)
+            .unwrap_or_default()
     }
 }
 
@@ -140,16 +142,30 @@ impl Stop<'_> {
         !self.run.is_workflow(step) && self.model_calls(step).next().is_some()
     }
 
+    /// Whether the new code defines the step of a local call, if its SDK has told.
+    fn defines(&self, call: &RecordedCall) -> Option<bool> {
+        let names = self.run.live.new_code.as_ref()?.steps.as_ref()?;
+        let is_named = |name: &Arc<str>| **name == *call.target.as_str();
+        (call.kind == CallKind::Step).then(|| names.iter().any(is_named))
+    }
+
+    /// Whether a new call has the place and the input of a repeatable one whose step is gone.
+    fn is_renamed(&self, old: &RecordedCall, new: &RecordedCall) -> bool {
+        old.guard != Guard::AtMostOnce
+            && old.parent == new.parent
+            && round::is_same(&old.input, &new.input)
+            && (self.defines(old), self.defines(new)) == (Some(false), Some(true))
+    }
+
     /// The recorded call that a new one stands for.
     fn earlier(&self, step: StepIndex, new: &RecordedCall) -> Option<StepIndex> {
         let (run, proxy) = (self.run, self.record.proxy.as_deref());
         let head = |step| Some(proxy?.requests.get(&step)?.terms.head);
         let opening = |step| run.request_links(step).first().copied();
         let is_alike = |old: &StepIndex| {
-            let Some(call) = run
-                .recorded_call(*old)
-                .filter(|call| (call.kind, &call.target) == (new.kind, &new.target))
-            else {
+            let Some(call) = run.recorded_call(*old).filter(|call| {
+                (call.kind, &call.target) == (new.kind, &new.target) || self.is_renamed(call, new)
+            }) else {
                 return false;
             };
             match run.is_proxied(step) {
@@ -195,6 +211,16 @@ impl Stop<'_> {
         let mut forecast = Forecast::new(verdict, reason);
         if verdict == Verdict::PaysAgain {
             // What follows from a new answer differs as well.
+            let is_guarded = |step: &&StepIndex| {
+                let call = self.record.calls.get(*step);
+                call.is_some_and(|call| run.is_guarded(**step, call)) && **step != old
+            };
+            if let Some(guarded) = self.left.iter().find(is_guarded) {
+                let (reason, name) = (&forecast.reason, run.name_of(*guarded));
+                forecast.reason = format!(
+                    "{reason}; the run may then be held, since the recorded call {name} has not been reached"
+                );
+            }
             let mut costs = self.left.iter().flat_map(|step| self.model_calls(*step));
             forecast.cost_usd =
                 costs.try_fold(Usd(0), |sum, cost| Some(Usd(sum.0.saturating_add(cost?.0))));
@@ -207,6 +233,78 @@ impl Stop<'_> {
         Some(forecast)
     }
 
+    /// The verdict on a new call with an effect that the guard has let pass only because an open approval is taken as granted.
+    fn unless_granted(&self, step: StepIndex) -> Option<Forecast> {
+        let (run, new) = (self.run, self.run.recorded_call(step)?);
+        let is_model =
+            run.is_proxied(step) || new.kind == CallKind::Tool && new.target.as_str() == LLM;
+        if new.guard == Guard::Ignored || is_model || run.guarded_question(step).is_some() {
+            return None;
+        }
+        let is_passed = |old: &&StepIndex| {
+            let scope = self.reached_callers(**old).next();
+            run.stands(**old)
+                && run.is_taken_as_granted(**old)
+                && scope.is_none_or(|scope| run.callers(step).any(|caller| caller == scope))
+        };
+        // The open one comes behind those whose place it has taken.
+        let approval = self.left.iter().rfind(is_passed)?;
+        let reason = format!(
+            "the run is held only if the approval of {} is not granted, since the function makes a new call of {} without having reached it; once it is granted, the run continues and makes that call",
+            run.name_of(*approval),
+            new.target
+        );
+        Some(Forecast {
+            call: run.shown_calls([step].iter()).pop(),
+            recorded: run.shown_calls([approval].into_iter()),
+            ..Forecast::new(Verdict::WouldBeHeld, reason)
+        })
+    }
+
+    /// The verdict on a function that waits, and cannot end without a call that it cannot make any more.
+    fn removal(&self) -> Option<Forecast> {
+        let run = self.run;
+        let is_removed = |step: &&StepIndex| {
+            let found = self.record.calls.get(*step).zip(run.recorded_call(**step));
+            found.is_some_and(|(state, call)| {
+                call.guard == Guard::AtMostOnce
+                    && run.is_guarded(**step, state)
+                    && !state.is_kept
+                    && state.verdict.is_none()
+                    && self.reached_callers(**step).next().is_none()
+                    && self.defines(call) == Some(false)
+            })
+        };
+        // Behind a new call, the function may still define the step by itself.
+        let left = self
+            .left
+            .iter()
+            .find(is_removed)
+            .filter(|_| self.new.is_empty())?;
+        let reason = format!(
+            "the new code lacks the step of the recorded call {}, which may not be repeated, so the run is held after its wait",
+            run.name_of(*left)
+        );
+        Some(Forecast {
+            recorded: run.shown_calls([left].into_iter()),
+            ..Forecast::new(Verdict::WouldBeHeld, reason)
+        })
+    }
+
+    /// Whether the function has used another answer at the same point of the same conversation, as it does in a fork that
+    /// has asked again with another prompt.
+    fn has_used_twin(&self, step: StepIndex) -> bool {
+        let point = |step| {
+            let links = self.run.request_links(step);
+            links.first().map(|opening| (*opening, links.len()))
+        };
+        let is_used = |other: &StepIndex| {
+            self.run.status_of(*other) == Some(StepStatus::Completed) && !self.is_left(*other)
+        };
+        let (own, mut others) = (point(step), self.record.calls.keys());
+        own.is_some() && others.any(|other| is_used(other) && point(*other) == own)
+    }
+
     /// Whether a call that is left can hold the function later, or be made again.
     fn matters(&self, step: StepIndex) -> bool {
         let (run, Some(call)) = (self.run, self.record.calls.get(&step)) else {
@@ -217,7 +315,9 @@ impl Stop<'_> {
             .is_some_and(|it| it.successor.is_none());
         // The answers that earlier code has left unused stay in the record.
         let may_be_paid_again = || {
-            (run.is_proxied(step) || self.is_paid(step)) && !run.has_warning(WarningKind::PaidAgain)
+            (run.is_proxied(step) || self.is_paid(step))
+                && !run.has_warning(WarningKind::PaidAgain)
+                && !self.has_used_twin(step)
         };
         let is_done = call.stage == Stage::Ended && !call.is_kept && !call.is_lifted();
         run.is_guarded(step, call)
@@ -225,8 +325,8 @@ impl Stop<'_> {
             || is_done && (!self.new.is_empty() || may_be_paid_again())
     }
 
-    /// Why it is not known that the function continues.
-    fn doubt(&self, code: StepIndex) -> Option<Forecast> {
+    /// Why it is not known that the function continues. If it `passes_approval`, open approvals have a verdict already.
+    fn doubt(&self, code: StepIndex, passes_approval: bool) -> Option<Forecast> {
         let (run, state) = (self.run, self.run.step(code)?);
         let unable = |reason: String| Some(Forecast::new(Verdict::CannotTell, reason));
         if let Some(error) = state
@@ -243,7 +343,10 @@ impl Stop<'_> {
         } else if state.status == StepStatus::Completed {
             return None;
         }
-        let left = self.left.iter().copied().find(|step| self.matters(*step))?;
+        let is_told = |step| passes_approval && run.is_wait(step) && run.is_taken_as_granted(step);
+        let mut left = self.left.iter().copied();
+        let left = left.find(|step| self.matters(*step) && !is_told(*step))?;
+        let is_once = run.recorded_call(left)?.guard == Guard::AtMostOnce;
         let name = run.name_of(left);
         let forecast = unable(
             match (self.reached_callers(left).next(), self.new.first()) {
@@ -254,6 +357,12 @@ impl Stop<'_> {
                 (None, Some(new)) => format!(
                     "the function needs the result of the new call {} before it reaches the recorded call {name}",
                     run.name_of(*new)
+                ),
+                (None, None) if run.is_proxied(left) => format!(
+                    "the function waits without having used the recorded answer {name}, and may pay for it again later"
+                ),
+                (None, None) if is_once => format!(
+                    "the function waits without having reached the recorded call {name}, which may not be repeated; the run is held unless the function makes the same call after the wait"
                 ),
                 (None, None) => format!(
                     "the function waits without having reached the recorded call {name}, which may hold it or be made again later"
