@@ -20,7 +20,7 @@ SENDERS: dict[str, tuple[object, Any]] = {
     "base64": ({"hmac": "X-Proof"}, senders.in_base64),
 }
 TOKEN = "a-token-that-only-the-tests-have"
-HOOKS = json.dumps([*SENDERS, "own", "flood", "flow.v1"])
+HOOKS = json.dumps([*SENDERS, "own", "flood", "flow.v1", "flow.form", "unpacked"])
 SETTINGS = f"""
 api.tokens = ["{TOKEN}"]
 limits.request_bytes = 100000
@@ -206,6 +206,38 @@ def test_a_hook_can_still_read_the_form_of_github_itself(node: Node) -> None:
     put(node, verify="github", plan={"steps": steps})
     run = started(node, from_github(node, "push", {"ref": "b"}, True))["run_id"]
     assert node.until(run, "completed")["result"] == {"ref": "b"}
+
+
+@pytest.mark.parametrize("declared", [{}, {"input": {"payload": {}}}])
+def test_the_text_of_a_form_stays_out_of_a_plan_that_takes_no_such_string(node: Node, declared: dict[str, Any]) -> None:
+    steps = [{"id": "a", "tool": "echo", "input": {"payload": "${input.client_payload}"}}]
+    put(node, verify="github", plan={"steps": steps, **declared}, when="${body.payload is defined}")
+    event = {"client_payload": len(declared)}
+    assert started(node, from_github(node, "push", event, True))["input"] == {**declared.get("input", {}), **event}
+
+
+@pytest.mark.parametrize("kind", ["object", "string", None])
+def test_a_workflow_gets_the_text_of_a_form_only_as_a_string_parameter(node: Node, kind: str | None) -> None:
+    schema = {
+        "type": "object",
+        "properties": {"payload": {"anyOf": [{"type": kind}, {"type": "null"}]}} if kind else {},
+    }
+    hook = {"verify": "github", "secrets": ["S"]}
+    node.api("PUT", "/tools/flow.form", {"input_schema": schema, "workflow": {"hook": hook}})
+    event = {"ref": kind}
+    form = urlencode({"payload": json.dumps(event), "more": "ignored"})
+    given = started(node, post(node, "flow.form", form, senders.github(form), FORM))["input"]
+    assert given == ({**event, "payload": json.dumps(event)} if kind == "string" else event)
+
+
+@pytest.mark.parametrize(
+    ("form", "status"), [("payload=%7B%22ref%22%3A", 400), ("payload=[1]", 422), ("a=b", 400), ("", 400)]
+)
+def test_a_form_of_github_without_an_event_starts_no_run(node: Node, form: str, status: int) -> None:
+    put(node, "unpacked", verify="github", plan={"input": {"ref": "refs/heads/main"}})
+    headers, before = senders.in_hex(form), runs(node)
+    headers = {"X-Hub-Signature-256": "sha256=" + headers["X-Proof"].removeprefix("sha256=")}
+    assert (post(node, "unpacked", form, headers, FORM).status, runs(node)) == (status, before)
 
 
 @pytest.mark.parametrize("kind", ["command", "block_actions", "view_submission"])

@@ -81,6 +81,7 @@ impl Runtime {
             hook,
             headers,
             signed,
+            form_text: None,
         })
     }
 
@@ -136,13 +137,16 @@ impl Runtime {
         if let Some(challenge) = signed.challenge {
             return Ok(Ok(Verdict::Challenge(challenge)));
         }
-        let event = self.event_in_form(&named, body).await?;
-        let body = event.as_ref().unwrap_or(body);
         if senders::is_notice(named.scheme(), &verified.headers, body) {
             return Ok(Ok(Verdict::Ignored));
         }
+        let with_text = verified.form_text.filter(|_| body.is_object()).map(|text| {
+            let mut body = body.clone();
+            body[senders::PAYLOAD] = text.into();
+            body
+        });
         let webhook = Webhook {
-            body: Json::from_value(body),
+            body: Json::from_value(with_text.as_ref().unwrap_or(body)),
             headers: Json::from_value(&json!(verified.headers)),
         };
         let id = named.hook.key(&webhook).map(|key| {
@@ -162,7 +166,11 @@ impl Runtime {
             (Err(finding), _) | (Ok(true), Err(finding)) => return Ok(Err(finding)),
         };
         let (request, takes) = self.hook_request(&named).await?;
-        let input = named.hook.input(&webhook, takes);
+        let mut for_input = webhook.clone();
+        if with_text.is_some() && !self.takes_form_text(&named).await? {
+            for_input.body = Json::from_value(body);
+        }
+        let input = named.hook.input(&for_input, takes);
         Ok(input.and_then(|input| {
             let request = Request {
                 input: Some(input.into()),
@@ -177,21 +185,21 @@ impl Runtime {
         }))
     }
 
-    /// The event in GitHub's form. It keeps the field of the form for whoever may read that: a plan that has its name,
-    /// and a workflow, whose code is unknown.
-    async fn event_in_form(
-        &self,
-        hook: &NamedHook,
-        body: &Value,
-    ) -> Result<Option<Value>, ReadError> {
-        let Some(mut event) = senders::event_in_form(hook.scheme(), body) else {
-            return Ok(None);
-        };
-        let plan = self.stored_plan(&hook.name).await?;
-        if plan.is_none_or(|plan| plan.text.as_str().contains(senders::PAYLOAD)) {
-            event[senders::PAYLOAD] = body[senders::PAYLOAD].clone();
+    /// Whether the input of a hook's run is made from the text in GitHub's form, and not only from its event.
+    async fn takes_form_text(&self, hook: &NamedHook) -> Result<bool, ReadError> {
+        if senders::reads_payload(hook.hook.written_input()) {
+            return Ok(true);
         }
-        Ok(Some(event))
+        if hook.is_of_workflow {
+            let name = ToolName::new(hook.name.as_str());
+            let tool = self.services.tasks.workflow(&name);
+            let schema = tool.as_ref().and_then(|tool| tool.record.schemas.first());
+            return Ok(schema.is_some_and(|(_, schema)| {
+                senders::allows_string(&schema["properties"][senders::PAYLOAD])
+            }));
+        }
+        let plan = self.stored_plan(&hook.name).await?;
+        Ok(plan.is_some_and(|plan| senders::plan_takes_payload(plan.text.to_value())))
     }
 
     /// The request for a run of a hook's plan or workflow, and which inputs that takes.

@@ -49,6 +49,21 @@ pub struct Verified {
     /// Without credentials and signatures.
     pub(crate) headers: Headers,
     pub(crate) signed: signature::Signed,
+    /// The text of the event, if that came in a form.
+    pub(crate) form_text: Option<String>,
+}
+
+impl Verified {
+    /// The field in which a form of this sender has the JSON of its event.
+    pub fn event_field(&self) -> Option<&'static str> {
+        (*self.hook.scheme() == Scheme::Github).then_some(senders::PAYLOAD)
+    }
+
+    /// Keeps the text of that field, if the request had one, for the hooks and plans that read it themselves.
+    #[must_use]
+    pub fn with_form_text(self, form_text: Option<String>) -> Self {
+        Self { form_text, ..self }
+    }
 }
 
 /// What a webhook comes to.

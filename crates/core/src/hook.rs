@@ -50,6 +50,11 @@ pub struct Webhook {
 }
 
 impl Hook {
+    /// Its `input` as it was written; null if it has none.
+    pub fn written_input(&self) -> &Value {
+        &self.written["input"]
+    }
+
     /// Whether the webhook is to start a run.
     ///
     /// # Errors

@@ -5,16 +5,38 @@ use serde_json::Value;
 
 use super::Headers;
 
-/// The only field of GitHub's form, with the JSON of the event.
+/// The field of GitHub's form that has the JSON of the event.
 pub(crate) const PAYLOAD: &str = "payload";
 
-/// The event in a body that GitHub has sent as a form.
-pub(crate) fn event_in_form(scheme: &Scheme, body: &Value) -> Option<Value> {
-    let is_form = *scheme == Scheme::Github && body.as_object()?.len() == 1;
-    let json = body[PAYLOAD].as_str().filter(|_| is_form)?;
-    crane_core::number::read_exact(json)
-        .ok()
-        .filter(Value::is_object)
+/// Whether an expression in `written` has a path from the body or the input to [`PAYLOAD`].
+pub(crate) fn reads_payload(written: &Value) -> bool {
+    let is_word = |char: char| char.is_alphanumeric() || char == '_';
+    let text = written.to_string();
+    let mut paths = text.split(|char| !is_word(char) && !r#".[]'"\"#.contains(char));
+    paths.any(|path| {
+        let mut words = path.split(|char| !is_word(char));
+        words.any(|word| matches!(word, "body" | "input")) && words.any(|word| word == PAYLOAD)
+    })
+}
+
+/// Whether a plan takes [`PAYLOAD`] as a string.
+pub(crate) fn plan_takes_payload(mut plan: Value) -> bool {
+    if let Some(hook) = plan.get_mut("hook") {
+        hook.take();
+    }
+    let default = &plan["input"][PAYLOAD];
+    default.is_string() || (default.is_null() && reads_payload(&plan))
+}
+
+/// Whether the schema of a parameter allows a string.
+pub(crate) fn allows_string(schema: &Value) -> bool {
+    let choices = schema["anyOf"].as_array().or(schema["oneOf"].as_array());
+    match (choices, &schema["type"]) {
+        (Some(choices), _) => choices.iter().any(allows_string),
+        (None, Value::Null) => !schema.is_null() && schema["$ref"].is_null(),
+        (None, Value::Array(types)) => types.iter().any(|name| name == "string"),
+        (None, name) => name == "string",
+    }
 }
 
 /// Whether the sender reports on the webhook itself, and nothing has happened that a run could be about.

@@ -242,7 +242,8 @@ async fn receive(
 ) -> Result<(Acceptance, HookResponse), Refused> {
     let (runtime, about_body) = (api.node.runtime(), about_body(&headers));
     let verified = runtime.verify_webhook(hook, headers, &bytes).await?;
-    let body = links::data(&about_body, bytes).await?;
+    let (body, text) = links::data(&about_body, bytes, verified.event_field()).await?;
+    let verified = verified.with_form_text(text);
     let verdict = runtime.judge_webhook(verified, &body).await?;
     drop(body);
     let mut response = HookResponse::default();

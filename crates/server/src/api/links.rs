@@ -179,12 +179,29 @@ async fn send(api: &Api, token: &str, answer: LinkAnswer) -> Result<(RunId, Link
 }
 
 /// A body that is in memory as data, by the rules of links.
-pub(super) async fn data(headers: &HeaderMap, bytes: Bytes) -> Result<Value, ApiError> {
+///
+/// With `field`, a form stands for the JSON in that field, whose text is returned too.
+pub(super) async fn data(
+    headers: &HeaderMap,
+    bytes: Bytes,
+    field: Option<&str>,
+) -> Result<(Value, Option<String>), ApiError> {
     let length = bytes.len();
-    Ok(match content::read(headers, bytes.into(), length).await? {
-        Content::Data(data) => data,
-        Content::Text(text) => text.into(),
-        Content::Form { fields, files } => form::members(fields, files),
+    let content = content::read(headers, bytes.into(), length).await?;
+    Ok(match (content, field) {
+        (Content::Data(data), _) => (data, None),
+        (Content::Text(text), _) => (text.into(), None),
+        (Content::Form { fields, files }, None) => (form::members(fields, files), None),
+        (Content::Form { fields, .. }, Some(field)) => {
+            let found = fields.into_iter().find(|(name, _)| name == field);
+            let (_, text) = found.ok_or_else(|| {
+                let detail = format!(
+                    "the form has no field {field}; send the event as JSON, in that field or as the body"
+                );
+                ApiError::new(ErrorType::BadRequest, detail)
+            })?;
+            (content::json(&text, length)?, Some(text))
+        }
     })
 }
 

@@ -69,7 +69,7 @@ pub(super) async fn read(
         _ if bytes.is_empty() && kind.essence() != TEXT => Ok(Content::Data(json!({}))),
         MULTIPART => multipart(&content_type, bytes).await,
         name => match kind.decode(&bytes) {
-            Some(text) if kind.is_json() => json(&text, limit),
+            Some(text) if kind.is_json() => json(&text, limit).map(Content::Data),
             Some(text) if matches!(name, TEXT | "") => Ok(Content::Text(text)),
             Some(text) => Ok(Content::Data(text.into())),
             None if kind.is_json() || name.starts_with("text/") || name.ends_with("xml") => {
@@ -102,10 +102,10 @@ fn unlabeled_json(kind: &MediaType, bytes: &[u8]) -> Option<Value> {
     number::read_exact(&may_be_json.then(|| kind.decode(bytes))??).ok()
 }
 
-fn json(text: &str, limit: usize) -> Result<Content, ApiError> {
+pub(super) fn json(text: &str, limit: usize) -> Result<Value, ApiError> {
     let text = number::quote_inexact(text);
     // Decoding may have made the text longer than its bytes were.
-    body::parse(Grammar::Json, text.as_bytes(), limit.max(text.len())).map(Content::Data)
+    body::parse(Grammar::Json, text.as_bytes(), limit.max(text.len()))
 }
 
 fn urlencoded(kind: &MediaType, bytes: &[u8]) -> Result<Content, ApiError> {
