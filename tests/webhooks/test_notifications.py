@@ -154,6 +154,28 @@ def test_a_failing_handler_and_its_children_notify_nobody(node: Node) -> None:
     assert node.ask("POST", "/subscriptions/loop/rotate").status == 409
 
 
+def test_a_run_that_a_handler_starts_is_not_reported_to_its_subscription(tmp_path: Path) -> None:
+    (tmp_path / "worker.py").write_text(
+        "import crane\nworker = crane.Worker()\n"
+        "@worker.workflow\ndef page() -> None: raise ValueError('down')\n"
+        "@worker.workflow\ndef handler(type: str, timestamp: str, data: dict) -> None: page.start()\n"
+        "worker.run()\n"
+    )
+    with closing(Node(tmp_path, ALLOW)) as node, receivers() as server:
+        environment = {**os.environ, "CRANE_SERVER": node.ready().url}
+        with subprocess.Popen([sys.executable, "worker.py"], cwd=tmp_path, env=environment) as worker:
+            try:
+                eventually(lambda: all(node.ask("GET", f"/tools/{name}").status == 200 for name in ("page", "handler")))
+                node.api("PUT", "/subscriptions/a", {"plan": "handler", "events": ["run.failed"]})
+                node.api("PUT", "/subscriptions/b", {"url": f"{server.url}/b", "events": ["run.failed"]})
+                node.api("POST", "/runs", {"workflow": "page"})
+                eventually(lambda: len(node.api("GET", "/runs?label=subscription=b&status=completed")) >= 2)
+                handlers = node.api("GET", "/runs?label=subscription=a")
+                assert len({run["labels"]["subscription_run"] for run in handlers}) == 1
+            finally:
+                worker.kill()
+
+
 def test_a_delivery_does_not_wait_for_a_cap_on_runs(node: Node, server: Receivers) -> None:
     subscribe(node, server, "capped", "wait.opened")
     node.api("PUT", "/caps/starts", {"on": ["runs"], "rate": "1/1h"})

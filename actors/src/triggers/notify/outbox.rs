@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crane_core::notify::{EVENT_LABEL, SUBSCRIPTION_LABEL};
 use crane_core::run::view::{OpenQuestions, notices};
 use crane_core::{Epoch, Record, Run, limits};
 use crane_store::{Append, Error};
@@ -35,7 +36,11 @@ impl Outbox {
         }
         let mark = Mark::of(run.id, records, epoch)?;
         let mut deliveries = Vec::new();
-        for subscription in services.notifier.covering(&run.accepted.as_ref()?.labels) {
+        let labels = &run.accepted.as_ref()?.labels;
+        // A run has the labels of its starter. If that was a delivery, another one could start it again without end.
+        let cause = labels.get(EVENT_LABEL).and(labels.get(SUBSCRIPTION_LABEL));
+        let covering = services.notifier.covering(labels).into_iter();
+        for subscription in covering.filter(|one| Some(&one.name) != cause) {
             // A mark may have waited for long, and a subscription gets no events from before its time.
             if subscription.created_at > mark.at.after(limits::MARK_SKEW) {
                 continue;
