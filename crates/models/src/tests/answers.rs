@@ -149,6 +149,23 @@ fn reads_cached_tokens_under_all_their_names() {
 }
 
 #[test]
+fn a_compaction_adds_to_the_usage_at_the_top() {
+    let compaction = json!({"type": "compaction", "input_tokens": 1000, "output_tokens": 100});
+    for (input, output) in [(100, 10), (0, 0)] {
+        let usage =
+            json!({"input_tokens": input, "output_tokens": output, "iterations": [compaction]});
+        let events = [
+            json!({"type": "message_start", "message": {"usage": {"input_tokens": 7, "output_tokens": 1}}}),
+            json!({"type": "message_delta", "delta": {"stop_reason": "end_turn"}, "usage": usage}),
+            json!({"type": "message_stop"}),
+        ];
+        let stream = events.map(|event| format!("data: {event}\n\n")).concat();
+        let usage = decode(Wire::Anthropic, &stream, 64).unwrap().usage.unwrap();
+        assert_eq!((usage.input, usage.output), (1000 + input, 100 + output));
+    }
+}
+
+#[test]
 fn the_arguments_null_are_none() {
     let reply =
         of_deltas(&[json!({"tool_calls": [{"function": {"name": "now", "arguments": "null"}}]})]);

@@ -150,16 +150,21 @@ fn add_usage(draft: &mut Draft, usage: &Value) {
         "cache_read_input_tokens",
         "output_tokens",
     ];
-    if !list(&usage["iterations"]).is_empty() {
+    let has_iterations = !list(&usage["iterations"]).is_empty();
+    if has_iterations {
         draft.notes["iterations"] = usage["iterations"].clone();
     }
     let [plain, written, cached, output] = keys.map(|key| {
-        if count(&usage[key]) > 0 {
+        if has_iterations || count(&usage[key]) > 0 {
             draft.notes[key] = usage[key].clone();
         }
-        let iterations = list(&draft.notes["iterations"]).iter();
-        let sum = iterations.fold(0, |sum, one| count(&one[key]).saturating_add(sum));
-        count(&draft.notes[key]).max(sum)
+        let [compactions, others] = [true, false].map(|is_compaction| {
+            let all = list(&draft.notes["iterations"]).iter();
+            let some = all.filter(|one| (one["type"] == "compaction") == is_compaction);
+            some.fold(0, |sum, one| count(&one[key]).saturating_add(sum))
+        });
+        let answer = count(&draft.notes[key]).max(others);
+        answer.saturating_add(compactions)
     });
     let input = plain.saturating_add(written).saturating_add(cached);
     let thinking = count(&usage["output_tokens_details"]["thinking_tokens"]);
