@@ -130,7 +130,7 @@ impl Live {
         let state = if run.is_paused() {
             "paused"
         } else {
-            run.status().as_str()
+            sentence::verdict(run).unwrap_or(run.status().as_str())
         };
         self.begins_with(run, &format!("is {state}"));
     }

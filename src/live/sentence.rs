@@ -291,12 +291,24 @@ fn taken(record: &Record) -> Option<String> {
     })
 }
 
+/// What stands for the status of an evaluation that has completed and not passed.
+pub(super) fn verdict(run: &Run) -> Option<&'static str> {
+    let (name, value) = crane_core::evaluation::LABEL;
+    let label = run.accepted.as_ref()?.labels.get(name)?;
+    let result = run.result.as_ref().filter(|_| label == value);
+    let report = result?.to_value();
+    (report["passed"] == false).then(|| match report["complete"] == true {
+        true => "not passed",
+        false => "incomplete",
+    })
+}
+
 fn ended(run: &Run, paint: Paint) -> String {
     let took = run
         .completed_at
         .unwrap_or(run.created_at)
         .since(run.created_at);
-    let status = paint.run(run.status());
+    let status = verdict(run).map_or_else(|| paint.run(run.status()), |text| paint.bad(text));
     format!(
         "run {} {status} after {}{}",
         run.id,

@@ -301,7 +301,7 @@ fn verdict(report: &Report) -> String {
     let before = report.cases.iter().all(|case| case.before.has_known_cost());
     let after = report.cases.iter().all(|case| case.after.has_known_cost());
     let mut baselines = report.cases.iter().flat_map(|case| &case.baseline);
-    let spent = after && baselines.all(Side::has_known_cost);
+    let spent = after && !cost.has_unpriced_scorer && baselines.all(Side::has_known_cost);
     if !(before && spent) || cost.before_usd.max(cost.after_usd).max(cost.spent_usd) > Usd(0) {
         let ratio = cost.ratio.map(|ratio| format!(" (x{})", figure(ratio)));
         lines.push(format!(

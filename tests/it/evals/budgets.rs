@@ -28,6 +28,19 @@ fn replays_and_scorers_together_stay_within_the_budget() {
 }
 
 #[test]
+fn a_scorer_without_a_price_makes_the_sum_unknown() {
+    let free = FakeProvider::start(|_| Scripted::text("a verdict").tokens(0, 100));
+    let desk = Desk::with(&free.toml("free", Wire::OpenAi));
+    let (node, _) = desk.serve(1);
+    for (model, sum) in [("free", "spent unknown"), ("smart", "spent $0.02")] {
+        let mut judge = judge();
+        judge["steps"][0]["input"]["model"] = json!(model);
+        desk.home.file("judge.json", judge.to_string());
+        assert_says(&desk.eval(&node, "--last 1 --score judge.json"), 0, &[sum]);
+    }
+}
+
+#[test]
 fn a_case_whose_share_is_too_small_gets_all_that_is_left() {
     let desk = Desk::new();
     let (node, runs) = desk.serve(5);

@@ -22,6 +22,16 @@ fn a_worse_prompt_misses_its_threshold() {
 }
 
 #[test]
+fn watching_an_evaluation_shows_that_it_has_not_passed() {
+    let desk = Desk::new();
+    let (node, _) = desk.serve(1);
+    let report = desk.report(&node, "--last 1 --score polite.json --min polite=2", 1);
+    let id = report["run_id"].as_str().unwrap();
+    let watch = format!("runs watch {id} --server {}", node.url());
+    assert_says(&desk.home.crane(&watch), 0, &["not passed"]);
+}
+
+#[test]
 fn diverged_cases_count_as_zero() {
     let desk = Desk::new();
     let (node, _) = desk.serve(2);
@@ -70,7 +80,7 @@ fn what_was_not_measured_does_not_pass() {
         ),
         (
             "--score words.json",
-            "scorers[0] returned a string for \"polite\"",
+            "scorers[0] returned a string as a score",
         ),
         (
             "--score polite.json --score polite.json",

@@ -181,6 +181,7 @@ impl CaseWork<'_> {
             let request = |usd| scorer::request(services, (evaluation, plan), run, usd);
             let ended = Box::pin(self.part(part, request)).await?;
             let name = part.name();
+            self.finished.has_unpriced_scorer |= !Side::of(&ended).has_known_cost();
             match ended.result {
                 Some(result) => add_scores(&mut scores, &result.to_value())
                     .map_err(|problem| Stop::Problem(format!("{name} {problem}")))?,

@@ -7,13 +7,14 @@ import { badge, card, soft, table, tile } from "../../parts/widgets.js";
 
 /**
  * @typedef {{name: string, limit: number, value: number | null, passed: boolean}} Threshold
+ * @typedef {Record<"before_usd" | "after_usd" | "ratio" | "spent_usd", number | null>} Sums
  * @typedef {{before: number, after: number, baseline?: number, better: number, worse: number}} Score
  *
  * @typedef {object} Summary The result of an evaluation without its cases.
  * @property {boolean} passed
  * @property {boolean} complete
  * @property {Record<string, number>} counts
- * @property {{before_usd: number | null, after_usd: number | null, ratio: number | null, spent_usd: number | null}} cost
+ * @property {Sums & {has_unpriced_scorer?: boolean}} cost
  * @property {Record<string, Score>} scores
  * @property {Threshold[]} thresholds
  * @property {string[]} [errors] Why it is not complete.
@@ -49,7 +50,7 @@ export function withKnownCosts({ cases, cost, ...summary }) {
   const sums = {
     before_usd: known(cost.before_usd, "before"),
     after_usd: known(cost.after_usd, "after"),
-    spent_usd: known(cost.spent_usd, "after", "baseline"),
+    spent_usd: cost.has_unpriced_scorer ? null : known(cost.spent_usd, "after", "baseline"),
   };
   return { ...summary, cost: { ...cost, ...sums } };
 }

@@ -119,7 +119,8 @@ pub fn scorer_input(record: &Record) -> Value {
 /// Adds the result of a scorer to the scores of a run.
 ///
 /// # Errors
-/// What is wrong with the result, as the predicate of a sentence about the scorer.
+/// What is wrong with the result, as the predicate of a sentence about the scorer. It quotes nothing of the result,
+/// because a report outlasts the erasure of its cases.
 pub fn add_scores(scores: &mut Scores, result: &Value) -> Result<(), String> {
     const ADVICE: &str = r#"a scorer returns numbers by name, such as {"helpful": 0.8}"#;
     let Some(members) = result.as_object() else {
@@ -131,18 +132,18 @@ pub fn add_scores(scores: &mut Scores, result: &Value) -> Result<(), String> {
             return Err(format!("returned a name that is not 1 to {longest} bytes"));
         }
         let Some(number) = value.as_f64() else {
-            return Err(format!("returned {} for {name:?}; {ADVICE}", kind(value)));
+            return Err(format!("returned {} as a score; {ADVICE}", kind(value)));
         };
         if !(0.0..=limits::SCORE_VALUE).contains(&number) {
             return Err(format!(
-                "returned a number for {name:?} that is not from 0 to {:e}; a case without a score counts as 0, so 0 must be the worst",
+                "returned a number that is not from 0 to {:e}; a case without a score counts as 0, so 0 must be the worst",
                 limits::SCORE_VALUE
             ));
         }
         if scores.contains_key(name) {
-            return Err(format!(
-                "returned {name:?}, as another scorer did; rename one of them"
-            ));
+            return Err(
+                "returned the same name as another scorer did; rename one of them".to_owned(),
+            );
         }
         if scores.len() == most {
             return Err(format!("returned more than {most} scores"));
@@ -256,6 +257,9 @@ pub struct Finished {
     /// Whether the run of a scorer has failed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_failed_scorer: bool,
+    /// Whether a scorer has asked a model without a price.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_unpriced_scorer: bool,
     /// The keys of the order's `models` that made a difference to it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub swapped: Vec<String>,

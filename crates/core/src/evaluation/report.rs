@@ -57,6 +57,9 @@ pub struct Cost {
     pub ratio: Option<f64>,
     /// What the evaluation has paid, for replays and scorers.
     pub spent_usd: Usd,
+    /// Whether a scorer has asked a model without a price, whose cost that sum lacks.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_unpriced_scorer: bool,
 }
 
 /// The means of a score over all cases, where a missing score counts as 0.
@@ -125,7 +128,10 @@ impl Report {
             errors,
             warnings,
             counts,
-            cost: Cost::of(cases.iter(), spent),
+            cost: Cost {
+                has_unpriced_scorer: finished.iter().any(|task| task.has_unpriced_scorer),
+                ..Cost::of(cases.iter(), spent)
+            },
             scores,
             thresholds,
             cases,
@@ -162,6 +168,7 @@ impl Cost {
             after_usd,
             ratio: has_ratio.then(|| after_usd.0 as f64 / before_usd.0 as f64),
             spent_usd,
+            has_unpriced_scorer: false,
         }
     }
 }

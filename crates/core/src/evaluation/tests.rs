@@ -83,8 +83,8 @@ fn a_scorer_must_return_numbers_under_names_of_its_own() {
     let many = Value::from_iter((0..20).map(|number| (format!("s{number}"), number)));
     for (result, problem) in [
         (json!(0.5), "returned a number;"),
-        (json!({"c": "0.5"}), "returned a string for \"c\""),
-        (json!({"c": null}), "for \"c\""),
+        (json!({"c": "0.5"}), "returned a string as a score"),
+        (json!({"c": null}), "as a score"),
         (json!({"c": -1}), "0 must be the worst"),
         (json!({"c": 1e308}), "not from 0 to 1e15"),
         (json!({"a": 1}), "as another scorer did"),
@@ -93,6 +93,7 @@ fn a_scorer_must_return_numbers_under_names_of_its_own() {
     ] {
         let error = add_scores(&mut scores.clone(), &result).unwrap_err();
         assert!(error.contains(problem), "{error}");
+        assert!(!error.contains("\"a\"") && !error.contains("\"c\""));
     }
 }
 
