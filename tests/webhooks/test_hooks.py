@@ -230,9 +230,12 @@ def test_a_workflow_gets_the_text_of_a_form_only_as_a_string_parameter(node: Nod
     assert given == ({**event, "payload": json.dumps(event)} if kind == "string" else event)
 
 
-@pytest.mark.parametrize(
-    ("form", "status"), [("payload=%7B%22ref%22%3A", 400), ("payload=[1]", 422), ("a=b", 400), ("", 400)]
-)
+def test_another_sender_may_sign_an_ordinary_form_as_github_does(node: Node) -> None:
+    put(node, verify="github")
+    assert started(node, post(node, "own", "a=b", senders.github("a=b"), FORM))["input"] == {"a": "b"}
+
+
+@pytest.mark.parametrize(("form", "status"), [("payload=%7B%22ref%22%3A", 400), ("payload=[1]", 422)])
 def test_a_form_of_github_without_an_event_starts_no_run(node: Node, form: str, status: int) -> None:
     put(node, "unpacked", verify="github", plan={"input": {"ref": "refs/heads/main"}})
     headers, before = senders.in_hex(form), runs(node)

@@ -180,7 +180,7 @@ async fn send(api: &Api, token: &str, answer: LinkAnswer) -> Result<(RunId, Link
 
 /// A body that is in memory as data, by the rules of links.
 ///
-/// With `field`, a form stands for the JSON in that field, whose text is returned too.
+/// A form that has `field` stands for the JSON in it, whose text is returned too.
 pub(super) async fn data(
     headers: &HeaderMap,
     bytes: Bytes,
@@ -188,19 +188,14 @@ pub(super) async fn data(
 ) -> Result<(Value, Option<String>), ApiError> {
     let length = bytes.len();
     let content = content::read(headers, bytes.into(), length).await?;
-    Ok(match (content, field) {
-        (Content::Data(data), _) => (data, None),
-        (Content::Text(text), _) => (text.into(), None),
-        (Content::Form { fields, files }, None) => (form::members(fields, files), None),
-        (Content::Form { fields, .. }, Some(field)) => {
-            let found = fields.into_iter().find(|(name, _)| name == field);
-            let (_, text) = found.ok_or_else(|| {
-                let detail = format!(
-                    "the form has no field {field}; send the event as JSON, in that field or as the body"
-                );
-                ApiError::new(ErrorType::BadRequest, detail)
-            })?;
-            (content::json(&text, length)?, Some(text))
+    Ok(match content {
+        Content::Data(data) => (data, None),
+        Content::Text(text) => (text.into(), None),
+        Content::Form { fields, files } => {
+            match fields.iter().find(|(name, _)| Some(name.as_str()) == field) {
+                Some((_, text)) => (content::json(text, length)?, Some(text.clone())),
+                None => (form::members(fields, files), None),
+            }
         }
     })
 }
