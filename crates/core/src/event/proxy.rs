@@ -59,7 +59,7 @@ pub struct RequestMatch {
     pub masked: u128,
     /// All of its times.
     pub times: Vec<Stamp>,
-    /// The hash of both prompts.
+    /// The hash of both prompts; 0 if a fork or a retried run has only asked for an earlier call again.
     pub edit: u128,
 }
 

@@ -22,6 +22,9 @@ const NAME_CHARS: usize = 24;
 const INPUT_CHARS: usize = 160;
 /// Members that are equal are left out of an input with more than this many.
 const MEMBERS: usize = 12;
+/// For two calls that look the same. The record has only a hash of the rest.
+const UNSEEN: &str =
+    "  they differ in what is not shown, such as the id that the model has given the tool call";
 
 /// Why the workflow is held, what its code does, and what it has recorded instead. It has no colors.
 pub fn describe(divergence: &Divergence) -> String {
@@ -37,6 +40,10 @@ pub fn describe(divergence: &Divergence) -> String {
         (Some((old, new)), ..) => {
             let table = side_by_side(&recorded[old], new).render();
             lines.extend(table.lines().map(|line| format!("  {line}")));
+            let old = &recorded[old];
+            if divergence.may_keep && old.site() == new.site() && old.input == new.input {
+                lines.push(UNSEEN.to_owned());
+            }
         }
         (None, Some(new), _) => lines.push(format!("  new call: {}", brief(new))),
         (None, None, Some(error)) => {
@@ -149,6 +156,29 @@ fn excerpts(old: &str, new: &str) -> [String; 2] {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn calls_that_look_the_same_get_an_explanation() {
+        for (cents, is_explained) in [(42, true), (43, false)] {
+            let call = |cents: u32| ShownCall {
+                step: None,
+                target: crane_core::ids::ToolName::new("refund"),
+                name: None,
+                input: crane_core::json::Json::from_value(&cents.into()),
+            };
+            let divergence = Divergence {
+                reason: "held".into(),
+                call: Some(call(cents)),
+                error: None,
+                recorded: vec![call(42)],
+                replaced: Vec::new(),
+                passed: Vec::new(),
+                may_keep: true,
+                unmet: None,
+            };
+            assert_eq!(describe(&divergence).contains(UNSEEN), is_explained);
+        }
+    }
 
     #[test]
     fn long_values_are_shown_where_they_differ() {

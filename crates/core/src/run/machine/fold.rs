@@ -158,6 +158,7 @@ impl Run {
                 round, undo: true, ..
             } => self.reopen_undos(*round, at),
             Event::RunReopened { round, restart, .. } => {
+                self.inherit_own_requests();
                 self.reopen(*round, restart.as_deref(), at);
                 self.restage_all(at);
                 self.release_versions();

@@ -57,10 +57,12 @@ pub(in crate::run) struct RecordedRequest {
     pub(in crate::run) asked: Occasion,
     /// The hash of the client's id for that try.
     pub(in crate::run) id: Option<u128>,
-    /// The code version of that try, and those of its `matches`.
+    /// The code version of that try, those of its `matches`, and those that have adopted it.
     pub(in crate::run) versions: Vec<Option<Arc<str>>>,
     /// Whether that try was made in an attempt of the function or of a local call that has failed.
     pub(in crate::run) is_of_failure: bool,
+    /// Whether it is from before a fork or the retry of a failed run, and the function has not asked for it since.
+    pub(in crate::run) is_inherited: bool,
     /// The requests with other prompts that have taken its answer.
     pub(in crate::run) matches: Vec<Arc<RequestMatch>>,
 }
@@ -113,7 +115,7 @@ pub(in crate::run) struct CallerClaims {
     /// The calls that have answered another prompt than their own, under [`RequestTerms::masked`].
     pub(in crate::run) given_away: BTreeSet<(u128, StepIndex)>,
     /// The conversation of each request that has looked for an edited prompt, with the hash of that request; `None` once
-    /// there are several.
+    /// it has shown a panel.
     pub(in crate::run) prompts: HashMap<u128, Option<u128>>,
     /// The call that has answered each id of a request.
     pub(in crate::run) by_id: HashMap<u128, StepIndex>,
@@ -121,6 +123,13 @@ pub(in crate::run) struct CallerClaims {
     pub(in crate::run) latest: HashMap<u128, StepIndex>,
     /// The first recorded calls that new requests have passed by, each with the difference in words.
     pub(in crate::run) passed: Vec<(StepIndex, String)>,
+}
+
+impl RecordedRequest {
+    /// How many messages it has.
+    pub(in crate::run) fn messages(&self) -> usize {
+        self.terms.shared as usize + self.terms.links.len()
+    }
 }
 
 impl Requests {

@@ -199,9 +199,12 @@ impl Serving<'_> {
             Found::Nothing if session.conversation => {
                 self.find_edited(input, digest, &keys, is_first)?
             }
-            found @ Found::Call(_) => {
+            Found::Call(step) => {
                 self.note_activity();
-                found
+                if session.conversation {
+                    self.adopt(step, &keys);
+                }
+                Found::Call(step)
             }
             found @ (Found::GivenAway(_) | Found::PerhapsUsed | Found::Nothing) => found,
         };

@@ -12,7 +12,7 @@ use crate::ids::{Attempt, Seq, StepIndex};
 use crate::json::Json;
 use crate::run::state::proxy::{Occasion, Proxy, RecordedRequest, plain_name};
 use crate::run::state::workflows::Stage;
-use crate::run::{Run, StepStatus};
+use crate::run::{Phase, Run, StepStatus};
 use crate::tool::ErrorKind;
 
 impl Run {
@@ -106,6 +106,7 @@ impl Run {
         if let Some(request) = proxy.requests.get_mut(&step) {
             (request.asked, request.id) = (asked, id);
             (request.versions, request.is_of_failure) = (versions, false);
+            request.is_inherited = false;
         } else if let Some(terms) = terms.cloned() {
             for link in &terms.links {
                 proxy.links.entry(*link).or_insert(step);
@@ -122,6 +123,7 @@ impl Run {
                 id,
                 versions,
                 is_of_failure: false,
+                is_inherited: false,
                 matches: Vec::new(),
             };
             proxy.requests.insert(step, request);
@@ -140,9 +142,26 @@ impl Run {
         for matched in &call.matches {
             self.note_match(step, matched);
         }
+        let proxy = self.parent_of(step).and_then(|it| self.used_proxy_mut(it));
+        if let Some(request) = proxy.and_then(|proxy| proxy.requests.get_mut(&step)) {
+            request.is_inherited = true;
+        }
     }
 
-    /// The fold of `request_received` with a match.
+    /// The fold of the retry of a failed run, which is meant to try the new prompt, as a fork is.
+    pub(in crate::run) fn inherit_own_requests(&mut self) {
+        if self.phase == Phase::Cancelled {
+            return;
+        }
+        for workflow in Vec::from_iter(self.facts.workflows.all.keys().copied()) {
+            let proxy = self.used_proxy_mut(workflow).into_iter();
+            for request in proxy.flat_map(|proxy| proxy.requests.values_mut()) {
+                request.is_inherited = true;
+            }
+        }
+    }
+
+    /// The fold of `request_received` with a match. One without an edit only adopts an inherited call.
     pub(in crate::run) fn note_match(&mut self, step: StepIndex, matched: &Arc<RequestMatch>) {
         let Some(workflow) = self.parent_of(step) else {
             return;
@@ -152,8 +171,11 @@ impl Run {
             && let Some(request) = proxy.requests.get_mut(&step)
         {
             request.versions.push(version);
-            request.matches.push(matched.clone());
-            proxy.edits.insert(matched.edit);
+            request.is_inherited = false;
+            if matched.edit != 0 {
+                request.matches.push(matched.clone());
+                proxy.edits.insert(matched.edit);
+            }
         }
     }
 
@@ -162,7 +184,7 @@ impl Run {
         let call = self.recorded_call(ended).filter(|_| !self.is_code(ended));
         let caller = call.map(|call| call.id.clone());
         let (opened, attempt) = self.occasion(workflow, caller.as_deref());
-        let Some(proxy) = self.used_proxy_mut(workflow) else {
+        let Some(proxy) = self.used_proxy_mut(workflow).filter(|_| opened != Seq(0)) else {
             return;
         };
         if caller.is_none() {
@@ -262,8 +284,9 @@ impl Run {
             return;
         };
         let error = state.error.as_ref();
-        let has_failed = state.status == StepStatus::Cancelled
-            || error.is_some_and(|error| error.kind != ErrorKind::Interrupted);
+        let is_cancelled = state.status == StepStatus::Cancelled;
+        let has_failed =
+            is_cancelled || error.is_some_and(|error| error.kind != ErrorKind::Interrupted);
         let is_code = self.is_code(ended);
         let is_own = |step: &StepIndex| is_code || self.callers(*step).any(|step| step == ended);
         let unread = proxy.unread.iter().copied().take_while(|_| has_failed);
@@ -272,7 +295,7 @@ impl Run {
             self.facts.workflows.details.remove(step);
             self.index_answer(workflow, *step);
         }
-        if has_failed {
+        if has_failed && !is_cancelled {
             self.note_failed_attempt(workflow, ended);
         }
         if let Some(proxy) = self.used_proxy_mut(workflow).filter(|_| is_code) {

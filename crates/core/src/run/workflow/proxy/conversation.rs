@@ -6,7 +6,8 @@
 //! ```
 //!
 //! Equal messages under several prompts are a panel of judges, whether they are recorded or new. Nothing tells which
-//! answer is whose, so none is given.
+//! answer is whose, so none is given. But a judge that has taken its own answer is out of the question, so an unedited
+//! guardrail does not stand in the way of its agent.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -15,7 +16,7 @@ use super::Serving;
 use super::edit::{Divided, Edit};
 use super::matching::{Found, Keys};
 use crate::event::{Divergence, Event, RequestMatch, ShownCall, Unmet};
-use crate::ids::{Round, StepIndex, ToolName};
+use crate::ids::{StepIndex, ToolName};
 use crate::json::Json;
 use crate::limits::{PROXY_CANDIDATES, PROXY_QUIET};
 use crate::model::LLM;
@@ -26,18 +27,23 @@ use crate::warning::WarningKind;
 
 type Similar<'r> = (StepIndex, &'r RecordedRequest);
 
-impl Run {
-    /// Whether a request may take the answer to another prompt. Forks, evaluations and retries exist to try a new one.
-    pub(in crate::run) fn makes_new_matches(&self) -> bool {
-        self.facts.memory.is_none() && !self.is_replay() && self.round == Round(1)
-    }
+/// What the record has for a request with another prompt.
+enum Fit {
+    Call(StepIndex, Edit),
+    /// Its conversation is recorded with several prompts.
+    Panel,
+    Nothing,
+}
 
+impl Run {
     /// Whether the present attempt of a function may take the answer of this call for another prompt.
     fn is_of_other_version(&self, workflow: StepIndex, step: StepIndex) -> bool {
         let found = self.record(workflow).zip(self.proxy(workflow));
         found.is_some_and(|(record, proxy)| {
             proxy.requests.get(&step).is_some_and(|request| {
-                !request.is_of_failure && !request.versions.contains(&record.versions.latest)
+                !request.is_of_failure
+                    && !request.is_inherited
+                    && !request.versions.contains(&record.versions.latest)
             })
         })
     }
@@ -71,6 +77,29 @@ impl Serving<'_> {
         }
     }
 
+    /// Records that a fork or a retried run has asked for an inherited call. From now on, it counts as one of its own.
+    pub(super) fn adopt(&mut self, step: StepIndex, keys: &Keys) {
+        let proxy = self.run.proxy(self.workflow);
+        let request = proxy.and_then(|proxy| proxy.requests.get(&step));
+        if request.is_some_and(|request| request.is_inherited) && !self.run.is_replay() {
+            self.record_match(step, keys, 0);
+        }
+    }
+
+    fn record_match(&mut self, step: StepIndex, keys: &Keys, edit: u128) {
+        let matched = RequestMatch {
+            masked: keys.masked,
+            times: keys.times.clone(),
+            edit,
+        };
+        let event = Event::RequestReceived {
+            id: keys.id,
+            terms: None,
+            matched: Some(Arc::new(matched)),
+        };
+        self.apply(self.run.about(step, event));
+    }
+
     /// Finds the call for a request that no other rule has matched, and records the match; `None` if it has to wait.
     pub(super) fn find_edited(
         &mut self,
@@ -81,26 +110,28 @@ impl Serving<'_> {
     ) -> Option<Found> {
         let (run, workflow) = (&*self.run, self.workflow);
         let is_other = |step: &StepIndex| run.is_of_other_version(workflow, *step);
-        let applies = run.makes_new_matches()
+        let applies = !run.is_replay()
             && (self.claims_of(input)).is_some_and(|own| own.unused.iter().any(is_other));
         let new = applies.then(|| Divided::of(digest, keys)).flatten();
         let Some(new) = new.filter(|new| self.is_only_prompt(input, new) && is_first) else {
             return Some(Found::Nothing);
         };
-        let found = self.edited_call(input, &new).map(|(step, edit)| {
-            let needs_lost_tool = self.run.needs_lost_tool(step, &new, &edit);
-            (step, edit, needs_lost_tool)
-        });
+        let fit = self.edited_call(input, &new);
+        let needs_lost_tool = match &fit {
+            Fit::Call(step, edit) => self.run.needs_lost_tool(*step, &new, edit),
+            Fit::Panel | Fit::Nothing => Some(false),
+        };
         // If a payload is missing, this asks for it.
         if !(self.run).commit(self.decision, self.now, self.limits, self.turn) {
             return None;
         }
-        let (step, edit) = match found {
-            Some((step, edit, Some(false))) => (step, edit),
-            Some((_, _, None)) => return None,
-            Some((_, _, Some(true))) | None => return Some(Found::Nothing),
+        let is_known = match &fit {
+            _ if needs_lost_tool? => return Some(Found::Nothing),
+            Fit::Nothing => return Some(Found::Nothing),
+            Fit::Call(_, edit) => self.run.proxy(workflow)?.edits.contains(&edit.hash),
+            // The other judges may be about to take their own answers.
+            Fit::Panel => false,
         };
-        let is_known = self.run.proxy(workflow)?.edits.contains(&edit.hash);
         let now = self.now;
         let claims = self.claims()?;
         if !claims.is_complete {
@@ -110,18 +141,13 @@ impl Serving<'_> {
             *due = Some(due.map_or(at, |other| other.min(at)));
             return None;
         }
+        let Fit::Call(step, edit) = fit else {
+            let own = claims.callers.get_mut(&input.parent)?;
+            own.prompts.insert(new.conversation(), None);
+            return Some(Found::Nothing);
+        };
         self.claim_for_other(input, keys, step);
-        let matched = RequestMatch {
-            masked: keys.masked,
-            times: keys.times.clone(),
-            edit: edit.hash,
-        };
-        let event = Event::RequestReceived {
-            id: keys.id,
-            terms: None,
-            matched: Some(Arc::new(matched)),
-        };
-        self.apply(self.run.about(step, event));
+        self.record_match(step, keys, edit.hash);
         if !is_known {
             self.warn_of_edit(step, &edit.describe(digest));
         }
@@ -146,14 +172,15 @@ impl Serving<'_> {
     }
 
     /// The calls that have as many messages as a request, and the same ones up to its first instruction among them. Those
-    /// without an answer count, too, unless a later version has asked again in their place.
+    /// without an answer count, too, unless a later version has asked again in their place. Inherited ones do not.
     fn similar_calls(&self, input: &ProxyInput, new: &Divided<'_>) -> Option<Vec<Similar<'_>>> {
         let (run, last_equal) = (&*self.run, new.leading().checked_sub(1)?);
         let (proxy, links) = (run.proxy(self.workflow)?, &new.keys.links);
         let calls = proxy.by_caller.get(&input.parent)?.iter();
         let calls = calls.filter_map(|step| Some((*step, proxy.requests.get(step)?)));
         let mut calls = Vec::from_iter(calls.filter(|(step, request)| {
-            request.terms.shared as usize + request.terms.links.len() == links.len()
+            !request.is_inherited
+                && request.messages() == links.len()
                 && run.request_link(*step, last_equal) == links.get(last_equal).copied()
         }));
         let (first, answered) = *calls.iter().find(|(step, _)| run.can_answer(*step))?;
@@ -164,11 +191,33 @@ impl Serving<'_> {
     }
 
     /// The oldest call that a request may take, if all calls with its conversation have one prompt. Those that it may not
-    /// take show a panel as well as the others do.
-    fn edited_call(&self, input: &ProxyInput, new: &Divided<'_>) -> Option<(StepIndex, Edit)> {
-        let (run, own) = (&*self.run, self.claims_of(input)?);
+    /// take show a panel as well as the others do, unless they have answered their own requests.
+    fn edited_call(&self, input: &ProxyInput, new: &Divided<'_>) -> Fit {
+        let run = &*self.run;
+        let Some((own, mut calls)) = self.claims_of(input).zip(self.similar_calls(input, new))
+        else {
+            return Fit::Nothing;
+        };
+        let is_free = |step: StepIndex| {
+            own.unused.contains(&step)
+                && run.can_answer(step)
+                && run.is_of_other_version(self.workflow, step)
+                && !run.is_kept_from_others(step)
+        };
+        let free = calls.iter().filter(|(step, _)| is_free(*step));
+        let occasions = Vec::from_iter(free.map(|(_, request)| request.asked));
+        if occasions.is_empty() {
+            return Fit::Nothing;
+        }
+        // One of another occasion may have been asked in place of a free one, whose judge then has its answer already.
+        calls.retain(|(step, request)| {
+            let is_claimed = run.can_answer(*step)
+                && !own.unused.contains(step)
+                && !own.given_away.contains(&(request.terms.masked, *step));
+            !is_claimed || occasions.iter().any(|asked| *asked != request.asked)
+        });
         let (mut fitting, mut unfit, mut oldest) = (None, HashSet::new(), None);
-        for (step, RecordedRequest { terms, .. }) in self.similar_calls(input, new)? {
+        for (step, RecordedRequest { terms, .. }) in calls {
             let request = terms.clocked.unwrap_or(terms.exact);
             if unfit.contains(&request) {
                 continue;
@@ -180,16 +229,14 @@ impl Serving<'_> {
                         unfit.insert(request);
                         continue;
                     }
-                    Some(_) | None => return None,
+                    Some(_) => return Fit::Panel,
+                    None => return Fit::Nothing,
                 }
             }
-            let is_free = own.unused.contains(&step)
-                && run.can_answer(step)
-                && run.is_of_other_version(self.workflow, step)
-                && !run.is_kept_from_others(step);
-            oldest = oldest.or(is_free.then_some(step));
+            oldest = oldest.or(is_free(step).then_some(step));
         }
-        oldest.zip(fitting.map(|(_, edit)| edit))
+        let found = oldest.zip(fitting);
+        found.map_or(Fit::Nothing, |(step, (_, edit))| Fit::Call(step, edit))
     }
 
     fn warn_of_edit(&mut self, step: StepIndex, difference: &str) {

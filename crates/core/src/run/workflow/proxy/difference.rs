@@ -2,12 +2,18 @@
 //! calls the guard then holds, so this is usually the reason why a function has left its record. Without such
 //! calls, only the warning `paid_again` shows it.
 
+use std::collections::BTreeSet;
+
+use serde_json::{Value, json};
+
 use super::Serving;
+use super::edit::{Divided, lost_tools};
 use super::matching::Keys;
 use super::request::head_hash;
 use crate::ids::StepIndex;
+use crate::json::Json;
 use crate::limits::{PROXY_CANDIDATES, PROXY_DIFFERENCES, SHOWN_DIFFERENCE_BYTES};
-use crate::proxy::{Piece, ProxyInput, RequestDigest};
+use crate::proxy::{Piece, Prompts, ProxyInput, RequestDigest};
 use crate::run::StepStatus;
 use crate::run::state::proxy::{Caller, CallerClaims};
 use crate::run::values::requests::with_times;
@@ -41,11 +47,22 @@ impl Serving<'_> {
             .iter()
             .take(PROXY_CANDIDATES)
             .map(|step| (*step, shared(step)));
-        let nearest = candidates.min_by_key(|(_, shared)| std::cmp::Reverse(*shared));
+        let nearest = candidates.min_by_key(|(step, shared)| {
+            let is_superseded = self.is_superseded(&input.parent, own, *step);
+            (is_superseded, std::cmp::Reverse(*shared))
+        });
         let difference = nearest.map(|(recorded, shared)| {
             let (new, old) = (self.run.name_of(step), self.run.name_of(recorded));
             let place = self.place_of_difference(digest, recorded, shared);
-            let text = format!("the request {new} differs from the recorded {old} {place}");
+            let divided = (!own.prompts.is_empty()).then(|| Divided::of(digest, keys));
+            let prompt = divided
+                .flatten()
+                .and_then(|it| own.prompts.get(&it.conversation()));
+            let panel = match prompt {
+                Some(None) => ", one of several with these messages and different prompts,",
+                Some(Some(_)) | None => "",
+            };
+            let text = format!("the request {new}{panel} differs from the recorded {old} {place}");
             (recorded, text)
         });
         // The recorded text is shown only if it is in memory.
@@ -74,8 +91,7 @@ impl Serving<'_> {
         found.sort_unstable();
         for (caller, difference) in found {
             let message = format!(
-                "a replay has paid for a new model request and left a recorded answer unused: {difference}; if the \
-                 code has not changed, get what differs from a step"
+                "a replay has paid for a new model request and left a recorded answer unused: {difference}"
             );
             let warning = self
                 .run
@@ -88,20 +104,41 @@ impl Serving<'_> {
         }
     }
 
+    /// Whether the caller has taken what another code version has recorded for the same turn as this unused call.
+    fn is_superseded(&self, caller: &Caller, own: &CallerClaims, step: StepIndex) -> bool {
+        let run = &*self.run;
+        let proxy = run.proxy(self.workflow);
+        let Some((proxy, left)) = proxy.and_then(|it| Some((it, it.requests.get(&step)?))) else {
+            return false;
+        };
+        let calls = proxy.by_caller.get(caller).into_iter().flatten();
+        let mut calls = calls.filter_map(|other| Some((*other, proxy.requests.get(other)?)));
+        calls.any(|(other, request)| {
+            request.messages() == left.messages()
+                && request.versions.first() != left.versions.first()
+                && request.asked != own.occasion
+                && !own.unused.contains(&other)
+                && run.can_answer(other)
+                && run.request_link(other, 0) == run.request_link(step, 0)
+        })
+    }
+
     /// The first difference of a caller that has paid again. Forks and replays exist to ask something else.
     fn paid_again(&self, caller: &Caller, own: &CallerClaims) -> Option<String> {
         let (run, first) = (&*self.run, own.passed.first()?);
         let proxy = run.proxy(self.workflow).filter(|_| !run.is_replay())?;
         let is_wasted = |step: &StepIndex| {
             let is_kept = run.call_state(*step).is_some_and(|call| call.is_kept);
-            run.status_of(*step) == Some(StepStatus::Completed) && !is_kept
+            run.status_of(*step) == Some(StepStatus::Completed)
+                && !is_kept
+                && !self.is_superseded(caller, own, *step)
         };
         let is_paid = |step: &StepIndex| {
             let status = run.status_of(*step);
             (proxy.requests.get(step)).is_some_and(|request| request.asked == own.occasion)
                 && matches!(status, Some(StepStatus::Running | StepStatus::Completed))
         };
-        if !own.unused.iter().any(is_wasted) || !proxy.by_caller.get(caller)?.iter().any(is_paid) {
+        if !proxy.by_caller.get(caller)?.iter().any(is_paid) || !own.unused.iter().any(is_wasted) {
             return None;
         }
         // Another branch of the function may have come for a call after a new request had passed it by.
@@ -109,7 +146,13 @@ impl Serving<'_> {
             .passed
             .iter()
             .find(|(step, _)| own.unused.contains(step));
-        Some(left.unwrap_or(first).1.clone())
+        let (step, difference) = left.unwrap_or(first);
+        let version = &run.record(self.workflow)?.versions.latest;
+        let advice = match proxy.requests.get(step)?.versions.contains(version) {
+            true => "if the code has not changed, get what differs from a step",
+            false => "that answer is of another code version",
+        };
+        Some(format!("{difference}; {advice}"))
     }
 
     fn place_of_difference(
@@ -123,6 +166,14 @@ impl Serving<'_> {
             .proxy(self.workflow)
             .and_then(|proxy| proxy.requests.get(&recorded));
         let whole = self.run.whole_request(recorded).unwrap_or_default();
+        let places = [
+            ("`model`", &whole.model, &digest.model),
+            ("its route", &whole.route, &digest.route),
+        ];
+        let moved = places.into_iter().find(|(_, old, new)| old != new);
+        if let Some((place, old, new)) = moved.filter(|_| whole.head.is_some()) {
+            return format!("in {place}: {}", around_difference(old, new));
+        }
         let old = |at: usize| {
             at.checked_sub(1)
                 .map_or(whole.head.as_ref(), |at| whole.messages.get(at))
@@ -147,23 +198,63 @@ impl Serving<'_> {
         let times = times
             .filter(|_| changed.is_some())
             .map_or(&[][..], Vec::as_slice);
-        match old(at) {
-            Some(old) => format!("{place}: {}", excerpts(old.as_str(), times, new)),
-            None => place,
-        }
+        let Some(old) = old(at) else { return place };
+        let (old, new) = (with_times_of(old.as_str(), times, new), new.json.as_str());
+        let member = (at == 0).then(|| changed_member(&old, new, digest.prompts));
+        (member.flatten()).unwrap_or_else(|| format!("{place}: {}", around_difference(&old, new)))
     }
+}
+
+/// Names the member in which two heads differ: first one that no edit of a prompt may change, then a lost tool.
+fn changed_member(old: &str, new: &str, prompts: Option<&dyn Prompts>) -> Option<String> {
+    let (old, new): (Value, Value) = (
+        serde_json::from_str(old).ok()?,
+        serde_json::from_str(new).ok()?,
+    );
+    let names = old.as_object()?.keys().chain(new.as_object()?.keys());
+    let changed = BTreeSet::from_iter(names.filter(|name| old.get(*name) != new.get(*name)));
+    let read = |head: &Value| prompts.map(|prompts| prompts.head(&Json::from_value(head)));
+    let fixed = |name: &str, head: &Value| {
+        let alone = head
+            .get(name)
+            .map_or(json!({}), |value| json!({name: value}));
+        read(&alone).map(|head| head.fixed)
+    };
+    let decisive = changed
+        .iter()
+        .find(|name| fixed(name, &old) != fixed(name, &new));
+    if decisive.is_none()
+        && let Some((was, is)) = read(&old).zip(read(&new))
+        && let Some(tool) = lost_tools(&was, &is).first()
+    {
+        return Some(match is.tools.contains_key(tool) {
+            true => format!("in the schema of the tool `{tool:.96}`"),
+            false => format!("in its tools: `{tool:.96}` is gone"),
+        });
+    }
+    let name = decisive.or(changed.first())?.as_str();
+    let shown = around_difference(&old[name].to_string(), &new[name].to_string());
+    Some(format!("in `{name:.96}`: {shown}"))
+}
+
+/// A recorded text with the times of a new piece in place of these.
+fn with_times_of(old: &str, times: &[std::sync::Arc<str>], new: &Piece) -> String {
+    let new_times = Vec::from_iter(new.times.iter().map(|time| time.text.clone()));
+    with_times(old, times, &new_times)
 }
 
 /// Both texts around their first difference, apart from these times of the old one.
 pub(super) fn excerpts(old: &str, times: &[std::sync::Arc<str>], new: &Piece) -> String {
-    let new_times = Vec::from_iter(new.times.iter().map(|time| time.text.clone()));
-    let (old, new) = (with_times(old, times, &new_times), new.json.as_str());
+    around_difference(&with_times_of(old, times, new), new.json.as_str())
+}
+
+fn around_difference(old: &str, new: &str) -> String {
     let same = old
         .bytes()
         .zip(new.bytes())
         .take_while(|(a, b)| a == b)
         .count();
-    let [was, is] = [&*old, new].map(|text| {
+    let [was, is] = [old, new].map(|text| {
         let from = text.floor_char_boundary(same.saturating_sub(SHOWN_DIFFERENCE_BYTES));
         &text[from..text.floor_char_boundary(same + SHOWN_DIFFERENCE_BYTES)]
     });

@@ -56,6 +56,16 @@ fn pieces(digest: &RequestDigest) -> impl Iterator<Item = &Piece> {
     std::iter::once(&digest.head).chain(&digest.messages)
 }
 
+/// The tools that are gone, or through which an answer has another schema now.
+pub(super) fn lost_tools(old: &Head, new: &Head) -> Vec<String> {
+    let tools = old.tools.iter();
+    let lost = tools.filter(|(name, schema)| match (schema, new.tools.get(*name)) {
+        (Some(old), Some(Some(new))) => old != new,
+        (_, new) => new.is_none(),
+    });
+    lost.map(|(name, _)| name.clone()).collect()
+}
+
 impl<'r> Divided<'r> {
     /// `None` for a request without a conversation.
     pub(super) fn of(digest: &'r RequestDigest, keys: &'r Keys) -> Option<Self> {
@@ -99,6 +109,7 @@ impl<'r> Divided<'r> {
         if placed != terms.masked || head.fixed != self.head.fixed {
             return None;
         }
+        let lost_tools = lost_tools(&head, &self.head);
         let mut old = vec![(0, head.piece)];
         if !changed.is_empty() {
             let messages = run.whole_request(step)?.messages;
@@ -117,14 +128,9 @@ impl<'r> Divided<'r> {
         let pairs = pairs.filter(|((old, new), is_prompt)| *is_prompt && old.masked != new.masked);
         let hashes = pairs.map(|((old, new), _)| joined(old.masked, new.masked));
         let hash = data_hash(hashes.fold(terms.head, joined), &times.of_prompt);
-        let lost = head.tools.into_iter();
-        let lost = lost.filter(|(name, schema)| match (schema, self.head.tools.get(name)) {
-            (Some(old), Some(Some(new))) => old != new,
-            (_, new) => new.is_none(),
-        });
         agree(&times.of_conversation, &self.times.of_conversation, false).then(|| Edit {
             hash: data_hash(hash, &self.times.of_prompt),
-            lost_tools: lost.map(|(name, _)| name).collect(),
+            lost_tools,
             old,
         })
     }

@@ -9,7 +9,7 @@ use crate::proxy::{Head, Prompts};
 pub(super) struct Words;
 
 fn text_of(json: &Json) -> String {
-    json.to_value().as_str().unwrap().to_owned()
+    json.to_value().as_str().unwrap_or_default().to_owned()
 }
 
 impl Prompts for Words {
@@ -33,7 +33,7 @@ impl Prompts for Words {
 
 impl Flow {
     /// A worker of this version starts the function; an empty one has none. Each attempt is an hour later.
-    fn begin_as(&mut self, version: &str, conversation: bool) {
+    pub(super) fn begin_as(&mut self, version: &str, conversation: bool) {
         let code = self.bench.index("order:code");
         let attempt = self.bench.run.last_attempt(code);
         let proxy = Some(Opening {
@@ -51,13 +51,18 @@ impl Flow {
         self.turn([input]);
     }
 
-    fn deploy(&mut self, version: &str) {
+    pub(super) fn deploy(&mut self, version: &str) {
         self.report("order:code", Outcome::Released);
         self.begin_as(version, true);
     }
 
     /// Sends requests at once, and lets time pass while any waits. Returns what each gets, and the seconds.
     fn settle(&mut self, requests: &[ProxyInput]) -> (Vec<String>, u64) {
+        self.settle_with(requests, "later")
+    }
+
+    /// The same with this answer to each new request.
+    fn settle_with(&mut self, requests: &[ProxyInput], text: &str) -> (Vec<String>, u64) {
         let inputs = requests.iter().map(|it| Input::Proxy(Box::new(it.clone())));
         let mut answers = BTreeMap::from_iter(self.turn(inputs).proxied.clone());
         let mut seconds = 0;
@@ -70,7 +75,7 @@ impl Flow {
         let read = answers.into_values().map(|answer| match answer {
             ProxyAnswer::Recorded { answer, .. } => body(self, &answer),
             ProxyAnswer::Running(call) => {
-                self.report(call.address.as_str(), reply("later"));
+                self.report(call.address.as_str(), reply(text));
                 "new".to_owned()
             }
             other => format!("{other:?}"),
@@ -78,7 +83,7 @@ impl Flow {
         (read.collect(), seconds)
     }
 
-    fn get(&mut self, digest: RequestDigest) -> (String, u64) {
+    pub(super) fn get(&mut self, digest: RequestDigest) -> (String, u64) {
         let request = self.request(digest);
         let (mut answers, seconds) = self.settle(&[request]);
         (answers.remove(0), seconds)
@@ -93,7 +98,7 @@ impl Flow {
 }
 
 /// A run in which the version `1` has got these answers. All of its values are payloads, and none stays in memory.
-fn recorded(exchanges: &[(&str, &[&str], &str)]) -> Flow {
+pub(super) fn recorded(exchanges: &[(&str, &[&str], &str)]) -> Flow {
     let limits = Limits {
         inline_bytes: 16,
         ..Limits::default()
@@ -240,7 +245,8 @@ fn a_panel_never_gets_swapped_answers() {
         let turns = [0, 1, 2].map(|at| (at + first) % 3);
         let heads = turns.map(|at| judges[at].to_owned() + ["", " edited"][edits >> at & 1]);
         let got = flow.panel(&heads.each_ref().map(String::as_str));
-        let is_kept = |at: usize| (answered & !edits) >> at & 1 == 1;
+        let is_clear = answered == 7 && [1, 2, 4].contains(&edits);
+        let is_kept = |at: usize| is_clear || (answered & !edits) >> at & 1 == 1;
         let wanted = turns.map(|at| if is_kept(at) { judges[at] } else { "new" });
         assert_eq!(got, wanted, "{answered:b}, {edits:b}, {heads:?}");
     }
@@ -250,7 +256,47 @@ fn a_panel_never_gets_swapped_answers() {
 fn several_recorded_prompts_are_a_panel_even_for_a_single_request() {
     let mut flow = recorded(&[("A", &["Hi"], "a"), ("B", &["Hi"], "b")]);
     flow.deploy("2");
-    assert_eq!(flow.get(edited()), ("new".to_owned(), 0));
+    assert_eq!(flow.get(edited()), ("new".to_owned(), 1));
+    assert_eq!(flow.get(digest("B", &["Hi"])).0, "b");
+    flow.say(json!({"end": {}}));
+    assert!(
+        flow.warned("message")[0]
+            .to_string()
+            .contains("one of several")
+    );
+}
+
+#[test]
+fn an_unedited_guardrail_does_not_make_a_panel() {
+    let pair = || recorded(&[("Guard", &["Hi"], "g"), ("Old", &["Hi"], "a")]);
+    let mut flow = pair();
+    flow.deploy("2");
+    assert_eq!(flow.panel(&["New", "Guard"]), ["a", "g"]);
+    flow.deploy("3");
+    assert_eq!(flow.panel(&["Guard", "Newer"]), ["g", "a"]);
+
+    let mut flow = pair();
+    flow.deploy("2");
+    assert_eq!(flow.panel(&["Guard"]), ["g"]);
+    assert_eq!(flow.panel(&["New"]), ["a"]);
+}
+
+#[test]
+fn judges_in_turn_never_get_swapped_answers_wherever_they_are_killed() {
+    for n in 0..3 * 3 * 8 * 8 {
+        let (first, second) = (1 + n % 3, 1 + n / 3 % 3);
+        let mut flow = recorded(&[]);
+        flow.is_checked = false;
+        for (asking, edits) in [(first, 0), (second, n / 9 % 8), (3, n / 72)] {
+            flow.deploy(&format!("v{edits}"));
+            for (at, judge) in ["A", "B", "C"].into_iter().enumerate().take(asking) {
+                let head = judge.to_owned() + ["", " edited"][edits >> at & 1];
+                let request = flow.request(digest(&head, &["Hi"]));
+                let got = flow.settle_with(&[request], judge).0;
+                assert!(got == [judge] || got == ["new"], "{n}: {head} gets {got:?}");
+            }
+        }
+    }
 }
 
 #[test]
@@ -371,4 +417,48 @@ fn forks_evaluations_and_retries_repeat_matches_and_make_none() {
             assert_eq!(flow.get(digest(head, &["Hi"])).0, answer);
         }
     }
+}
+
+#[test]
+fn a_cancel_and_its_retry_change_nothing() {
+    let mut flow = one_answer();
+    flow.turn([Input::Cancel]);
+    if !flow.bench.run.status().is_ended() {
+        flow.report("order:code", Outcome::Released);
+    }
+    flow.turn([retry(json!({}))]);
+    flow.begin_as("2", true);
+    assert_eq!(flow.get(edited()).0, "a");
+}
+
+#[test]
+fn what_a_fork_or_a_retry_has_asked_for_matches_in_later_deployments() {
+    for (head, first, later) in [("Old", "a", "a"), ("New", "new", "later")] {
+        let mut source = one_answer();
+        source.deploy("1");
+        source.say(json!({"end": {"error": {"kind": "permanent", "message": "no luck"}}}));
+        source.turn([retry(json!({}))]);
+        let mut other = one_answer();
+        other.say(json!({"end": {}}));
+        for mut flow in [source, other.fork(&order(json!({})), &[])] {
+            flow.begin_as("2", true);
+            assert_eq!(flow.get(digest(head, &["Hi"])).0, first);
+            flow.crash();
+            flow.deploy("2");
+            assert_eq!(flow.get(digest(head, &["Hi"])).0, later);
+            flow.deploy("3");
+            assert_eq!(flow.get(digest("Newer", &["Hi"])).0, later);
+        }
+    }
+}
+
+#[test]
+fn a_judge_that_a_fork_has_taken_over_belongs_to_its_panel() {
+    let mut source = one_answer();
+    source.say(json!({"end": {}}));
+    let mut flow = source.fork(&order(json!({})), &[]);
+    flow.begin_as("2", true);
+    assert_eq!(flow.panel(&["Old", "Second"]), ["a", "new"]);
+    flow.deploy("3");
+    assert_eq!(flow.get(edited()).0, "new");
 }

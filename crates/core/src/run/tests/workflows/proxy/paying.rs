@@ -1,6 +1,8 @@
 //! The warning `paid_again`.
 
+use super::conversation::recorded;
 use super::*;
+use crate::proxy::{Head, Prompts};
 
 fn paid_again(flow: &Flow) -> Vec<String> {
     let all = flow.bench.run.warnings();
@@ -104,5 +106,92 @@ fn forks_and_replays_may_ask_something_else() {
         assert_eq!(flow.ask(question("b"), "b"), "new");
         flow.say(json!({"end": {}}));
         assert_eq!(paid_again(&flow), [""; 0]);
+    }
+}
+
+#[test]
+fn a_rollback_warns_only_of_turns_that_the_other_version_alone_has_asked() {
+    for (turns_of_second, warnings) in [(1, 0), (2, 1)] {
+        let mut flow = recorded(&[("Old =x", &["Hi"], "a")]);
+        flow.deploy("2");
+        let turns: [&[&str]; 2] = [&["Hi"], &["Hi", "later", "More"]];
+        for messages in &turns[..turns_of_second] {
+            flow.get(digest("New =y", messages));
+        }
+        flow.deploy("1");
+        assert_eq!(flow.get(digest("Old =x", &["Hi"])).0, "a");
+        assert_eq!(flow.get(digest("Old =x", &["Hi", "a", "More"])).0, "new");
+        flow.say(json!({"end": {}}));
+        assert_eq!(paid_again(&flow).len(), warnings);
+    }
+}
+
+/// Heads are objects, in which `stream` is fixed and `tools` has the schema of each tool by its name.
+#[derive(Debug)]
+struct Members;
+
+impl Prompts for Members {
+    fn head(&self, head: &Json) -> Head {
+        let (value, hash) = (head.to_value(), |it: &Value| {
+            fingerprint(it.to_string().as_bytes())
+        });
+        let tools = value["tools"].as_object().into_iter().flatten();
+        let tools = tools.map(|(name, schema)| (name.clone(), Some(hash(schema))));
+        Head::new(
+            Piece::plain(head.clone()),
+            hash(&value["stream"]),
+            tools.collect(),
+        )
+    }
+
+    fn instruction(&self, _: &Json) -> Option<Piece> {
+        None
+    }
+
+    fn called(&self, _: &str, _: &StoredAnswer) -> Vec<String> {
+        vec!["pay".to_owned()]
+    }
+}
+
+#[test]
+fn the_warning_names_the_member_that_differs() {
+    let request = |head: &Value, model: &str| RequestDigest {
+        head: Piece::plain(Json::from_value(head)),
+        model: model.into(),
+        prompts: Some(&Members),
+        ..question("Hi")
+    };
+    let old = json!({"prompt": "a", "tools": {"pay": 1}});
+    let edited = json!({"prompt": "b", "tools": {"pay": 1}});
+    let (streamed, gone) = (
+        json!({"prompt": "b", "stream": true}),
+        json!({"prompt": "b"}),
+    );
+    let retyped = json!({"prompt": "b", "tools": {"pay": 2}});
+    for (version, head, model, words) in [
+        (
+            "2",
+            &edited,
+            "fast",
+            "`model`: it has `fast` in place of `smart`; that answer is of another",
+        ),
+        ("2", &streamed, "smart", "in `stream`: it has `true`"),
+        ("2", &gone, "smart", "`pay` is gone"),
+        ("2", &retyped, "smart", "the schema of the tool `pay`"),
+        (
+            "1",
+            &edited,
+            "smart",
+            "`prompt`: it has `\"b\"` in place of `\"a\"`; if the code has not",
+        ),
+    ] {
+        let mut flow = Flow::new();
+        flow.begin_as("1", true);
+        flow.ask(request(&old, "smart"), "a");
+        flow.deploy(version);
+        flow.get(request(head, model));
+        flow.say(json!({"end": {}}));
+        let message = paid_again(&flow).concat();
+        assert!(message.contains(words), "{message}");
     }
 }
