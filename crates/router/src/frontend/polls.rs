@@ -1,5 +1,6 @@
 //! How a poll gets its tasks: it claims from the nodes that have some, in turn, and waits for hints in between.
 
+use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::pin::pin;
 
@@ -232,8 +233,15 @@ impl<'a> OpenPoll<'a> {
         is_over
     }
 
-    fn add(&mut self, node: &NodeName, more: Claimed) {
+    fn add(&mut self, node: &NodeName, mut more: Claimed) {
         if !more.tasks.is_empty() {
+            // A run's new owner may not have been told of a task that the earlier one has given out. Now it knows.
+            let mut new = BTreeSet::from_iter(more.tasks.iter().map(|task| task.task.clone()));
+            let taken = self.claimed.tasks.iter().map(|task| &task.task);
+            for held in self.update.holding.iter().flatten().chain(taken) {
+                new.remove(held);
+            }
+            more.tasks.retain(|task| new.contains(&task.task));
             let tasks = more.tasks.iter();
             let given = tasks.map(|task| (node.clone(), task.task.clone()));
             self.with_session(|session| session.given.extend(given));

@@ -116,6 +116,34 @@ async fn a_task_stays_with_its_worker_when_the_next_owner_hears_of_the_poll_late
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_worker_does_not_get_a_task_that_it_holds_from_the_next_owner() {
+    for is_named in [true, false] {
+        let fleet = Fleet::start(3, json!({})).await;
+        let shard = fleet
+            .task_at(1, "x")
+            .await
+            .parse::<RunId>()
+            .unwrap()
+            .shard();
+        // The journal shows that the task waits, and not that it is taken.
+        sleep(2 * SECOND).await;
+        let task = fleet.take(0, json!({})).await;
+        let (from, to) = (fleet.nodes[1].api.node.runtime(), &fleet.nodes[2].api);
+        let fence = from.owned().into_iter().find(|fence| fence.shard == shard);
+        from.stop_shard(fence.unwrap());
+        let fence = fleet.store.acquire(vec![shard]).await.unwrap()[0];
+        to.node.runtime().open_shard(fence, Vec::new());
+        // The frontend has not heard of the move, so it does not name the task to the new owner.
+        let holding = Vec::from_iter(is_named.then_some(&task));
+        let answer = fleet
+            .poll(0, json!({ "holding": holding, "wait": "3s" }))
+            .await;
+        let tasks = answer["tasks"].as_array().unwrap();
+        assert_eq!(tasks.len(), usize::from(!is_named), "{answer}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_hint_passes_from_busy_workers_to_a_free_one() {
     let fleet = Fleet::start(3, json!({})).await;
     for number in 0..30 {
