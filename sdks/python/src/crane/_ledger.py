@@ -56,6 +56,8 @@ class Ledger:
         self.slots = slots
         self.workflow_slots = workflow_slots
         """`None` in a worker without workflows, which older nodes accept only without that member."""
+        self.is_paused = False
+        """Whether it offers no slots for the time being."""
         self.workflows: set[str] = set()
         """The held tasks that are functions of workflows."""
         self.released: set[str] = set()
@@ -72,12 +74,12 @@ class Ledger:
     @property
     def free(self) -> int:
         """How many more tasks the worker can take. A stopped task keeps its slot until its function returns."""
-        return max(0, self.slots - len(self.running))
+        return 0 if self.is_paused else max(0, self.slots - len(self.running))
 
     @property
     def free_for_workflows(self) -> int:
         """How many more functions the worker can take."""
-        return max(0, (self.workflow_slots or 0) - len(self.workflows))
+        return 0 if self.is_paused else max(0, (self.workflow_slots or 0) - len(self.workflows))
 
     def batch(self, **members: object) -> Batch:
         """Builds the next request, with as many results and as much progress as fit."""

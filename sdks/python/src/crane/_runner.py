@@ -67,6 +67,7 @@ class Runner:
         threads: Threads,
         hosting: Hosting | None,
     ) -> None:
+        self.ledger = ledger
         self._tools = tools
         self._nodes = nodes
         self._threads = threads
@@ -126,6 +127,11 @@ class Runner:
     def report(self) -> None:
         """Tells the node now which tasks are held."""
         self._session.report()
+
+    def is_at_rest(self) -> bool:
+        """Whether no tool runs, and all functions have returned. Any thread may ask."""
+        attempts = [execution.attempt for execution in list(self._host.executions.values())] if self._host else []
+        return not self.ledger.running and all(one.root.is_closed and not one.bodies for one in attempts)
 
     def has_effect_under_way(self) -> bool:
         """Whether a call runs that must not be repeated. Any thread may ask."""

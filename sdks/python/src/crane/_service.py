@@ -6,6 +6,7 @@ import logging
 import os
 import signal
 import threading
+import time
 import warnings
 import weakref
 from collections import OrderedDict
@@ -15,6 +16,7 @@ from contextlib import asynccontextmanager, closing, suppress
 from typing import TYPE_CHECKING, Any
 
 from . import _replay_worker
+from ._channel import finish
 from ._errors import ApiError, Error
 from ._http import endpoints, path
 from ._instrument import watch
@@ -27,6 +29,7 @@ from ._threads import Threads
 from ._values import encode, present
 from ._workers import workers
 from ._workflows.host import Hosting
+from ._workflows.stays import Limits
 from ._workflows.warnings import ReplayWarning, Shown
 
 if TYPE_CHECKING:
@@ -81,6 +84,7 @@ class Service:
             raise ValueError("missing workflows; a replay worker runs no tools, so start the program that has them")
         self.worker = worker
         self.workflows = dict(worker.workflows)
+        self._tools = dict(worker.tools)
         self.grace = worker.grace
         self.replays = False
         self.raised_warnings: set[tuple[str, str, str]] | None = None
@@ -141,6 +145,31 @@ class Service:
         """Lets running tasks end. A second call releases them."""
         request_stop(self.stops)
 
+    def pause(self) -> bool:
+        """Takes no more tasks until `resume`, but keeps its session. Returns false if it has work, or has failed."""
+        runner = self._runner
+        if not runner or self.ended.done() or not runner.is_at_rest():
+            return False
+        runner.ledger.is_paused = True
+        # This thread tells the node itself, so that a run which the program starts next cannot come here.
+        report = encode({"session": runner.ledger.identity["session"], "slots": 0, "workflow_slots": 0})
+        try:
+            finish(self.ready.result().blocking.request("POST", "/work", report, deadline=time.monotonic() + 1))
+        except (Error, TimeoutError):
+            return False
+        return runner.is_at_rest()
+
+    def resume(self) -> bool:
+        """Takes tasks again. Returns false if it has ended, or if the worker has other functions or another server."""
+        worker, runner = self.worker, self._runner
+        if not runner or self.ended.done() or (self._tools, self.workflows) != (worker.tools, worker.workflows):
+            return False
+        if place_of(worker, embeds=True) is not self.ready.result():
+            return False
+        runner.ledger.is_paused = False
+        runner.report()
+        return True
+
     def show_warnings(self, run: dict[str, Any]) -> None:
         """Tells the program that has waited for a run of the warnings that this worker has not logged or raised."""
         for one in run.get("warnings") or ():
@@ -196,7 +225,9 @@ class Service:
             identity["new_runs"] = False
         hosting = None
         if self.workflows:
-            hosting = Hosting(self.workflows, worker.workflow_slots, self.replays, self._note, self._shown)
+            # A version that is on its way out holds no run, so that each can be moved to another.
+            stays = Limits(worker.max_stay if takes_new_runs else 0, worker.stay_memory)
+            hosting = Hosting(self.workflows, worker.workflow_slots, self.replays, self._note, self._shown, stays)
             watch()
         slots = 0 if self._replay_group else worker.slots
         ledger = Ledger(identity, slots, worker.workflow_slots if hosting else None, self.version)

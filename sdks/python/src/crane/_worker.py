@@ -11,11 +11,13 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypedDict, TypeVar, overload
 
+from . import _child
 from ._code_version import CodeVersion
 from ._place import place_of
+from ._processes import supervise
 from ._service import Service, request_stop, stop_at_signals
 from ._tool import Tool
-from ._values import Duration, duration
+from ._values import Duration, duration, seconds
 from ._workers import register
 from ._workflows import flow, sync_flow
 from ._workflows.options import check
@@ -66,6 +68,9 @@ class Worker:
     `workflow_slots` is the number of workflows whose functions it keeps in memory. Without a server, a worker with
     workflows starts a node of its own, which keeps its runs in `data_dir`, by default ./crane-data.
 
+    A function that waits stays in memory in proportion to what its replay would cost, for `max_stay` at most, and while
+    the estimated bytes of all such functions are below `stay_memory`. Otherwise it leaves after five seconds.
+
     `version` names its code, by default CRANE_CODE_VERSION or else a hash of the workflows' source files. An open run
     stays with its version while a worker has that. With `new_runs=False` or CRANE_NEW_RUNS=0 it begins no run.
     """
@@ -83,6 +88,8 @@ class Worker:
         data_dir: str | os.PathLike[str] | None = None,
         version: str | None = None,
         new_runs: bool | None = None,
+        max_stay: Duration = "1h",
+        stay_memory: int = 256 * 2**20,
     ) -> None:
         if not 1 <= workflow_slots <= _MAX_SLOTS:
             raise ValueError(
@@ -90,6 +97,8 @@ class Worker:
             )
         if not 1 <= slots <= _MAX_SLOTS:
             raise ValueError(f"invalid slots {slots}; use 1 to {_MAX_SLOTS}, and more processes for more")
+        if stay_memory < 0:
+            raise ValueError(f"invalid stay_memory {stay_memory}; use a number of bytes, or 0 for none")
         self.server = server
         self.token = token
         self.proxy = proxy
@@ -98,6 +107,8 @@ class Worker:
         self.slots = slots
         self.grace = grace
         self.workflow_slots = workflow_slots
+        self.max_stay = seconds(max_stay)
+        self.stay_memory = stay_memory
         self.data_dir = Path(data_dir).absolute() if data_dir else None
         self.code_version = CodeVersion(version, new_runs)
         self.tools: dict[str, Tool[..., Any]] = {}
@@ -182,14 +193,28 @@ class Worker:
 
         return add if function is None else add(function)
 
-    def run(self) -> None:
-        """Serves until SIGTERM or Ctrl-C, each of which calls `stop`. Sets up logging unless the program has."""
+    def run(self, *, processes: int = 1) -> None:
+        """Serves until SIGTERM or Ctrl-C, each of which calls `stop`. Sets up logging unless the program has.
+
+        With several `processes`, it starts the program again so many times, and replaces those that end. Each runs the
+        code before this call, and has all the worker's slots. Raises `Error` if they cannot start.
+        """
+        if type(processes) is not int or processes < 1:
+            raise ValueError(f"invalid processes {processes!r}; use a whole number from 1, such as that of the cores")
         if _is_loop_running():
             raise RuntimeError("worker.run() cannot be called in a running event loop; use `await worker.serve()`")
         if not log.hasHandlers():
             logging.basicConfig(format="%(levelname)s %(name)s: %(message)s")
             log.setLevel(log.level or logging.INFO)
-        asyncio.run(self._serve_with_signals())
+        if processes == 1:
+            asyncio.run(self._serve_with_signals())
+        elif _child.parent:
+            _child.parent.serve(self)
+        else:
+            try:
+                asyncio.run(supervise(self, processes, self._stops))
+            finally:
+                self._stops = (Future[None](), Future[None]())
 
     async def serve(self, *, on_ready: Callable[[], object] | None = None) -> None:
         """Serves on the current event loop, until `stop` or cancellation. It leaves signals alone.
@@ -221,7 +246,10 @@ class Worker:
 
         A second call releases them now.
         """
-        request_stop(self._stops)
+        if _child.parent and _child.parent.worker is self:
+            _child.parent.say("stop")
+        else:
+            request_stop(self._stops)
 
     async def _serve_with_signals(self) -> None:
         stop_at_signals(self)

@@ -22,6 +22,7 @@ from ._place import Place
 from ._service import Service
 from ._tool import Tool
 from ._worker import Worker
+from ._workflows.serving import end_lingering
 from .models import OpenWait
 
 __all__ = ["Server", "binary", "call", "server"]
@@ -145,6 +146,7 @@ def server(*workers: Worker, config: str = "", replay: bool = False) -> Generato
         node = Server(Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="crane-"))))
         (node.directory / "crane.toml").write_text(config)
         stack.callback(node.kill)
+        stack.callback(end_lingering)
         node.start()
         for name, value in (("CRANE_SERVER", node.url), ("CRANE_PROXY", None)):
             stack.callback(_set_variable, name, os.environ.get(name))

@@ -152,6 +152,7 @@ class Relay:
         attempt = self._scope.attempt
         with self._host.lock:
             self._traffic = Traffic.of(attempt)
+            self._traffic.count(self._scope, len(body))
             if not self._is_blocking and running_loop() is self._host.loop and not self._scope.is_closed:
                 self._order = order = attempt.order_of(self._scope)
                 self._number = order.begun = order.begun + 1

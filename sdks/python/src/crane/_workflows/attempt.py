@@ -25,6 +25,8 @@ from .scope import Abandoned, Call, Scope
 from .traffic import Traffic
 
 if TYPE_CHECKING:
+    from asyncio import TimerHandle
+
     from .host import Host
     from .timers import Timer
     from .unawaited import Note
@@ -67,10 +69,14 @@ class Attempt:
         self.timers: list[Timer] = []
         self.most_timers = 16
         """When to clear `timers` of those that have fired or were cancelled."""
+        self.other_timers: list[tuple[TimerHandle, float]] = []
+        """Those of installed packages, each with when it is due. They end with a suspension."""
         self.stirred = 0
         """The clock of `Turns` when a callback of the function was last scheduled."""
         self.ends = 0
         """How many calls of the function itself have ended."""
+        self.result_bytes = 0
+        """The size of the outputs of all calls."""
         self.changes = 0
         """How often steps have changed their arguments."""
         self.is_live = False
@@ -316,6 +322,7 @@ class Attempt:
         self.fresh.clear()
         self.ended.clear()
         self.timers.clear()
+        self.other_timers.clear()
         self.root.twins.clear()
         self.root.task = self.root.last = None
         self.root = Scope(weakref.proxy(self), None, self.task)
@@ -389,11 +396,13 @@ class Attempt:
         if call.watch:
             call.changes = item.get("changes")
         if call.is_settled:
+            self.result_bytes += len(call.written or b"")
             return
         if "error" in item:
             call.error = item["error"]
         else:
             call.output = call.written if item.get("same") else item.get("written") or to_json(item.get("output"))
+            self.result_bytes += len(call.output or b"")
         if call.is_ordered:
             heapq.heappush(self.ended, (seq, call.id, id(call), call))
         else:

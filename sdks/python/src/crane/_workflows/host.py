@@ -14,11 +14,12 @@ from typing import TYPE_CHECKING, Any, Protocol
 from .._nodes import Nodes
 from .._texts import Texts
 from .._threads import Threads
-from . import bodies, remnants, threads, timers, unawaited, upkeep
+from . import bodies, remnants, stays, threads, timers, unawaited, upkeep
 from .attempt import Attempt
 from .link import Link
 from .overdue import Overdue
 from .scope import Call, Scope, hosts, running_loop
+from .stays import Limits, Stay
 from .turns import Turns
 from .warnings import Shown
 
@@ -55,6 +56,7 @@ class Hosting:
     on_failure: Callable[[str, str, BaseException], bool] | None = None
     """Gets the run, the address and the error of a failed function. Returns true if it shows the error to the user."""
     shown: Shown = field(default_factory=Shown)
+    stays: Limits = field(default_factory=Limits)
 
 
 class Execution:
@@ -70,6 +72,8 @@ class Execution:
         self.quiet_since = self.doubted_since = 0.0
         self.doubted: object = None
         self.lingering = -1
+        self.stay: Stay | None = None
+        """Set once it has been decided how long the function stays for its present wait."""
 
     def read(self) -> None:
         """Asks for what is new in the record."""
@@ -330,7 +334,7 @@ class Host:
         elif len(self.executions) >= self.hosting.slots:
             idle = [execution.attempt for execution in quiet if upkeep.is_idle(execution.attempt)]
             idle = [attempt for attempt in idle if not timers.keeping(attempt)] or idle
-            for attempt in [attempt for attempt in idle if upkeep.only_waits(attempt)] or idle:
+            for attempt in stays.cheapest([attempt for attempt in idle if upkeep.only_waits(attempt)] or idle):
                 upkeep.suspend(attempt)
 
     def _give_back(self, execution: Execution) -> None:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from pydantic_core import from_json
 
-from .. import _replay_worker, _starter
+from .. import _child, _replay_worker, _starter
 from .._channel import finish
 from .._errors import ApiError, Error
 from .._http import path
@@ -101,6 +101,7 @@ class Launch:
 
     def _input(self, args: _Arguments, kwargs: dict[str, Any], waits: bool) -> tuple[bytes, str]:
         name = self.definition.name
+        _child.refuse_run(name)
         if waits and (scope := current.get()) and not scope.call:
             raise RuntimeError(f"a workflow cannot wait for a run; call {name}(...) like a function, which records it")
         if _replay_worker.is_active() and (scope := current.get()) and not others.recording():
@@ -140,14 +141,15 @@ class Launch:
         return uuid.uuid4().hex
 
     async def _start(self, place: Place, transport: Transport, input: bytes, key: str) -> str:
-        is_declared = service_of(self.worker) is not None
+        service = service_of(self.worker)
+        is_declared = service is not None and service.ready.done()
         if place.node and not is_declared:
             is_declared = await self._declare(transport)
         try:
             run = await self._submit(transport, "", input, None, key)
         except ApiError as error:
             # A program that only starts runs may be older than the workers, so it replaces no declaration.
-            if is_declared or error.status not in (400, 404, 422) or not await self._declare_if_unknown(transport):
+            if is_declared or error.status not in (400, 404, 422) or not await self._ensure_declared(transport):
                 raise
             run = await self._submit(transport, "", input, None, key)
         return run["run_id"]
@@ -173,13 +175,15 @@ class Launch:
                 )
             raise
 
-    async def _declare_if_unknown(self, transport: Transport) -> bool:
+    async def _ensure_declared(self, transport: Transport) -> bool:
+        """Returns whether the workflow is declared now. Another caller may have done that since the refusal."""
         try:
             await transport.request("GET", path("tools", self.definition.name))
         except ApiError as error:
             with suppress(ApiError):
                 return error.status == 404 and await self._declare(transport)
-        return False
+            return False
+        return True
 
     async def _declare(self, transport: Transport) -> bool:
         declaration = encode(self.definition.declaration)

@@ -1,6 +1,10 @@
-"""Serves a worker while `run` waits, unless the program serves it anyway."""
+"""Serves a worker while `run` waits, unless the program serves it anyway.
+
+After a `run` that blocks, the worker lingers for a moment without taking tasks, so that the next one need not start it.
+"""
 
 import asyncio
+import atexit
 import concurrent.futures
 import contextvars
 import logging
@@ -9,7 +13,7 @@ import sys
 import threading
 import time
 from collections.abc import AsyncGenerator, Generator
-from contextlib import asynccontextmanager, contextmanager, suppress
+from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
 from typing import TYPE_CHECKING
 
 from .._service import Service, service_of
@@ -20,6 +24,8 @@ if TYPE_CHECKING:
 
 log = logging.getLogger("crane")
 
+LINGER_SECONDS = 1.0
+
 
 class _Shared:
     """The service of one worker on one loop, for as long as any call of `run` waits."""
@@ -27,11 +33,13 @@ class _Shared:
     def __init__(self, worker: "Worker", loop: asyncio.AbstractEventLoop) -> None:
         self.service = Service(worker, is_implicit=True)
         self.users = 0
+        self.logging = ExitStack()
+        self.paused_at = 0.0
         self.ended = contextvars.Context().run(asyncio.run_coroutine_threadsafe, self._serve(), loop)
 
     async def _serve(self) -> None:
         # Those who wait find the error in the service.
-        with _logging(), suppress(Exception):
+        with suppress(Exception):
             await self.service.serve()
 
 
@@ -39,6 +47,8 @@ _lock = threading.Lock()
 # By process, since a fork does not copy the thread of a loop.
 _loops: dict[int, asyncio.AbstractEventLoop] = {}
 _shared: "dict[tuple[Worker, asyncio.AbstractEventLoop], _Shared]" = {}
+_lingering: "dict[tuple[Worker, asyncio.AbstractEventLoop], _Shared]" = {}
+_ending: set[_Shared] = set()
 
 
 @contextmanager
@@ -58,7 +68,13 @@ def serving(worker: "Worker") -> Generator[Service, None, None]:
         raise
     finally:
         if _leave(worker, loop):
-            _wait_for_end(shared, is_interrupted)
+            with shared.logging.pop_all():
+                has_paused = False
+                try:
+                    has_paused = not is_interrupted and shared.service.pause() and _linger(shared, loop)
+                finally:
+                    if not has_paused:
+                        _wait_for_end(shared, is_interrupted)
 
 
 @asynccontextmanager
@@ -78,8 +94,9 @@ async def serving_async(worker: "Worker") -> AsyncGenerator[Service, None]:
     finally:
         if _leave(worker, loop):
             ended = asyncio.wrap_future(shared.ended)
-            for _ in _stopping(shared, is_interrupted):
-                await asyncio.wait([ended], timeout=0.05)
+            with shared.logging:
+                for _ in _stopping(shared, is_interrupted):
+                    await asyncio.wait([ended], timeout=0.05)
 
 
 def refuse_blocking(service: Service) -> None:
@@ -93,8 +110,9 @@ def refuse_blocking(service: Service) -> None:
 
 def _join(worker: "Worker", loop: asyncio.AbstractEventLoop) -> _Shared:
     with _lock:
-        shared = _shared.get((worker, loop)) or _Shared(worker, loop)
-        _shared[worker, loop] = shared
+        if not (shared := _shared.get((worker, loop))):
+            shared = _shared[worker, loop] = _resumed(worker, loop) or _Shared(worker, loop)
+            shared.logging.enter_context(_logging())
         shared.users += 1
         return shared
 
@@ -104,6 +122,61 @@ def _leave(worker: "Worker", loop: asyncio.AbstractEventLoop) -> bool:
         shared = _shared[worker, loop]
         shared.users -= 1
         return not shared.users and bool(_shared.pop((worker, loop)))
+
+
+def _linger(shared: _Shared, loop: asyncio.AbstractEventLoop) -> bool:
+    """Keeps a paused service for the next `run`, unless another thread has left one."""
+    with _lock:
+        if _lingering.setdefault((shared.service.worker, loop), shared) is not shared:
+            return False
+        is_first, shared.paused_at = not shared.paused_at, time.monotonic()
+    if is_first:
+        loop.call_soon_threadsafe(_expire, shared, loop, context=contextvars.Context())
+    return True
+
+
+def _expire(shared: _Shared, loop: asyncio.AbstractEventLoop) -> None:
+    key = (shared.service.worker, loop)
+    with _lock:
+        if _lingering.get(key) is shared and time.monotonic() >= shared.paused_at + LINGER_SECONDS:
+            _end(_lingering.pop(key))
+        elif not shared.ended.done() or _lingering.get(key) is shared:
+            loop.call_later(0.25, _expire, shared, loop)
+
+
+def _resumed(worker: "Worker", loop: asyncio.AbstractEventLoop) -> _Shared | None:
+    if (shared := _lingering.get((worker, loop))) and not shared.service.resume():
+        _end(shared)
+        shared = None
+    _lingering.pop((worker, loop), None)
+    return shared
+
+
+def _end(shared: _Shared) -> None:
+    _ending.add(shared)
+    shared.ended.add_done_callback(lambda _: _ending.discard(shared))
+    shared.service.stop()
+
+
+@atexit.register
+def end_lingering() -> None:
+    """Stops the workers that linger, and waits until they have left their nodes."""
+    with _lock:
+        while _lingering:
+            _end(_lingering.popitem()[1])
+    concurrent.futures.wait([shared.ended for shared in list(_ending)])
+
+
+def _forget() -> None:
+    """A child that was forked has none of the threads of its parent's workers."""
+    global _lock
+    _lock = threading.Lock()
+    _lingering.clear()
+    _ending.clear()
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_forget)
 
 
 def _wait_for_end(shared: _Shared, is_interrupted: bool) -> None:

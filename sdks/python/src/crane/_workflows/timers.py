@@ -129,11 +129,15 @@ def _patch(cls: Any, name: str) -> None:
     @functools.wraps(schedule)
     def call(loop: Any, when: float, callback: Callable[..., object], *args: Any, context: Any = None) -> Any:
         scope = current.get()
-        if scope is None or scope.is_closed or not (setter := _setter(frames.caller(1), loop)):
+        if scope is None or scope.is_closed:
             return schedule(loop, when, callback, *args, context=context)
+        delay = when - loop.time() if name == "call_at" else when
+        if not (setter := _setter(frames.caller(1), loop)):
+            _note_other(scope.attempt, handle := schedule(loop, when, callback, *args, context=context), delay)
+            return handle
         context = context or contextvars.copy_context()
         fire = functools.partial(callback, *args)
-        timer = Timer(scope, loop, setter, when - loop.time() if name == "call_at" else when, fire)
+        timer = Timer(scope, loop, setter, delay, fire)
         timer.set(handle := schedule(loop, when, timer.expire, context=context), context)
         return handle
 
@@ -147,6 +151,14 @@ def _patch(cls: Any, name: str) -> None:
 
     setattr(cls, name, call)
     cls.create_task = create_task
+
+
+def _note_other(attempt: "Attempt", handle: asyncio.TimerHandle, delay: float) -> None:
+    """Needs no lock: the SDK's own timers come this way, too, and its clock only reads the list."""
+    now, others = time.monotonic(), attempt.other_timers
+    others.append((handle, now + delay))
+    if (count := len(others)) >= 16 and not count & (count - 1):
+        others[:count] = [(one, due) for one, due in others[:count] if due > now and not one.cancelled()]
 
 
 def _setter(frame: FrameType, loop: asyncio.AbstractEventLoop) -> tuple[str, str] | None:

@@ -52,6 +52,8 @@ class Traffic:
         """By scope and body: the id of the latest request, until its answer begins."""
         self.lacks_ids = False
         """Whether an answer may have had a call without an id."""
+        self.requests = self.request_bytes = self.largest_request = 0
+        """Of the requests that a replay would send again."""
         attempt.outbox.notes["proxy"] = {
             "key_sha256": hashlib.sha256(key.encode()).hexdigest(),
             "started_ms": int(attempt.started_at * 1000),
@@ -65,6 +67,13 @@ class Traffic:
         """That of an attempt, which is made at the first need."""
         attempt.traffic = attempt.traffic or Traffic(attempt)
         return attempt.traffic
+
+    def count(self, scope: Scope, size: int) -> None:
+        """Notes a request with a body of this size."""
+        if not scope.id:
+            self.requests += 1
+            self.request_bytes += size
+            self.largest_request = max(self.largest_request, size)
 
     def address(self, scope: Scope) -> str:
         """The path below /api/v1 for the requests of a scope. It needs no lock."""

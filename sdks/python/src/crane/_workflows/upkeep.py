@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from .._traces import trace
-from . import arrivals, timers
+from . import arrivals, stays, timers
 from .attempt import Attempt
 from .scope import Call, Scope
 from .traffic import Traffic
@@ -36,7 +36,7 @@ def tend(execution: "Execution", now: float) -> bool:
         return False
     activity = (outbox.n, attempt.stirred, len(attempt.record.reached), traffic and traffic.activity)
     if activity != execution.activity or attempt.entry:
-        execution.activity, execution.quiet_since = activity, now
+        execution.activity, execution.quiet_since, execution.stay = activity, now, None
         # Only an output that ran ahead and values are not sent at once. A busy function must not keep them.
         if outbox.n == execution.lingering:
             attempt.push()
@@ -51,7 +51,7 @@ def tend(execution: "Execution", now: float) -> bool:
         outbox.is_idle = is_idle(attempt) and not timers.keeping(attempt)
         execution.read()
         return False
-    if attempt.open:
+    if attempt.open and not (execution.stay and now < execution.stay.until):
         _suspend_if_due(execution, now)
     return True
 
@@ -126,7 +126,7 @@ def _suspend_if_due(execution: "Execution", now: float) -> None:
     if blocking and blocking.scope.attempt is attempt and _awaits_approval(attempt, blocking):
         _free_loop(attempt, blocking)
     elif quiet >= WAITS_SECONDS and (quiet >= CALLS_SECONDS or _leaves_early(attempt)) and is_idle(attempt):
-        if not timers.keeping(attempt):
+        if not timers.keeping(attempt) and not stays.begin(execution, now):
             suspend(attempt)
 
 
