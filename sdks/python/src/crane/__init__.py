@@ -1,8 +1,9 @@
 """Crane for Python: `Worker` serves your functions as workflows and tools, `Client` starts and follows runs."""
 
-from . import models, sync, testing
+from typing import TYPE_CHECKING
+
+from . import _lazy, sync
 from ._builders import agent_step, llm_step
-from ._client import Client
 from ._context import Context
 from ._errors import ApiError, CallFailed, Error, OutcomeUnknown, Permanent, Rejected, Transient, Unreachable
 from ._files import File
@@ -19,7 +20,14 @@ from ._workflows.stores import recorded
 from ._workflows.waits import Approval
 from ._workflows.warnings import ReplayWarning
 from ._workflows.workflow import Hook, Workflow
-from .models import Cap, Event, FollowLink, OpenWait, Run, RunSummary, Schedule, Score, Subscription, Tenant
+
+if TYPE_CHECKING:
+    from . import models, testing
+    from ._client import Client
+    from .models import Cap, Event, FollowLink, OpenWait, Run, RunSummary, Schedule, Score, Subscription, Tenant
+
+_MODELS = ("Cap", "Event", "FollowLink", "OpenWait", "Run", "RunSummary", "Schedule", "Score", "Subscription", "Tenant")
+_lazy.export(globals(), {"Client": "_client", "testing": "testing", **dict.fromkeys(("models", *_MODELS), "models")})
 
 __all__ = [
     "ApiError",

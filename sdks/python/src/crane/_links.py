@@ -2,17 +2,18 @@
 
 from collections.abc import Sequence
 
+import crane
+
 from ._http import path
 from ._transport import Transport
 from ._values import Duration, duration, encode, present
-from .models import FollowLink
 
 
 async def follow_link(
     transport: Transport, run_id: str, ttl: Duration | None, answer: bool, steps: Sequence[str] | None
-) -> FollowLink:
+) -> "crane.FollowLink":
     """Has the node sign a link. It stores nothing, so the request can always be repeated."""
     steps = [steps] if isinstance(steps, str) else steps
     body = encode(present(ttl=None if ttl is None else duration(ttl), answer=answer, steps=steps))
     data, _ = await transport.request("POST", path("runs", run_id, "follow"), body, repeat="always")
-    return FollowLink.model_validate_json(data)
+    return crane.FollowLink.model_validate_json(data)

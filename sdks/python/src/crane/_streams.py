@@ -6,10 +6,11 @@ from typing import Any
 
 from pydantic import BaseModel
 
+import crane
+
 from ._http import path
 from ._text import Delta, fresh
 from ._transport import Transport
-from .models import Event
 
 
 class Progress(BaseModel):
@@ -22,13 +23,13 @@ class Progress(BaseModel):
 
 async def stream(
     transport: Transport, run_id: str, after: int = 0, on_progress: Callable[[Progress], object] | None = None
-) -> AsyncGenerator[Event | Delta, None]:
+) -> "AsyncGenerator[crane.Event | Delta, None]":
     """Yields each event and each piece of text once, until the run ends."""
     seen: dict[str, int] = {}
     async with aclosing(transport.follow(path("runs", run_id, "events"), after)) as frames:
         async for frame in frames:
             if b"id" in frame:
-                event = Event.model_validate_json(frame[b"data"])
+                event = crane.Event.model_validate_json(frame[b"data"])
                 if event.type == "step_started":
                     seen.pop(event.step or "", None)
                 yield event

@@ -8,6 +8,8 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from pydantic_core import from_json
 
+import crane
+
 from .._channel import finish, iterate
 from .._errors import ApiError
 from .._exceptions import hide_frames
@@ -19,7 +21,6 @@ from .._streams import stream
 from .._text import Delta
 from .._transport import Transport
 from .._values import Duration, encode, present
-from ..models import Event, FollowLink, Run, RunSummary
 from . import others
 from .context import running_scope
 from .identity import digest
@@ -61,7 +62,7 @@ class RunHandle(Generic[R]):
             hide_frames(error)
             raise error
 
-    async def stream(self) -> AsyncGenerator[Event | Delta, None]:
+    async def stream(self) -> "AsyncGenerator[crane.Event | Delta, None]":
         """Yields the run's events from the first, and the text of models as they write it, until the run ends."""
         launch = self._launch
         place = await launch.place_async()
@@ -69,7 +70,7 @@ class RunHandle(Generic[R]):
             async for item in items:
                 yield item
 
-    async def get(self) -> Run:
+    async def get(self) -> "crane.Run":
         """Returns the run as it is now. In a workflow's own code, it has only the summary and the result."""
         if scope := others.recording():
             return await others.wait(scope, "get", {"run": self.run_id}, self.get, _SUMMARY)
@@ -84,7 +85,7 @@ class RunHandle(Generic[R]):
 
     async def follow_link(
         self, *, ttl: Duration | None = None, answer: bool = False, steps: Sequence[str] | None = None
-    ) -> FollowLink:
+    ) -> "crane.FollowLink":
         """Returns a link by which a browser follows the run without a token, as `Client.follow_link` does."""
         return await follow_link((await self._launch.place_async()).asynchronous, self.run_id, ttl, answer, steps)
 
@@ -119,13 +120,13 @@ class SyncRunHandle(Generic[R]):
             hide_frames(error)
             raise error
 
-    def stream(self) -> Generator[Event | Delta, None, None]:
+    def stream(self) -> "Generator[crane.Event | Delta, None, None]":
         """Yields the run's events from the first, and the text of models as they write it, until the run ends."""
         place = self._launch.place()
         with _served(self._launch, place):
             yield from iterate(stream(place.blocking, self.run_id))
 
-    def get(self) -> Run:
+    def get(self) -> "crane.Run":
         """Returns the run as it is now. In a workflow's own code, it has only the summary and the result."""
         if scope := others.recording():
             return others.block(scope, "get", {"run": self.run_id}, self.get, _SUMMARY)
@@ -140,7 +141,7 @@ class SyncRunHandle(Generic[R]):
 
     def follow_link(
         self, *, ttl: Duration | None = None, answer: bool = False, steps: Sequence[str] | None = None
-    ) -> FollowLink:
+    ) -> "crane.FollowLink":
         """Returns a link by which a browser follows the run without a token, as `Client.follow_link` does."""
         return finish(follow_link(self._launch.place().blocking, self.run_id, ttl, answer, steps))
 
@@ -156,11 +157,11 @@ class _Summary(Returns):
     """A run without its steps, which may be many."""
 
     def write(self, value: Any) -> bytes:
-        kept = {*RunSummary.model_fields, "result"}
+        kept = {*crane.RunSummary.model_fields, "result"}
         return encode(value.model_dump(mode="json", by_alias=True, exclude_unset=True, include=kept))
 
-    def read(self, data: bytes) -> Run:
-        return Run.model_validate(_NO_DETAILS | from_json(data))
+    def read(self, data: bytes) -> "crane.Run":
+        return crane.Run.model_validate(_NO_DETAILS | from_json(data))
 
 
 def _result_type(launch: "Launch") -> Returns:
@@ -201,8 +202,8 @@ async def _result(
         return await outcome.of(await outcome.summary(run_id))
 
 
-async def _get(transport: Transport, run_id: str) -> Run:
-    return Run.model_validate_json((await transport.request("GET", path("runs", run_id)))[0])
+async def _get(transport: Transport, run_id: str) -> "crane.Run":
+    return crane.Run.model_validate_json((await transport.request("GET", path("runs", run_id)))[0])
 
 
 async def _signal(transport: Transport, run_id: str, name: str, data: object, key: str | None) -> None:

@@ -11,6 +11,8 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from pydantic_core import from_json
 
+import crane
+
 from .. import _child, _replay_worker, _starter
 from .._channel import finish
 from .._errors import ApiError, Error
@@ -20,7 +22,6 @@ from .._service import Service, service_of, stop_at_signals
 from .._transfers import by_content
 from .._transport import Transport
 from .._values import duration, encode, present
-from ..models import Run
 from . import others
 from .handles import RunHandle, SyncRunHandle
 from .identity import digest
@@ -209,7 +210,7 @@ class Launch:
                     run = await self._submit(
                         transport, query, input, place.group, node.note(name, noted), is_noted=True
                     )
-                if node and may_join and Run.model_validate(run).created_at < node.since:
+                if node and may_join and crane.Run.model_validate(run).created_at < node.since:
                     state = "has ended" if run["status"] in Outcome.ENDS else "continues"
                     say(f"crane: joining run {run['run_id']} of {name} from an interrupted start; it {state}\n")
                     node.mentioned.add(run["run_id"])

@@ -1,6 +1,6 @@
-"""How long a waiting function stays in its worker: in proportion to what its replay would cost, within a limit of memory.
+"""How long a waiting function stays in its worker: in proportion to the cost of its replay, within a limit of memory.
 
-Cost and memory are estimated from counts, so that a workflow behaves alike on every machine. Callers hold the host's lock.
+Cost and memory are estimated from counts, so that a workflow behaves alike on every machine. Callers hold the lock.
 """
 
 from dataclasses import dataclass
@@ -61,8 +61,10 @@ def begin(execution: "Execution", now: float) -> bool:
 
 
 def cheapest(idle: "list[Attempt]") -> "list[Attempt]":
-    """Those that leave a full worker: all that are not worth a stay, or else a tenth of the others."""
-    return [attempt for attempt in idle if not _worth(attempt)] or sorted(idle, key=_worth)[: 1 + len(idle) // 10]
+    """Those that leave a full worker: all but the most expensive, which may keep a tenth of its slots."""
+    dear = sorted(filter(_worth, idle), key=_worth, reverse=True)
+    kept = set(dear[: dear[0].host.hosting.slots // 10] if dear else ())
+    return [attempt for attempt in idle if attempt not in kept]
 
 
 def _worth(attempt: "Attempt") -> float:
