@@ -15,6 +15,7 @@ from .assignments import Assignments
 from .copies import checksum, is_buffer
 from .given import Given
 from .identity import Parameters, Unlisted
+from .plain import Snapshot
 from .scope import Call, Scope
 from .shots import LEAVES, Change, Comparison
 from .warnings import warn
@@ -33,6 +34,8 @@ class Watch:
         self._what = f"{call.form.what} at {call.place}"
         self._shots: dict[tuple[str, ...], Any] | None = None
         self._seen: dict[int, object] = {}
+        self._plain: tuple[dict[tuple[str, ...], object], Snapshot] | None = None
+        """Plain arguments with their snapshot, of which shots are made only after a change."""
         self._buffers: list[tuple[Any, int]] = []
         """The arrays and buffers among them, each with a checksum."""
         self._beside: dict[Call, None] = {}
@@ -60,11 +63,13 @@ class Watch:
         if call.id in attempt.record.overlapped:
             problem = "runs again after a step has recorded changes of the same objects, which may include its own"
             self._warn(call, f"{problem}; give each its own object, or let it return what it adds")
+        known = None
         if self._shots is None:
             # The steps that start with this one are checked under the lock, before it changes anything.
             with attempt.host.lock:
                 self._recorded = call.changes or []
             self._shoot(call)
+            known = self._plain[1] if self._plain and not call.changes else None
             self._make(call)
         is_shared = False
         with attempt.host.lock:
@@ -73,7 +78,7 @@ class Watch:
                 if watch and len(self._beside) < _MOST_BESIDE and self._shares(watch, call, other):
                     self._beside[other] = watch._beside[call] = None
                     is_shared = True
-        self.given.restore(call, is_shared or len(self._beside) >= _MOST_BESIDE)
+        self.given.restore(call, is_shared or len(self._beside) >= _MOST_BESIDE, known)
 
     def end(self, scope: Scope) -> None:
         """Puts the changes since `begin` into the scope of a body that has ended."""
@@ -113,7 +118,12 @@ class Watch:
 
     def _shoot(self, call: Call) -> None:
         seen: dict[int, object] = {}
-        self._shots = {}
+        self._shots, self._plain = {}, None
+        if all(type(value) in (dict, list) for value in self._arguments.values()):
+            roots = dict(self._roots(seen))
+            if plain := self.given.snapshot({at[0]: value for at, value in roots.items()}):
+                self._seen, self._plain = plain.containers, (roots, plain)
+                return
         try:
             self._shots = {at: shots.shoot(value, seen) for at, value in self._roots(seen)}
             self._buffers = [(one, checksum(one)) for one in seen.values() if is_buffer(one)]
@@ -136,7 +146,13 @@ class Watch:
         return self._recorded
 
     def _compare(self) -> Comparison:
-        comparison = Comparison(self._shots or {}, self._seen, self._ignored)
+        roots, seen = self._shots or {}, self._seen
+        if plain := self._plain:
+            (values, snapshot), seen = plain, dict[int, object]()
+            if not snapshot.is_current():
+                earlier = snapshot.contents()
+                roots = {at: shots.shoot(value, seen, earlier) for at, value in values.items()}
+        comparison = Comparison(roots, seen, self._ignored)
         try:
             comparison.compare()
             changed = [type(one).__name__ for one, before in self._buffers if checksum(one) != before]

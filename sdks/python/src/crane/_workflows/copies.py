@@ -11,6 +11,7 @@ from pydantic import BaseModel
 from .._values import parts
 from .assignments import put, remove
 from .packing import fields
+from .plain import Snapshot
 from .shots import LEAVES
 
 _ABSENT: Any = object()
@@ -24,17 +25,27 @@ class Held:
     ) -> None:
         self.values = values
         self.originals = originals or {}
-        self.containers: dict[int, tuple[Any, Any, str]] = {}
-        """By id: the container, its content, and its path."""
+        self._containers: dict[int, tuple[Any, Any, str]] = {}
         self.given: dict[int, set[str]] = {}
         """By the id of a model, the fields that were set."""
         self._buffers: list[tuple[Any, int, str]] = []
         self._ignored = ignored
-        for name, value in values.items():
-            self._hold(value, name)
+        self.snapshot = None if ignored else Snapshot.of(values.values())
+        """That of plain arguments, whose `containers` are listed only once something has changed."""
+        if not self.snapshot:
+            self._hold_all()
+
+    @property
+    def containers(self) -> dict[int, tuple[Any, Any, str]]:
+        """By id: the container, its content, and its path."""
+        if self.snapshot and not self._containers:
+            self._hold_all()
+        return self._containers
 
     def has_changed(self) -> bool:
         """Whether any part is no longer as it was."""
+        if self.snapshot and self.snapshot.is_current():
+            return False
         held = self.containers.values()
         return any(not _is_same(content, self.content(one, path)) for one, content, path in held) or bool(self.lost())
 
@@ -49,20 +60,25 @@ class Held:
             return {key: one for key, one in list(parts(value)) if f"{path}.{key}" not in self._ignored}
         return cast(Any, content)
 
-    def _hold(self, value: Any, path: str) -> None:
-        if id(value) in self.containers:
+    def _hold_all(self) -> None:
+        earlier = self.snapshot.contents() if self.snapshot else None
+        for name, value in self.values.items():
+            self._hold(value, name, earlier)
+
+    def _hold(self, value: Any, path: str, earlier: Mapping[int, Any] | None) -> None:
+        if id(value) in self._containers:
             return
-        if (content := self.content(value, path)) is None:
+        if (content := earlier.get(id(value)) if earlier else self.content(value, path)) is None:
             if is_buffer(value):
                 self._buffers.append((value, checksum(value), path))
             return
-        self.containers[id(value)] = value, content, path
+        self._containers[id(value)] = value, content, path
         if isinstance(value, BaseModel):
             self.given[id(value)] = set(value.model_fields_set)
         is_keyed = type(content) is dict
         for key, one in parts(content):
             if type(one) not in LEAVES:
-                self._hold(one, f"{path}.{key}" if is_keyed else path)
+                self._hold(one, f"{path}.{key}" if is_keyed else path, earlier)
 
 
 class Copies:

@@ -14,6 +14,7 @@ from .._errors import Permanent
 from . import frameworks
 from .copies import Copies, Held
 from .identity import Parameters
+from .plain import Snapshot
 from .scope import Call
 from .warnings import warn
 
@@ -35,15 +36,16 @@ class Given:
         self._approved = self._written(own) if call.form.needs_approval else None
         self._changes = call.scope.attempt.changes
 
-    def restore(self, call: Call, is_shared: bool) -> None:
+    def restore(self, call: Call, is_shared: bool, present: Snapshot | None = None) -> None:
         """Gives the call the body for its next attempt: one with the recorded arguments, or one that fails.
 
-        `is_shared` tells whether a running step has some of the objects.
+        `is_shared` tells whether a running step has some of the objects. `present` has them as they are now.
         """
         body = call.body = self._body
         may_stay = not self._approved and (is_shared or call.scope.attempt.changes != self._changes)
+        is_current = present is not None and present is self._held.snapshot
         try:
-            if self._held.originals or (not may_stay and self._has_changed()):
+            if self._held.originals or (not may_stay and not is_current and self._has_changed()):
                 copies = Copies(self._held)
                 named = {name: copies.of(value) for name, value in body.keywords.items()}
                 self.copies, call.body = copies, functools.partial(body.func, *map(copies.of, body.args), **named)
@@ -68,6 +70,14 @@ class Given:
             self._body = cast("functools.partial[Any]", call.body)
             self._held = Held(copies.values, self._parameters.ignored_paths, dict(copies.originals))
         return copies.hand_back()
+
+    def snapshot(self, roots: Mapping[str, Any]) -> Snapshot | None:
+        """That of these arguments as they are now, if they are plain. Mostly it is the one that is held already."""
+        held = self._held
+        is_held = [*map(id, held.values.values())] == [*map(id, roots.values())]
+        if is_held and held.snapshot and held.snapshot.is_current():
+            return held.snapshot
+        return Snapshot.of(roots.values())
 
     def note_failure(self) -> None:
         """The next attempt goes on from what this one has left."""

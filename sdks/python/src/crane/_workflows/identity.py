@@ -3,6 +3,7 @@
 import dataclasses
 import functools
 import inspect
+import math
 from collections import deque
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import suppress
@@ -21,6 +22,7 @@ from .warnings import misused
 
 EXACT = frozenset({str, int, bool, type(None)})
 _MISSING = inspect.Parameter.empty
+_DEEPEST = 100
 
 
 class Unlisted:
@@ -36,7 +38,7 @@ def digest(parent: str, stem: bytes, content: bytes) -> str:
 
 def canonical(value: object) -> bytes:
     """JSON with sorted members and sets, and without the fields that have their default."""
-    return to_json(_canonical(value, _json_form(value)))
+    return encode_plain(_both_forms(value)[1])
 
 
 class Parameters:
@@ -144,8 +146,7 @@ class Parameters:
         refuse_coroutine(value, f'argument "{name}" of {self._what}', TypeError)
         value = _without_context(value)
         try:
-            data = _json_form(value)
-            forms = data, _canonical(value, data)
+            forms = _both_forms(value, is_copy=bool(self.ignored_paths))
         except (ValueError, RecursionError) as error:
             if is_supplied(value):
                 return None
@@ -188,6 +189,38 @@ def refuse_coroutine(value: object, place: str, error: type[Exception]) -> None:
         )
 
 
+def _both_forms(value: Any, is_copy: bool = False) -> tuple[Any, Any]:
+    """The JSON data of a value, and its canonical form. Plain JSON is its own data, unless `is_copy`."""
+    if not is_copy:
+        with suppress(ValueError, TypeError, LookupError):
+            return value, _plain_canonical(value, _DEEPEST)
+    data = _json_form(value)
+    return data, _canonical(value, data)
+
+
+def _plain_canonical(value: Any, depth: int) -> Any:
+    """The same as `_canonical` in one walk. It gives up with an error at anything that JSON would change."""
+    kind: type[Any] = type(value)  # pyright: ignore[reportUnknownVariableType]
+    if kind is float and math.isfinite(value):
+        return int(value) if value.is_integer() else value
+    if kind is dict and depth:
+        members: dict[str, Any] = {}
+        for name in sorted(value):
+            # `encode` raises for a surrogate, whose replacement has another place in the order.
+            if type(name) is not str or not (name.isascii() or name.encode()):
+                raise ValueError
+            item = value[name]
+            members[name] = item if type(item) in EXACT else _plain_canonical(item, depth - 1)
+        return members
+    if kind is list and depth:
+        if EXACT.issuperset(map(type, value)):
+            return value
+        return [item if type(item) in EXACT else _plain_canonical(item, depth - 1) for item in value]
+    if kind in EXACT:
+        return value
+    raise ValueError
+
+
 def _json_form(value: object) -> Any:
     _refuse_iterator(value)
     return from_json(encode(value))
@@ -216,6 +249,8 @@ def _is_default(value: object, default: object) -> bool:
 
 def _canonical(value: Any, data: Any) -> Any:
     """Walks JSON data beside the value that it was written from, which tells sets from lists and knows defaults."""
+    if type(data) in EXACT:
+        return data
     if isinstance(data, float):
         return int(data) if data.is_integer() else data
     if isinstance(value, RootModel):
@@ -225,8 +260,6 @@ def _canonical(value: Any, data: Any) -> Any:
         items = cast(list[Any], data)
         forms = [_canonical(*pair) for pair in zip(_sources(value, len(items)), items, strict=True)]
         return sorted(forms, key=to_json) if isinstance(value, set | frozenset) else forms
-    if not isinstance(data, dict):
-        return data
     members = cast(dict[str, Any], data)
     if isinstance(value, Mapping):
         values = list(cast(Mapping[Any, Any], value).values())

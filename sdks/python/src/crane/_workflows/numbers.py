@@ -10,8 +10,8 @@ from .._shapes import Path
 from .._values import encode_plain, parts
 from .assignments import put
 from .packing import INTEGERS, fields
+from .plain import may_have_long_integer
 
-_LONG = re.compile(rb"\d{19}")
 ADVICE = "an integer above 64 bits, which Crane stores as a string; convert it with str() and int()"
 
 _QUOTED = re.compile(rb'(?<!\\)"(-?[1-9]\d{18,999})"(?!:)')
@@ -19,12 +19,12 @@ _QUOTED = re.compile(rb'(?<!\\)"(-?[1-9]\d{18,999})"(?!:)')
 
 def long_integer(data: bytes, root: Path) -> Path | None:
     """The place of the first integer in some JSON that the node stores as a string."""
-    return next(_long_integers(from_json(data), root), None) if _LONG.search(data) else None
+    return next(_long_integers(from_json(data), root), None) if may_have_long_integer(data) else None
 
 
 def as_stored(data: bytes) -> bytes:
     """JSON as the node keeps it."""
-    return encode_plain(_as_stored(from_json(data))) if _LONG.search(data) else data
+    return encode_plain(_as_stored(from_json(data))) if may_have_long_integer(data) else data
 
 
 def unquoted(data: bytes) -> Iterator[bytes]:

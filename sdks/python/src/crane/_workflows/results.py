@@ -21,6 +21,7 @@ from .._values import MASK, encode, encode_plain, parts
 from . import frameworks, numbers
 from .identity import EXACT, canonical
 from .packing import Unpackable, fields, pack, unpack
+from .plain import is_built_in, round_trip
 from .returns import Returns, Unfit, not_plain, output_of
 from .scope import Call
 from .warnings import warn
@@ -92,7 +93,7 @@ class OfStep(Lenient):
         except Exception:
             # The caller meets it again.
             return _framework_form(call, value) or data
-        if (place := _difference(value, back, _ROOT)) is None:
+        if _is_same_plain(value, back) or (place := _difference(value, back, _ROOT)) is None:
             call.read_back = (stored, back)
             return data
         is_narrowed = fields(back) is not None and not frameworks.is_theirs(back)
@@ -112,6 +113,9 @@ class OfStep(Lenient):
             raise TypeError(f"the recorded output of {self.what} cannot be built again: {error}") from error
 
     def _keep_untyped(self, call: Call, value: object) -> bytes:
+        if (both := round_trip(value)) and not both[0].startswith(_PACKED):
+            call.read_back = both
+            return both[0]
         found = not_plain(value, _ROOT)
         if not found and not (data := encode_plain(value)).startswith(_PACKED):
             return data
@@ -166,6 +170,13 @@ def _json_form(value: object) -> bytes | None:
 def _general(path: Path) -> str:
     """The same for all items, so that a loop gives one warning."""
     return dotted(tuple(0 if isinstance(part, int) else part for part in path[:6])).replace("[0]", "[]")
+
+
+def _is_same_plain(value: object, back: object) -> bool:
+    """Spares most large outputs the search for a difference."""
+    with suppress(Exception):
+        return type(value) in (dict, list) and is_built_in(value) and bool(value == back)
+    return False
 
 
 def _difference(value: Any, back: Any, path: Path, has_zones: bool = True) -> Path | None:

@@ -14,6 +14,7 @@ from .._shapes import Path, dotted, with_lists
 from .._values import encode, encode_plain
 from .identity import refuse_coroutine
 from .packing import INTEGERS
+from .plain import round_trip
 
 if TYPE_CHECKING:
     from .scope import Call
@@ -55,6 +56,8 @@ class Returns:
         refuse_coroutine(value, "the output", Unwritable)
         if output := self._output:
             return output.write(output.fitted(value) if output.layout.shape else value)
+        if both := round_trip(value):
+            return both[0]
         if found := not_plain(value, ("output",)):
             path, kind = found
             raise Unwritable(f"{dotted(path)} is a {kind}, which would not come back from JSON as one; {self._advice}")

@@ -36,19 +36,23 @@ class Shot:
         self.inside = inside
 
 
-def shoot(value: Any, seen: dict[int, object]) -> Any:
-    """The snapshot of a value. `seen` has those of the containers so far, each of which is looked into only once."""
+def shoot(value: Any, seen: dict[int, object], earlier: Mapping[int, Any] | None = None) -> Any:
+    """The snapshot of a value. `seen` has those of the containers so far, each of which is looked into only once.
+
+    With `earlier`, which has a copy of each container by its id, it shows the moment of those copies.
+    """
     if type(value) in LEAVES:
         return value
     if id(value) in seen:
         return seen[id(value)]
     seen[id(value)] = shot = value
+    content = earlier[id(value)] if earlier else value
     if isinstance(value, list | tuple | deque):
-        shot = Shot(value, [shoot(item, seen) for item in list(cast(Collection[Any], value))])
+        shot = Shot(value, [shoot(item, seen, earlier) for item in list(content)])
     elif isinstance(value, set):
         shot = Shot(value, set(cast(set[Any], value)))
-    elif (members := _members(value)) is not None:
-        shot = Shot(value, {key: shoot(item, seen) for key, item in members.items()})
+    elif (members := _members(content)) is not None:
+        shot = Shot(value, {key: shoot(item, seen, earlier) for key, item in members.items()})
     seen[id(cast(object, value))] = shot
     return shot
 
