@@ -145,7 +145,8 @@ class Client(Administration):
             run = Run.model_validate_json(body)
             if run.status in ("completed", "failed", "cancelled"):
                 break
-            async with aclosing(self._transport.follow(_path(run, "events"), run.seq, deadline)) as frames:
+            events = self._transport.follow(_path(run, "events"), run.seq, deadline, has_values=False)
+            async with aclosing(events) as frames:
                 async for frame in frames:
                     if frame.get(b"event") in (b"run_completed", b"run_failed", b"run_cancelled"):
                         break

@@ -18,6 +18,8 @@ _STREAM_SECONDS = 40.0
 # Proxies close idle connections; a request that meets such a close has an unknown outcome.
 _IDLE_SECONDS = 4.0
 _IDLE_CONNECTIONS = 64
+# A node that has refused a parameter may have been upgraded after this time.
+_REFUSED_SECONDS = 600.0
 
 Repeat = Literal["auto", "always"]
 """When a failed request is sent again. "auto": if it only reads, has a key, or has had no effect."""
@@ -32,6 +34,8 @@ class Transport:
         self._current = endpoints[0]
         self.retry_for = retry_for
         self._idle: list[tuple[Channel, Endpoint, float]] = []
+        self._refused: dict[tuple[str, str], float] = {}
+        """Until when a parameter of a method is left out."""
 
     @property
     def node(self) -> Endpoint:
@@ -98,8 +102,22 @@ class Transport:
             failures += 1
             await self._kind.sleep(_left(deadline, pause))
 
+    async def request_if_known(
+        self, parameter: str, method: str, path: str, body: bytes = b"", *, key: str | None = None
+    ) -> bytes | None:
+        """Like `request`, for a path with a parameter that older nodes refuse. `None` if this one does."""
+        if time.monotonic() < self._refused.get((method, parameter), -math.inf):
+            return None
+        try:
+            return (await self.request(method, path, body, key=key))[0]
+        except ApiError as error:
+            if (error.status, error.details.get("parameter")) != (400, parameter):
+                raise
+        self._refused[method, parameter] = time.monotonic() + _REFUSED_SECONDS
+        return None
+
     async def follow(
-        self, path: str, after: int, deadline: float = math.inf
+        self, path: str, after: int, deadline: float = math.inf, *, has_values: bool = True
     ) -> AsyncGenerator[dict[bytes, bytes], None]:
         """Yields the frames of a stream of events. Once it was open, it reconnects for as long as it takes."""
         failures, give_up = 0, time.monotonic() + self.retry_for
@@ -108,6 +126,7 @@ class Transport:
             channel = self._take(node)
             try:
                 headers = {"Accept": "text/event-stream", "Last-Event-ID": str(after)}
+                headers |= {} if has_values else {"Prefer": "return=minimal"}
                 request = node.encode("GET", path, b"", headers)
                 response = await _begin(node, channel, request, deadline, _STREAM_SECONDS)
                 # Only this status marks the end: a run that was retried has events behind a terminal one.

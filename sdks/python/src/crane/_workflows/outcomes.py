@@ -13,7 +13,7 @@ from .._http import path
 from .._place import Place
 from .._service import Service
 from .._transport import Transport
-from .._values import encode
+from .._values import duration, encode
 from .prompts import Prompts, explain_failure
 from .returns import Unfit
 
@@ -65,8 +65,16 @@ class Outcome:
                 node.is_interrupted = isinstance(error, KeyboardInterrupt | SystemExit)
 
     async def summary(self, run_id: str) -> dict[str, Any]:
-        """The state of a run, without its steps."""
+        """The state of a run, without its steps. An older node leaves out its result or failure."""
+        if run := await self._wait(run_id, 0):
+            return run
         return from_json((await self._transport.request("GET", path("runs", run_id) + "?view=summary"))[0])
+
+    async def _wait(self, run_id: str, until: float) -> dict[str, Any] | None:
+        """The summary at the end of the run or at this time, or earlier if the node stops. `None` from an older one."""
+        target = f"{path('runs', run_id)}?view=summary&wait={duration(max(0.001, until - time.monotonic()))}"
+        data = await self._transport.request_if_known("wait", "GET", target)
+        return from_json(data) if data else None
 
     async def of(self, run: dict[str, Any]) -> Any:
         """Follows a run from this state on. Returns its result, or raises its error."""
@@ -74,15 +82,16 @@ class Outcome:
             run = await self._follow(run)
         if self._service:
             self._service.show_warnings(run)
+        failure = run.get("failure")
         if run["status"] == "failed" and self._service and self._service.is_implicit:
-            # A summary has their number, and a run that had ended when it was joined has their list.
+            # A summary has their number, and the whole run, which an older node sends, has their list.
             if run.get("unknown_outcome_count") or run.get("unknown_outcomes"):
                 if self._place.node and self.is_noted:
                     self._place.node.has_unknown_outcome = True
                 run = from_json((await self._transport.request("GET", path("runs", run["run_id"])))[0])
             explain_failure(run, self._service, self._place, self.is_noted)
         if run["status"] != "completed":
-            raise await self._error(run)
+            raise await self._error(run, failure)
         result: object = run.get("result")
         if "result" not in run or (isinstance(result, dict) and "$payload" in cast(dict[str, Any], result)):
             data, _ = await self._transport.request("GET", path("runs", run["run_id"], "result"))
@@ -94,7 +103,7 @@ class Outcome:
             return from_json(data)
 
     async def _follow(self, run: dict[str, Any]) -> dict[str, Any]:
-        """Reads the events in short turns, between which it looks at the worker, the waits and the terminal."""
+        """Waits in short turns, between which it looks at the worker, the waits and the terminal."""
         run_id, service = run["run_id"], self._service
         prompts = Prompts(run, service, self._place, self._transport) if service and self.is_attended else None
         self._prompts = prompts
@@ -102,18 +111,22 @@ class Outcome:
         pause = _FIRST_LOOK_SECONDS if prompts else _UNATTENDED_SECONDS
         while True:
             turn = min(time.monotonic() + pause, self._deadline)
-            with suppress(TimeoutError):
-                async with aclosing(self._transport.follow(path("runs", run_id, "events"), after, turn)) as frames:
-                    async for frame in frames:
-                        after, event = int(frame.get(b"id", after)), frame.get(b"event", b"")
-                        # A run that was retried has events behind its first end.
-                        if event in _LAST_EVENTS and after > run["seq"]:
-                            break
-                        if prompts and prompts.notice(event, frame) and pause > _FIRST_LOOK_SECONDS:
-                            pause = _FIRST_LOOK_SECONDS / 2
-                            raise TimeoutError
+            latest = None if prompts else await self._wait(run_id, turn)
+            if not latest or (latest["status"] not in self.ENDS and time.monotonic() < turn):
+                latest = None
+                events = self._transport.follow(path("runs", run_id, "events"), after, turn, has_values=False)
+                with suppress(TimeoutError):
+                    async with aclosing(events) as frames:
+                        async for frame in frames:
+                            after, event = (int(frame.get(b"id", after)), frame.get(b"event", b""))
+                            # A run that was retried has events behind its first end.
+                            if event in _LAST_EVENTS and after > run["seq"]:
+                                break
+                            if prompts and prompts.notice(event, frame) and pause > _FIRST_LOOK_SECONDS:
+                                pause = _FIRST_LOOK_SECONDS / 2
+                                raise TimeoutError
             # Also after a turn without the last event, which a stream that was cut off may never bring.
-            if (run := await self.summary(run_id))["status"] in self.ENDS:
+            if (run := latest or await self.summary(run_id))["status"] in self.ENDS:
                 return run
             if service and service.error:
                 raise service.error
@@ -124,7 +137,7 @@ class Outcome:
             if prompts:
                 pause = _FIRST_LOOK_SECONDS if await prompts.look() else min(2 * pause, _LOOK_SECONDS)
 
-    async def _error(self, run: dict[str, Any]) -> BaseException:
+    async def _error(self, run: dict[str, Any], failure: dict[str, Any] | None) -> BaseException:
         run_id, address = run["run_id"], self._definition.name.replace(".", "__")
         if run["status"] == "cancelled":
             return CallFailed(f"run {run_id} was cancelled", kind="cancelled", step=address)
@@ -133,11 +146,11 @@ class Outcome:
             return raised
         error: dict[str, Any] = {"kind": run.get("reason"), "message": run.get("error") or f"run {run_id} has failed"}
         if run.get("reason") == "step_failed":
-            error = await self._recorded_error(run, f"{address}:code") or error
+            error = failure or await self._recorded_error(run, f"{address}:code") or error
         return _exceptions.rebuilt(error, address)
 
     async def _recorded_error(self, run: dict[str, Any], step: str) -> dict[str, Any] | None:
-        """The error with which the function has failed last. Only events have its class."""
+        """The error with which the function has failed last. An older node has its class only in the events."""
         error: dict[str, Any] | None = None
         raised: dict[str, Any] = {}
         async with aclosing(self._transport.follow(path("runs", run["run_id"], "events"), 0)) as frames:

@@ -7,11 +7,11 @@ import threading
 import uuid
 from collections.abc import Mapping
 from contextlib import suppress
+from datetime import datetime
 from typing import TYPE_CHECKING, Any, NoReturn
 
+from pydantic import TypeAdapter
 from pydantic_core import from_json
-
-import crane
 
 from .. import _child, _replay_worker, _starter
 from .._channel import finish
@@ -158,16 +158,19 @@ class Launch:
     async def _submit(
         self, transport: Transport, query: str, input: bytes, group: str | None, key: str, is_noted: bool = False
     ) -> dict[str, Any]:
+        short = f"/runs{query}{'&' if query else '?'}view=summary"
+
         async def send(labels: Mapping[str, str] | None) -> Any:
             body = self._body(input, group, labels)
-            return from_json((await transport.request("POST", f"/runs{query}", body, key=key))[0])
+            summary = await transport.request_if_known("view", "POST", short, body, key=key)
+            return from_json(summary or (await transport.request("POST", f"/runs{query}", body, key=key))[0])
 
         try:
             return await _starter.start(transport, send, self.options.get("labels"), key, bool(self.options.get("key")))
         except ApiError as error:
             # The program has uploaded the same files again, and they have got new ids.
             if error.status == 409 and is_noted and b'"$file"' in input and (run_id := error.details.get("run_id")):
-                return from_json((await transport.request("GET", path("runs", run_id)))[0])
+                return from_json((await transport.request("GET", path("runs", run_id) + "?view=summary"))[0])
             # The server names a header that the caller has never seen.
             if error.status == 409 and "Idempotency-Key" in error.detail and (given := self.options.get("key")):
                 error.detail = (
@@ -210,7 +213,7 @@ class Launch:
                     run = await self._submit(
                         transport, query, input, place.group, node.note(name, noted), is_noted=True
                     )
-                if node and may_join and crane.Run.model_validate(run).created_at < node.since:
+                if node and may_join and TypeAdapter(datetime).validate_python(run["created_at"]) < node.since:
                     state = "has ended" if run["status"] in Outcome.ENDS else "continues"
                     say(f"crane: joining run {run['run_id']} of {name} from an interrupted start; it {state}\n")
                     node.mentioned.add(run["run_id"])
