@@ -5,10 +5,12 @@ lets `crane.sync` run them without an event loop.
 """
 
 import asyncio
+import math
 import os
 import time
 from collections.abc import AsyncGenerator, Awaitable, Generator
 from contextlib import suppress
+from contextvars import Context
 from typing import Protocol, TypeVar
 
 from ._errors import Unreachable
@@ -16,6 +18,8 @@ from ._http import CONNECT_SECONDS, PIECE_BYTES, Connection, Endpoint
 from ._response import Response
 
 T = TypeVar("T")
+
+_FAILURES = (OSError, ValueError, asyncio.TimeoutError)
 
 
 class Channel(Protocol):
@@ -96,6 +100,9 @@ class AsyncChannel(Channel):
         self._loop = asyncio.get_running_loop()
         self._reader = asyncio.StreamReader()
         self._writer: asyncio.StreamWriter | None = None
+        # One timer serves all reads, since a timer for each would cost more than a piece of a stream does.
+        self._timer: asyncio.Handle | None = None
+        self._timer_at = self._read_until = math.inf
 
     async def send(self, request: bytes, timeout: float) -> None:
         if self._writer is None:
@@ -107,16 +114,24 @@ class AsyncChannel(Channel):
             await self._within(timeout, self._writer.drain())
 
     async def receive(self, response: Response, timeout: float) -> None:
-        async def feed() -> None:
+        self._read_until = self._loop.time() + timeout
+        if self._read_until < self._timer_at:
+            self._set_timer()
+        try:
             response.feed(await self._reader.read(PIECE_BYTES))
-
-        await self._within(timeout, feed())
+        except _FAILURES as error:
+            raise Unreachable(self._endpoint.route, error, self._writer is not None) from error
+        finally:
+            self._read_until = math.inf
 
     def is_reusable(self) -> bool:
         is_open = not (self._reader.at_eof() or self._reader.exception())
         return is_open and self._loop is asyncio.get_running_loop()
 
     def close(self) -> None:
+        # A read that another task has open ends with the connection.
+        if self._timer:
+            self._timer.cancel()
         if self._writer:
             # The client may outlive the event loop that opened this connection.
             with suppress(RuntimeError):
@@ -125,6 +140,20 @@ class AsyncChannel(Channel):
     @staticmethod
     async def sleep(seconds: float) -> None:
         await asyncio.sleep(seconds)
+
+    def _set_timer(self) -> None:
+        if self._timer:
+            self._timer.cancel()
+        self._timer, self._timer_at = None, self._read_until
+        if self._timer_at < math.inf:
+            # It belongs to no caller. The further turn lets a loop that was blocked read what has arrived meanwhile.
+            self._timer = Context().run(self._loop.call_at, self._timer_at, self._loop.call_soon, self._look)
+
+    def _look(self) -> None:
+        if self._loop.time() < self._read_until:
+            self._set_timer()
+        else:
+            self._reader.set_exception(asyncio.TimeoutError())
 
     async def _open(self) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
         to = self._endpoint
@@ -146,5 +175,5 @@ class AsyncChannel(Channel):
     async def _within(self, timeout: float, operation: Awaitable[T]) -> T:
         try:
             return await asyncio.wait_for(operation, timeout)
-        except (OSError, ValueError, asyncio.TimeoutError) as error:
+        except _FAILURES as error:
             raise Unreachable(self._endpoint.route, error, self._writer is not None) from error
