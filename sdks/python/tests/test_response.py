@@ -2,7 +2,7 @@
 
 import pytest
 
-from crane._response import Response
+from crane._response import Response, whole_body
 
 SIZED = b"HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\nab\r\ncd"
 CHUNKED = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n4;x=y\r\nab\r\n\r\n2\r\ncd\r\n0\r\n"
@@ -34,3 +34,11 @@ def test_ends_with_connection_when_length_is_missing():
     response.feed(b"HTTP/1.0 200 OK\r\n\r\nab")
     response.feed(b"")
     assert (response.is_complete, response.keeps_alive, response.take()) == (True, False, b"ab")
+
+
+def test_takes_short_way_only_for_a_whole_success():
+    whole = b"HTTP/1.1 200 OK\r\ncontent-type: a\r\ncontent-length: 6\r\ndate: b\r\n\r\na\r\n\r\nb"
+    assert whole_body(whole) == b"a\r\n\r\nb"
+    in_body = b"HTTP/1.1 200 OK\r\ndate: b\r\n\r\ncontent-length: 20\r\n"
+    others = [whole + b"c", whole.replace(b"200", b"503"), in_body, *(whole[:end] for end in range(len(whole)))]
+    assert [other for other in others if whole_body(other) is not None] == []

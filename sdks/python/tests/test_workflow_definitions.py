@@ -73,6 +73,20 @@ def test_digests_are_frozen():
     assert digest("", form.stem, identity(1, 3)) == "46dd67604885ca6f1ea8c9a7"
 
 
+def test_scalars_by_position_are_encoded_like_any_arguments():
+    def ordered(a: object, b: object) -> None: ...
+    def unordered(b: object, a: object) -> None: ...
+    def with_default(a: object, b: object = 1) -> None: ...
+    def method(self: object, b: object) -> None: ...
+
+    for target in (ordered, unordered, with_default, method):
+        parameters = Parameters("a step", list(inspect.signature(target).parameters.values()))
+        for args in (("é\ud800", 1), (None, True), (2**70, "")):
+            expected = parameters.encode(parameters.bind(args, {}), "") if target in (ordered, unordered) else None
+            assert parameters.encode_scalars(args) == expected
+        assert parameters.encode_scalars((1, 3.0)) is parameters.encode_scalars((1,)) is None
+
+
 def test_spelling_of_a_call_does_not_count():
     assert identity(1) == identity(a=1) == identity(1, 2) == identity(1, connection=threading.Lock())
     assert identity(b=3, a=1) == identity(1, 3) != identity(3, 1)

@@ -5,6 +5,7 @@ import os
 import selectors
 import socket
 import ssl
+import sys
 from collections.abc import Mapping
 from contextlib import suppress
 from urllib.parse import quote, urlsplit
@@ -53,6 +54,8 @@ class Endpoint:
         self.route = f"{self.url} through the proxy {proxy.address}" if proxy else self.url
         # Some proxies close a connection after each response and do not say so, which would lose the next request.
         self.keeps_alive = bool(self.tls or not proxy)
+        self.is_plain = not (self.tls or proxy) and sys.platform != "win32"
+        """Whether an event loop can read and write a socket that a thread has opened."""
         if proxy and not self.tls:
             self._base = f"http://{parts.netloc}{self._base}"
             self._headers += f"{proxy.header_lines}Connection: close\r\n"
@@ -68,6 +71,10 @@ class Endpoint:
         own = "" if path.startswith("/proxy/") else self._authorization
         lines = f"{self._headers}{own}{_header_lines(headers)}Content-Length: {length}\r\n"
         return f"{method} {self._base}{path} HTTP/1.1\r\n{lines}\r\n".encode()
+
+    def open_head(self, method: str, path: str, headers: Mapping[str, str]) -> bytes:
+        """Returns what many requests share: the bytes before the digits of their length."""
+        return self.head(method, path, 0, headers).removesuffix(b"0\r\n\r\n")
 
     def refusal(self, status: int, body: bytes, retry_after: str = "") -> ApiError:
         """Returns the error for a response that is not a success. Without TLS, it may be the proxy's own."""
@@ -114,8 +121,17 @@ class Connection:
         self, method: str, path: str, body: bytes, timeout: float, headers: Mapping[str, str] | None = None
     ) -> bytes:
         """Returns the body of a successful response, or raises `ApiError`."""
-        self.send(self.endpoint.encode(method, path, body, headers or {}), timeout)
+        return self.complete(self.endpoint.encode(method, path, body, headers or {}), b"", timeout)
+
+    def complete(self, unsent: bytes, received: bytes, timeout: float) -> bytes:
+        """Like `request`, for the rest of an encoded request and the beginning of its response."""
+        self.send(unsent, timeout)
         response = Response()
+        try:
+            if received:
+                response.feed(received)
+        except ValueError as error:
+            raise self._failed(error) from error
         while not response.is_complete:
             self.receive(response, timeout)
         if not (response.keeps_alive and self.endpoint.keeps_alive):
@@ -159,6 +175,11 @@ class Connection:
         """Gives the open socket away. The next request opens a new one."""
         connection, self._socket = self._socket, None
         return connection
+
+    def share(self) -> socket.socket | None:
+        """Returns a copy of the open socket."""
+        with suppress(OSError):
+            return self._socket and self._socket.dup()
 
     def abort(self) -> None:
         """Makes the request in progress fail."""

@@ -4,7 +4,7 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from typing import Any
 
-from ._values import encode, present
+from ._values import encode, encode_plain, present
 
 INLINE_BYTES = 512 * 1024
 """A larger output gets a request of its own."""
@@ -91,6 +91,9 @@ class Ledger:
         self._overdue &= self.running
         overdue = self._overdue | (set(self.working) - self.released) if self.working else self._overdue
         named = self.held | overdue if overdue and "closing" not in members else self.held
+        if not (self.results or self.progress):
+            members["holding"] = named
+            return Batch(encode_plain(members)[:-1] + b',"results":[],"progress":[]}', {}, frozenset(self.released))
         room = _REQUEST_BYTES - len(encode(members)) - sum(map(len, named)) - 3 * len(named)
         suspect = next((task for task in self._suspects if task in self.results), None)
         if suspect:

@@ -3,7 +3,20 @@
 `http.client` does not work with asyncio, and its parser costs more than all the rest of a quick task.
 """
 
+import re
+
 _LINE_BYTES = 64 * 1024
+_WHOLE = re.compile(rb"HTTP/1\.1 200 (?:.*\n(?!\r))+?content-length: (\d+)\r\n")
+
+
+def whole_body(data: bytes) -> bytes | None:
+    """The body, if these bytes are a whole response with status 200 as a node writes it.
+
+    That is the usual case, and `Response` takes several times as long for it. If the response ends the connection, the
+    next read shows that.
+    """
+    found, body = _WHOLE.match(data), data.partition(b"\r\n\r\n")[2]
+    return body if found and body and len(body) == int(found[1]) else None
 
 
 class Response:

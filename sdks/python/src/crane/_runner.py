@@ -57,7 +57,7 @@ class _Written:
 
 
 class Runner:
-    """Runs the tasks of one session. `receive` and `fail` are called by the session's threads."""
+    """Runs the tasks of one session. The session calls `receive` and `fail` from any thread."""
 
     def __init__(
         self,
@@ -119,6 +119,11 @@ class Runner:
             tasks = [task for task in tasks if "workflow" not in task]
         if tasks or stops:
             self._loop.call_soon_threadsafe(self._apply, tasks, stops, time.monotonic())
+
+    def proceed(self) -> None:
+        """Starts the functions that `receive` has got on the event loop."""
+        if self._host:
+            self._host.proceed()
 
     def dismiss(self, ended: list[str], released: list[str]) -> None:
         """Frees the slots of functions."""

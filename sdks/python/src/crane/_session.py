@@ -3,9 +3,11 @@
     asker      always has one question open; tasks arrive through it, and quick results go with the next one
     reporter   sends results, progress, free slots and heartbeats while that question is open
 
-No tool runs in these threads.
+No tool runs in these threads. While functions of workflows arrive in quick succession, the asker makes a `Loan` of
+its connection to the event loop, and takes it back as soon as one question has been open for a moment.
 """
 
+import asyncio
 import logging
 import threading
 import time
@@ -17,6 +19,7 @@ from pydantic_core import from_json
 from ._errors import ApiError, Error, Unreachable
 from ._http import Connection
 from ._ledger import Batch, Ledger
+from ._loan import Loan, Question
 from ._nodes import Nodes
 from ._values import encode
 
@@ -24,6 +27,7 @@ log = logging.getLogger("crane")
 
 # A response that vanishes is noticed after the sum of both, well within a step's default timeout.
 _WAIT_SECONDS = 10
+_WAIT = f"{_WAIT_SECONDS}s"
 _MARGIN_SECONDS = 5
 # A body that is still in the buffers of a slow network looks like silence, so it gets time of its own.
 _BYTES_PER_SECOND = 100_000
@@ -31,26 +35,33 @@ _QUICK_RESULT_SECONDS = 0.001
 _PROGRESS_SECONDS = 0.1
 _PROGRESS_BYTES = 64 * 1024
 _OVERTAKING_SECONDS = 0.05
+_LOAN_SECONDS = 0.025
+_RESPONSES_BEFORE_LOAN = 3
 _STOPPING = "x-crane-stopping"
 
 
 class Listener(Protocol):
-    """Receives what the server sends, in the session's threads. It must not block."""
+    """Receives what the server sends, in the session's threads or on its event loop. It must not block."""
 
     def receive(self, tasks: list[dict[str, Any]], stops: list[dict[str, str]], news: list[str]) -> None:
         """Starts and stops tasks, and has the functions in `news` read their record."""
+
+    def proceed(self) -> None:
+        """Follows `receive` on the event loop, without the session's lock."""
 
     def fail(self, error: Exception) -> None:
         """Ends the worker: the session cannot continue."""
 
 
 class Session:
-    """The connection of one worker to Crane. Any thread may call its methods."""
+    """The connection of one worker to Crane. It is made on the worker's loop, and any thread may call its methods."""
 
     def __init__(self, nodes: Nodes, ledger: Ledger, listener: Listener) -> None:
         self._nodes = nodes
         self._ledger = ledger
         self._listener = listener
+        self._loop = asyncio.get_running_loop()
+        self._loan: Loan | None = None
         self._lock = threading.Lock()
         self._wake_asker = threading.Condition(self._lock)
         self._wake_reporter = threading.Condition(self._lock)
@@ -162,31 +173,88 @@ class Session:
         try:
             loop()
         except Exception as error:
-            with self._lock:
-                self._is_closed = True
-                self._acknowledged.notify()
-            self._listener.fail(error)
+            self._fail(error)
+
+    def _fail(self, error: Exception) -> None:
+        with self._lock:
+            self._is_closed = True
+            self._acknowledged.notify()
+        self._listener.fail(error)
 
     def _ask(self) -> None:
+        quick = 0
         while not self._is_closed:
-            with self._lock:
-                if self._ledger.running and not self._ledger.results:
-                    self._wake_asker.wait(_QUICK_RESULT_SECONDS)
-                batch = self._batch(wait=f"{_WAIT_SECONDS}s")
-                self._is_asking, self._asked_at = True, time.monotonic()
-                if self._ledger.results:
-                    self._wake_reporter.notify()
-            self._questions = self._to_current_node(self._questions)
-            response = self._exchange(self._questions, batch, _WAIT_SECONDS + _MARGIN_SECONDS)
-            if response is not None and not (batch.results or _has_work(response)):
+            question = self._lend() if quick >= _RESPONSES_BEFORE_LOAN else None
+            if question:
+                quick = 0
+            else:
+                with self._lock:
+                    if self._ledger.running and not self._ledger.results:
+                        self._wake_asker.wait(_QUICK_RESULT_SECONDS)
+                    batch = self._question()
+                self._questions = self._to_current_node(self._questions)
+                question = self._encoded(self._questions, batch)
+            response = self._exchange(self._questions, question, _WAIT_SECONDS + _MARGIN_SECONDS)
+            is_quick = response and _is_for_workflows(response) and time.monotonic() < self._asked_at + _LOAN_SECONDS
+            quick = quick + 1 if is_quick else 0
+            if response is not None and not (question.batch.results or _has_work(response)):
                 # A node that shuts down responds at once, again and again.
                 time.sleep(max(0, self._asked_at + 0.02 - time.monotonic()))
         self._questions.close()
 
+    def _question(self) -> Batch:
+        batch = self._batch(wait=_WAIT)
+        self._is_asking, self._asked_at = True, time.monotonic()
+        if self._ledger.results:
+            self._wake_reporter.notify()
+        return batch
+
+    def _lend(self) -> Question | None:
+        """Lets the loop ask for as long as all goes well. Returns the question that it has left open."""
+        to = self._questions.endpoint
+        with self._lock:
+            if not to.is_plain or self._ledger.running or (self._loan and not self._loan.is_closed):
+                return None
+            if not (copy := self._questions.share()):
+                return None
+            loan = self._loan = Loan(self._loop, to, copy, self._ledger.headers, self._on_readable)
+            self._ask_again(loan)
+            while not loan.has_ended and (left := self._asked_at + _LOAN_SECONDS - time.monotonic()) > 0:
+                self._wake_asker.wait(left)
+            loan.end()
+            return loan.question
+
+    def _ask_again(self, loan: Loan) -> None:
+        is_same = self._questions.endpoint is self._nodes.current and loan.headers is self._ledger.headers
+        if self._is_closed or not is_same or not loan.ask(self._question()):
+            self._give_back(loan)
+
+    def _give_back(self, loan: Loan) -> None:
+        loan.end()
+        self._wake_asker.notify()
+
+    def _on_readable(self, loan: Loan) -> None:
+        try:
+            with self._lock:
+                if loan.has_ended:
+                    return
+                question, response = loan.question, _parsed(loan.receive())
+                if not (question and _is_for_workflows(response)) or response.get("refused"):
+                    return self._give_back(loan)
+                loan.question = None
+                self._accept(question.batch, response, is_question=True)
+            # The first entries of new functions are more urgent than the next question.
+            self._listener.proceed()
+            with self._lock:
+                if not loan.has_ended:
+                    self._ask_again(loan)
+        except Exception as error:
+            self._fail(error)
+
     def _report(self) -> None:
         while batch := self._next_report():
             self._reports = self._to_current_node(self._reports)
-            if self._exchange(self._reports, batch, max(self._heartbeat, 1.5)) is None:
+            if self._exchange(self._reports, self._encoded(self._reports, batch), max(self._heartbeat, 1.5)) is None:
                 with self._lock:
                     self._report_at = 0
             if self._questions.endpoint is not self._nodes.current:
@@ -228,37 +296,45 @@ class Session:
         connection.close()
         return Connection(self._nodes.current)
 
-    def _exchange(self, connection: Connection, batch: Batch, timeout: float) -> dict[str, Any] | None:
+    def _encoded(self, connection: Connection, batch: Batch) -> Question:
+        return Question(batch, connection.endpoint.encode("POST", "/work", batch.body, self._ledger.headers))
+
+    def _exchange(self, connection: Connection, question: Question, timeout: float) -> dict[str, Any] | None:
+        batch = question.batch
         timeout += len(batch.body) // _BYTES_PER_SECOND
         try:
-            body = connection.request("POST", "/work", batch.body, timeout, self._ledger.headers)
+            body = connection.complete(question.unsent, question.received, timeout)
             response: dict[str, Any] = from_json(body)
         except Error as error:
             return self._recover(connection, batch, error)
         except ValueError as error:
             connection.close()
             return self._recover(connection, batch, Unreachable(connection.endpoint.route, error))
-        self._nodes.succeeded(response.get("nodes"))
         for refused in response.get("refused", ()):
             if on_refused := self._unacknowledged.get(refused["task"]):
                 on_refused(refused["reason"])
         with self._lock:
-            tasks = self._ledger.acknowledge(batch, response)
+            self._accept(batch, response, connection is self._questions)
+        return response
+
+    def _accept(self, batch: Batch, response: dict[str, Any], is_question: bool) -> None:
+        self._nodes.succeeded(response.get("nodes"))
+        tasks = self._ledger.acknowledge(batch, response)
+        if batch.results:
             for task in batch.results:
                 self._unacknowledged.pop(task, None)
             self._acknowledged.notify()
-            heartbeat = response.get("heartbeat_ms", 5000) / 1000
-            if heartbeat < self._heartbeat:
-                self._report_at -= self._heartbeat - heartbeat
-                self._heartbeat = heartbeat
-                self._wake_reporter.notify()
-            # Only a question may slow the heartbeat: the response to a report can be older than the newest task.
-            if connection is self._questions:
-                self._is_asking, self._heartbeat = False, heartbeat
-            # Under the lock, so that a stop never overtakes its task.
-            if _has_work(response) and not self._is_closed:
-                self._listener.receive(tasks, response.get("stop", []), response.get("news", []))
-        return response
+        heartbeat = response.get("heartbeat_ms", 5000) / 1000
+        if heartbeat < self._heartbeat:
+            self._report_at -= self._heartbeat - heartbeat
+            self._heartbeat = heartbeat
+            self._wake_reporter.notify()
+        # Only a question may slow the heartbeat: the response to a report can be older than the newest task.
+        if is_question:
+            self._is_asking, self._heartbeat = False, heartbeat
+        # Under the lock, so that a stop never overtakes its task.
+        if _has_work(response) and not self._is_closed:
+            self._listener.receive(tasks, response.get("stop", []), response.get("news", []))
 
     def _recover(self, connection: Connection, batch: Batch, error: Error) -> None:
         status = error.status if isinstance(error, ApiError) else None
@@ -272,6 +348,20 @@ class Session:
             else:
                 self._ledger.restore(batch)
         time.sleep(self._nodes.failed(connection.endpoint, error))
+
+
+def _parsed(body: bytes | None) -> dict[str, Any]:
+    try:
+        return from_json(body) if body else {}
+    except ValueError:
+        return {}
+
+
+def _is_for_workflows(response: dict[str, Any]) -> bool:
+    for task in response.get("tasks", ()):
+        if "workflow" not in task:
+            return False
+    return _has_work(response)
 
 
 def _has_work(response: dict[str, Any]) -> bool:

@@ -29,7 +29,7 @@ What keeps that going:
 
     host        the functions of one session; its clock calls `upkeep`
     overdue     bodies that go on after their timeouts, and keep their places under caps
-    turns       tells when a function on a shared event loop is idle
+    turns       tells when a function on a shared event loop is idle, and runs its tasks at once if it is
     embedded    the node of a program that has no server
 
 One lock, that of the host, guards all attempts. No code of the user runs under it. Only `turns` and the code of the

@@ -21,8 +21,9 @@ def apply(execution: "Execution", entry: Entry, answer: dict[str, Any]) -> None:
     attempt.entry = None
     if "unrecorded_tools" in answer:
         attempt.host.log_unrecorded(attempt, answer["unrecorded_tools"])
-    for warning in answer.get("warnings", ()):
-        attempt.host.hosting.shown.log(attempt.task["run_id"], warning["kind"], warning["message"])
+    if "warnings" in answer:
+        for warning in answer["warnings"]:
+            attempt.host.hosting.shown.log(attempt.task["run_id"], warning["kind"], warning["message"])
     if status == "over":
         attempt.host.dismiss(execution, answer.get("reason", "stale"))
         return
@@ -30,7 +31,7 @@ def apply(execution: "Execution", entry: Entry, answer: dict[str, Any]) -> None:
         execution.restart()
         return
     outbox.after = answer.get("after", 0)
-    if answer.get("rehearsal"):
+    if "rehearsal" in answer and answer["rehearsal"]:
         # The node's declaration is that of the old code.
         schema = attempt.definition.declaration.get("input_schema")
         steps = list(_replay_worker.steps)
@@ -43,7 +44,7 @@ def apply(execution: "Execution", entry: Entry, answer: dict[str, Any]) -> None:
         for call in entry.calls:
             if call.scope.id:
                 attempt.record.add(call)
-    if answer.get("more") or attempt.is_reading:
+    if ("more" in answer and answer["more"]) or attempt.is_reading:
         execution.pages.append(answer)
         attempt.is_reading = outbox.wants_news = bool(answer.get("more"))
         if attempt.is_reading:
@@ -57,11 +58,15 @@ def apply(execution: "Execution", entry: Entry, answer: dict[str, Any]) -> None:
 def _read(execution: "Execution", answer: dict[str, Any]) -> None:
     attempt = execution.attempt
     items = answer.get("record", ())
+    may_start_over = attempt.host.replays
+    for item in items:
+        if "error" in item:
+            may_start_over = True
     if not execution.has_begun:
         for item in items:
             attempt.record.update(item)
         execution.begin()
-    elif (attempt.host.replays or any("error" in item for item in items)) and _starts_over(execution, answer):
+    elif may_start_over and _starts_over(execution, answer):
         execution.restart()
         return
     else:

@@ -38,6 +38,43 @@ _AHEAD_BYTES = 256 * 1024
 class Attempt:
     """The state of one function. A task has another attempt after the status `replay`, and in the testing kit."""
 
+    __slots__ = (
+        "__weakref__",
+        "_end",
+        "_woken",
+        "bodies",
+        "calls",
+        "changes",
+        "definition",
+        "ended",
+        "ends",
+        "entry",
+        "fresh",
+        "has_rules",
+        "has_withheld",
+        "host",
+        "is_live",
+        "is_over",
+        "is_reading",
+        "is_urgent",
+        "most_timers",
+        "open",
+        "orders",
+        "other_timers",
+        "outbox",
+        "record",
+        "remembered",
+        "result_bytes",
+        "root",
+        "started_at",
+        "stirred",
+        "task",
+        "timers",
+        "traffic",
+        "unawaited",
+        "unrecorded",
+    )
+
     def __init__(self, host: "Host", task: dict[str, Any], n: int = 0) -> None:
         self.host = host
         self.task = task
@@ -112,8 +149,11 @@ class Attempt:
             self.orders[scope.order] = None
         return scope.order
 
-    def make(self, call: Call) -> None:
-        """Gives a call its id, and answers it from the record or has it sent. Raises `Abandoned`."""
+    def make(self, call: Call, is_last: bool = False) -> bool:
+        """Gives a call its id, and answers it from the record or has it sent. Raises `Abandoned`.
+
+        It `is_last` if the function is idle once it awaits the call. Returns whether nothing is left to `advance`.
+        """
         scope = call.scope
         if self.is_over or (scope.is_closed and scope.call):
             raise Abandoned
@@ -133,8 +173,18 @@ class Attempt:
         if record.older and not scope.id:
             record.made += 1
         self.open[call] = scope.open[call] = None
-        if not self._claim(call, id):
+        if record.unreached:
+            if not self._claim(call, id):
+                self._send_later(call)
+            return False
+        call.id, self.calls[id] = id, call
+        record.reached.add(id)
+        if not is_last or self.fresh or self.ended or self.orders or self.unawaited or scope.is_closed:
             self._send_later(call)
+            return False
+        self._send(call)
+        self.push()
+        return True
 
     def value(self, scope: Scope, digest: str, drawn: object) -> Any:
         """Returns the recorded value, or records the one that was drawn. Takes the lock."""
@@ -220,7 +270,7 @@ class Attempt:
         """Has the next entry sent, if there is anything to send."""
         if self.entry:
             self.is_urgent = True
-        elif not self.outbox.is_empty and not self.is_over:
+        elif (self.outbox.results or not self.outbox.is_empty) and not self.is_over:
             self.host.link.push(self)
 
     def observe(self, item: Item) -> None:
@@ -228,6 +278,13 @@ class Attempt:
         call = self.calls.get(item["id"])
         if not item.get("same"):
             self.record.update(item)
+        elif call and call.is_ahead and "seq" in item and not (call.watch or self.record.inside):
+            # The function has gone on with it, and has left nothing to clear up.
+            del self.calls[call.id]
+            call.seq = item["seq"]
+            self.ends += 1
+            self.result_bytes += len(call.written or b"")
+            return
         elif call and call.scope.id:
             self.record.add(
                 call, seq=item["seq"], written=call.written, changes=call.changed and from_json(call.changed)
@@ -251,11 +308,14 @@ class Attempt:
         scope = self.bodies[call] = Scope(self, call, start)
         call.step = scope.step
         call.scope.running += 1
-        self.outbox.end = None
-        self.outbox.calls.pop(call, None)
-        self.outbox.cancels.pop(call.id, None)
-        self.record.reopen(call.id)
-        if self.record.has_notes and value_id(call.id, 1) in self.record.values:
+        outbox, record = self.outbox, self.record
+        outbox.end = None
+        if outbox.calls or outbox.cancels:
+            outbox.calls.pop(call, None)
+            outbox.cancels.pop(call.id, None)
+        if record.inside:
+            record.reopen(call.id)
+        if record.has_notes and value_id(call.id, 1) in record.values:
             self.order_of(scope)
         if call.form.timeout is not None:
             scope.deadline = time.monotonic() + call.form.timeout
@@ -272,18 +332,19 @@ class Attempt:
             self.host.returned(scope)
             return False
         scope.outcome = outcome
-        if call.watch and not isinstance(outcome, bytes):
-            call.watch.given.note_failure()
-        call.written, call.changed = outcome if isinstance(outcome, bytes) else None, scope.changes
-        if is_with_caller and self._may_run_ahead(call):
-            call.is_ahead, call.output = True, call.written
-            self._forget(call)
-            if call.is_ordered:
-                call.scope.last = call
+        call.changed = scope.changes
+        if isinstance(outcome, bytes):
+            call.written = outcome
+            if is_with_caller and len(outcome) < _AHEAD_BYTES and self._may_run_ahead(call):
+                self._run_ahead(call, scope, outcome)
+                return True
+        else:
+            call.written = None
+            if call.watch:
+                call.watch.given.note_failure()
         self._close(scope)
-        if not call.is_ahead:
-            self.push()
-        return call.is_ahead
+        self.push()
+        return False
 
     def conclude(self, end: bytes) -> None:
         """Ends the workflow with an encoded output or error, once its running bodies have ended."""
@@ -421,16 +482,27 @@ class Attempt:
         return arrivals.take(self, None) if self.orders else None
 
     def _may_run_ahead(self, call: Call) -> bool:
+        scope, host = call.scope, self.host
         # Inside a step, the status `replay` would have to abandon that step too.
-        if call.written is None or call.form.is_once or call.scope.id or self.host.replays:
+        if call.form.is_once or scope.id or host.replays or call.is_settled:
             return False
-        if (self.traffic and self.traffic.is_exposed) or (call.scope.order and call.scope.order.is_replaying):
+        if (self.traffic and self.traffic.is_exposed) or (scope.order and scope.order.is_replaying):
             return False
-        is_alone = len(self.open) == 1 and len(self.bodies) == 1 and call in self.open
         # In a replay, it would get this output only when it is idle.
-        return (
-            is_alone and len(call.written) < _AHEAD_BYTES and not (call.is_ordered and self in self.host.turns.watched)
-        )
+        return len(self.open) == len(self.bodies) == 1 and not (call.is_ordered and self in host.turns.watched)
+
+    def _run_ahead(self, call: Call, scope: Scope, output: bytes) -> None:
+        """Gives the only open call its output. Its result waits for the next entry."""
+        call.is_ahead = call.is_settled = scope.is_closed = True
+        call.output, around = output, call.scope
+        del self.open[call], around.open[call], self.bodies[call]
+        around.running -= 1
+        if call.is_ordered:
+            around.last = call
+        if scope.order:
+            arrivals.close(self, scope.order)
+        self.outbox.results.append(Result(call, scope.number, output, scope.changes))
+        self.outbox.end = self._end
 
     def _close(self, scope: Scope) -> None:
         """Ends what is open in a scope whose code has returned, and reports each body that has nothing left inside."""

@@ -5,7 +5,7 @@ import contextvars
 import logging
 import sys
 from concurrent.futures import Future
-from typing import Any
+from typing import Any, cast
 
 from pydantic_core import from_json
 
@@ -56,10 +56,15 @@ def _fetch_input(attempt: Attempt) -> None:
 
 def _start_function(attempt: Attempt) -> None:
     if not attempt.is_over:
-        attempt.root.task = task = attempt.host.loop.create_task(_await_function(attempt))
+        task = attempt.host.turns.at_once(True, _create_task, attempt)
         # It may have ended in another thread before it had a task to cancel.
         if attempt.is_over:
             task.cancel()
+
+
+def _create_task(attempt: Attempt) -> "asyncio.Task[None]":
+    attempt.root.task = task = attempt.host.loop.create_task(_await_function(attempt))
+    return task
 
 
 def _invoke(attempt: Attempt) -> Any:
@@ -120,8 +125,11 @@ def _conclude(attempt: Attempt, value: object, error: BaseException | None) -> N
             error = TypeError(f'cannot record the output of workflow "{definition.name}": {unwritable}')
     if error is not None:
         end = b'{"error":%b}' % encode(function_failure(attempt, error))
-    with attempt.host.lock:
-        attempt.conclude(end)
+    if attempt.definition.is_async:
+        with attempt.host.lock:
+            attempt.conclude(end)
+    else:
+        attempt.host.link.carry(attempt, attempt.conclude, end)
 
 
 def _output(attempt: Attempt, value: object) -> bytes:
@@ -157,16 +165,23 @@ def function_failure(attempt: Attempt, error: BaseException) -> dict[str, Any]:
 
 def start_task(call: Call, scope: Scope) -> None:
     """Starts an async body on the running loop. It has a task of its own, so that it outlives a cancelled caller."""
-    if not scope.is_closed and call.context:
-        if sys.version_info >= (3, 12):
-            # This saves a turn of the loop.
-            loop, context = asyncio.get_running_loop(), call.context.copy()
-            task = asyncio.Task(_await_body(call, scope), loop=loop, context=context, eager_start=True)
-        else:
-            task = call.context.run(asyncio.Task, _await_body(call, scope))
-        scope.task = None if task.done() else task
+    if scope.is_closed or call.context is None:
+        return
+    host = scope.attempt.host
+    loop = host.loop if call.is_ordered else asyncio.get_running_loop()
+    task: asyncio.Task[None]
+    if sys.version_info >= (3, 12):
+        task = asyncio.Task(_await_body(call, scope), loop=loop, context=call.context.copy(), eager_start=True)
+    elif loop is host.loop:
+        task = cast(Any, host.turns.at_once(False, call.context.run, asyncio.Task, _await_body(call, scope)))
+    else:
+        task = call.context.run(asyncio.Task, _await_body(call, scope))
+    if not task.done():
+        scope.task = task
         if scope.is_closed:
             task.cancel()
+    elif call.is_ahead and call.future and not call.future.done():
+        host.turns.resume(scope.attempt, call.future)
 
 
 async def _await_body(call: Call, scope: Scope) -> None:
@@ -187,11 +202,12 @@ async def _await_body(call: Call, scope: Scope) -> None:
         raise
     except BaseException as error:
         outcome = _failure(call, scope, error)
-    scope.task, scope.is_working = None, False
+    has_awaited, scope.task, scope.is_working = scope.task is not None, None, False
     _look_back(call, scope, variables)
     with attempt.host.lock:
         is_ahead = attempt.finish(scope, outcome, call.is_ordered)
-    if is_ahead and call.future and not call.future.done():
+    # Otherwise `start_task` wakes the caller, which cannot run inside this task.
+    if is_ahead and has_awaited and call.future and not call.future.done():
         call.future.set_result(None)
         attempt.host.turns.watch(attempt)
 

@@ -81,11 +81,18 @@ async def wait(call: Call) -> Any:
     call.is_ordered = loop is host.loop
     if call.body:
         call.context = contextvars.copy_context()
-    if call.scope.holds_loop and not call.body:
+    elif call.scope.holds_loop:
         raise _would_block(call)
-    _make(call)
-    if call.is_ordered:
-        host.turns.watch(attempt)
+    if call.owner is not None or call.function is not None:
+        check_twins(call)
+    turns = host.turns
+    is_last = call.is_ordered and turns.last_task is not None and turns.last_task is asyncio.current_task(loop)
+    with host.lock:
+        is_sent = attempt.make(call, is_last)
+    if is_sent:
+        turns.watched.pop(attempt, None)
+    elif call.is_ordered:
+        turns.watch(attempt)
     try:
         await future
     except asyncio.CancelledError:
@@ -116,7 +123,9 @@ def block(call: Call) -> Any:
         call.context = None if call.is_inline else contextvars.copy_context()
     if attempt.unawaited:
         _check_waits(scope, is_on_loop)
-    _make(call)
+    if call.owner is not None or call.function is not None:
+        check_twins(call)
+    attempt.host.link.carry(attempt, attempt.make, call)
     if not call.is_settled:
         _block_on(call)
     if is_on_loop:
@@ -129,7 +138,10 @@ def start(call: Call) -> Call:
     if call.scope.holds_loop or running_loop() is call.scope.attempt.host.loop:
         raise _would_block(call)
     call.context = contextvars.copy_context()
-    _make(call)
+    if call.owner is not None or call.function is not None:
+        check_twins(call)
+    with call.scope.attempt.host.lock:
+        call.scope.attempt.make(call)
     return call
 
 
@@ -206,14 +218,6 @@ def check_awaited(scope: Scope) -> None:
     """Fails the workflow if it is about to ask a model, and has gone on without awaiting a wait."""
     if scope.attempt.unawaited:
         _check_waits(scope, running_loop() is scope.attempt.host.loop)
-
-
-def _make(call: Call) -> None:
-    if call.owner is not None or call.function is not None:
-        check_twins(call)
-    attempt = call.scope.attempt
-    with attempt.host.lock:
-        attempt.make(call)
 
 
 def check_twins(call: Call) -> None:

@@ -31,6 +31,8 @@ log = logging.getLogger("crane")
 _TICK_SECONDS = 0.025
 _MOST_UNRECORDED = 1000
 
+_Deferred = list[tuple[Callable[..., object], tuple[Any, ...]]]
+
 
 class Owner(Protocol):
     """The session that holds the tasks. It is never called under the host's lock."""
@@ -121,7 +123,7 @@ class Host:
         self.is_draining = False
         self._drained = Future[None]()
         self._owner = owner
-        self._deferred: list[tuple[Callable[..., object], tuple[Any, ...]]] = []
+        self._deferred: _Deferred = []
         self._is_batching = self._is_scheduled = self._is_closed = self._has_let_go = False
         self._ended: list[str] = []
         self._released: list[str] = []
@@ -132,7 +134,7 @@ class Host:
         threading.Thread(target=self._keep_time, name="crane-clock", daemon=True).start()
 
     def receive(self, tasks: list[dict[str, Any]], stops: list[dict[str, str]], news: list[str]) -> None:
-        """Applies a response to a poll. Takes the lock."""
+        """Applies a response to a poll. On the loop, `proceed` has to follow. Takes the lock."""
         with self.lock:
             self._is_batching = True
             if not self.executions:
@@ -150,7 +152,8 @@ class Host:
                 if execution := self.executions.get(name):
                     execution.read()
             self._is_batching = False
-            self._wake_loop()
+            if running_loop() is not self.loop:
+                self._wake_loop()
 
     def drain(self) -> Future[None]:
         """Lets running steps end, and gives each function back. The future is done with the last. Takes the lock."""
@@ -231,20 +234,25 @@ class Host:
                 )
                 log.warning(f"workflow %s of run %s {problem}", workflow, attempt.task["run_id"], name)
 
-    def batch(self, action: Callable[..., object], *args: Any) -> None:
-        """Calls an action under the lock. After its changes, the loop is woken and the session is told only once."""
+    def batch(self, action: Callable[..., object], *args: Any, proceeds: bool = False) -> None:
+        """Calls an action under the lock. After its changes, the loop is woken and the session is told only once.
+
+        A callback of the loop itself `proceeds` with what the action has deferred.
+        """
+        deferred: _Deferred = []
         with self.lock:
             self._is_batching = True
             try:
                 action(*args)
             finally:
                 self._is_batching = False
-                if not (is_on_loop := running_loop() is self.loop):
+                if not proceeds:
                     self._wake_loop()
+            if proceeds:
+                deferred, self._deferred = self._deferred, deferred
+                self.link.gatherer = threading.get_ident() if deferred else None
             ended, released, self._ended, self._released = self._ended, self._released, [], []
             has_let_go, self._has_let_go = self._has_let_go, False
-        if is_on_loop:
-            self._run_deferred()
         if ended or released:
             self._owner.dismiss(ended, released)
         if has_let_go:
@@ -252,6 +260,15 @@ class Host:
         if self.is_draining:
             with self.lock:
                 self._note_drained()
+        if deferred:
+            self._run(deferred)
+
+    def proceed(self) -> None:
+        """Calls what has been deferred, in a callback of the loop. Takes the lock."""
+        with self.lock:
+            deferred, self._deferred, self._is_scheduled = self._deferred, [], False
+            self.link.gatherer = threading.get_ident()
+        self._run(deferred)
 
     def defer(self, action: Callable[..., object], *args: Any) -> None:
         """Calls an action on the worker's loop."""
@@ -278,6 +295,8 @@ class Host:
         """Starts a body that the thread of its caller does not run."""
         if not call.is_async:
             self.pool.submit(bodies.run_in_thread, call, scope)
+        elif call.is_ordered:
+            self.defer(bodies.start_task, call, scope)
         elif not (call.future and self._on_loop(call.future.get_loop(), bodies.start_task, call, scope)):
             self.defer(bodies.start_task, call, scope)
 
@@ -295,13 +314,15 @@ class Host:
         if self._deferred and not self._is_scheduled:
             self._is_scheduled = True
             with suppress(RuntimeError):
-                self.loop.call_soon_threadsafe(self._run_deferred, context=self._nowhere)
+                self.loop.call_soon_threadsafe(self.proceed, context=self._nowhere)
 
-    def _run_deferred(self) -> None:
-        with self.lock:
-            deferred, self._deferred, self._is_scheduled = self._deferred, [], False
-        for action, args in deferred:
-            action(*args)
+    def _run(self, deferred: _Deferred) -> None:
+        self.turns.check_loop()
+        try:
+            for action, args in deferred:
+                action(*args)
+        finally:
+            self.link.flush()
 
     def _let_go(self, task: str) -> None:
         if self.overdue.forget(task):

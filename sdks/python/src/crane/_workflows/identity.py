@@ -22,6 +22,7 @@ from .warnings import misused
 
 EXACT = frozenset({str, int, bool, type(None)})
 _MISSING = inspect.Parameter.empty
+_HASHER = blake2b(digest_size=12)
 _DEEPEST = 100
 
 
@@ -33,7 +34,9 @@ class Unlisted:
 
 def digest(parent: str, stem: bytes, content: bytes) -> str:
     """Hashes the id of the parent, the target with its label, and the canonical arguments."""
-    return blake2b(parent.encode() + stem + content, digest_size=12).hexdigest()
+    hasher = _HASHER.copy()
+    hasher.update(parent.encode() + stem + content)
+    return hasher.hexdigest()
 
 
 def canonical(value: object) -> bytes:
@@ -65,6 +68,9 @@ class Parameters:
         """The parameter that gets the object of a method."""
         self.ignored = frozenset([*ignore, self.owner] if self.owner else ignore)
         self.ignored_paths = frozenset(path for path in ignore if "." in path)
+        is_bare = len(self._positional) == len(kept) and not (self.ignored or self.defaults)
+        self._bare = self._positional if is_bare else None
+        self._is_sorted = self._positional == sorted(self._positional)
         self.is_decorated = False
         """Whether a decorator may supply some arguments, or take others."""
         if not self.rest and (unknown := sorted({path.partition(".")[0] for path in ignore} - self.names)):
@@ -116,6 +122,19 @@ class Parameters:
         if is_exact and len(input) == len(hashed) < 2:
             return written, written
         return written, encode_plain(dict(sorted(hashed.items())))
+
+    def encode_scalars(self, args: tuple[Any, ...]) -> tuple[bytes, bytes] | None:
+        """What `bind` and `encode` give for the usual call: a scalar for each parameter, by its position."""
+        names = self._bare
+        if names is None or len(args) != len(names):
+            return None
+        input: dict[str, Any] = {}
+        for value in args:
+            if type(value) not in EXACT:
+                return None
+            input[names[len(input)]] = value
+        written = encode_plain(input)
+        return written, written if self._is_sorted else encode_plain(dict(sorted(input.items())))
 
     def with_defaults(self, given: Mapping[str, Any]) -> dict[str, Any]:
         """The arguments that are part of the call, and the defaults that have a JSON form."""

@@ -1,15 +1,14 @@
-"""A connection that the event loop uses itself, which saves each step two changes of thread.
+"""A connection that the event loop or the thread of a function uses itself, which saves a step two changes of thread.
 
-Without lanes, a worker takes 27 % more instructions for steps in a row, not counting the kernel's. A lane knows only
-the good case: a small request to a node without TLS, and a quick answer with status 200. Whatever else happens closes
-it, and the link's threads repeat its entries. Callers hold the host's lock.
+A lane knows only the good case: a small request to a node without TLS, and a quick answer with status 200. Whatever
+else happens closes it, and the link's threads repeat its entries. Callers hold the host's lock.
 """
 
-import re
+import select
 import socket
 
 from .._http import PIECE_BYTES, Endpoint
-from .._response import Response
+from .._response import Response, whole_body
 from .attempt import Attempt
 from .outbox import Entry
 
@@ -17,9 +16,6 @@ Batch = list[tuple[Attempt, Entry]]
 
 LANE_BYTES = 64 * 1024
 """A larger request may not fit the socket's buffer."""
-# The usual response arrives in one piece, and parsing its head with `Response` would add 9 % to such steps. This only
-# recognizes that case. If the response ends the connection, the next read shows that.
-_WHOLE = re.compile(rb"HTTP/1\.1 200 [^\r]*\r\n(?:[^\r]+\r\n)*?content-length: (\d+)\r\n(?:[^\r]+\r\n)*\r\n")
 
 
 class Lane:
@@ -32,7 +28,9 @@ class Lane:
         self.batch: Batch = []
         self.ticks = 0
         """How often the clock has found the request unanswered."""
-        self._head = endpoint.encode("POST", "/work/calls", b"", {}).removesuffix(b"0\r\n\r\n")
+        self._head = endpoint.open_head("POST", "/work/calls", {})
+        self._poll = select.poll()
+        self._poll.register(connection, select.POLLIN)
         self._response: Response | None = None
 
     def send(self, batch: Batch, body: bytes) -> None:
@@ -41,6 +39,10 @@ class Lane:
         request = b"%b%d\r\n\r\n%b" % (self._head, len(body), body)
         if self.socket.send(request) < len(request):
             raise OSError("the request does not fit the buffer")
+
+    def wait(self, seconds: float) -> bool:
+        """Blocks until there is something to receive, and returns whether there is. It needs no lock."""
+        return bool(self._poll.poll(1000 * seconds))
 
     def receive(self) -> bytes | None:
         """Reads what has arrived, and returns the body once it is complete. Raises `OSError` or `ValueError`."""
@@ -51,8 +53,8 @@ class Lane:
                 return None
             if not data or not self.batch:
                 raise ValueError("the connection has ended")
-            if not self._response and (whole := _WHOLE.match(data)) and len(data) == whole.end() + int(whole[1]):
-                return data[whole.end() :]
+            if not self._response and (body := whole_body(data)):
+                return body
             response = self._response = self._response or Response()
             response.feed(data)
             if response.is_complete:

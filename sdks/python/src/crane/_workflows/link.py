@@ -1,12 +1,12 @@
 """The requests to `POST /work/calls`, each with the entries of all functions that wait.
 
-A few threads send them, with all repeats and failover. Entries that arise on the event loop take a `Lane` if they can.
+A few threads send them, with all repeats and failover. Entries that arise on the event loop take a `Lane` if they can,
+and so does that of a thread which has nothing to do but wait for the answer, while the worker is quiet.
 """
 
-import sys
 import threading
 import time
-from contextlib import suppress
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from pydantic_core import from_json
@@ -28,6 +28,7 @@ if TYPE_CHECKING:
 _SENDERS = 2
 _LANES = 2
 _LANE_TICKS = 40
+_LOOK_SECONDS = 0.025
 _MOST_SENDERS = 16
 _MOST_ENTRIES = 500
 _SLOW_SECONDS = 0.1
@@ -50,16 +51,60 @@ class Link:
         self._taken_at = 0.0
         self._is_closed = self._is_called = self._is_flushing = self._was_left = False
         self._lanes: list[Lane] = []
-        self._can_poll = sys.platform != "win32"
+        self._spare: Lane | None = None
+        """The lane for the threads of functions. The loop does not watch it."""
+        self._wants_spare = False
+        self._is_quiet = True
+        """Whether the last request had a single entry."""
+        self.gatherer: int | None = None
+        """A thread that is about to send what waits, so that its own entries need no help."""
 
     def push(self, attempt: Attempt) -> None:
         """Has an entry of the attempt sent. It is written when a sender is free, with all that is known then."""
         self._waiting[attempt] = None
+        if self.gatherer == threading.get_ident():
+            return
         if not self._lanes or running_loop() is not self._host.loop:
             self.hurry()
         elif not self._is_flushing:
             self._is_flushing = True
             self._host.turns.after_turn(self._flush)
+
+    def flush(self) -> None:
+        """Sends what the loop has gathered. Takes the lock."""
+        with self._host.lock:
+            self.gatherer = None
+            self._use_lane()
+
+    def carry(self, attempt: Attempt, action: Callable[[Any], object], argument: object) -> None:
+        """Calls an action under the lock, which it takes. If the worker is quiet, this thread then sends the entry of
+        the attempt, and waits for the answer.
+        """
+        with self._host.lock:
+            lane = self._quiet_lane()
+            if not lane:
+                action(argument)
+                return
+            gatherer, self.gatherer = self.gatherer, threading.get_ident()
+            try:
+                action(argument)
+            finally:
+                self.gatherer = gatherer
+            self._send_on(lane)
+            if not (batch := lane.batch):
+                return
+        try:
+            for _ in range(_LANE_TICKS):
+                if lane.wait(_LOOK_SECONDS):
+                    self._host.batch(self._receive, lane)
+                if lane.batch is not batch or attempt.is_over:
+                    break
+        except Exception as error:
+            self._host.fail(error)
+        finally:
+            if lane.batch is batch:
+                with self._host.lock:
+                    self._drop(lane)
 
     def hurry(self) -> None:
         """Has a thread send what waits, without the loop."""
@@ -99,6 +144,9 @@ class Link:
         self._wake.notify_all()
         for lane in list(self._lanes):
             self._drop(lane)
+        # One that is in use is dropped by its thread.
+        if self._spare and not self._spare.batch:
+            self._drop(self._spare)
 
     def _flush(self) -> None:
         """Takes the lock."""
@@ -106,15 +154,22 @@ class Link:
             self._is_flushing = False
             self._use_lane()
 
+    def _quiet_lane(self) -> Lane | None:
+        if self._waiting or not self._is_quiet or self._idle < self._senders:
+            return None
+        self._wants_spare = not self._spare
+        return self._spare if self._spare and not self._spare.batch else None
+
     def _use_lane(self) -> None:
-        if not self._waiting:
-            return
-        lane = next((lane for lane in self._lanes if not lane.batch), None)
-        if not lane:
-            # A thread that succeeds leaves its connection as another lane.
-            if len(self._lanes) < _LANES:
-                self.hurry()
-        elif lane.endpoint is not self._nodes.current:
+        for lane in self._lanes[:]:
+            if self._waiting and not lane.batch:
+                self._send_on(lane)
+        # A thread that succeeds leaves its connection as another lane.
+        if self._waiting and len(self._lanes) < _LANES:
+            self.hurry()
+
+    def _send_on(self, lane: Lane) -> None:
+        if lane.endpoint is not self._nodes.current:
             self._drop(lane)
         elif batch := self._take():
             body = self._body(batch)
@@ -125,19 +180,19 @@ class Link:
                 lane.send(batch, body)
             except OSError:
                 self._drop(lane)
-            self._use_lane()
 
     def _on_readable(self, lane: Lane) -> None:
         """Takes the lock."""
         try:
-            self._host.batch(self._read_lane, lane)
+            self._host.batch(self._read_lane, lane, proceeds=True)
         except Exception as error:
             self._host.fail(error)
 
     def _read_lane(self, lane: Lane) -> None:
         if lane in self._lanes:
             self._receive(lane)
-            self._use_lane()
+            if self._waiting:
+                self._use_lane()
 
     def _receive(self, lane: Lane) -> None:
         try:
@@ -149,12 +204,19 @@ class Link:
         else:
             batch, lane.batch = lane.batch, []
             self._apply(batch, replies)
+            if self._is_closed and lane is self._spare:
+                self._drop(lane)
 
     def _drop(self, lane: Lane) -> None:
-        self._lanes.remove(lane)
-        self._host.defer(self._host.loop.remove_reader, lane.socket)
-        self._host.defer(lane.socket.close)
-        self._repeat(lane.batch)
+        batch, lane.batch = lane.batch, []
+        if lane is self._spare:
+            self._spare = None
+            lane.socket.close()
+        else:
+            self._lanes.remove(lane)
+            self._host.defer(self._host.loop.remove_reader, lane.socket)
+            self._host.defer(lane.socket.close)
+        self._repeat(batch)
 
     def _repeat(self, batch: Batch) -> None:
         if not self._is_closed:
@@ -163,10 +225,14 @@ class Link:
 
     def _offer_lane(self, connection: Connection) -> None:
         to = connection.endpoint
-        if self._can_poll and len(self._lanes) < _LANES and not (to.tls or to.proxy or self._is_closed):
-            if opened := connection.detach():
-                self._lanes.append(lane := Lane(to, opened))
-                self._host.defer(self._host.loop.add_reader, opened, self._on_readable, lane)
+        is_wanted = self._wants_spare or len(self._lanes) < _LANES
+        if not (is_wanted and to.is_plain and not self._is_closed and (opened := connection.detach())):
+            return
+        if self._wants_spare:
+            self._spare, self._wants_spare = Lane(to, opened), False
+        else:
+            self._lanes.append(lane := Lane(to, opened))
+            self._host.defer(self._host.loop.add_reader, opened, self._on_readable, lane)
 
     def _body(self, batch: Batch) -> bytes:
         return b"%b%b]}" % (self._head, b",".join([entry.body for _, entry in batch]))
@@ -203,22 +269,23 @@ class Link:
 
     def _take(self) -> Batch:
         batch: Batch = []
-        room, seen = ENTRY_BYTES, 0
-        waiting = list(self._waiting)
+        room, overdue = ENTRY_BYTES, self._host.overdue
+        waiting, self._waiting, self._was_left = iter(self._waiting), {}, False
         for attempt in waiting:
-            if not attempt.is_over and (attempt.entry or not attempt.outbox.is_empty):
-                entry = attempt.entry = attempt.entry or attempt.outbox.take(attempt.is_reading, self._overdue(attempt))
-                if batch and (len(entry.body) > room or len(batch) == _MOST_ENTRIES):
-                    break
-                batch.append((attempt, entry))
-                room -= len(entry.body) + 1
-            seen += 1
-        self._waiting, self._was_left = dict.fromkeys(waiting[seen:]), False
+            outbox, entry = attempt.outbox, attempt.entry
+            if attempt.is_over or (not (entry or outbox.results) and outbox.is_empty):
+                continue
+            if not entry:
+                ids = overdue.ids(attempt.task["task"]) if overdue.tasks and attempt.takes_overdue else None
+                entry = attempt.entry = outbox.take(attempt.is_reading, ids)
+            room -= len(entry.body) + 1
+            if batch and (room < 0 or len(batch) == _MOST_ENTRIES):
+                self._waiting = dict.fromkeys((attempt, *waiting))
+                break
+            batch.append((attempt, entry))
+        if batch:
+            self._is_quiet = len(batch) == 1
         return batch
-
-    def _overdue(self, attempt: Attempt) -> list[str]:
-        overdue = self._host.overdue
-        return overdue.ids(attempt.task["task"]) if overdue.tasks and attempt.takes_overdue else []
 
     def _deliver(self, connection: Connection, batch: Batch) -> Connection:
         body = self._body(batch)
@@ -258,7 +325,7 @@ class Link:
         return connection
 
     def _apply(self, batch: Batch, replies: list[dict[str, Any]]) -> None:
-        for (attempt, entry), answer in zip(batch, replies, strict=True):
+        for (attempt, entry), answer in zip(batch, replies):  # noqa: B905
             if attempt.is_over:
                 continue
             if answer["status"] == "later":
@@ -277,7 +344,9 @@ def _exchange(connection: Connection, body: bytes, count: int) -> list[dict[str,
 
 
 def _replies(data: bytes, count: int) -> list[dict[str, Any]]:
-    with suppress(KeyError, TypeError):
+    try:
         if len(replies := from_json(data)["entries"]) == count:
             return replies
+    except (KeyError, TypeError):
+        pass
     raise ValueError("the response does not have an answer for each entry")

@@ -129,6 +129,9 @@ class Form:
         self.written = _written(given, self.what)
         self._head = present(name=self.name) if self.is_wait else present(name=self.name, **{kind: target})
         self._members = encode(self._head | present(options=self.written or None))[1:-1]
+        is_fixed = not (self.undo or self.needs_approval or self.names_call_id)
+        self.input_head = self.members(b"input", b"", {}) if is_fixed else None
+        """The members of a call up to its input, unless they or the input depend on more than the given arguments."""
 
     def members(
         self, field: bytes, content: bytes, arguments: Mapping[str, Any], call_id_in: str | None = None

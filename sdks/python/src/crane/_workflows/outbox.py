@@ -6,13 +6,14 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import Any
 
-from .._values import encode
+from .._values import encode, encode_plain
 from .record import Record
 from .scope import Call
 from .warnings import Unsent
 
 ENTRY_BYTES = 900_000
 """What an entry is filled to. A single larger part goes alone."""
+_USUAL_END = b'],"tentative":true}'
 
 
 @dataclass(slots=True)
@@ -27,12 +28,13 @@ class Result:
 
     def encode(self) -> bytes:
         """The result as an entry has it."""
-        head = b'{"id":"%b","attempt":%d' % (self.call.id.encode(), self.attempt)
-        if self.changes:
-            head += b',"changes":' + self.changes
-        if not isinstance(self.outcome, bytes):
-            return b'%b,"error":%b}' % (head, encode(self.outcome))
-        return b'%b,"output":%b%b}' % (head, self.outcome, b',"ahead":true' if self.call.is_ahead else b"")
+        call, outcome = self.call, self.outcome
+        attempt = b'","attempt":1' if self.attempt == 1 else b'","attempt":%d' % self.attempt
+        changes = b',"changes":' + self.changes if self.changes else b""
+        if not isinstance(outcome, bytes):
+            return b'{"id":"%b%b%b,"error":%b}' % (call.id.encode(), attempt, changes, encode(outcome))
+        end = b',"ahead":true}' if call.is_ahead else b"}"
+        return b"".join((b'{"id":"', call.id.encode(), attempt, changes, b',"output":', outcome, end))
 
 
 @dataclass(slots=True)
@@ -79,7 +81,7 @@ class Outbox:
         """Set in a rehearsal: what the node needs of the workflow's declaration."""
         self.is_idle: bool | None = None
         """Set when a rehearsed function has been quiet: whether it could be suspended."""
-        self._task = encode(task)
+        self._head = b'{"task":%b,"n":' % encode_plain(task)
         self._record = record
 
     @property
@@ -96,24 +98,30 @@ class Outbox:
             return False
         return not (self.calls or self.end) or self.is_doubted
 
-    def take(self, is_reading: bool, overdue: list[str]) -> Entry:
+    def take(self, is_reading: bool, overdue: list[str] | None) -> Entry:
         """Writes the next entry. While the function `is_reading` the rest of its record, it says nothing."""
         self.n += 1
         self.wants_news = False
-        entry = Entry(b"", [], [], [], False, self._record.claims)
-        parts = [b'{"task":%b,"n":%d,"after":%d' % (self._task, self.n, self.after)]
-        if overdue:
-            parts.append(b'"overdue":' + encode(overdue))
-        if self.warnings and self.warnings.waiting:
-            parts.append(b'"warnings":' + self.warnings.take())
-        if self.notes and not is_reading:
-            self._fill_with_notes(entry, parts)
-        elif not is_reading and not self._fill_whole(entry, parts):
-            self._fill(entry, parts)
-        if self.declared:
-            self._add_rehearsal(parts)
-        entry.body = b",".join(parts) + b"}"
-        return entry
+        if is_reading or overdue or self.notes or self.declared or (self.warnings and self.warnings.waiting):
+            return self._take_any(is_reading, overdue)
+        results, values, calls, record = self.results, self.values, self.calls, self._record
+        if self.cancels or self.doubted is not None or self.is_careful or record.unreached or self.missed:
+            return self._take_any(is_reading, overdue)
+        if len(calls) != 1 or len(results) > 1:
+            return self._take_any(is_reading, overdue)
+        # The usual entry has one call, the result before it, and nothing for the guard.
+        (call,) = calls
+        numbers = b'%d,"after":%d' % (self.n, self.after)
+        noted = b',"values":[%b]' % b",".join(values) if values else b""
+        result = results[0].encode() if results else b""
+        body = b"".join(
+            (self._head, numbers, noted, b',"results":[', result, b'],"calls":[', call.encode(), _USUAL_END)
+        )
+        if len(body) > ENTRY_BYTES:
+            return self._take_any(is_reading, overdue)
+        self.results, self.values, self.calls = [], [], {}
+        call.is_sent = True
+        return Entry(body, results, values, [call], False, record.claims)
 
     def restore(self, entry: Entry) -> None:
         """Takes back what a refused entry had, in its order."""
@@ -126,6 +134,22 @@ class Outbox:
         self.calls = {call: None for call in entry.calls if not call.is_settled} | self.calls
         for name, note in (entry.notes or {}).items():
             self.notes[name] = note + self.notes.get(name, []) if name == "unrecorded" else note
+
+    def _take_any(self, is_reading: bool, overdue: list[str] | None) -> Entry:
+        entry = Entry(b"", [], [], [], False, self._record.claims)
+        parts = [b'%b%d,"after":%d' % (self._head, self.n, self.after)]
+        if overdue:
+            parts.append(b'"overdue":' + encode(overdue))
+        if self.warnings and self.warnings.waiting:
+            parts.append(b'"warnings":' + self.warnings.take())
+        if self.notes and not is_reading:
+            self._fill_with_notes(entry, parts)
+        elif not is_reading:
+            self._fill(entry, parts)
+        if self.declared:
+            self._add_rehearsal(parts)
+        entry.body = b",".join(parts) + b"}"
+        return entry
 
     def _add_rehearsal(self, parts: list[bytes]) -> None:
         is_idle, self.is_idle = self.is_idle, None
@@ -147,25 +171,6 @@ class Outbox:
         if "proxy" in entry.notes:
             entry.notes["proxy"]["now_ms"] = int(time.time() * 1000) + 1
         parts.append(encode(entry.notes)[1:-1])
-
-    def _fill_whole(self, entry: Entry, parts: list[bytes]) -> bool:
-        """The short way for the usual entry: one call, the result before it, and nothing for the guard."""
-        if self.cancels or self.doubted is not None or self.is_careful or self._record.unreached or self.missed:
-            return False
-        if len(self.calls) != 1 or len(self.results) > 1:
-            return False
-        call = next(iter(self.calls))
-        result = self.results[0].encode() if self.results else b""
-        values = b",".join(self.values) if self.values else b""
-        if len(result) + len(values) + len(call.members) > ENTRY_BYTES:
-            return False
-        if values:
-            parts.append(b'"values":[%b]' % values)
-            entry.values, self.values = self.values, []
-        parts.append(b'"results":[%b],"calls":[%b],"tentative":true' % (result, call.encode()))
-        entry.results, entry.calls, self.results, self.calls = self.results, [call], [], {}
-        call.is_sent = True
-        return True
 
     def _fill(self, entry: Entry, parts: list[bytes]) -> None:
         room = ENTRY_BYTES

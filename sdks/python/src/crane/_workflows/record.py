@@ -30,8 +30,8 @@ class Record:
         """How many calls of the function itself were recorded under the first rules."""
         self.made = 0
         """How many calls the function itself has made in this attempt."""
-        # A step that is tried again asks for the calls inside it again.
-        self._inside: dict[str, dict[str, Item]] = {}
+        self.inside: dict[str, dict[str, Item]] = {}
+        """The calls inside each step, which asks for them again when it is tried again."""
         self._substitutes: dict[_Place, deque[str]] | None = None
 
     @property
@@ -55,7 +55,7 @@ class Record:
             self.has_notes = self.has_notes or id.startswith("order.")
             return
         if parent := item.get("parent"):
-            self._inside.setdefault(parent, {})[id] = item
+            self.inside.setdefault(parent, {})[id] = item
         if id not in self.reached:
             self.unreached[id] = item
             self._substitutes = None
@@ -63,7 +63,7 @@ class Record:
     def add(self, call: Call, **state: object) -> None:
         """Notes a call inside a step, which answers do not repeat in full."""
         form = call.form
-        inside = self._inside.setdefault(call.scope.id, {})
+        inside = self.inside.setdefault(call.scope.id, {})
         if state or call.id not in inside:
             is_guarded = not (form.is_wait or form.is_pure)
             item: Item = {"id": call.id, "parent": call.scope.id, "target": form.target, "name": form.name}
@@ -81,17 +81,17 @@ class Record:
 
     def finish(self, call: Call) -> None:
         """Counts all calls inside a step that has ended as reached."""
-        if call.id in self._inside:
+        if call.id in self.inside:
             inside = [item["id"] for item in self._below(call.id)]
             for id in inside:
                 self.claim(id)
             if not call.scope.id:
                 for id in (call.id, *inside):
-                    self._inside.pop(id, None)
+                    self.inside.pop(id, None)
 
     def reopen(self, id: str) -> None:
         """Makes the calls inside a step unreached, because its body starts over."""
-        if id in self._inside:
+        if id in self.inside:
             for item in self._below(id):
                 self.reached.discard(item["id"])
                 self.unreached[item["id"]] = item
@@ -130,7 +130,7 @@ class Record:
     def _below(self, id: str) -> Iterator[Item]:
         pending = [id]
         while pending:
-            for item in self._inside.get(pending.pop(), {}).values():
+            for item in self.inside.get(pending.pop(), {}).values():
                 pending.append(item["id"])
                 yield item
 

@@ -11,7 +11,7 @@ from .. import _replay_worker
 from .._callables import Described
 from . import calls, results, threads, unawaited
 from .changes import Watch
-from .identity import Parameters
+from .identity import Parameters, digest
 from .options import Form, StepOptions, StepSettings, check
 from .origins import Origin
 from .returns import Returns
@@ -153,17 +153,14 @@ class LocalStep:
 
     def prepare(self, scope: Scope, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Call:
         """A call with these arguments."""
-        source = self.source
-        args = self._bound + args
-        given = source.parameters.bind(args, kwargs)
-        call = calls.prepare(scope, self.form, source.parameters, given, source.returns, _ADVICE)
-        call.body = functools.partial(source.function, *args, **kwargs)
-        call.is_async, call.origin = source.is_async, source.origin
-        for value in given.values():
-            if type(value) not in LEAVES:
-                call.watch = Watch.of(call, given, source.parameters)
-                break
-        call.owner = given.get(source.parameters.owner) if source.parameters.owner else source.owner
+        source, form = self.source, self.form
+        parameters, args = source.parameters, self._bound + args
+        if form.input_head and not kwargs and (input := parameters.encode_scalars(args)):
+            call = Call(scope, form, digest(scope.id, form.stem, input[1]), form.input_head + input[0], source.returns)
+            call.body = functools.partial(source.function, *args)
+            call.is_async, call.origin, call.owner = source.is_async, source.origin, source.owner
+        else:
+            call = self._prepare_any(scope, args, kwargs)
         if source.has_captured:
             call.function = source.function
         return call
@@ -205,6 +202,19 @@ class LocalStep:
         # Other decorators copy attributes, so the mark says which function it belongs to.
         vars(function)["__crane_step__"] = (self, function.__code__)
         return function
+
+    def _prepare_any(self, scope: Scope, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Call:
+        source = self.source
+        given = source.parameters.bind(args, kwargs)
+        call = calls.prepare(scope, self.form, source.parameters, given, source.returns, _ADVICE)
+        call.body = functools.partial(source.function, *args, **kwargs)
+        call.is_async, call.origin = source.is_async, source.origin
+        for value in given.values():
+            if type(value) not in LEAVES:
+                call.watch = Watch.of(call, given, source.parameters)
+                break
+        call.owner = given.get(source.parameters.owner) if source.parameters.owner else source.owner
+        return call
 
     def _prepare_in_job(self, scope: Scope, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Call | None:
         """`None` if the job of a thread pool has to call the plain function."""

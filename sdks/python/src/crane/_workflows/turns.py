@@ -3,20 +3,28 @@
 Every loop runs its callbacks in the order in which they were scheduled, and tasks and futures schedule theirs with
 `loop.call_soon` and the context of their owner. So a function is idle when a probe runs and none of the function's
 callbacks was scheduled after that probe.
+
+The same hook saves turns of the loop. The callback that starts a task, or wakes an idle function, need not queue behind
+anything, so it is caught and run at once.
 """
 
 import asyncio
 import contextvars
+import sys
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from .scope import current
 
 if TYPE_CHECKING:
     from .attempt import Attempt
 
+T = TypeVar("T")
+
 # A task that spins on `asyncio.sleep(0)` until a call has ended must not keep that call from being sent.
 _MOST_TURNS = 1000
+# Then a task factory can run the user's code while the task is made.
+_MAY_BE_EAGER = sys.version_info >= (3, 12)
 
 
 class Turns:
@@ -25,8 +33,14 @@ class Turns:
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self.watched: dict[Attempt, int] = {}
         """The functions that have something to do when they are idle, and for how many turns they have not been."""
+        self.last_task: object = None
+        """A task that runs now, and is all that its function has to do until it awaits again."""
+        self._loop = loop
         self._call_soon = loop.call_soon
-        self._clock = 0
+        self._clock = self._passed = 0
+        """Counts the callbacks of functions that were scheduled, and those of them that are known to have run."""
+        self._caught: list[tuple[Callable[..., object], tuple[Any, ...], contextvars.Context]] | None = None
+        self._is_nested = False
         self._is_probing = False
         self._afterward: list[Callable[[], None]] | None = None
         self._nowhere = contextvars.Context()
@@ -53,7 +67,46 @@ class Turns:
         else:
             self._afterward.append(action)
 
-    def _noting(self, callback: Callable[..., object], *args: Any, context: Any = None) -> asyncio.Handle:
+    def check_loop(self) -> None:
+        """Code can run a loop with nest_asyncio inside itself, which would not go on with what waits outside of it."""
+        self._is_nested = hasattr(self._loop, "_nest_patched")
+
+    def at_once(self, is_last: bool, schedule: Callable[..., T], *arguments: object) -> T:
+        """Calls what starts or wakes a task, and runs that until it awaits. No task may be running.
+
+        The task `is_last` if its function is otherwise idle.
+        """
+        if self._is_nested:
+            return schedule(*arguments)
+        caught = self._caught = []
+        try:
+            scheduled = schedule(*arguments)
+            self._caught = None
+            for callback, args, context in caught:
+                self.last_task = getattr(callback, "__self__", None) if is_last else None
+                context.run(callback, *args)
+        finally:
+            self._caught = self.last_task = None
+        return scheduled
+
+    def resume(self, attempt: "Attempt", future: "asyncio.Future[None]") -> None:
+        """Wakes a function, at once if it is idle, and watches it unless it goes on to send a call or to end."""
+        self.watched.setdefault(attempt, 0)
+        if attempt.stirred > self._passed:
+            future.set_result(None)
+        else:
+            self.at_once(True, future.set_result, None)
+        if attempt in self.watched and not self._is_probing:
+            if attempt.root.is_closed:
+                del self.watched[attempt]
+            else:
+                self._schedule()
+
+    def _noting(self, callback: Callable[..., object], *args: Any, context: Any = None) -> asyncio.Handle | None:
+        # Only tasks and futures name a context, and they have no use for the handle.
+        if self._caught is not None and context is not None and not (_MAY_BE_EAGER and asyncio.current_task()):
+            return self._caught.append((callback, args, context))
+        self.last_task = None
         scope = current.get() if context is None else context.get(current)
         # A task that outlives its step, such as that of a connection pool, is not the function's.
         if scope is not None and not scope.is_closed:
@@ -65,7 +118,7 @@ class Turns:
         self._call_soon(self._probe, self._clock, context=self._nowhere)
 
     def _probe(self, scheduled: int) -> None:
-        watched, self.watched = self.watched, {}
+        watched, self.watched, self._passed = self.watched, {}, scheduled
         afterward: list[Callable[[], None]] = []
         self._afterward = afterward
         try:
