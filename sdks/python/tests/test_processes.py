@@ -81,7 +81,7 @@ def program(tmp_path: Path) -> Iterator[Program]:
     yield (program := Program(tmp_path))
     if program.process:
         program.process.kill()
-        program.process.communicate()
+        program.process.communicate(timeout=30)
 
 
 @pytest.fixture
