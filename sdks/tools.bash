@@ -2,6 +2,7 @@
 # Sourced by scripts that generate or check the SDKs. Installs pinned tools under ~/.cache.
 #   python_environment PYTHON PACKAGE...    prints the directory of an environment with these packages
 #   conda_environment NAME=VERSION          the same for a program of conda-forge
+#   node_environment PACKAGE@VERSION...     the same for packages of npm, which are in its node_modules
 #   pyright_directory                       the same for pyright, which is in its node_modules/.bin
 #   copy_sources DIRECTORY PATHSPEC...      copies the files that Git does not ignore, as they are now
 #   use_tools                               puts generators, compilers and formatters on the PATH; sets node_modules
@@ -42,6 +43,16 @@ install_conda() {
 conda_environment() {
     local directory=$HOME/.cache/crane-ci/${1/=/-}
     install_once "$directory" install_conda "$1" && echo "$directory"
+}
+
+install_packages() {
+    npm install --loglevel error --no-audit --no-fund --ignore-scripts --prefix "$1" "${@:2}"
+}
+
+node_environment() {
+    local directory
+    directory=$cache/npm-$(echo "$@" | sha256sum | cut -c -12)
+    install_once "$directory" install_packages "$@" && echo "$directory"
 }
 
 install_pyright() {

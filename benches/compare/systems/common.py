@@ -2,17 +2,25 @@
 
 The first two label its row of the table, and `start` returns `run(shape)`. An object in a module that has the same
 three is another setup of that system, named MODULE.OBJECT.
-A step is a Python function that adds 1. A "chain" passes 0 through STEPS steps. A "fan" gives 0 to STEPS steps at
+A step is a function that adds 1. A "chain" passes 0 through STEPS steps. A "fan" gives 0 to STEPS steps at
 once and adds their results up. So each run must return STEPS.
 """
 
 import asyncio
+import os
 import subprocess
 import time
+from collections.abc import Awaitable, Callable
 
 import aiohttp
 
 STEPS = 10
+Run = Callable[[str], Awaitable[int]]
+
+
+def typescript(name: str) -> list[str]:
+    """Returns the command of a program in typescript/, which ../run has compiled."""
+    return ["node", f"{os.environ['COMPILED']}/benches/compare/systems/typescript/{name}.js", str(STEPS)]
 
 
 def spawn(stack, *command, env=None):

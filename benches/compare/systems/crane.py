@@ -3,12 +3,14 @@
 import asyncio
 import os
 import sys
+from collections.abc import Mapping, Sequence
+from contextlib import AsyncExitStack
 from functools import partial
 from types import SimpleNamespace
 
 import crane
 
-from .common import STEPS, http_client, spawn, version_of, when_ready
+from .common import STEPS, Run, http_client, spawn, version_of, when_ready
 
 worker = crane.Worker("http://127.0.0.1:8080")
 
@@ -51,9 +53,14 @@ def version():
     return f"Crane {version_of(crane.testing.binary(), 1)}"
 
 
-async def start(stack, requests=WORKFLOWS, **settings):
+async def start(
+    stack: AsyncExitStack,
+    requests: Mapping[str, object] = WORKFLOWS,
+    command: Sequence[str] = (sys.executable, "-m", __name__),
+    **settings: str,
+) -> Run:
     spawn(stack, crane.testing.binary(), "serve", env=os.environ | settings)
-    spawn(stack, sys.executable, "-m", __name__)
+    spawn(stack, *command)
     post = await http_client(stack)
 
     async def run(shape):

@@ -1,8 +1,11 @@
 """One Restate server, and a service that it calls over HTTP/2."""
 
+from collections.abc import Sequence
+from contextlib import AsyncExitStack
+
 import restate
 
-from .common import STEPS, http_client, spawn, version_of, when_ready
+from .common import STEPS, Run, http_client, spawn, version_of, when_ready
 
 service = restate.Service("bench")
 
@@ -25,6 +28,7 @@ async def fan(ctx: restate.Context, n: int) -> int:
 
 
 app = restate.app([service])
+GRANIAN = ("granian", "--interface", "asginl", "--http", "2", "--port", "9080", f"{__name__}:app")
 
 
 def setup():
@@ -35,9 +39,9 @@ def version():
     return f"Restate {version_of('restate-server', 1)}"
 
 
-async def start(stack):
+async def start(stack: AsyncExitStack, command: Sequence[str] = GRANIAN) -> Run:
     spawn(stack, "restate-server", "--log-filter", "warn")
-    spawn(stack, "granian", "--interface", "asginl", "--http", "2", "--port", "9080", f"{__name__}:app")
+    spawn(stack, *command)
     post = await http_client(stack)
     await when_ready(lambda: post("http://127.0.0.1:9070/deployments", {"uri": "http://127.0.0.1:9080"}))
 
