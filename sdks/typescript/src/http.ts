@@ -1,14 +1,15 @@
-// Single HTTP requests. They use `node:http`, which costs far less for each request than `fetch`.
+// Single HTTP requests. Streams, bytes and all that passes a proxy use `node:http`, and the rest the `Pool`.
 
+import { channel } from 'node:diagnostics_channel'
 import http from 'node:http'
 import https from 'node:https'
 import { Readable } from 'node:stream'
 import { ApiError, CraneError, Unreachable } from './errors.js'
+import { CONNECT_MS, IDLE_MS, Pool } from './http/pool.js'
 import { HttpProxy } from './proxy.js'
 
-const CONNECT_MS = 3_000
-// Proxies close idle connections; a request that meets such a close has an unknown outcome.
-const IDLE_MS = 4_000
+// Tracers listen here. While one does, it gets to see all requests.
+const traced = channel('http.client.request.start')
 
 /** The agents of the SDK's own requests. */
 export const ownAgents = new WeakSet<object>()
@@ -66,6 +67,7 @@ export class Endpoint {
   readonly token: string
   readonly isTls: boolean
   readonly #agent: http.Agent
+  readonly #pool: Pool | undefined
   /** What errors name. */
   readonly #place: string
 
@@ -82,13 +84,28 @@ export class Endpoint {
     this.isTls = this.url.startsWith('https:')
     this.#place = proxy ? `${this.url} through the proxy ${proxy.origin}` : this.url
     const options = { keepAlive: true, timeout: IDLE_MS }
-    this.#agent = proxy?.agent(new URL(this.url), options) ?? new (this.isTls ? https : http).Agent(options)
+    const url = new URL(this.url)
+    this.#agent = proxy?.agent(url, options) ?? new (this.isTls ? https : http).Agent(options)
     ownAgents.add(this.#agent)
+    // A password in the address is for a proxy in front of the node.
+    this.#pool = proxy || url.username || url.password ? undefined : new Pool(url, this.#place)
   }
 
   /** Returns the whole response. */
   async request(request: Request): Promise<Response> {
-    return this.#read(await this.open(request))
+    const { method, path, body = '', timeoutMs, signal } = request
+    if (!this.#pool || typeof body !== 'string' || traced.hasSubscribers) return this.#read(await this.open(request))
+    const { pathname, search, host } = new URL(`${this.url}/api/v1${path}`)
+    let head = `${method} ${pathname}${search} HTTP/1.1\r\nhost: ${host}\r\n`
+    for (const [name, value] of Object.entries(this.#headers(request))) {
+      http.validateHeaderValue(name, value)
+      head += `${name}: ${value}\r\n`
+    }
+    if (body || method !== 'GET') head += `content-length: ${Buffer.byteLength(body)}\r\n`
+    const response = await this.#pool.send(`${head}\r\n${body}`, timeoutMs, signal)
+    const whole = { body: response.body, headers: response.headers }
+    if (response.status >= 300) throw this.#refusal(response.status, whole)
+    return whole
   }
 
   /** Returns the body piece by piece, or nothing for the status 204. */
@@ -110,12 +127,13 @@ export class Endpoint {
   /** Closes all connections, which fails the requests in progress. Later requests open new ones. */
   close(): void {
     this.#agent.destroy()
+    this.#pool?.close()
   }
 
   /** Returns the response as soon as it has begun, with any status. */
-  open({ method, path, body, headers, timeoutMs, signal, isAnonymous }: Request): Promise<http.IncomingMessage> {
-    headers = { 'content-type': 'application/json', ...headers }
-    if (this.token && !isAnonymous) headers.authorization = `Bearer ${this.token}`
+  open(given: Request): Promise<http.IncomingMessage> {
+    const { method, path, body, timeoutMs, signal } = given
+    const headers = this.#headers(given)
     return new Promise((resolve, reject) => {
       const options = { method, headers, signal, agent: this.#agent, timeout: Math.min(timeoutMs, CONNECT_MS) }
       const target = new URL(`${this.url}/api/v1${path}`)
@@ -138,11 +156,23 @@ export class Endpoint {
         })
         source.pipe(request.once('close', () => source.destroy()))
       }
-      if (headers?.expect) request.once('continue', stream)
+      if (headers.expect) request.once('continue', stream)
       else stream()
       // A body that the server has refused is not sent to its end.
       request.once('response', (response) => response.once('end', () => request.writableEnded || request.destroy()))
     })
+  }
+
+  #headers({ headers, isAnonymous }: Request): Record<string, string> {
+    const all: Record<string, string> = { 'content-type': 'application/json', ...headers }
+    if (this.token && !isAnonymous) all.authorization = `Bearer ${this.token}`
+    return all
+  }
+
+  #refusal(status: number, { body, headers }: Response): Error {
+    const error = new ApiError(status, body, Number(headers['retry-after']) * 1000 || 0)
+    const mayBeOfProxy = !this.isTls && error.errorType === 'http_error'
+    return (mayBeOfProxy && this.proxy?.failure(this.#place, status)) || error
   }
 
   #read(response: http.IncomingMessage): Promise<Response> {
@@ -152,10 +182,8 @@ export class Endpoint {
       response.setEncoding('utf8').on('data', (piece: string) => (body += piece))
       response.on('error', (error) => reject(new Unreachable(this.#place, error)))
       response.on('end', () => {
-        if (statusCode < 300) return resolve({ body, headers })
-        const error = new ApiError(statusCode, body, Number(headers['retry-after']) * 1000 || 0)
-        const mayBeOfProxy = !this.isTls && error.errorType === 'http_error'
-        reject((mayBeOfProxy && this.proxy?.failure(this.#place, statusCode)) || error)
+        if (statusCode < 300) resolve({ body, headers })
+        else reject(this.#refusal(statusCode, { body, headers }))
       })
     })
   }
