@@ -32,8 +32,9 @@ export function isFileValue(value: unknown): value is FileValue {
 export function withFiles(json: unknown): unknown {
   if (typeof json !== 'object' || json === null || !files.File) return json
   if ('$file' in json && isFileValue(json) && Object.keys(json).length === 1) return new files.File(json)
-  for (const [key, member] of Object.entries(json)) {
-    const revived = typeof member === 'object' ? withFiles(member) : member
+  for (const key of Array.isArray(json) ? json.keys() : Object.keys(json)) {
+    const member: unknown = json[key as never]
+    const revived = withFiles(member)
     if (revived !== member) Object.defineProperty(json, key, { value: revived })
   }
   return json

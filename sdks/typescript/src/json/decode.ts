@@ -4,7 +4,8 @@ import { randomUUID } from 'node:crypto'
 
 /** Like `JSON.parse`, but a whole number that a `number` would change becomes a `bigint`. */
 export function decode(json: string): unknown {
-  const places = /\d{16}/.test(json) ? [...inexact(json)] : []
+  // The digits of a fraction do not count.
+  const places = /(?<![\d.])\d{16}/.test(json) ? [...inexact(json)] : []
   if (!places.length) return JSON.parse(json)
   const mark = randomUUID()
   let [marked, copied] = ['', 0]

@@ -2,6 +2,7 @@
 
 import { types } from 'node:util'
 import { hidesContent, isPlain, typeName } from './content.js'
+import { plainJson, quote } from './plain.js'
 
 const CONVERT = 'convert it to plain objects, arrays, strings and numbers'
 
@@ -20,7 +21,7 @@ export interface Rules {
  * unpaired surrogates. Throws `TypeError` for a value whose content would be lost; its path begins with `name`.
  */
 export function encode(value: unknown, name: string, rules: Rules = {}): string | undefined {
-  return new Writer(name, rules).write(value, '')
+  return plainJson(value, rules.isSorted) ?? new Writer(name, rules).write(value, '')
 }
 
 class Writer {
@@ -53,7 +54,7 @@ class Writer {
       case 'undefined':
         return undefined
       case 'string':
-        return quote(value)
+        return quote(value.toWellFormed())
       case 'boolean':
         return String(value)
       case 'number':
@@ -106,7 +107,7 @@ class Writer {
     const written: string[] = []
     for (const [key, field] of fields) {
       const json = this.#member(field, key)
-      if (json !== undefined) written.push(`${quote(key)}:${json}`)
+      if (json !== undefined) written.push(`${quote(key.toWellFormed())}:${json}`)
     }
     if (this.rules.isSorted) written.sort()
     return `{${written.join(',')}}`
@@ -122,11 +123,6 @@ class Writer {
   #refuse(what: string, remedy: string): never {
     throw new TypeError(`${this.#path.join('.')} is ${what}; ${remedy}`)
   }
-}
-
-// Most strings are short and need no escape, and the pattern finds that out faster than `JSON.stringify`.
-function quote(text: string): string {
-  return /^[ !#-[\]-\ud7ff]{0,64}$/.test(text) ? `"${text}"` : JSON.stringify(text.toWellFormed())
 }
 
 function hasToJson(value: unknown): value is { toJSON(key: string): unknown } {

@@ -119,7 +119,7 @@ export class Watch {
 
   #shoot(call: Call): Snapshot {
     try {
-      return (this.#snapshot = new Snapshot(this.roots))
+      return (this.#snapshot = new Snapshot(this.roots, this.given.stillOf(this.roots)))
     } catch (error) {
       this.#warn(call, `has arguments whose changes cannot be seen (${String(error)})`)
       return (this.#snapshot = new Snapshot(new Map()))

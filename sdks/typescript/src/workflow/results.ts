@@ -42,7 +42,7 @@ export function keepOutput(value: unknown, source: Source): string | Promise<str
     return source.schema ? compared(value, encodeOutput(value), source) : keepUnplain(value, problem as Error, source)
   }
   if (source.schema) return source.isLast ? readOrWarn(decode(json), source).then(() => json) : json
-  const long = /\d{16}/.test(json) && findLong(value, ['output'])
+  const long = /\d{16}/.test(json) && findLong(value, 'output')
   const whole = (long || json.startsWith(PACKED)) && source.mayPack && packed(value)
   if (long && !whole)
     changed(source, `has a long number at ${dotted(long, true)}, which changes its type; use a string`)
@@ -102,11 +102,11 @@ function unpacked(data: unknown): unknown {
 }
 
 /** The first place in plain data with a number that JSON would not bring back. */
-function findLong(value: unknown, path: Path): Path | undefined {
-  if (typeof value !== 'object' || !value) return isLong(value) ? path : undefined
-  for (const [key, item] of Array.isArray(value) ? value.entries() : Object.entries(value)) {
-    const place = findLong(item, [...path, key])
-    if (place) return place
+function findLong(value: unknown, name: unknown): Path | undefined {
+  if (typeof value !== 'object' || !value) return isLong(value) ? [name] : undefined
+  for (const key of Array.isArray(value) ? value.keys() : Object.keys(value)) {
+    const place = findLong(value[key as never], key)
+    if (place) return [name, ...place]
   }
   return undefined
 }

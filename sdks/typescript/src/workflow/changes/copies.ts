@@ -2,13 +2,13 @@
 
 import { hasPrivateState, isPlain } from '../../json/content.js'
 import { dotted, fieldsOf, isRecord, type Path } from '../packing.js'
-
-/** What is directly inside a container: its members, or its items. A date has its time as its only item. */
-type Content = Map<unknown, unknown> | unknown[]
+import { type Content, Still } from './still.js'
 
 /** What each container in some arguments holds now. `originals` is for arguments that are copies themselves. */
 export class Held {
-  readonly containers = new Map<object, { content: Content; path: Path }>()
+  /** Set if the arguments are plain data. */
+  readonly still: Still | undefined
+  #containers: Map<object, { content: Content; path: Path }> | undefined
   /** The instances that cannot be built again, such as a buffer, with their JSON. */
   readonly #others = new Map<object, { json: string; path: Path }>()
 
@@ -17,11 +17,21 @@ export class Held {
     readonly isIgnored: (path: Path) => boolean,
     readonly originals = new Map<unknown, unknown>(),
   ) {
-    for (const [name, value] of roots) this.#hold(value, [name])
+    this.still = Still.of(roots.values())
+    if (!this.still) void this.containers
+  }
+
+  /** Plain data gets these only when they are needed. */
+  get containers(): Map<object, { content: Content; path: Path }> {
+    if (this.#containers) return this.#containers
+    this.#containers = new Map()
+    for (const [name, value] of this.roots) this.#hold(value, [name])
+    return this.#containers
   }
 
   /** Whether any part is no longer as it was. */
   get hasChanged(): boolean {
+    if (this.still?.isIntact) return false
     for (const [value, { content, path }] of this.containers)
       if (!isSame(content, this.recorded(value, path))) return true
     return this.lost !== undefined
@@ -34,8 +44,7 @@ export class Held {
   }
 
   /** The part of a container's content that is recorded. */
-  recorded(value: object, path: Path): Content {
-    const content = contentOf(value)
+  recorded(value: object, path: Path, content = contentOf(value)): Content {
     if (content instanceof Map)
       for (const key of content.keys()) if (this.isIgnored([...path, key])) content.delete(key)
     return content
@@ -43,11 +52,11 @@ export class Held {
 
   #hold(value: unknown, path: Path): void {
     if (typeof value !== 'object' || !value || this.containers.has(value)) return
-    if (!isContainer(value)) {
+    if (!this.still && !isContainer(value)) {
       if ('toJSON' in value) this.#others.set(value, { json: JSON.stringify(value), path })
       return
     }
-    const content = this.recorded(value, path)
+    const content = this.recorded(value, path, this.still?.contentOf(value))
     this.containers.set(value, { content, path })
     for (const [key, one] of content.entries()) if (typeof one === 'object') this.#hold(one, [...path, key])
   }
@@ -138,8 +147,9 @@ function contentOf(value: object): Content {
 }
 
 function isSame(before: Content, now: Content): boolean {
-  const [one, other] = [before, now].map((content) => (content instanceof Map ? [...content].flat() : content))
-  return one!.length === other!.length && one!.every((item, at) => Object.is(item, other![at]))
+  const flat = (content: Content) => (content instanceof Map ? [...content.keys(), ...content.values()] : content)
+  const [one, other] = [flat(before), flat(now)]
+  return one.length === other.length && one.every((item, at) => Object.is(item, other[at]))
 }
 
 /** A container of the same class, which has the members that are not recorded. */

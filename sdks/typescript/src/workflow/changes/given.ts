@@ -9,6 +9,7 @@ import { type Call, nameOf } from '../call.js'
 import type { Path } from '../packing.js'
 import { warn } from '../warnings.js'
 import { Copies, Held } from './copies.js'
+import type { Still } from './still.js'
 
 /** Writes arguments as an approval shows them. */
 export type Shown = (args: unknown[]) => string
@@ -39,6 +40,12 @@ export class Given {
   get args(): unknown[] {
     if (this.#refusal) throw new Permanent(this.#refusal)
     return this.copies ? this.#args.map(this.copies.of) : this.#args
+  }
+
+  /** The content of these roots, if they are just the held ones, plain and unchanged. */
+  stillOf(roots: Map<string, unknown>): Still | undefined {
+    const { still, roots: held } = this.#held
+    return [...roots].every(([name, value]) => held.get(name) === value) && still?.isIntact ? still : undefined
   }
 
   /** Prepares `args` for the next attempt. `isShared` tells whether a running step has some of the objects. */

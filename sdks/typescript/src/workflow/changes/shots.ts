@@ -5,6 +5,7 @@ import { types } from 'node:util'
 import { isPlain, typeName } from '../../json/content.js'
 import { dotted, fieldsOf, isRecord, pack, type Packing, type Path, Unpackable } from '../packing.js'
 import type { Change, Origin } from './apply.js'
+import { Still } from './still.js'
 
 // The endings by which the node recognizes credentials.
 const CREDENTIAL =
@@ -23,41 +24,66 @@ export class Shot {
 
 /** The state of some values at one moment. Each has a name, which begins the paths within it. */
 export class Snapshot {
-  /** The containers in it with their shots. Each is looked into only once. */
-  readonly seen = new Map<object, unknown>()
   /** The prototypes of its instances, by the names of their classes. */
   readonly classes = new Map<string, object>()
-  readonly shots: [string, unknown][]
+  readonly #seen = new Map<object, unknown>()
+  readonly #still: Still | undefined
+  #shots: [string, unknown][] | undefined
 
-  constructor(roots: Map<string, object>) {
-    this.shots = [...roots].map(([name, value]) => [name, this.#shoot(value, true)])
+  constructor(
+    readonly roots: Map<string, object>,
+    still = Still.of(roots.values()),
+  ) {
+    this.#still = still
+    if (!this.#still) void this.shots
+  }
+
+  /** Plain data gets these only when they are needed. */
+  get shots(): [string, unknown][] {
+    return (this.#shots ??= [...this.roots].map(([name, value]) => [name, this.#shoot(value, true)]))
+  }
+
+  /** The containers in it with their shots. Each is looked into only once. */
+  get seen(): Map<object, unknown> {
+    void this.shots
+    return this.#seen
+  }
+
+  /** Whether it is known without any shots that nothing has changed. */
+  get isIntact(): boolean {
+    return !this.#shots && !!this.#still?.isIntact
   }
 
   #shoot(value: unknown, isRoot = false): unknown {
     if (typeof value !== 'object' || value === null) return value
-    if (!this.seen.has(value)) this.seen.set(value, value).set(value, this.#open(value, isRoot))
-    return this.seen.get(value)
+    if (!this.#seen.has(value)) this.#seen.set(value, value).set(value, this.#open(value, isRoot))
+    return this.#seen.get(value)
   }
 
   #open(value: object, isRoot: boolean): unknown {
+    const earlier = this.#still?.contentOf(value)
+    if (earlier instanceof Map) return this.#withMembers(value, earlier)
     if (value instanceof Date || isBuffer(value)) return new Shot(value, stampOf(value))
     if (Array.isArray(value) || value instanceof Set) {
       return new Shot(
         value,
-        Array.from(value, (item) => this.#shoot(item)),
+        Array.from(earlier ?? value, (item) => this.#shoot(item)),
       )
     }
     const isInstance = !isPlain(value) && !(value instanceof Map)
     const isOpen = !isInstance || isRoot || isRecord(value)
     if (!isOpen && !('toJSON' in value && !Object.keys(value).length)) return value
-    const members = membersOf(value)
-    for (const [key, item] of members) if (typeof item === 'object') members.set(key, this.#shoot(item))
-    const shot = new Shot(value, members)
+    const shot = this.#withMembers(value, membersOf(value))
     if (isInstance) {
       this.classes.set(value.constructor?.name, Object.getPrototypeOf(value) as object)
       shot.json = jsonOf(value)
     }
     return shot
+  }
+
+  #withMembers(value: object, members: Map<unknown, unknown>): Shot {
+    for (const [key, item] of members) if (typeof item === 'object') members.set(key, this.#shoot(item))
+    return new Shot(value, members)
   }
 }
 
@@ -84,6 +110,7 @@ export class Comparison implements Packing {
 
   /** Collects them. */
   compare(): this {
+    if (this.snapshot.isIntact) return this
     for (const [name, shot] of this.snapshot.shots) this.#look(shot, [name])
     // What has left its place is changed there first, the innermost before the others.
     for (const [shot, at] of this.#hasDisplaced ? this.origins : []) {
