@@ -479,7 +479,7 @@ export class Client extends Administration {
     signal?.addEventListener('abort', stop)
     timer = setTimeout(look, LOOK_MS.first, 2 * LOOK_MS.first)
     try {
-      for await (const frame of this.#transport.follow(runPath(run, 'events'), run.seq, over.signal)) {
+      for await (const frame of this.#transport.follow(runPath(run, 'events'), run.seq, over.signal, true)) {
         if (ENDED.some((status) => frame.event === `run_${status}`)) break
       }
     } catch (error) {

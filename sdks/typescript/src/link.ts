@@ -10,7 +10,7 @@ import { CodeVersion } from './code-version.js'
 import { ApiError, CraneError, Permanent, recorded, RunFailed } from './errors.js'
 import { files, withFiles } from './files/value.js'
 import { type Connection, endpoints, path } from './http.js'
-import { attach, type Embedded } from './link/embedded.js'
+import { adopt, attach, type Embedded, nextSession } from './link/embedded.js'
 import { Handle } from './link/handle.js'
 import { Questions, word } from './link/questions.js'
 import {
@@ -24,14 +24,17 @@ import {
   submission,
 } from './link/runs.js'
 import { Serving } from './link/serving.js'
+import { type Brief, Summaries } from './link/summaries.js'
 import { isReplayWorker, replayConnection, replayGroup, withoutTriggers } from './replay-worker.js'
 import { clients, privateKey } from './starter.js'
 import { hidden } from './tokens.js'
 import type { Tool } from './tool.js'
 import { Transport } from './transport.js'
-import { isPayload, type Run } from './values.js'
+import { milliseconds, type Run } from './values.js'
 import type { WorkerOptions } from './worker.js'
+import { refuseEarlyRun, role, serveAsChild, stopFamily } from './worker/child.js'
 import { Instance } from './worker/instance.js'
+import { checkProcesses, Processes } from './worker/processes.js'
 import type { Task } from './worker/protocol.js'
 import { isVerdict } from './worker/verdict.js'
 import { register, workers } from './workers.js'
@@ -39,6 +42,7 @@ import type { Definition, RunOptions, Starter } from './workflow.js'
 import { type Errand, recording, recordRequest } from './workflow/others.js'
 import { rebuild } from './workflow/outputs.js'
 import { currentScope, inTool, isInTask, outside, serving } from './workflow/scope.js'
+import type { StayLimits } from './workflow/stays.js'
 import { Shown, warningsOf } from './workflow/warnings.js'
 
 // Each request names all held tasks, and must have room for a result beside them.
@@ -47,7 +51,7 @@ const MAX_WORKFLOW_SLOTS = 4_000
 // A short run ends within the request that starts it.
 const FIRST_WAIT_MS = 250
 // The next `run` of a script finds the worker still there.
-const LINGER_MS = 25
+const LINGER_MS = 1_000
 const EXIT_MS = 1_000
 const KEPT_ERRORS = 100
 
@@ -55,12 +59,13 @@ const KEPT_ERRORS = 100
 interface Server {
   connection: Connection
   client: Client
+  summaries: Summaries
   questions: Questions
   embedded?: Embedded
   /** Whether it is that of a test. */
   isTest?: boolean
   /** In a test: takes the warnings of each run that has been awaited. */
-  raise?: (run: Run) => void
+  raise?: (run: Brief) => void
 }
 
 /** A worker that serves only because runs are awaited. */
@@ -68,16 +73,30 @@ interface Borrowed {
   serving: Serving
   /** Rejects each wait for a run. */
   waiting: Set<(error: unknown) => void>
-  linger?: NodeJS.Timeout
+  /** While nothing is awaited: ends its lingering. */
+  resume?: () => void
+}
+
+/** How a worker serves this time. */
+interface Manner {
+  /** Whether functions run again after each call, as a test. */
+  replays?: boolean
+  /** Whether the start is not logged. */
+  isQuiet?: boolean
+  processes?: number
 }
 
 /** The link of each worker, for the testing kit. */
 export const links = new WeakMap<object, Link>()
 
+let made = 0
+
 /** The private part of a `Worker`. */
 export class Link implements Starter {
   readonly workflows = new Map<string, Definition>()
   readonly codeVersion: CodeVersion
+  /** Its place among the program's workers, by which the processes that it starts find it. */
+  readonly #number = made++
   #server: Promise<Server> | undefined
   /** The test's server, with the worker that serves there. */
   #test: { server: Server; serving: Serving } | undefined
@@ -120,10 +139,12 @@ export class Link implements Starter {
   }
 
   /** Starts to serve, at the program's request. A worker without workflows gets no embedded node unless it `embeds`. */
-  serve(embeds = this.workflows.size > 0): Serving {
+  serve(embeds = this.workflows.size > 0, processes = 1): Serving {
+    this.#giveBack()
     const own = this.#serve(
       embeds || isReplayWorker() ? () => this.#connect() : async () => this.#at(this.options),
-      this.options,
+      this.#isChild ? { ...this.options, onReady: undefined } : this.options,
+      { processes },
     )
     this.#own = own
     this.#count(own)
@@ -133,18 +154,27 @@ export class Link implements Starter {
   }
 
   /** Serves until SIGTERM or Ctrl-C. */
-  async serveUntilSignal(): Promise<void> {
-    const own = this.serve()
+  async serveUntilSignal(processes = 1): Promise<void> {
+    // The program's other workers serve in the parent.
+    if (role) return this.#isChild ? serveAsChild(() => this.serve()) : new Promise(() => {})
+    checkProcesses(processes)
+    const own = this.serve(undefined, processes)
     await own.untilSignal()
     setTimeout(() => own.isIdle || process.exit(), EXIT_MS).unref()
   }
 
   stop(): void {
-    this.#own?.stop()
+    if (this.#isChild && this.#own) stopFamily()
+    else this.#own?.stop()
+  }
+
+  get #isChild(): boolean {
+    return role?.worker === this.#number
   }
 
   /** Serves for the server of a test, which gets the runs of the workflows meanwhile. */
-  serveTest(url: string, replays: boolean, raise: (run: Run) => void): Serving {
+  serveTest(url: string, replays: boolean, raise: (run: Brief) => void): Serving {
+    this.#giveBack()
     const server = { ...this.#at({ server: url, token: this.options.token, proxy: '' }, undefined, true), raise }
     const serving = this.#serve(async () => server, { ...this.options, graceMs: 0, onReady: undefined }, { replays })
     const test = (this.#test = { server, serving })
@@ -157,6 +187,7 @@ export class Link implements Starter {
   async run(definition: Definition, input: unknown, options: RunOptions): Promise<unknown> {
     if (isReplayWorker()) return this.#serveReplays(definition)
     const isScript = !isInTask() && !this.#test
+    if (isScript) refuseEarlyRun(definition.name)
     if (isScript && isWorkProcess() && (this.#workOnly || !this.#own)) {
       // The code behind this call expects a result, and so it must not run.
       return (this.#workOnly ??= this.serveUntilSignal().then(() => process.exit()))
@@ -171,9 +202,9 @@ export class Link implements Starter {
       const mayJoin = notes?.resumed
       const more = { workerGroup: embedded?.group, wait: mayJoin ? undefined : FIRST_WAIT_MS }
       const submit = (key: string) =>
-        server.client.submit({ ...submission(definition, input, options), ...more, key }).catch((error: unknown) => {
+        server.summaries.submit({ ...submission(definition, input, options), ...more, key }).catch((error: unknown) => {
           const earlier = mayJoin ? runWithSameFiles(error, input) : undefined
-          return earlier ? server.client.get(earlier) : explainKey(error, options)
+          return earlier ? server.summaries.get(earlier) : explainKey(error, options)
         })
       let run = await submit(firstKey)
       // A person has given up a run with an unknown outcome.
@@ -202,10 +233,11 @@ export class Link implements Starter {
 
   async #start(definition: Definition, input: unknown, options: RunOptions): Promise<Handle<unknown>> {
     if (isReplayWorker()) return this.#serveReplays(definition)
+    if (!isInTask() && !this.#test) refuseEarlyRun(definition.name)
     const server = await this.#connect()
-    const { client, connection, embedded } = server
+    const { summaries, connection, embedded } = server
     const submit = () =>
-      client.submit({ ...submission(definition, input, options), key: headerKey(options) ?? privateKey() })
+      summaries.submit({ ...submission(definition, input, options), key: headerKey(options) ?? privateKey() })
     const declare = () =>
       new Transport(endpoints(connection), 15_000).request('PUT', path('tools', definition.name), {
         data: definition.declaration,
@@ -220,8 +252,8 @@ export class Link implements Starter {
     }
     const run = await submit().catch(async (error: unknown) => {
       if (!(error instanceof ApiError) || ![404, 422].includes(error.status)) return explainKey(error, options)
-      if (await isDeclared(connection, definition.name)) throw error
-      await declare().catch(() => Promise.reject(error))
+      // Another caller may have declared it since the refusal.
+      if (!(await isDeclared(connection, definition.name))) await declare().catch(() => Promise.reject(error))
       return submit()
     })
     return this.#handle(server, definition, run.run_id, run)
@@ -230,7 +262,9 @@ export class Link implements Starter {
   async handle(definition: Definition, run: RunRef): Promise<Handle<unknown>> {
     const server = await this.#connect()
     const runId = typeof run === 'string' ? run : run.run_id
-    const found = await this.#handle(server, definition, runId).get()
+    if (recording())
+      return this.#handle(server, definition, (await this.#handle(server, definition, runId).get()).run_id)
+    const found = await outside(() => server.summaries.get(runId))
     return this.#handle(server, definition, found.run_id, currentScope() ? undefined : found)
   }
 
@@ -243,9 +277,10 @@ export class Link implements Starter {
     return new Promise(() => {})
   }
 
-  #handle(server: Server, definition: Definition, runId: string, known?: Run): Handle<unknown> {
+  #handle(server: Server, definition: Definition, runId: string, known?: Brief): Handle<unknown> {
     const wait = (signal?: AbortSignal) => {
-      const result = async () => this.#result(server, definition, known ?? (await server.client.get(runId)), { signal })
+      const result = async () =>
+        this.#result(server, definition, known ?? (await server.summaries.get(runId)), { signal })
       // An embedded node may have no other worker.
       return server.embedded ? this.#whileServing(definition, result) : result()
     }
@@ -257,7 +292,8 @@ export class Link implements Starter {
     if (isReplayWorker()) return (this.#server ??= (async () => this.#at(replayConnection(this.options)))())
     const { server, dataDir } = this.options
     if (server || process.env.CRANE_SERVER) return (this.#server ??= (async () => this.#at(this.options))())
-    return (this.#server ??= outside(() => attach(dataDir, this.log)).then(
+    const given = this.#isChild && role?.embedded
+    return (this.#server ??= outside(async () => (given ? adopt(given) : attach(dataDir, this.log))).then(
       (embedded) => this.#at({ server: embedded.server, token: embedded.token, proxy: '' }, embedded),
       (error: unknown) => {
         this.#server = undefined
@@ -275,7 +311,8 @@ export class Link implements Starter {
     const { dataDir } = this.options
     const flag = embedded ? dataDir && ` --data-dir ${word(dataDir)}` : server && ` --server ${word(server)}`
     const place = { client, flag: flag ?? '', isPrivate: !!embedded || isTest, isTest }
-    return { connection, client, embedded, isTest, questions: new Questions(place, this.log) }
+    const summaries = new Summaries(new Transport(endpoints(connection), 15_000), client)
+    return { connection, client, summaries, embedded, isTest, questions: new Questions(place, this.log) }
   }
 
   /** Steps that need a workflow refuse to run without one for as long as this worker serves. */
@@ -286,7 +323,8 @@ export class Link implements Starter {
     done.then(end, end)
   }
 
-  #serve(connect: () => Promise<Server>, options: WorkerOptions, { replays = false, isQuiet = false } = {}): Serving {
+  #serve(connect: () => Promise<Server>, options: WorkerOptions, how: Manner = {}): Serving {
+    const { replays = false, isQuiet = false, processes = 1 } = how
     const { name = defaultName(), slots = 64, workflowSlots = 1_000, graceMs = 25_000 } = options
     const { tools, workflows, log } = this
     if (!tools.size && !workflows.size) {
@@ -310,9 +348,18 @@ export class Link implements Starter {
     const hasWorkflows = workflows.size > 0
     const code = hasWorkflows && { workflowSlots, version: this.codeVersion.read() }
     const refusesNewRuns = !replaying && !this.codeVersion.takesNewRuns()
-    const start = async (onReady: () => void) => {
+    const stays = stayLimits(options, refusesNewRuns)
+    const start = async (declared: () => void) => {
       const { connection, embedded, isTest } = await connect()
-      const session = embedded ? embedded.session + (embedded.sessions++ ? `.${embedded.sessions}` : '') : randomUUID()
+      const onReady = () => {
+        declared()
+        options.onReady?.()
+      }
+      if (processes > 1) {
+        const next = () => ({ parent: process.pid, worker: this.#number, embedded: embedded && nextSession(embedded) })
+        return new Processes({ count: processes, role: next, log, onReady })
+      }
+      const session = embedded ? nextSession(embedded).session : randomUUID()
       const group =
         embedded?.group ?? (isWorkProcess() && !isTest ? process.env.CRANE_WORKER_GROUP || undefined : undefined)
       const setup = {
@@ -325,6 +372,7 @@ export class Link implements Starter {
         refusesNewRuns,
         isQuiet,
         isEmbedded: !!embedded,
+        parent: role?.parent,
         ...replaying,
         ...code,
       }
@@ -339,12 +387,10 @@ export class Link implements Starter {
         errors,
         logger,
         log,
-        onReady() {
-          onReady()
-          options.onReady?.()
-        },
+        onReady,
         workflows: {
           ...{ slots: workflowSlots, errors, logger, replays, log, shown: this.#shown },
+          ...stays,
           code: (attempt) => workflows.get(attempt.task.tool)!.code(attempt),
           onHeld: (task) => this.#onHeld(task),
           onThrow: (task, error) => this.#onThrow(task, error),
@@ -366,10 +412,11 @@ export class Link implements Starter {
       return work()
     }
     if (!this.#borrowed || (this.#borrowed.serving.names.size !== size && !this.#borrowed.serving.signal)) {
+      this.#giveBack()
       this.#borrowed = this.#borrow()
     }
     const borrowed = this.#borrowed
-    clearTimeout(borrowed.linger)
+    borrowed.resume?.()
     serving.count++
     let leave!: () => void
     try {
@@ -382,7 +429,7 @@ export class Link implements Starter {
     } finally {
       leave()
       serving.count--
-      if (!borrowed.waiting.size) borrowed.linger = setTimeout(() => this.#giveBack(borrowed), LINGER_MS)
+      if (!borrowed.waiting.size) this.#linger(borrowed)
     }
   }
 
@@ -402,7 +449,25 @@ export class Link implements Starter {
     return borrowed
   }
 
-  #giveBack(borrowed: Borrowed): void {
+  /** Keeps an unused worker for the next `run`. It keeps no process alive, and leaves in order before one ends. */
+  #linger(borrowed: Borrowed): void {
+    const giveBack = () => this.#giveBack(borrowed)
+    const timer = outside(() => setTimeout(giveBack, LINGER_MS).unref())
+    process.on('beforeExit', giveBack)
+    borrowed.serving.hold(false)
+    borrowed.resume = () => {
+      borrowed.resume = undefined
+      clearTimeout(timer)
+      process.off('beforeExit', giveBack)
+      borrowed.serving.hold(true)
+    }
+    if (this.#borrowed !== borrowed || this.#own) giveBack()
+  }
+
+  /** Stops a worker that lingers. */
+  #giveBack(borrowed = this.#borrowed): void {
+    if (!borrowed?.resume) return
+    borrowed.resume()
     if (borrowed.serving.signal) return
     if (this.#borrowed === borrowed) this.#borrowed = undefined
     borrowed.serving.stop()
@@ -412,11 +477,12 @@ export class Link implements Starter {
   async #result(
     server: Server,
     { name }: Definition,
-    started: Run,
+    started: Brief,
     { shows, signal, notes }: { shows?: boolean; signal?: AbortSignal; notes?: Embedded },
   ): Promise<unknown> {
     let run = started
-    if (run.status !== 'completed' || isPayload(run.result)) {
+    if (run.status === 'completed') run = await server.summaries.end(run, signal)
+    else {
       const held = new AbortController()
       const abort = () => held.abort(signal?.reason)
       signal?.throwIfAborted()
@@ -424,7 +490,7 @@ export class Link implements Starter {
       const onHeld = (description: string) => server.isTest && held.abort(new CraneError(description))
       const unwatch = shows || server.isTest ? outside(() => server.questions.watch(run, onHeld)) : undefined
       try {
-        run = await server.client.wait(run, { signal: held.signal })
+        run = await server.summaries.end(run, held.signal)
       } finally {
         signal?.removeEventListener('abort', abort)
         unwatch?.()
@@ -433,10 +499,11 @@ export class Link implements Starter {
     if (server.raise) server.raise(run)
     else for (const warning of warningsOf(run)) this.#shown.log(run.run_id, warning)
     if (run.status === 'completed') return run.result
-    if (notes && run.status === 'failed' && run.unknown_outcomes?.length) notes.hasUnknownOutcome = true
+    const whole = run as Run
+    if (notes && run.status === 'failed' && whole.unknown_outcomes?.length) notes.hasUnknownOutcome = true
     const isKept = !!notes && run.status === 'failed'
-    const advice = server.embedded && !this.#own ? retryAdvice(run, server.questions.place.flag, isKept) : ''
-    throw new RunFailed(name, run, this.#thrown.get(run.run_id), advice)
+    const advice = server.embedded && !this.#own ? retryAdvice(whole, server.questions.place.flag, isKept) : ''
+    throw new RunFailed(name, whole, this.#thrown.get(run.run_id), advice)
   }
 
   #onHeld({ run_id, tool }: Task): void {
@@ -473,6 +540,18 @@ function isWorkProcess(): boolean {
 function checkSlots(name: string, slots: number, most: number): void {
   if (Number.isInteger(slots) && slots >= 1 && slots <= most) return
   throw new CraneError(`invalid ${name} ${slots}; use 1 to ${most}, and more processes for more`)
+}
+
+/** A worker that takes no new runs is on its way out, so nothing stays there. */
+function stayLimits(
+  { maxStay = '1h', stayMemory = 256 * 2 ** 20 }: WorkerOptions,
+  refusesNewRuns: boolean,
+): StayLimits {
+  if (typeof stayMemory !== 'number' || !(stayMemory >= 0)) {
+    throw new CraneError(`invalid stayMemory ${inspect(stayMemory)}; use a number of bytes, such as 512 * 2 ** 20`)
+  }
+  const maxStayMs = milliseconds(maxStay, 'option maxStay')!
+  return { maxStayMs: refusesNewRuns ? 0 : maxStayMs, stayMemory }
 }
 
 function defaultName(): string {

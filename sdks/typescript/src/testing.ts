@@ -10,9 +10,9 @@ import { Client, type RunRef } from './client.js'
 import { ApiError, CraneError } from './errors.js'
 import { links } from './link.js'
 import type { Serving } from './link/serving.js'
+import type { Brief } from './link/summaries.js'
 import { program } from './program.js'
 import { testContext, type Tool, type ToolContext } from './tool.js'
-import type { Run } from './values.js'
 import type { Worker } from './worker.js'
 import { ReplayWarning, warningsOf } from './workflow/warnings.js'
 
@@ -141,7 +141,7 @@ export class Server {
     for (const run of await client.list({ warnings: true, limit: 100 }).catch(() => [])) this.#raise(run)
   }
 
-  #raise(run: Run): void {
+  #raise(run: Brief): void {
     for (const { kind, message, step } of warningsOf(run)) {
       const key = `${run.run_id} ${kind} ${message}`
       if (!this.#raised.has(key)) process.emitWarning(new ReplayWarning(message, kind, step ?? undefined))

@@ -20,6 +20,8 @@ export interface Call {
   /** Whether a repeat is always safe. Otherwise it is if the request only reads, has a key, or has had no effect. */
   repeat?: boolean
   signal?: AbortSignal
+  /** The longest silence, if the server needs less than it may take in general. */
+  timeoutMs?: number
 }
 
 /** The fields of a server-sent event. */
@@ -37,12 +39,13 @@ export class Transport {
   }
 
   /** Returns a successful response. Repeats only what cannot take effect twice. */
-  async request(method: string, path: string, { data, yaml, key, repeat, signal }: Call = {}): Promise<Response> {
+  async request(method: string, path: string, call: Call = {}): Promise<Response> {
+    const { data, yaml, key, repeat, signal, timeoutMs = REQUEST_MS } = call
     reportClient()
     const headers: Record<string, string> = {}
     if (key !== undefined) headers['idempotency-key'] = key
     if (yaml !== undefined) headers['content-type'] = 'application/yaml'
-    const request = { method, path, body: yaml ?? encode(data, 'request'), headers, signal, timeoutMs: REQUEST_MS }
+    const request = { method, path, body: yaml ?? encode(data, 'request'), headers, signal, timeoutMs }
     let giveUp: number | undefined
     for (let failures = 0; ; failures++) {
       const node = this.current
@@ -63,13 +66,17 @@ export class Transport {
     }
   }
 
-  /** Yields the frames of a stream of events. Once it was open, it reconnects for as long as it takes. */
-  async *follow(path: string, after: number, signal?: AbortSignal): AsyncGenerator<Frame> {
+  /**
+   * Yields the frames of a stream of events. Once it was open, it reconnects for as long as it takes. If it `isMinimal`,
+   * the node may leave large values out.
+   */
+  async *follow(path: string, after: number, signal?: AbortSignal, isMinimal = false): AsyncGenerator<Frame> {
     let giveUp = performance.now() + this.retryForMs
     for (let failures = 0; ; failures++) {
       const node = this.current
       try {
-        const headers = { accept: 'text/event-stream', 'last-event-id': String(after) }
+        const headers: Record<string, string> = { accept: 'text/event-stream', 'last-event-id': String(after) }
+        if (isMinimal) headers.prefer = 'return=minimal'
         const pieces = await node.stream({ method: 'GET', path, headers, signal, timeoutMs: STREAM_MS })
         // Only the status 204 marks the end: a run that was retried has events behind a terminal one.
         if (!pieces) return

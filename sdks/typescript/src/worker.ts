@@ -7,6 +7,7 @@ import type { Connection } from './http.js'
 import { Link, links } from './link.js'
 import { defineTool, type Tool, type ToolDefinition, type WorkerTool } from './tool.js'
 import { unreachable } from './tool/declaration.js'
+import type { Duration } from './values.js'
 import { callable, defineWorkflow, type Workflow, type WorkflowOptions } from './workflow.js'
 import { callers } from './workflow/frames.js'
 import type { Logger } from './workflow/logger.js'
@@ -28,6 +29,10 @@ export interface WorkerOptions extends Connection {
   onReady?: () => void
   /** Workflows in memory at the same time. A suspended one needs no slot. Default: 1,000. */
   workflowSlots?: number
+  /** How long a waiting workflow may stay in memory if its replay is expensive. With 0, none stays. Default: '1h'. */
+  maxStay?: Duration
+  /** The estimated bytes that those workflows may take together. Default: 256 MiB. */
+  stayMemory?: number
   /** Classes of errors that workflows catch as themselves. Subclasses of `Permanent` and `Transient` need no entry. */
   errors?: ErrorClass[]
   /** Where `ctx.logger` of workflows and tools writes. Default: `console`. */
@@ -115,9 +120,12 @@ export class Worker {
    * Serves until SIGTERM or Ctrl-C, each of which calls `stop`.
    *
    * If a tool is still running afterwards, the process exits a second later: another worker may have its task.
+   *
+   * With several `processes`, the program is started again for each. There this call serves and never returns, while
+   * this process replaces those that end.
    */
-  async run(): Promise<void> {
-    await this.#link.serveUntilSignal()
+  async run({ processes = 1 }: { processes?: number } = {}): Promise<void> {
+    await this.#link.serveUntilSignal(processes)
   }
 
   /**

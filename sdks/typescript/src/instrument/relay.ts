@@ -214,6 +214,7 @@ export class Relay {
     const earlier = traffic.asking.get(this.#twin)
     if (earlier) headers['x-crane-after'] = earlier
     traffic.asking.set(this.#twin, (headers['x-crane-request'] = randomUUID()))
+    attempt.cost.addRequest(body.length)
     traffic.lacksIds ||= route.path.startsWith('gemini/')
     const path = `${traffic.address(this.scope)}/${route.path}`
     // The address has its own token. That of the worker must not be passed on as the client's key.

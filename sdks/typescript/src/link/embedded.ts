@@ -17,7 +17,7 @@ const RESTART_MS = 200
 type Child = ChildProcessByStdio<Writable, Readable, null>
 
 /** The line that `crane attach` prints. */
-interface Greeting {
+export interface Greeting {
   server: string
   token: string
   console: string
@@ -62,6 +62,25 @@ export function attach(dataDir: string | undefined, log: (message: string) => vo
   return node
 }
 
+/** Returns the node of a greeting, which this process or its parent keeps running. */
+export function adopt(greeting: Greeting): Embedded {
+  embeddedUrls.add(greeting.server)
+  return { ...greeting, attachedAt: Date.now(), sessions: 0, occurrences: new Map(), mentioned: new Set() }
+}
+
+/** Returns the greeting with a session of its own. The node knows the script by the beginning of that. */
+export function nextSession(embedded: Embedded): Greeting {
+  const { server, token, console, group, session, key } = embedded
+  return {
+    server,
+    token,
+    console,
+    group,
+    key,
+    session: embedded.sessions++ ? `${session}.${embedded.sessions}` : session,
+  }
+}
+
 async function keep(directory: string, log: (message: string) => void): Promise<Embedded> {
   const [script = 'node', ...args] = process.argv.slice(1)
   const flags = ['--script', resolve(script), ...(directory ? ['--data-dir', directory] : [])]
@@ -83,17 +102,10 @@ async function keep(directory: string, log: (message: string) => void): Promise<
     return greeting
   }
   const greeting = await connect()
-  const embedded: Embedded = {
-    ...greeting,
-    attachedAt: Date.now(),
-    sessions: 0,
-    occurrences: new Map(),
-    mentioned: new Set(),
-  }
+  const embedded = adopt(greeting)
   process.on('exit', (code) =>
     detach(child, !(isInterrupted || embedded.hasUnknownOutcome || SIGNAL_CODES.includes(code))),
   )
-  embeddedUrls.add(greeting.server)
   log(`the console is at ${greeting.console}`)
   return embedded
 }

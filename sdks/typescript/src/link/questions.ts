@@ -1,12 +1,12 @@
 // Tells the person at the terminal what the runs of `workflow.run` wait for, and takes the answers.
 
-import { createInterface } from 'node:readline/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Client } from '../client.js'
 import { ApiError } from '../errors.js'
 import { decode } from '../json/decode.js'
 import { encode } from '../json/encode.js'
-import type { OpenWait, Run } from '../values.js'
+import type { OpenWait } from '../values.js'
+import type { Brief } from './summaries.js'
 
 const POLL_MS = 300
 // The node offers a worker's code version to the held runs within this time.
@@ -46,7 +46,7 @@ export class Questions {
   ) {}
 
   /** Watches a run until the returned function is called. */
-  watch({ run_id: runId, waiting_for: wait }: Run, onHeld: (description: string) => void): () => void {
+  watch({ run_id: runId, waiting_for: wait }: Brief, onHeld: (description: string) => void): () => void {
     if (wait?.kind === 'diverged' && wait.since) {
       const hold = `${runId} ${wait.since}`
       this.#earlierHolds.add(hold)
@@ -118,6 +118,7 @@ export class Questions {
   }
 
   async #ask(wait: OpenWait, over: AbortSignal): Promise<void> {
+    const { createInterface } = await import('node:readline/promises')
     // The terminal's own line editing leaves Ctrl-C a signal.
     const terminal = createInterface({ input: process.stdin, output: process.stderr, terminal: false })
     const closed = new Promise<undefined>((resolve) => terminal.once('close', () => resolve(undefined)))

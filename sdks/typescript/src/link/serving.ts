@@ -1,9 +1,18 @@
 // One time of serving, which can be stopped before its server is even known.
 
-import type { Instance } from '../worker/instance.js'
 import { interrupted } from './embedded.js'
 
 const SIGNALS = ['SIGTERM', 'SIGINT'] as const
+
+/** What does the serving: this process, or those that it starts. */
+export interface Started {
+  /** Whether all functions have returned. */
+  readonly isIdle: boolean
+  serve(graceMs: number): Promise<void>
+  stop(): void
+  /** Sets whether it keeps the process alive. */
+  hold?(isHeld: boolean): void
+}
 
 /** A worker from its start to its end. */
 export class Serving {
@@ -12,14 +21,14 @@ export class Serving {
   readonly done: Promise<void>
   /** The signal that stops it. */
   signal: NodeJS.Signals | undefined
-  #instance: Instance | undefined
+  #instance: Started | undefined
   #stops = 0
 
   constructor(
     /** The tools and workflows that it serves. */
     readonly names: Set<string>,
     graceMs: number,
-    start: (onReady: () => void) => Promise<Instance>,
+    start: (onReady: () => void) => Promise<Started>,
   ) {
     let onReady!: () => void
     const declared = new Promise<void>((resolve) => (onReady = resolve))
@@ -41,7 +50,13 @@ export class Serving {
   /** Begins to stop, or hurries. */
   stop(): void {
     this.#stops++
+    this.hold(true)
     this.#instance?.stop()
+  }
+
+  /** Sets whether it keeps the process alive, once it is ready. */
+  hold(isHeld: boolean): void {
+    this.#instance?.hold?.(isHeld || this.#stops > 0)
   }
 
   /** Stops at SIGTERM and Ctrl-C, and resolves at the end. */

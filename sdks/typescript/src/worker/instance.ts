@@ -83,6 +83,12 @@ export class Instance {
     this.#changed.notify()
   }
 
+  /** Sets whether it keeps the process alive. */
+  hold(isHeld: boolean): void {
+    if (isHeld) this.#thread.ref()
+    else this.#thread.unref()
+  }
+
   #until(condition: () => boolean, ms?: number): Promise<void> {
     return this.#changed.until(() => this.#hasEnded || condition(), ms)
   }

@@ -34,7 +34,7 @@ export interface Task {
   called_by?: string
   labels?: Record<string, string>
   tenant?: string
-  /** What the node takes for it: 'details' of errors, 'text', and 'overdue' in entries. */
+  /** What the node takes for it: 'details' of errors, 'text', 'overdue' in entries, and a long 'stay'. */
   accepts?: string[]
 }
 
@@ -77,6 +77,8 @@ export interface Setup extends Connection {
   refusesNewRuns?: boolean
   group?: string
   isEmbedded?: boolean
+  /** The process that this one must not outlive. */
+  parent?: number
   /** Whether it is a replay worker, which declares only what the server lacks. */
   isReplayWorker?: boolean
   /** Whether the start is not logged. */

@@ -8,6 +8,8 @@ import { Nodes } from './nodes.js'
 import type { Command, Notice, Setup } from './protocol.js'
 import { Session } from './session.js'
 
+const PARENT_MS = 500
+
 /** The tool or workflow whose declaration is on its way. */
 let declaring: string | undefined
 
@@ -33,6 +35,8 @@ function handle(session: Session, command: Command): void {
 }
 
 async function serve(setup: Setup): Promise<void> {
+  // A process whose event loop is blocked does not see the pipe to its parent close.
+  if (setup.parent) setInterval(() => process.ppid === setup.parent || process.kill(process.pid, 'SIGKILL'), PARENT_MS)
   if (setup.isEmbedded && setup.server) embeddedUrls.add(setup.server)
   const nodes = new Nodes(endpoints(setup), (message) => send({ type: 'log', message }))
   const tools: (string | { name: string; schema: string })[] = []

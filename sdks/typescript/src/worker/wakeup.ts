@@ -7,10 +7,10 @@ export const LONGEST_TIMER_MS = 2 ** 31 - 1
 export class Wakeup {
   #wake: (() => void) | undefined
 
-  /** Resolves at the next `notify`, or after `ms`. */
+  /** Resolves at the next `notify`, or after `ms`. A wait without an end keeps no process alive. */
   wait(ms: number): Promise<void> {
     return new Promise((resolve) => {
-      const timer = setTimeout(() => this.notify(), Math.min(ms, LONGEST_TIMER_MS))
+      const timer = ms === Infinity ? undefined : setTimeout(() => this.notify(), Math.min(ms, LONGEST_TIMER_MS))
       this.#wake = () => {
         clearTimeout(timer)
         // Messages that have already arrived are handled first, so that their results share a request.

@@ -10,6 +10,7 @@ import type { Texts } from '../worker/texts.js'
 import { Arrivals } from './arrivals.js'
 import { Bodies, type Outcome } from './bodies.js'
 import { Call, type Code, type Request } from './call.js'
+import { Cost, sizeOf } from './cost.js'
 import { rebuildError } from './failures.js'
 import { isSignal, renewInterrupt } from './langchain.js'
 import type { Logger } from './logger.js'
@@ -61,6 +62,7 @@ export class Attempt {
   readonly record = new Recording()
   readonly root = new Scope(this)
   readonly bodies = new Bodies(this)
+  readonly cost = new Cost()
   /** The calls that the node must be told of. */
   readonly unsent = new Set<Call>()
   /** Results, values and cancellations, which go before any call. */
@@ -148,6 +150,7 @@ export class Attempt {
     const call = new Call(scope, request, equals, id)
     const item = this.record.claim(id)
     if (!scope.start) this.record.made++
+    this.cost.calls++
     this.wake()
     if (scope.isOver) return call.promise
     if (!item && this.#rules) this.remember('rules', this.#rules)
@@ -284,6 +287,7 @@ export class Attempt {
       if (!result.isAhead) continue
       this.#close(call)
       this.root.last = call
+      this.cost.resultBytes += outcome.output.length
       call.succeed(decode(outcome.output))
       return true
     }
@@ -314,6 +318,7 @@ export class Attempt {
     const parent = call.scope.id
     if (call.isNew && parent) this.record.add({ id: call.id, parent, target, name, guarded: isGuarded })
     this.#hasNews ||= call.isNew
+    this.cost.hasGrown ||= call.isNew
     call.isNew = false
   }
 
@@ -372,6 +377,7 @@ export class Attempt {
     const { scope, request } = call
     const { error, step = request.target, output = null, seq = 0 } = call.end!
     this.#close(call)
+    this.cost.resultBytes += sizeOf(output)
     if ((scope.last?.end?.seq ?? 0) <= seq && !scope.arrivals?.isAside(call)) scope.last = call
     // The next attempt of a step gets the outputs of its calls again, and this one may change them.
     if (!error) return call.succeed(scope.id && typeof output === 'object' ? structuredClone(output) : output)

@@ -10,6 +10,7 @@
 import { ApiError, Permanent } from '../errors.js'
 import { encode } from '../json/encode.js'
 import { invalid, type Task } from '../worker/protocol.js'
+import { LONGEST_TIMER_MS } from '../worker/wakeup.js'
 import type { Call } from './call.js'
 import type { Sender } from './channel.js'
 import type { Host } from './host.js'
@@ -20,6 +21,7 @@ import { Overdue } from './overdue.js'
 import type { Answer } from './protocol.js'
 import { declared, watchQuiet } from './rehearsal.js'
 import { outside } from './scope.js'
+import type { Guest } from './stays.js'
 import { dropTimers, hasNearTimer } from './timers.js'
 import { Unsent, warn } from './warnings.js'
 
@@ -32,7 +34,7 @@ const CROWDED_MS = 1_000
 const IDLE_MS = { waits: 5_000, calls: 600_000 }
 
 /** Runs the function of one task until it ends, is suspended or is held. */
-export class Execution implements Sender {
+export class Execution implements Sender, Guest {
   isOver = false
   readonly overdue: Overdue = new Overdue(() => {
     if (this.isOver) this.host.letGo(this)
@@ -53,6 +55,8 @@ export class Execution implements Sender {
   #idleSince: number | undefined
   /** Since when only its timers keep it in a worker whose slots are all taken. */
   #crowdedSince: number | undefined
+  /** Whether its worker has no room for it to stay, until its next call. */
+  #isEvicted = false
   /** While the guard refuses what the function wants: how many calls were claimed when it did. */
   #refusedAt: number | undefined
   #mostPieces = Infinity
@@ -95,12 +99,18 @@ export class Execution implements Sender {
     this.wake()
   }
 
+  evict(): void {
+    this.#isEvicted = true
+    this.wake()
+  }
+
   /** Abandons the function. */
   stop(reason: string, isReleased = false): void {
     if (this.isOver) return
     this.isOver = true
     clearTimeout(this.#timer)
     clearInterval(this.#rehearsal)
+    this.host.stays.remove(this)
     this.#attempt.close(reason)
     this.host.onOver(this, isReleased)
   }
@@ -179,6 +189,7 @@ export class Execution implements Sender {
     clearTimeout(this.#timer)
     const [attempt, idleSince] = [this.#attempt, this.#idleSince]
     this.#idleSince = undefined
+    this.host.stays.remove(this)
     if (this.#isReading) return this.#entry ? undefined : this.#send(new Entry())
     if (!this.#hasBegun) {
       this.#hasBegun = true
@@ -250,6 +261,7 @@ export class Execution implements Sender {
     if (!added.length) return
     entry.unreached = withoutNamesakes(attempt, added)
     this.#crowdedSince = undefined
+    this.#isEvicted = false
   }
 
   #addWarnings(entry: Entry): void {
@@ -292,10 +304,18 @@ export class Execution implements Sender {
     this.#idleSince = since
     // In an evaluation, the node may hold an end back behind a call that the new code never makes, until it leaves.
     const idleMs = IDLE_MS[this.#attempt.task.workflow?.replay_of ? 'waits' : activity]
-    const left = this.host.isFull ? this.#guardMs() : since + idleMs - performance.now()
+    const now = performance.now()
+    const stayMs = this.#isEvicted || this.#rehearsal ? 0 : this.host.stays.until(this.#attempt, since) - now
+    if (stayMs > 0) return this.#stay(stayMs)
+    const left = this.host.isFull ? this.#guardMs() : since + idleMs - now
     const keptMs = left > 0 ? left : this.#keptMs()
     if (keptMs > 0) this.#wakeIn(keptMs)
     else this.#suspend()
+  }
+
+  #stay(ms: number): void {
+    this.#wakeIn(Math.min(ms, LONGEST_TIMER_MS - 1))
+    this.host.keep(this, this.#attempt)
   }
 
   /** How long its timers keep an idle function in memory, before it is looked at again. */
@@ -307,7 +327,8 @@ export class Execution implements Sender {
   }
 
   #wakeIn(ms: number): void {
-    this.#timer = outside(() => setTimeout(this.wake, Math.max(ms, 0) + 1))
+    // Whether the worker keeps the process alive is up to its thread.
+    this.#timer = outside(() => setTimeout(this.wake, Math.max(ms, 0) + 1).unref())
   }
 
   #suspend(): void {

@@ -11,10 +11,11 @@ import { Execution } from './execution.js'
 import type { Logger } from './logger.js'
 import type { Attempt, Holder, Surroundings } from './attempt.js'
 import { watchRejections } from './remnants.js'
+import { type StayLimits, Stays } from './stays.js'
 import type { Shown } from './warnings.js'
 
 /** What the workflows of a worker are, and how they run. */
-export interface Workflows extends Surroundings {
+export interface Workflows extends Surroundings, StayLimits {
   slots: number
   code(attempt: Attempt): Code
 }
@@ -32,6 +33,7 @@ export class Host implements Surroundings, Holder {
   readonly onThrow: Surroundings['onThrow']
   readonly onHeld: Surroundings['onHeld']
   readonly code: Workflows['code']
+  readonly stays: Stays
   readonly #all = new Map<string, Execution>()
   readonly #slots: number
   readonly #unrecorded = new Set<string>()
@@ -54,6 +56,7 @@ export class Host implements Surroundings, Holder {
     this.onThrow = workflows.onThrow
     this.onHeld = workflows.onHeld
     this.code = workflows.code
+    this.stays = new Stays(workflows)
     this.#slots = workflows.slots
     watchRejections()
     watchRequests()
@@ -95,6 +98,12 @@ export class Host implements Surroundings, Holder {
     }
     if (!tasks.length || !this.isFull) return
     for (const execution of this.#all.values()) if (execution.isIdle) execution.wake()
+  }
+
+  /** Lets an idle function stay, as far as there is room. */
+  keep(execution: Execution, attempt: Attempt): void {
+    this.stays.add(execution, attempt)
+    if (this.isFull) this.stays.thin(this.#slots)
   }
 
   news(tasks: string[]): void {

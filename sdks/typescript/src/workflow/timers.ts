@@ -1,5 +1,5 @@
 // The timers that the user's own code sets in a workflow. They keep its function in memory, and get a place among the
-// `arrivals` of their scope. Those of installed packages are left alone, and so do not outlast a suspension.
+// `arrivals` of their scope. Those of installed packages are only noted, and do not outlast a suspension.
 //
 // Outside of a workflow, each hook only calls what it has replaced.
 
@@ -133,11 +133,11 @@ export function watchTimers(): void {
   const { scheduler } = promises
   const [wait, timeout] = [scheduler.wait.bind(scheduler), AbortSignal.timeout.bind(AbortSignal)]
   scheduler.wait = function hook(delay: number, options?: TimerOptions): Promise<void> {
-    const setter = setterOf(hook)
+    const setter = setterOf(hook, delay)
     return setter ? paused(setter, delay, undefined, options) : wait(delay, options)
   }
   AbortSignal.timeout = function hook(delay: number): AbortSignal {
-    const setter = Number.isInteger(delay) && delay >= 0 && setterOf(hook)
+    const setter = Number.isInteger(delay) && delay >= 0 && setterOf(hook, delay)
     if (!setter) return timeout(delay)
     const controller = new AbortController()
     const abort = () => controller.abort(new DOMException('The operation was aborted due to timeout', 'TimeoutError'))
@@ -149,9 +149,11 @@ export function watchTimers(): void {
 
 function hooked(plain: Schedule, repeats: boolean): Schedule {
   const hook: Schedule = (callback, delay, ...args) => {
-    const setter = typeof callback === 'function' && setterOf(hook)
-    if (!setter) return plain(callback, delay, ...args)
-    const { handle }: Timer = new Timer(setter, plain, delay, () => callback.apply(handle, args), repeats)
+    const isOver = () => !!(handle as { _destroyed?: boolean })._destroyed
+    const setter = typeof callback === 'function' && setterOf(hook, delay, isOver)
+    const handle: NodeJS.Timeout = setter
+      ? new Timer(setter, plain, delay, () => callback.apply(handle, args), repeats).handle
+      : plain(callback, delay, ...args)
     return handle
   }
   const members: PropertyDescriptorMap = { ...Object.getOwnPropertyDescriptors(plain) }
@@ -161,7 +163,7 @@ function hooked(plain: Schedule, repeats: boolean): Schedule {
 }
 
 function pause<T>(delay?: number, value?: T, options?: TimerOptions): Promise<T> {
-  const setter = setterOf(pause)
+  const setter = setterOf(pause, delay)
   return setter ? paused(setter, delay, value as T, options) : plainPause(delay, value, options)
 }
 
@@ -184,14 +186,19 @@ function paused<T>(setter: Setter, delay: number | undefined, value: T, options:
   })
 }
 
-/** Nothing unless the first frame above the hook that is not Node's belongs to the user's code in a workflow. */
-function setterOf(hook: (...args: never[]) => unknown): Setter | undefined {
+/**
+ * Nothing unless the first frame above the hook that is not Node's belongs to the user's code in a workflow. The timer
+ * of a package in the function itself is noted, since it limits how long the function may stay.
+ */
+function setterOf(hook: (...args: never[]) => unknown, delay: unknown, isOver?: () => boolean): Setter | undefined {
   const scope = currentScope()
   if (!scope || scope.isOver || scope.attempt.isClosed) return undefined
   const frames = callers(hook, 4)
   const at = frames.findIndex((frame) => ownerOf(frame) !== 'node')
   const frame = frames[at]
-  if (!frame || ownerOf(frame) !== 'user') return undefined
+  const owner = frame && ownerOf(frame)
+  if (owner === 'package' && !scope.start) scope.attempt.cost.addTimer(delay, isOver)
+  if (!frame || owner !== 'user') return undefined
   // The executor of a new promise is a part of the function around it.
   const isExecutor = frames[at + 1]?.getFunctionName() === 'Promise'
   return { scope, frame, name: frames[isExecutor ? at + 2 : at]?.getFunctionName() || 'an anonymous function' }
