@@ -44,6 +44,13 @@ impl CallPermit {
         }
     }
 
+    /// Whether a task holds a place that others may be waiting for: under a cap, or of its tool's `max_parallel`.
+    pub(crate) fn is_limited(&self) -> bool {
+        self.caps.is_some()
+            || self.place.is_some()
+            || self.entry.spec().concurrency < crane_core::limits::HELD_TASKS
+    }
+
     /// Gives the permit back for a call that continues under another node. Its caps count it until that node does.
     pub(crate) fn hand_over(mut self) {
         if let Some(caps) = self.caps.take() {

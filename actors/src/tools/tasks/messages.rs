@@ -207,6 +207,9 @@ pub struct GivenTask {
     /// Whether it is a function, and all nodes [take `overdue`](UpdateReply::takes_overdue).
     #[serde(default)]
     pub takes_overdue: bool,
+    /// Whether it is a function that keeps nobody waiting if it stays in its worker while it waits itself.
+    #[serde(default)]
+    pub may_stay: bool,
 }
 
 /// Text of one worker's tasks.

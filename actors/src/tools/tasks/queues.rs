@@ -19,6 +19,7 @@ mod overdue;
 mod roster;
 mod routes;
 mod session;
+mod spread;
 pub(crate) mod task;
 pub(crate) mod text;
 mod tool;
@@ -57,6 +58,8 @@ use tool::TaskQueue;
 
 /// The tasks that wait, each with the time since when.
 type Waiting = FairQueue<Lane, (Timestamp, TaskId), ()>;
+
+type Sessions = HashMap<SessionId, Session>;
 
 /// The task queues of a node.
 #[derive(Debug)]
@@ -129,7 +132,7 @@ pub(crate) struct TaskQueues {
     /// Notified when a queue has credit for hints.
     wanted: Arc<Notify>,
     queues: HashMap<ToolName, TaskQueue>,
-    sessions: HashMap<SessionId, Session>,
+    sessions: Sessions,
     dismissed: Dismissed,
     pub(crate) rosters: Rosters,
     /// When the sweeper has to look at which task.
@@ -263,12 +266,9 @@ impl TaskQueues {
             self.waiting.hold(&lane, &task.share.tenant);
         }
         if let Some(session) = task.session() {
-            self.sessions
-                .entry(session.clone())
-                .or_default()
-                .tasks
-                .held
-                .insert(id);
+            let tasks = &mut self.sessions.entry(session.clone()).or_default().tasks;
+            tasks.held.insert(id);
+            tasks.portion.working += spread::load(&task);
         }
         self.due.insert((task.due, id));
         self.tasks.insert(id, task);
@@ -302,6 +302,8 @@ impl TaskQueues {
         }
         if let Some(session) = task.session().and_then(|id| self.sessions.get_mut(id)) {
             session.tasks.held.remove(&id);
+            let working = &mut session.tasks.portion.working;
+            *working = working.saturating_sub(spread::load(&task));
         }
         Some(task)
     }

@@ -22,6 +22,16 @@ pub const SESSION_MEMORY: Duration = Duration::from_secs(60);
 pub const HELD_TASKS: usize = 100_000;
 /// Tasks in one answer to a worker.
 pub const ANSWER_TASKS: usize = 1_000;
+/// Functions that a poll may get in any case. Beyond them it gets half of its even share of those that wait.
+pub const POLL_FUNCTIONS: usize = 8;
+/// How long the first workers of a workflow leave most of an older backlog to those that start together with them.
+pub const CREW_GATHERING: Duration = Duration::from_millis(300);
+/// Functions that each of them gets meanwhile.
+pub const FIRST_FUNCTIONS: usize = 16;
+/// Other workers whose load is compared with that of one that could take a function.
+pub const COMPARED_WORKERS: usize = 16;
+/// A function that has sent no entry for so long does not count as load of its worker.
+pub const QUIET_FUNCTION: Duration = Duration::from_secs(15);
 /// Bytes of inputs after which a node adds no task to an answer.
 pub const ANSWER_INPUT_BYTES: usize = 3 << 20;
 /// The largest input that is sent with its task.

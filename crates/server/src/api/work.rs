@@ -282,11 +282,16 @@ fn task(given: GivenTask) -> Task {
         called_by: given.called_by.map(|workflow| workflow.to_string()),
         labels: given.labels,
         tenant: given.tenant,
-        accepts: match (given.takes_details, given.takes_overdue) {
-            (true, true) => vec!["details".into(), "text".into(), "overdue".into()],
-            (true, false) => vec!["details".into(), "text".into()],
-            (false, _) => Vec::new(),
-        },
+        accepts: [
+            ("details", given.takes_details),
+            ("text", given.takes_details),
+            ("overdue", given.takes_details && given.takes_overdue),
+            ("stay", given.may_stay),
+        ]
+        .into_iter()
+        .filter(|(_, is_accepted)| *is_accepted)
+        .map(|(name, _)| name.to_owned())
+        .collect(),
     }
 }
 

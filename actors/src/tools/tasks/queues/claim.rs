@@ -9,6 +9,7 @@ use crane_core::{Timestamp, limits};
 use tokio::sync::futures::OwnedNotified;
 
 use super::session::Session;
+use super::spread::Spread;
 use super::task::{Holder, Task};
 use super::{TaskQueues, TaskUpdate};
 use crate::observe::metrics::tasks::TaskOutcome;
@@ -22,6 +23,8 @@ use crate::tools::tasks::token::{TaskId, TaskSeal};
 pub(super) struct Room {
     tool: bool,
     function: bool,
+    /// How many functions it has got from this node.
+    functions_here: usize,
 }
 
 impl Room {
@@ -30,6 +33,7 @@ impl Room {
         Self {
             tool: is_open && taken.tools < session.room(false),
             function: is_open && taken.functions < session.room(true),
+            functions_here: 0,
         }
     }
 
@@ -38,6 +42,7 @@ impl Room {
         Self {
             tool: !is_function,
             function: is_function,
+            functions_here: 0,
         }
     }
 
@@ -137,9 +142,10 @@ impl TaskQueues {
             && let Some(session) = self.sessions.get(&poll.session)
         {
             let mut room = Room::of(session, taken);
+            room.functions_here = taken.functions - before.functions;
             if let Some(most) = most {
                 room.tool &= taken.tools - before.tools < most.tools;
-                room.function &= taken.functions - before.functions < most.functions;
+                room.function &= room.functions_here < most.functions;
             }
             let again = self.give_again(&poll.session, room, now);
             let next = again.or_else(|| self.give_next(&poll.session, room, now));
@@ -158,6 +164,9 @@ impl TaskQueues {
         }
         if let Some(session) = self.sessions.get_mut(&poll.session) {
             let Taken { tools, functions } = claimed.taken();
+            if tools + functions > 0 {
+                session.tasks.portion.serve(poll.number, functions);
+            }
             session.slots -= tools;
             session.workflow_slots = session.workflow_slots.map(|slots| slots - functions);
             // What is left is for the next poll.
@@ -202,8 +211,14 @@ impl TaskQueues {
     }
 
     /// The task whose turn it is among those that a session can take.
-    fn next_waiting(&mut self, session: &SessionId, room: Room) -> Option<TaskId> {
-        let session = self.sessions.get(session)?;
+    fn next_waiting(&mut self, id: &SessionId, room: Room) -> Option<TaskId> {
+        let session = self.sessions.get(id)?;
+        let spread = Spread {
+            sessions: &self.sessions,
+            rosters: &self.rosters,
+            waiting: &self.waiting,
+            clock: &self.admission.clock,
+        };
         // The lanes are looked at one after another. This is what the session asks of the present one.
         let asked = Cell::new(None);
         let open = session.tools.iter().filter_map(|served| {
@@ -214,6 +229,11 @@ impl TaskQueues {
             let tool = queue.declared()?;
             let hash = served.schema.as_ref();
             if hash.is_some_and(|hash| tool.schema(hash).is_none()) {
+                return None;
+            }
+            if tool.is_workflow()
+                && spread.leaves((id, session), (served, queue), room.functions_here)
+            {
                 return None;
             }
             asked.set(Some((tool, hash)));

@@ -174,7 +174,12 @@ fn look(task: &mut Task, reason: WaitKind, is_full: bool, now: Timestamp) -> Opt
         task.look_at(task.due);
         return None;
     }
-    task.look_at(now.after(limits::BREAKER_WAIT));
+    if task.is_function && task.holder.is_some() {
+        task.function.activity.look(task.function.last_entry);
+        task.look_at(now.after(limits::QUIET_FUNCTION));
+    } else {
+        task.look_at(now.after(limits::BREAKER_WAIT));
+    }
     (!task.is_recorded).then_some(TaskUpdate::Record(task.id))
 }
 

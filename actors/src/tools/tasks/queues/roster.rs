@@ -1,14 +1,14 @@
 //! Which code versions serve each workflow. Workers that are alike form a *crew*, so that the way of a task depends on
 //! the number of versions and not on that of workers.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
 use crane_core::workflow::ServedVersion;
 use crane_core::{Timestamp, ToolName, limits};
 use tokio::sync::Notify;
 
-use crate::tools::tasks::messages::ServedTool;
+use crate::tools::tasks::messages::{ServedTool, SessionId};
 
 /// The code that a session runs.
 #[derive(Debug, Default)]
@@ -42,10 +42,15 @@ pub(super) struct Crew {
     pub(super) schema: Option<Arc<str>>,
     /// Since when there has been such a worker.
     pub(super) since: Timestamp,
-    size: usize,
+    /// Each with how often it is counted: twice while it changes its other tools.
+    pub(super) members: BTreeMap<SessionId, usize>,
 }
 
 impl Crew {
+    fn is_of(&self, terms: &Terms, tool: &ServedTool) -> bool {
+        self.terms == *terms && self.schema == tool.schema
+    }
+
     pub(super) fn served(&self, workflow: &ToolName) -> Option<ServedVersion> {
         let (group, version) = (self.terms.group.clone(), self.terms.version.clone()?);
         Some(ServedVersion::new(workflow.clone(), group, version))
@@ -71,6 +76,11 @@ impl Rosters {
         self.crews.get(workflow).map_or(&[], Vec::as_slice)
     }
 
+    pub(super) fn crew(&self, terms: &Terms, tool: &ServedTool) -> Option<&Crew> {
+        let mut crews = self.of(&tool.name).iter();
+        crews.find(|crew| crew.is_of(terms, tool))
+    }
+
     /// All versions of all workflows.
     pub(crate) fn served(&self) -> Arc<[ServedVersion]> {
         let all = self.crews.iter();
@@ -92,18 +102,23 @@ impl Rosters {
     }
 
     /// Returns whether the worker is the first of its crew.
-    pub(super) fn add(&mut self, terms: &Terms, tool: &ServedTool, now: Timestamp) -> bool {
+    pub(super) fn add(
+        &mut self,
+        id: &SessionId,
+        terms: &Terms,
+        tool: &ServedTool,
+        now: Timestamp,
+    ) -> bool {
         let crews = self.crews.entry(tool.name.clone()).or_default();
-        let is_own = |crew: &&mut Crew| crew.terms == *terms && crew.schema == tool.schema;
-        if let Some(crew) = crews.iter_mut().find(is_own) {
-            crew.size += 1;
+        if let Some(crew) = crews.iter_mut().find(|crew| crew.is_of(terms, tool)) {
+            *crew.members.entry(id.clone()).or_default() += 1;
             return false;
         }
         let crew = Crew {
             terms: terms.clone(),
             schema: tool.schema.clone(),
             since: now,
-            size: 1,
+            members: BTreeMap::from([(id.clone(), 1)]),
         };
         let served = crew.served(&tool.name);
         crews.push(crew);
@@ -118,14 +133,18 @@ impl Rosters {
     }
 
     /// Returns whether the worker was the last of its crew.
-    pub(super) fn subtract(&mut self, terms: &Terms, tool: &ServedTool) -> bool {
+    pub(super) fn subtract(&mut self, id: &SessionId, terms: &Terms, tool: &ServedTool) -> bool {
         let Some(crews) = self.crews.get_mut(&tool.name) else {
             return false;
         };
         let before = crews.len();
         crews.retain_mut(|crew| {
-            crew.size -= usize::from(crew.terms == *terms && crew.schema == tool.schema);
-            crew.size > 0
+            if crew.is_of(terms, tool)
+                && let Some(count @ 2..) = crew.members.remove(id)
+            {
+                crew.members.insert(id.clone(), count - 1);
+            }
+            !crew.members.is_empty()
         });
         let left = crews.len();
         if left == 0 {

@@ -12,6 +12,7 @@ use super::function::News;
 use super::hints::Remote;
 use super::roster::SessionCode;
 use super::routes::Route;
+use super::spread::Portion;
 use super::task::Task;
 use crate::tools::tasks::messages::{
     PollId, ServedTool, SessionId, StopReason, TaskToken, WorkerUpdate,
@@ -62,6 +63,7 @@ pub(super) struct SessionTasks {
     pub(super) missing: Vec<TaskId>,
     /// The same for functions that have sent entries.
     pub(super) omitted: HashSet<TaskId>,
+    pub(super) portion: Portion,
 }
 
 /// The last poll of a session.

@@ -15,6 +15,7 @@ use crane_core::{Address, Cause, Event, Json, Seq, Timestamp, ToolName, limits};
 use super::lanes::Audience;
 use super::local_calls::LocalCalls;
 use super::routes::Route;
+use super::spread::Activity;
 use super::text::OpenTexts;
 use crate::admission::caps::Lender;
 use crate::admission::gate::Verdict;
@@ -91,6 +92,7 @@ pub(crate) struct FunctionState {
     pub(crate) wish: Option<VersionWish>,
     /// Which of those that are there may take it.
     pub(super) route: Route,
+    pub(super) activity: Activity,
 }
 
 /// What a dry run returned, and how long it took.
@@ -240,6 +242,7 @@ impl Task {
 
     /// The task as its holder gets it.
     pub(super) fn given(&self, now: Timestamp) -> Option<GivenTask> {
+        let permit = self.holder.as_ref()?.permit.as_ref();
         let content = self.content.as_ref()?;
         let size = content.input.size();
         let input_bytes = content.to_fill.as_ref().map_or(size, |to_fill| to_fill.1);
@@ -261,6 +264,7 @@ impl Task {
             tenant: self.share.tenant.name().map(str::to_owned),
             takes_details: true,
             takes_overdue: self.is_function,
+            may_stay: self.is_function && permit.is_some_and(|permit| !permit.is_limited()),
         })
     }
 }

@@ -75,14 +75,14 @@ impl TaskQueues {
         for (terms, tool) in each(new.as_ref()) {
             changed.extend(
                 self.rosters
-                    .add(terms, tool, now)
+                    .add(id, terms, tool, now)
                     .then(|| tool.name.clone()),
             );
         }
         for (terms, tool) in each(known) {
             changed.extend(
                 self.rosters
-                    .subtract(terms, tool)
+                    .subtract(id, terms, tool)
                     .then(|| tool.name.clone()),
             );
         }

@@ -7,6 +7,7 @@ mod details;
 mod leases;
 mod long_runs;
 mod memory;
+mod spreading;
 mod tasks;
 mod waiting;
 mod warnings;
