@@ -265,6 +265,14 @@ pub struct RunSummary {
     /// Its scores by name, if it has any. Responses to requests that change a run leave them out.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub scores: BTreeMap<String, crate::Score>,
+    /// Any JSON, once the run has completed; only in the response to a submission or a wait. Above 32 MiB it is
+    /// `{"$payload": ..}`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Value>)]
+    pub result: Option<Json>,
+    /// What the function of its workflow has raised, if that has failed the run; only in the same responses.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failure: Option<Box<crate::RecordedError>>,
 }
 
 /// The beginning of a run's input and result, each as one line for people. Members that are named like credentials are hidden.

@@ -141,6 +141,7 @@ impl RouteError {
             }
             Request::Load(_)
             | Request::Summarize
+            | Request::Outcome
             | Request::Inspect(_)
             | Request::Waits(_)
             | Request::Steps(_)

@@ -26,7 +26,7 @@ use tokio::time::{Instant, timeout_at};
 use crate::error::RouteError;
 use crate::protocol::{
     After, Events, Form, ListedRun, NewRun, Outline, RenderedRun, Request, Response, RunPage,
-    Unanswered,
+    Unanswered, View,
 };
 use crate::reader_cache::ReaderCache;
 use crate::render;
@@ -57,7 +57,7 @@ impl Local {
             Err(error) => return of_submit(error, open),
         };
         let Some(wait) = new.wait.clone().filter(|_| !run.status().is_ended()) else {
-            return self.changed(&mut run, node, created).await;
+            return self.changed(&mut run, new.view, node, created).await;
         };
         let ended = async {
             if let Some(end) = end
@@ -78,7 +78,8 @@ impl Local {
             () = tokio::time::sleep(wait.at_most) => None,
             () = wait.stop => None,
         };
-        self.changed(&mut ended.unwrap_or(run), node, created).await
+        self.changed(&mut ended.unwrap_or(run), new.view, node, created)
+            .await
     }
 
     /// Whether the run's shard accepts new runs on this node.
@@ -109,8 +110,17 @@ impl Local {
         self.rendered(&mut run, budget, node, false).await
     }
 
-    async fn end(&self, run: RunId, wait: Duration, node: &NodeName) -> Answered {
-        let show = |run| self.shown(run, ValueBudget::default(), node);
+    async fn viewed(
+        &self,
+        mut run: Run,
+        view: View,
+        node: &NodeName,
+    ) -> Result<Response, ReadError> {
+        self.rendered_as(&mut run, view, node, false).await
+    }
+
+    async fn end(&self, run: RunId, wait: Duration, view: View, node: &NodeName) -> Answered {
+        let show = |run| self.viewed(run, view, node);
         match tokio::time::timeout(wait, self.runtime.ended(run)).await {
             Ok(Ok(Some(run))) => show(run).await.or_else(|error| self.of_read(error)),
             Ok(Ok(None)) => Ok(Response::NotFound),
@@ -159,8 +169,8 @@ impl Local {
     }
 
     /// The response with a run that was accepted or changed.
-    async fn changed(&self, run: &mut Run, node: &NodeName, created: bool) -> Answered {
-        let rendered = self.rendered(run, ValueBudget::default(), node, created);
+    async fn changed(&self, run: &mut Run, view: View, node: &NodeName, created: bool) -> Answered {
+        let rendered = self.rendered_as(run, view, node, created);
         // No error may state that nothing was done.
         rendered.await.map_err(|_| Unanswered::Unknown)
     }
@@ -237,10 +247,14 @@ impl Responder for Local {
                     self.read(run, |run| ready(Ok(summarized(&self.runtime, &run, node))))
                         .await
                 }
+                Request::Outcome => {
+                    self.read(run, |run| self.viewed(run, View::Outcome, node))
+                        .await
+                }
                 Request::Command(command, by) => {
                     Box::pin(async {
                         match self.runtime.command(run, command.clone(), by.clone()).await {
-                            Ok(mut run) => self.changed(&mut run, node, false).await,
+                            Ok(mut run) => self.changed(&mut run, View::Whole, node, false).await,
                             Err(error) => self.of_change(error),
                         }
                     })
@@ -258,7 +272,7 @@ impl Responder for Local {
                 Request::Inspect(view) => Box::pin(self.inspect(run, view, node))
                     .await
                     .or_else(|error| self.of_read(error)),
-                Request::End { wait } => Box::pin(self.end(run, *wait, node)).await,
+                Request::End { wait, view } => Box::pin(self.end(run, *wait, *view, node)).await,
                 Request::Events(after) => Box::pin(self.events(run, after)).await,
                 Request::Link(link) => Box::pin(self.link(link)).await,
             }

@@ -31,6 +31,8 @@ pub(crate) enum Request {
     Load(ValueBudget),
     /// Return it without payloads.
     Summarize,
+    /// Return its summary with its result or failure.
+    Outcome,
     /// Apply a command to it.
     Command(RunCommand, By),
     /// Hand it a message of its parent or of a child.
@@ -49,11 +51,35 @@ pub(crate) enum Request {
     End {
         /// How long at most, from now.
         wait: Duration,
+        /// How much of it.
+        view: View,
     },
     /// Return the events after a certain one.
     Events(After),
     /// Return what a link to the run leads to, after what was sent through it.
     Link(Box<LinkRequest>),
+}
+
+/// How much of a run is returned to a caller that submits it or waits for it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum View {
+    /// All of it, with the values of its steps.
+    #[default]
+    Whole,
+    /// Its summary with its result or failure. An owner of an earlier version returns the whole run instead.
+    Outcome,
+}
+
+impl View {
+    /// The request for the run as it is stored.
+    pub(crate) fn request(self) -> Request {
+        match self {
+            Self::Whole => Request::load(),
+            Self::Outcome => Request::Outcome,
+        }
+    }
 }
 
 /// A message between a parent run and its child.
@@ -138,6 +164,19 @@ pub(crate) struct NewRun {
     pub(crate) submission: submit::Request,
     /// How long its end may be waited for before the response.
     pub(crate) wait: Option<Wait>,
+    /// How much of it the response has.
+    pub(crate) view: View,
+}
+
+impl From<submit::Request> for NewRun {
+    /// A submission that is answered at once, with the whole run.
+    fn from(submission: submit::Request) -> Self {
+        Self {
+            submission,
+            wait: None,
+            view: View::Whole,
+        }
+    }
 }
 
 /// Resolves when this node stops and its callers get their responses at once.
@@ -283,8 +322,8 @@ impl Request {
     }
 
     /// The submission of a run with this id.
-    pub(crate) fn submit(run: RunId, submission: submit::Request, wait: Option<Wait>) -> Self {
-        let mut request = Self::Submit(Box::new(NewRun { submission, wait }));
+    pub(crate) fn submit(run: RunId, new: impl Into<NewRun>) -> Self {
+        let mut request = Self::Submit(Box::new(new.into()));
         request.set_run(run);
         request
     }
@@ -303,6 +342,7 @@ impl Request {
             Self::Submit(_)
             | Self::Load(_)
             | Self::Summarize
+            | Self::Outcome
             | Self::Family(_)
             | Self::End { .. }
             | Self::Events(_)
@@ -330,10 +370,11 @@ impl Request {
                 let wait = new.wait.as_ref();
                 wait.map_or(Duration::ZERO, |wait| wait.at_most)
             }
-            Self::End { wait } => *wait,
+            Self::End { wait, .. } => *wait,
             Self::Events(after) => after.wait,
             Self::Load(_)
             | Self::Summarize
+            | Self::Outcome
             | Self::Command(..)
             | Self::Family(_)
             | Self::Signal(_)

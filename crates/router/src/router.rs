@@ -30,7 +30,9 @@ use crate::dispatch::Dispatcher;
 use crate::error::RouteError;
 use crate::frontend::WorkerFrontend;
 use crate::local::Local;
-use crate::protocol::{After, Form, RenderedRun, Request, Response, RunPage, StepQuery, Wait};
+use crate::protocol::{
+    After, Form, NewRun, RenderedRun, Request, Response, RunPage, StepQuery, View, Wait,
+};
 use crate::routing::Routing;
 use crate::tail::Tail;
 
@@ -137,8 +139,21 @@ impl Router {
     /// The request is refused, or no node can accept the run at the moment.
     pub async fn route_submit(
         &self,
+        submission: submit::Request,
+        wait: Option<Wait>,
+    ) -> Result<Accepted, RouteError> {
+        Box::pin(self.route_submit_as(submission, wait, View::Whole)).await
+    }
+
+    /// The same with this view of the run.
+    ///
+    /// # Errors
+    /// As [`Router::route_submit`].
+    pub async fn route_submit_as(
+        &self,
         mut submission: submit::Request,
         wait: Option<Wait>,
+        view: View,
     ) -> Result<Accepted, RouteError> {
         self.check_store()?;
         if self.runtime.has_key_of_tenant(&submission) {
@@ -153,14 +168,19 @@ impl Router {
             at_most: wait.at_most.min(FIRST_WAIT),
             ..wait
         });
-        let submitted = Box::pin(self.routing.submit(submission, first)).await;
+        let new = NewRun {
+            submission,
+            wait: first,
+            view,
+        };
+        let submitted = Box::pin(self.routing.submit(new)).await;
         let (id, response) = submitted.inspect_err(|_| self.count_unplaced())?;
         let missing = || RouteError::internal(format!("run {id} was accepted and is not there"));
         let mut run = run_of(id, response)?.ok_or_else(missing)?;
         let created = run.created;
         if let (Some(until), Some(wait)) = (until, wait)
             && !run.status.is_ended()
-            && let Some(last) = Box::pin(self.until_ended(id, until, wait)).await
+            && let Some(last) = Box::pin(self.until_ended(id, until, wait, view)).await
         {
             run = last;
         }
@@ -171,18 +191,46 @@ impl Router {
         })
     }
 
+    /// A run as JSON text when it has ended, or as it is when the wait is over; `None` when there is no such run.
+    ///
+    /// # Errors
+    /// As [`Router::load`].
+    pub async fn wait_for(
+        &self,
+        id: RunId,
+        wait: Wait,
+        view: View,
+    ) -> Result<Option<Bytes>, RouteError> {
+        let until = Instant::now() + wait.at_most;
+        // A run that is missing or damaged is reported at once, and one that has ended needs no owner.
+        let stored = Box::pin(self.routing.stored(id, &view.request())).await?;
+        Ok(match run_of(id, stored)? {
+            Some(run) if !run.status.is_ended() => {
+                let last = Box::pin(self.until_ended(id, until, wait, view)).await;
+                Some(last.unwrap_or(run).text)
+            }
+            run => run.map(|run| run.text),
+        })
+    }
+
     /// The run when it ends, or as it is when the wait is over; `None` when no node can answer then.
-    async fn until_ended(&self, id: RunId, until: Instant, wait: Wait) -> Option<RenderedRun> {
+    async fn until_ended(
+        &self,
+        id: RunId,
+        until: Instant,
+        wait: Wait,
+        view: View,
+    ) -> Option<RenderedRun> {
         let ended = tokio::select! {
             biased;
-            ended = ended(&self.routing, id, until) => ended,
+            ended = ended(&self.routing, id, until, view) => ended,
             () = tokio::time::sleep_until(until) => None,
             () = wait.stop => None,
         };
         match ended {
             Some(run) => Some(run),
             None => {
-                let response = self.routing.send(id, &Request::load()).await.ok()?;
+                let response = self.routing.send(id, &view.request()).await.ok()?;
                 run_of(id, response).ok().flatten()
             }
         }
@@ -316,14 +364,19 @@ impl Router {
 }
 
 /// Waits until a run has ended, on any node; `None` when the time is over, or the run was removed.
-pub(crate) async fn ended(routing: &Routing, id: RunId, until: Instant) -> Option<RenderedRun> {
+pub(crate) async fn ended(
+    routing: &Routing,
+    id: RunId,
+    until: Instant,
+    view: View,
+) -> Option<RenderedRun> {
     loop {
         let left = until.saturating_duration_since(Instant::now());
         if left.is_zero() {
             return None;
         }
         let wait = left.min(limits::POLL_WAIT);
-        match routing.send(id, &Request::End { wait }).await {
+        match routing.send(id, &Request::End { wait, view }).await {
             Ok(Response::Run(run)) if run.status.is_ended() => return Some(run),
             Ok(Response::Run(_)) => {}
             Ok(Response::NotFound) => return None,

@@ -6,7 +6,6 @@ mod owner_view;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crane_actors::submit;
 use crane_core::{NodeName, RunCommand, RunId, RunStatus, limits};
 use crane_store::{Filter, Page};
 
@@ -15,7 +14,7 @@ use crate::attempts::{RetryBudget, Undelivered};
 use crate::cluster_view::{ClusterView, Place};
 use crate::error::{ErrorKind, RouteError};
 use crate::forwarder::{Delivered, Forwarder};
-use crate::protocol::{After, Request, Response, RunPage, Unanswered, Wait};
+use crate::protocol::{After, NewRun, Request, Response, RunPage, Unanswered};
 use crate::responder::Responder;
 
 /// Routes requests to the owners of shards. Clones share it.
@@ -58,17 +57,14 @@ impl Routing {
     }
 
     /// Submits a run to the owner of its shard.
-    pub(crate) async fn submit(
-        &self,
-        submission: submit::Request,
-        wait: Option<Wait>,
-    ) -> Result<(RunId, Response), RouteError> {
+    pub(crate) async fn submit(&self, new: NewRun) -> Result<(RunId, Response), RouteError> {
+        let submission = &new.submission;
         let run = match (submission.id, &submission.key) {
             (Some(id), _) => id,
             (None, Some(key)) => RunId::from_key(&submission.tenant, key),
-            (None, None) => return self.submit_anywhere(submission, wait).await,
+            (None, None) => return self.submit_anywhere(new).await,
         };
-        let request = Request::submit(run, submission, wait);
+        let request = Request::submit(run, new);
         let delivered = self.forward(run, &request, self.budget).await;
         let Delivered {
             mut response,
@@ -83,13 +79,9 @@ impl Routing {
 
     /// A run without a key gets another id when the shard of the first one accepts nothing: that shard
     /// may be moving from one node to another, and wait for long steps.
-    async fn submit_anywhere(
-        &self,
-        submission: submit::Request,
-        wait: Option<Wait>,
-    ) -> Result<(RunId, Response), RouteError> {
+    async fn submit_anywhere(&self, new: NewRun) -> Result<(RunId, Response), RouteError> {
         let mut run = self.new_id();
-        let mut request = Request::submit(run, submission, wait);
+        let mut request = Request::submit(run, new);
         let mut tries = 1;
         loop {
             let budget = RetryBudget {
@@ -147,6 +139,7 @@ impl Routing {
         let budget = match request {
             Request::Load(_)
             | Request::Summarize
+            | Request::Outcome
             | Request::Inspect(_)
             | Request::Waits(_)
             | Request::Steps(_)
@@ -190,8 +183,8 @@ impl Routing {
         why: Undelivered,
     ) -> Result<Response, RouteError> {
         match request {
-            Request::End { .. } => {
-                if let Response::Run(rendered) = self.stored(run, &Request::load()).await?
+            Request::End { view, .. } => {
+                if let Response::Run(rendered) = self.stored(run, &view.request()).await?
                     && rendered.status.is_ended()
                 {
                     return Ok(Response::Run(rendered));
@@ -213,6 +206,7 @@ impl Routing {
             Request::Submit(_)
             | Request::Load(_)
             | Request::Summarize
+            | Request::Outcome
             | Request::Inspect(_)
             | Request::Waits(_)
             | Request::Command(..)

@@ -11,7 +11,7 @@ use futures_util::future::BoxFuture;
 use serde::de::DeserializeOwned;
 
 use crate::error::{ErrorKind, RouteError};
-use crate::protocol::{FamilyMessage, PayloadQuery, Request, Response, RunValue};
+use crate::protocol::{FamilyMessage, PayloadQuery, Request, Response, RunValue, View};
 use crate::router::{ended, wait_kind};
 use crate::routing::Routing;
 
@@ -20,7 +20,7 @@ impl Runs for Routing {
         let id = Some(id);
         let submission = submit::Request { id, ..request };
         Box::pin(async move {
-            let (id, response) = self.submit(submission, None).await?;
+            let (id, response) = self.submit(submission.into()).await?;
             Ok(done(id, response)?)
         })
     }
@@ -70,7 +70,7 @@ impl Runs for Routing {
     fn standing(&self, id: RunId) -> BoxFuture<'_, Result<Standing, Unreached>> {
         Box::pin(async move {
             let until = tokio::time::Instant::now() + limits::POLL_WAIT;
-            if ended(self, id, until).await.is_some() {
+            if ended(self, id, until, View::Outcome).await.is_some() {
                 return Ok(Standing::Ended);
             }
             match self.send(id, &Request::Summarize).await? {

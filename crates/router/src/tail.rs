@@ -41,7 +41,7 @@ pub enum StreamItem {
 #[derive(Debug)]
 pub struct Tail {
     source: Source,
-    /// What a list of events still has room for.
+    /// What a list of events still has room for. Each piece of a stream has that much.
     budget: ValueBudget,
 }
 
@@ -77,6 +77,14 @@ impl Tail {
         Self { source, budget }
     }
 
+    /// From now on, values that are stored apart are shown as `{"$payload": ..}`, and are not read.
+    pub fn omit_payloads(&mut self) {
+        self.budget.spend(usize::MAX);
+        if let Source::Local(_, tail) = &mut self.source {
+            tail.show_values(self.budget);
+        }
+    }
+
     /// The last event that was handed on or skipped.
     pub fn seen(&self) -> Seq {
         match &self.source {
@@ -108,7 +116,7 @@ impl Tail {
                 follow::TailItem::Lagged => Ok(StreamItem::Lagged),
                 follow::TailItem::Ended => Ok(StreamItem::Ended),
             },
-            Source::Remote(tail) => tail.next().await,
+            Source::Remote(tail) => tail.next(self.budget).await,
         }
     }
 
@@ -164,7 +172,7 @@ impl RemoteTail {
         self.ready.is_empty() && !self.more && self.ended
     }
 
-    async fn next(&mut self) -> Result<StreamItem, RouteError> {
+    async fn next(&mut self, budget: ValueBudget) -> Result<StreamItem, RouteError> {
         loop {
             if !self.ready.is_empty() {
                 return Ok(StreamItem::Frames(std::mem::take(&mut self.ready)));
@@ -176,7 +184,7 @@ impl RemoteTail {
                 true => Duration::ZERO,
                 false => limits::POLL_WAIT,
             };
-            match self.send(wait, ValueBudget::default()).await {
+            match self.send(wait, budget).await {
                 Ok(()) => {}
                 // Its shard moves, or its owner is gone; somebody will have it.
                 Err(error) if error.kind == ErrorKind::Unavailable => {

@@ -80,6 +80,6 @@ fn unavailable<T: std::fmt::Debug>(response: Result<T, RouteError>) -> String {
 }
 
 async fn submit(routing: &Routing, request: submit::Request) -> (RunId, RenderedRun) {
-    let (run, response) = routing.submit(request, None).await.unwrap();
+    let (run, response) = routing.submit(request.into()).await.unwrap();
     (run, rendered(Ok(response)))
 }

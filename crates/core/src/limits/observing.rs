@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 /// Responses up to this size are not compressed, in bytes.
-pub const UNCOMPRESSED_BYTES: u64 = 1_024;
+pub const UNCOMPRESSED_BYTES: u64 = 16 << 10;
 /// Characters of a step's error in the list of all steps of a run.
 pub const OUTLINE_ERROR_CHARS: usize = 500;
 /// Attempts that are shown of one step.

@@ -49,7 +49,7 @@ pub use step::{
     without_credentials,
 };
 use summary::Footer;
-pub use summary::{SummaryView, goal, summary_view};
+pub use summary::{SummaryView, goal, outcome_view, summary_view};
 pub use values::ValueBudget;
 pub use wait::{WaitView, wait_view};
 

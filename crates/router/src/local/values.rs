@@ -1,15 +1,15 @@
 //! Responses that contain inputs and outputs, which may have to be read from the store.
 
 use crane_actors::runtime::ReadError;
-use crane_core::limits::DOWNLOAD_PIECE_BYTES;
+use crane_core::limits::{DOWNLOAD_PIECE_BYTES, RESPONSE_VALUE_BYTES};
 use crane_core::model::Conversation;
-use crane_core::run::view::{ValueBudget, without_credentials};
+use crane_core::run::view::{ValueBudget, outcome_view, without_credentials};
 use crane_core::{Json, NodeName, Run};
 use serde_json::json;
 
 use super::Local;
 use crate::error::{ErrorKind, RouteError};
-use crate::protocol::{PayloadQuery, Response, RunValue, StepQuery};
+use crate::protocol::{PayloadQuery, Response, RunValue, StepQuery, View};
 use crate::render;
 
 impl Local {
@@ -30,6 +30,39 @@ impl Local {
             .await?;
         }
         Ok(self.response(run, created, render::run(run, node.as_str())))
+    }
+
+    /// The run in one of its views.
+    pub(super) async fn rendered_as(
+        &self,
+        run: &mut Run,
+        view: View,
+        node: &NodeName,
+        created: bool,
+    ) -> Result<Response, ReadError> {
+        if view == View::Whole {
+            return self
+                .rendered(run, ValueBudget::default(), node, created)
+                .await;
+        }
+        let mut result = run.result.clone();
+        if let Some(value) = &mut result {
+            let payloads = self.runtime.payloads();
+            // As in the whole run, a damaged payload stays a reference, so that the rest can be seen.
+            if value.size() > RESPONSE_VALUE_BYTES {
+                Box::pin(payloads.show(vec![value], &mut ValueBudget::default())).await?;
+            } else if value.reference().is_some() {
+                match Box::pin(payloads.whole(value)).await {
+                    Err(error) if error.is_damage() => {}
+                    whole => *value = whole?,
+                }
+            }
+        }
+        let mut text =
+            Vec::with_capacity(1_024 + result.as_ref().map_or(0, |value| value.as_str().len()));
+        let outcome = outcome_view(run, result.as_ref(), node.as_str());
+        let written = serde_json::to_writer(&mut text, &outcome);
+        Ok(self.response(run, created, written.map(|()| text)))
     }
 
     /// A page of its steps.

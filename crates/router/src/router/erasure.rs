@@ -85,7 +85,7 @@ impl Router {
     async fn earlier_job(&self, id: RunId, wait: Option<Wait>) -> Result<Accepted, RouteError> {
         if let Some(wait) = wait {
             let until = tokio::time::Instant::now() + wait.at_most;
-            Box::pin(self.until_ended(id, until, wait)).await;
+            Box::pin(self.until_ended(id, until, wait, crate::View::Whole)).await;
         }
         let run = self.load(id, ValueBudget::default()).await?;
         let message = "another request is starting to erase this tenant; try again";

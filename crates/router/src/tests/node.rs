@@ -175,6 +175,7 @@ impl Responder for FakeNode {
             let needs_owner = match request {
                 Request::Load(_)
                 | Request::Summarize
+                | Request::Outcome
                 | Request::Inspect(_)
                 | Request::Waits(_)
                 | Request::Steps(_)
@@ -200,6 +201,7 @@ impl Responder for FakeNode {
                 }
                 Request::Load(_)
                 | Request::Summarize
+                | Request::Outcome
                 | Request::Inspect(_)
                 | Request::Waits(_)
                 | Request::Steps(_)
@@ -207,7 +209,7 @@ impl Responder for FakeNode {
                 Request::Command(RunCommand::Cancel, _) => Ok(self.change(run, false)),
                 Request::Signal(_) => Ok(self.signaled(run)),
                 Request::Command(..) | Request::Family(_) => Ok(self.change(run, true)),
-                Request::End { wait } => {
+                Request::End { wait, .. } => {
                     self.until(run, *wait, |run| run.status.is_ended()).await?;
                     Ok(self.rendered(run, node, false))
                 }

@@ -119,7 +119,7 @@ async fn is_unavailable_when_no_node_owns_the_shard_for_too_long() {
     let world = World::default();
     let a = world.shared("a");
     let start = Instant::now();
-    let detail = unavailable(a.submit(keyed("k"), None).await);
+    let detail = unavailable(a.submit(keyed("k").into()).await);
     assert!(detail.contains("nothing was done"), "{detail}");
     let waited = start.elapsed();
     assert!(waited <= limits::MOVING_WAIT, "{waited:?}");
@@ -138,7 +138,7 @@ async fn an_unknown_outcome_is_not_told_as_nothing_done() {
         tokio::time::sleep(Duration::from_millis(1)).await;
         world.down("b");
     };
-    let (response, ()) = tokio::join!(a.submit(keyed("k"), None), dies);
+    let (response, ()) = tokio::join!(a.submit(keyed("k").into()), dies);
     let detail = unavailable(response);
     assert!(detail.contains("may or may not"), "{detail}");
 }
@@ -150,7 +150,7 @@ async fn no_more_than_so_many_requests_wait_at_a_time() {
     let more = limits::MOVING_REQUESTS + 5;
     let all = (0..more).map(|n| {
         let a = a.clone();
-        async move { a.submit(keyed(&n.to_string()), None).await }
+        async move { a.submit(keyed(&n.to_string()).into()).await }
     });
     let all = futures_util::future::join_all(all).await;
     let details = all.into_iter().map(unavailable);
@@ -187,7 +187,7 @@ async fn a_wait_goes_on_over_a_hand_over() {
     };
     let until = Instant::now() + Duration::from_secs(60);
     let wait = async {
-        let rendered = crate::router::ended(&a, run, until).await;
+        let rendered = crate::router::ended(&a, run, until, crate::View::Whole).await;
         (rendered.unwrap(), Instant::now())
     };
     let ((rendered, seen_at), ended) = tokio::join!(wait, moves);
@@ -204,7 +204,9 @@ async fn reads_an_ended_run_from_the_store_when_its_owner_is_lost() {
     world.happens(run, 1, RunStatus::Completed);
     world.down("b");
     let until = Instant::now() + Duration::from_secs(60);
-    let rendered = crate::router::ended(&a, run, until).await.unwrap();
+    let rendered = crate::router::ended(&a, run, until, crate::View::Whole)
+        .await
+        .unwrap();
     assert_eq!(rendered.status, RunStatus::Completed);
     assert!(until - Instant::now() > Duration::from_secs(50));
 }

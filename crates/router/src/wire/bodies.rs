@@ -11,7 +11,7 @@ use crane_core::{Address, Json, RunCommand};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::protocol::By;
+use crate::protocol::{By, View};
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct SubmitBody<'a> {
@@ -40,6 +40,8 @@ pub(super) struct SubmitBody<'a> {
     pub(super) worker_group: Option<std::sync::Arc<str>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) priority: Option<crane_core::tenant::Priority>,
+    #[serde(default)]
+    pub(super) view: View,
 }
 
 /// Any command. Those that earlier versions know are sent with the bodies below.
@@ -94,4 +96,6 @@ pub(super) struct EventsBody {
 #[derive(Serialize, Deserialize)]
 pub(super) struct EndBody {
     pub(super) wait_ms: u64,
+    #[serde(default)]
+    pub(super) view: View,
 }

@@ -98,13 +98,19 @@ mod tests {
     use crane_core::RunId;
 
     use super::*;
-    use crate::protocol::Request;
+    use crate::protocol::{Request, View};
     use crate::wire;
 
     #[test]
     fn relays_a_request_unchanged_and_only_once() {
         let (owner, wait) = (NodeName::new("b"), Duration::from_secs(1));
-        let mut message = wire::encode(RunId::from_bytes([7; 16]), &Request::End { wait });
+        let mut message = wire::encode(
+            RunId::from_bytes([7; 16]),
+            &Request::End {
+                wait,
+                view: View::Whole,
+            },
+        );
         message.deadline = wait;
         let wrapped = encode(&owner, &message);
         assert_eq!((wrapped.kind, wrapped.deadline), (WAITS | RELAY, wait));

@@ -16,7 +16,7 @@ use super::bodies::{
     CancelBody, CommandBody, EndBody, EventsBody, OrderBody, RetryBody, SubmitBody,
 };
 use super::{NotUnderstood, VERSION, versioned};
-use crate::protocol::{After, By, FamilyMessage, Form, NewRun, Request, Wait};
+use crate::protocol::{After, By, FamilyMessage, Form, NewRun, Request, View, Wait};
 
 /// The kinds of request; 1 is ownership's, and [`super::WORK`], [`super::REPORT`] and [`super::RELAY`] are taken.
 /// Earlier versions used 21 to 23 and 33, which must not get another meaning.
@@ -56,6 +56,8 @@ pub(crate) fn encode(run: RunId, request: &Request) -> envelope::Request {
         Request::Load(budget) if *budget == ValueBudget::default() => (kind::LOAD, vec![VERSION]),
         Request::Load(budget) => (kind::LOAD, json(budget)),
         Request::Summarize => (kind::SUMMARIZE, vec![VERSION]),
+        // Earlier versions read no more than the version of it, and return the summary.
+        Request::Outcome => (kind::SUMMARIZE, json(&View::Outcome)),
         Request::Command(command, by) => encode_command(command, by),
         Request::Family(message) => {
             let body = match message {
@@ -70,9 +72,9 @@ pub(crate) fn encode(run: RunId, request: &Request) -> envelope::Request {
         Request::Waits(query) => (kind::OPEN_WAITS, json(query)),
         Request::Inspect(view) => (kind::INSPECT, json(view)),
         Request::Link(link) => (kind::LINK, json(link)),
-        Request::End { wait } => {
-            let wait_ms = millis(*wait);
-            (kind::END, json(&EndBody { wait_ms }))
+        Request::End { wait, view } => {
+            let (wait_ms, view) = (millis(*wait), *view);
+            (kind::END, json(&EndBody { wait_ms, view }))
         }
         Request::Events(after) => {
             let kind = match after.wait.is_zero() {
@@ -181,6 +183,7 @@ fn submit(new: &NewRun) -> Vec<u8> {
         workflow: submission.workflow.clone(),
         worker_group: submission.worker_group.clone(),
         priority: submission.priority,
+        view: new.view,
     })
 }
 
@@ -190,6 +193,9 @@ pub(crate) fn decode(message: &envelope::Request) -> Result<(RunId, Request), No
         kind::SUBMIT | kind::SUBMIT_AND_WAIT => about_run(message, Request::submitted(message)),
         kind::LOAD if message.body == [VERSION] => about_run(message, Ok(Request::load())),
         kind::LOAD => about_run(message, parse(&message.body).map(Request::Load)),
+        kind::SUMMARIZE if parse(&message.body) == Ok(View::Outcome) => {
+            about_run(message, Ok(Request::Outcome))
+        }
         kind::SUMMARIZE => about_run(message, empty(message, Request::Summarize)),
         kind::CANCEL => about_run(message, Request::cancelled(message)),
         kind::RETRY => about_run(message, Request::retried(message)),
@@ -203,7 +209,8 @@ pub(crate) fn decode(message: &envelope::Request) -> Result<(RunId, Request), No
         kind::LINK => about_run(message, parse(&message.body).map(Request::Link)),
         kind::END => about_run(
             message,
-            parse(&message.body).map(|EndBody { wait_ms }| Request::End {
+            parse(&message.body).map(|EndBody { wait_ms, view }| Request::End {
+                view,
                 wait: Duration::from_millis(wait_ms),
             }),
         ),
@@ -312,6 +319,7 @@ impl Request {
                 let at_most = Duration::from_millis(body.wait_ms);
                 Wait::new(at_most, std::future::pending())
             }),
+            view: body.view,
         };
         Ok(Self::Submit(Box::new(new)))
     }

@@ -63,11 +63,19 @@ fn a_submission_arrives_as_it_was_sent() {
     };
     let length = Duration::from_millis(1_500);
     let wait = Wait::new(length, std::future::pending());
-    let request = Request::submit(run(), submission.clone(), Some(wait));
+    let request = Request::submit(
+        run(),
+        crate::protocol::NewRun {
+            submission: submission.clone(),
+            wait: Some(wait),
+            view: crate::View::Outcome,
+        },
+    );
     let Request::Submit(got) = sent(&request) else {
         panic!("it became another question");
     };
     assert_eq!(got.wait.unwrap().at_most, length);
+    assert_eq!(got.view, crate::View::Outcome);
     assert_eq!(format!("{:?}", got.submission), format!("{submission:?}"));
 }
 
@@ -80,13 +88,13 @@ fn a_stored_plan_arrives_with_its_name_and_text() {
             stored_plan: Some(stored.clone()),
             ..submit::Request::default()
         };
-        let Request::Submit(got) = sent(&Request::submit(run(), submission, None)) else {
+        let Request::Submit(got) = sent(&Request::submit(run(), submission)) else {
             panic!("it became another question");
         };
         assert_eq!(got.submission.stored_plan, Some(stored));
     }
     // Other submissions are as earlier versions send them.
-    let request = Request::submit(run(), submit::Request::default(), None);
+    let request = Request::submit(run(), submit::Request::default());
     let body = String::from_utf8(encode(run(), &request).body).unwrap();
     assert!(!body.contains("stored_plan"), "{body}");
 }
@@ -96,6 +104,7 @@ fn questions_arrive_as_they_were_sent() {
     for request in [
         Request::load(),
         Request::Summarize,
+        Request::Outcome,
         Request::Command(RunCommand::Cancel, None),
         Request::Command(RunCommand::Cancel, Some("anna".into())),
         Request::Command(RunCommand::Retry(Box::default()), None),
@@ -165,7 +174,10 @@ fn reads_arrive_as_they_were_sent() {
             value: crate::RunValue::StepInput("page.3.fetch".into()),
             offset: 4,
         }),
-        Request::End { wait },
+        Request::End {
+            wait,
+            view: crate::View::Outcome,
+        },
         Request::Events(After {
             text: Some(Default::default()),
             budget,
@@ -200,7 +212,8 @@ fn only_what_may_be_held_back_counts_as_such() {
     assert!(waits(&events(Duration::from_millis(1))));
     assert!(!waits(&events(Duration::ZERO)));
     assert!(waits(&Request::End {
-        wait: Duration::ZERO
+        wait: Duration::ZERO,
+        view: crate::View::Whole,
     }));
     assert!(!waits(&Request::Command(RunCommand::Cancel, None)));
 }

@@ -64,6 +64,7 @@ pub(super) const LAST_EVENT_ID: &str = "Last-Event-ID";
         ("limit" = Option<u16>, Query, minimum = 1, maximum = 1000, description = "List the first so many; 1000 by default"),
         ("last" = Option<u16>, Query, minimum = 1, maximum = 1000, description = "List the last so many, instead of `limit`"),
         ("Last-Event-ID" = Option<i64>, Header, minimum = 0, description = "Only events after this one; a number that the run has not reached yet is refused"),
+        ("Prefer" = Option<String>, Header, example = "return=minimal", description = "With `return=minimal`, inputs and outputs above 1 KiB may be shown as `{\"$payload\": ..}`"),
     ),
     responses(
         (status = OK, description = "The events", content(
@@ -90,7 +91,13 @@ async fn get_events(
     }
     let as_list = wants_list(&headers);
     let tail = api.node.router().tail(id, after, as_list).await?;
-    let tail = tail.ok_or_else(|| ApiError::run_not_found(id))?;
+    let mut tail = tail.ok_or_else(|| ApiError::run_not_found(id))?;
+    if headers
+        .get("prefer")
+        .is_some_and(|it| it == "return=minimal")
+    {
+        tail.omit_payloads();
+    }
     if as_list {
         return list(tail).await;
     }

@@ -28,7 +28,7 @@ pub(super) enum RunView {
     Summary,
 }
 
-/// How much a list shows of each run.
+/// How much a list shows of each run, or a submission of its run.
 #[derive(ToSchema)]
 #[schema(rename_all = "snake_case")]
 pub(super) enum View {

@@ -9,10 +9,12 @@ use super::preview::Preview;
 use super::step::{Waiting, run_waits_for};
 use crate::budget::Budget;
 use crate::event::{FailureReason, Labels};
-use crate::ids::{RunId, Seq};
+use crate::ids::{RunId, Seq, StepIndex};
+use crate::json::Json;
 use crate::run::{Run, RunStatus, Spent, StepState, StepStatus, UndoCounts};
 use crate::tenant::Priority;
 use crate::time::Timestamp;
+use crate::tool::ErrorKind;
 use crate::warning::Warning;
 
 /// Steps that are named for a plan without a goal and a name.
@@ -145,6 +147,59 @@ pub fn summary_view<'a>(run: &'a Run, status: RunStatus, node: &'a str) -> Summa
         preview: Preview::of(run),
         steps: Some(StepCounts::of_run(run)),
         ..bare_summary(run, status, node)
+    }
+}
+
+/// A summary with what a caller needs to return the run's result, or to raise its error.
+#[derive(Serialize)]
+struct OutcomeView<'a> {
+    #[serde(flatten)]
+    summary: SummaryView<'a>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    result: Option<&'a Json>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    failure: Option<Raised<'a>>,
+}
+
+/// What the function of a workflow has raised.
+#[derive(Serialize)]
+struct Raised<'a> {
+    kind: ErrorKind,
+    message: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    r#type: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    data: Option<&'a Json>,
+}
+
+impl<'a> Raised<'a> {
+    /// `None` unless the run has failed, and the function of one of its plan's own steps has too.
+    fn of(run: &'a Run) -> Option<Self> {
+        run.failure
+            .filter(|reason| *reason == FailureReason::Step)?;
+        let own = (0..run.plan.as_ref()?.root.steps.len()).map(StepIndex::from_position);
+        let mut functions = own.filter_map(|step| run.code_of(step));
+        let code = functions.find(|code| run.status_of(*code) == Some(StepStatus::Failed))?;
+        let (error, detail) = (run.step(code)?.error.as_ref()?, run.error_detail(code));
+        Some(Self {
+            kind: error.kind,
+            message: &error.message,
+            r#type: detail.and_then(|detail| detail.r#type.as_deref()),
+            data: detail.and_then(|detail| detail.data.as_ref()),
+        })
+    }
+}
+
+/// The summary with the outcome of the run. `result` is the run's result in the form in which it is shown.
+pub fn outcome_view<'a>(
+    run: &'a Run,
+    result: Option<&'a Json>,
+    node: &'a str,
+) -> impl Serialize + 'a {
+    OutcomeView {
+        summary: summary_view(run, run.status(), node),
+        result,
+        failure: Raised::of(run),
     }
 }
 

@@ -15,7 +15,7 @@ pub(super) fn replace(schemas: &mut Value, limits: &Limits, prompt_chars: usize)
     schemas["BulkRequest"]["properties"]["action"]["enum"] =
         json!(crane_core::bulk::BulkAction::ALL);
     schemas["ListedRun"] = json!({
-        "description": "A run in a list: a RunSummary with `view=summary`, else a Run.",
+        "description": "A RunSummary with `view=summary`, else a Run.",
         "oneOf": [
             { "$ref": "#/components/schemas/Run" },
             { "$ref": "#/components/schemas/RunSummary" },
@@ -99,9 +99,10 @@ fn add_new_run(schemas: &mut Value, prompt_chars: usize) {
         "examples": ["refund"],
     });
     schemas["RunOrPlan"] = json!({
-        "description": "A run; with `plan=only` the plan that it would have, with `plan=graph` its graph.",
+        "description": "A run; with `view=summary` its summary, with `plan=only` the plan that it would have, with `plan=graph` its graph.",
         "oneOf": [
             { "$ref": "#/components/schemas/Run" },
+            { "$ref": "#/components/schemas/RunSummary" },
             { "$ref": "#/components/schemas/RunPlan" },
             { "$ref": "#/components/schemas/RunGraph" },
         ],

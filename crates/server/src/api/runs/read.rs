@@ -5,9 +5,10 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use crane_api_types::{RunGraph, StepDetail};
 use crane_core::run::view::{DrawingOptions, ValueBudget};
-use crane_router::Inspection;
+use crane_router::{Inspection, View};
 
 use super::scores::ScoresOfRuns;
+use super::submit;
 use crate::api::answer::{self, Named, NamedInRun};
 use crate::api::error::ApiError;
 use crate::api::state::Api;
@@ -23,6 +24,9 @@ use crate::api::{models, query};
         ("id" = String, Path, format = "uuid", description = "The run"),
         ("view" = Option<models::RunView>, Query,
             description = "Leave out inputs and outputs: `steps` lists all steps, also those inside of others; `summary` counts them"),
+        ("wait" = Option<String>, Query, example = "30s",
+            pattern = r"^([1-9][0-9]{0,2}ms|[1-9]s|[1-5][0-9]s|60s)$",
+            description = "Respond when the run has ended, but after this time (1ms to 60s) at the latest. A summary then has the `result` or `failure`"),
     ),
     responses((status = OK, body = models::ViewedRun, description = "The run")),
 )]
@@ -33,11 +37,19 @@ pub(super) async fn get_run(
 ) -> Result<Response, ApiError> {
     let [view] = query::values(query.as_deref(), ["view"])?;
     let router = api.node.router();
-    let run = match view.as_deref() {
-        None => router.load(id, ValueBudget::default()).await?,
-        Some("summary") => router.summary(id).await?,
-        Some("steps") => Some(router.inspect(id, Inspection::Outline).await?),
-        Some(_) => return Err(ApiError::parameter("view", "must be steps or summary")),
+    let wait = submit::wait(query.as_deref())?.map(|wait| api.wait(wait));
+    let run = match (view.as_deref(), wait) {
+        (None, None) => router.load(id, ValueBudget::default()).await?,
+        (None, Some(wait)) => router.wait_for(id, wait, View::Whole).await?,
+        (Some("summary"), None) => router.summary(id).await?,
+        (Some("summary"), Some(wait)) => router.wait_for(id, wait, View::Outcome).await?,
+        (Some("steps"), wait) => {
+            if let Some(wait) = wait {
+                router.wait_for(id, wait, View::Outcome).await?;
+            }
+            Some(router.inspect(id, Inspection::Outline).await?)
+        }
+        (Some(_), _) => return Err(ApiError::parameter("view", "must be steps or summary")),
     };
     let run = run.ok_or_else(|| ApiError::run_not_found(id))?;
     let scores = ScoresOfRuns::read_or_none(&api, vec![id]).await;

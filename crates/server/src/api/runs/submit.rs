@@ -13,10 +13,10 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::Response;
 use crane_actors::planner::NoPlan;
 use crane_actors::submit;
-use crane_api_types::{BASE, ErrorType, Run};
+use crane_api_types::{BASE, ErrorType};
 use crane_core::run::view::draw_plan;
 use crane_core::{limits, plan};
-use crane_router::RouteError;
+use crane_router::{RouteError, View};
 
 use super::message;
 use crate::api::error::ApiError;
@@ -39,6 +39,8 @@ const SHORTEST_WAIT: Duration = Duration::from_millis(1);
         ("wait" = Option<String>, Query, example = "30s",
             pattern = r"^([1-9][0-9]{0,2}ms|[1-9]s|[1-5][0-9]s|60s)$",
             description = "Respond when the run has ended, but after this time (1ms to 60s) at the latest, with the run as it is then. Closing the connection does not cancel the run"),
+        ("view" = Option<models::View>, Query,
+            description = "`summary`: respond with a summary that has the `result` or `failure`, and without the values of the steps"),
         ("plan" = Option<String>, Query, pattern = "^(only|graph)$",
             description = "`only`: check the request and respond with the plan, and create no run; `graph`: the same with the graph of the plan. `wait` and a key have no effect then; a prompt without a plan is refused"),
         ("Idempotency-Key" = Option<String>, Header, min_length = 1, max_length = 255, pattern = r"^[!-~]+$",
@@ -51,7 +53,7 @@ const SHORTEST_WAIT: Duration = Duration::from_millis(1);
         (models::PlanDocument = "application/yaml"),
     )),
     responses(
-        (status = CREATED, body = Run, description = "The run was created and is saved",
+        (status = CREATED, body = models::ListedRun, description = "The run was created and is saved",
             headers(("location" = String, description = "URL path of the run"))),
         (status = OK, body = models::RunOrPlan, description = "The run that an earlier request with this key created; with `plan=only` the plan",
             headers(("location" = String, description = "URL path of the run"))),
@@ -69,7 +71,12 @@ pub(super) async fn post_run(
     let (parts, body) = request.into_parts();
     api.admit()?;
     let wait = wait(parts.uri.query())?;
-    let [preview] = query::values(parts.uri.query(), ["plan"])?;
+    let [preview, view] = query::values(parts.uri.query(), ["plan", "view"])?;
+    let view = match view.as_deref() {
+        None => View::Whole,
+        Some("summary") => View::Outcome,
+        Some(_) => return Err(ApiError::parameter("view", "must be summary")),
+    };
     if !matches!(preview.as_deref(), None | Some("only" | "graph")) {
         return Err(ApiError::parameter("plan", "must be only or graph"));
     }
@@ -90,7 +97,9 @@ pub(super) async fn post_run(
     if let Some(form) = preview {
         return Box::pin(plan_only(&api, &request, form == "graph")).await;
     }
-    accept(&api, request, wait).await
+    let wait = wait.map(|wait| api.wait(wait));
+    let accepted = api.node.router().route_submit_as(request, wait, view);
+    Ok(respond(accepted.await?, StatusCode::CREATED))
 }
 
 /// Gets a run accepted, and responds with it.

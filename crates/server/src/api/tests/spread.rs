@@ -83,3 +83,19 @@ async fn a_page_behind_all_runs_is_empty_however_far_behind_it_is() {
         assert_eq!(list.header("x-total-count"), total);
     }
 }
+
+#[tokio::test]
+async fn a_summary_brings_the_result_from_any_node() {
+    let (_network, a, _b, _) = pair().await;
+    let (text, mut nodes) = ("x".repeat(20_000), std::collections::BTreeSet::new());
+    let steps = json!([{ "id": "a", "tool": "echo", "input": { "text": text } }]);
+    let body = json!({ "plan": { "steps": steps, "output": "${steps.a.output.text}" } });
+    while nodes.len() < 2 {
+        let run = a.post("/runs?wait=60s&view=summary", &body).await.json();
+        assert!(run["result"] == text && run.get("execution_log").is_none());
+        let path = format!("/runs/{}?view=summary", run["run_id"].as_str().unwrap());
+        assert_eq!(a.get(&format!("{path}&wait=1ms")).await.json(), run);
+        assert_eq!(a.get(&path).await.json().get("result"), None);
+        nodes.insert(run["node"].to_string());
+    }
+}

@@ -259,7 +259,10 @@ async fn a_search_stops_early_and_can_be_continued() {
 #[tokio::test]
 async fn compresses_large_responses_but_no_streams() {
     let bench = Bench::new().await;
-    let run = path_of(&bench, &varied()).await;
+    let small = path_of(&bench, &varied()).await;
+    let steps = json!([{ "id": "a", "tool": "echo" }]);
+    let large = json!({ "plan": { "steps": steps }, "input": { "text": "x".repeat(17_000) } });
+    let run = path_of(&bench, &large).await;
     let accepting = |path: &str| {
         get(path)
             .header("accept-encoding", "br, gzip")
@@ -275,7 +278,7 @@ async fn compresses_large_responses_but_no_streams() {
         (&text, plain.header("content-length")),
         (&plain.text, &*text.len().to_string())
     );
-    for path in ["/me", "/runs/events", &format!("{run}/events")] {
+    for path in ["/me", &small, "/runs/events", &format!("{run}/events")] {
         assert!(
             !bench
                 .send(accepting(path))

@@ -173,3 +173,44 @@ async fn the_refusal_of_a_large_body_names_its_setting() {
         "{large:?}"
     );
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_wait_for_a_summary_ends_with_the_result_or_the_failure() {
+    let shop = Shop::of_workflow(json!({})).await;
+    let error = json!({ "kind": "permanent", "message": "no", "type": "shop.Declined", "data": { "args": [7] } });
+    let large = json!("x".repeat(3 << 19));
+    for (end, member, wanted) in [
+        (json!({ "output": large }), "result", &large),
+        (json!({ "output": null }), "result", &Value::Null),
+        (json!({ "error": error }), "failure", &error),
+    ] {
+        let (run, task) = shop.begin().await;
+        let open = shop
+            .get(&format!("/runs/{run}?view=summary&wait=1s"))
+            .await
+            .json();
+        assert!(open["completed_at"].is_null() && open.get(member).is_none());
+        let path = format!("/runs/{run}?view=summary&wait=60s");
+        let ending = async {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            shop.entry(&task, json!({ "n": 1, "end": end })).await
+        };
+        let (ended, _) = tokio::join!(shop.get(&path), ending);
+        assert!(ended.json().get(member) == Some(wanted), "{member}");
+        assert!(ended.text.len() < wanted.to_string().len() + 1_000);
+        for view in ["", "&view=steps"] {
+            let whole = shop
+                .get(&format!("/runs/{run}?wait=60s{view}"))
+                .await
+                .json();
+            assert!(whole["execution_log"].is_array());
+        }
+    }
+    let unknown = "/runs/00000000-0000-7000-8000-000000000000";
+    assert_eq!(shop.get(&format!("{unknown}?wait=60s")).await.status, 404);
+    assert_eq!(shop.get(&format!("{unknown}?wait=61s")).await.status, 400);
+    let refused = shop
+        .post("/runs?view=steps", &json!({ "workflow": "t" }))
+        .await;
+    assert_eq!(refused.json()["details"]["parameter"], "view");
+}
