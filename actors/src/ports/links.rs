@@ -28,7 +28,7 @@ use serde::{Deserialize, Serialize};
 use sha2::Sha256;
 use tokio::sync::{Notify, OnceCell, watch};
 
-pub(crate) use hide::{hidden, hide};
+pub(crate) use hide::{hidden, hide, may_have_link};
 
 /// The row with the key.
 const ROW: &str = "key";

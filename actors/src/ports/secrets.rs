@@ -288,6 +288,11 @@ impl Secrets {
         Arc::clone(&masker)
     }
 
+    /// Differs whenever other values are hidden.
+    pub(crate) fn fingerprint(&self) -> u128 {
+        self.masker().fingerprint()
+    }
+
     /// What a tool returned, with every secret and link hidden.
     pub(crate) fn mask(&self, result: Result<Value, ToolError>) -> Result<Value, ToolError> {
         match result {
@@ -313,8 +318,18 @@ impl Secrets {
 
     /// A large output with every secret and link hidden, and the links of its call in every encoding. It is not parsed.
     pub(crate) fn mask_json(&self, output: Json, given: &[GivenSecret]) -> Json {
-        let masker = self.masker();
+        let (masker, whole) = (self.masker(), output.as_str());
+        // One search of the whole text clears all of its tokens that have no escapes.
+        let is_suspect = masker.may_find_plain(whole)
+            || links::may_have_link(whole)
+            || given.iter().any(|link| link.masker.may_find_plain(whole));
+        if !is_suspect && !masker::is_encoded(whole) {
+            return output;
+        }
         let hide = |token: &str| {
+            if !is_suspect && !masker::is_encoded(token) {
+                return None;
+            }
             let Some(text) = crane_core::json::content(token) else {
                 let is_number =
                     token.starts_with(|first: char| first == '-' || first.is_ascii_digit());

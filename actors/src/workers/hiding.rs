@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use crane_core::json::exact;
 use crane_core::tool::INVALID_OUTPUT;
 use crane_core::workflow::{Call, Entry, RaisedError, RaisedKind};
 use crane_core::{Json, json, limits, number};
@@ -119,15 +120,6 @@ fn hide_input(secrets: &Secrets, call: &mut Call) {
     if call.step.is_some() {
         call.input = call.input.take().map(|input| secrets.mask_json(input, &[]));
     }
-}
-
-fn exact(sent: &Json) -> serde_json::Result<Json> {
-    let mut text = String::new();
-    json::write_exact(sent.as_str(), &mut text)?;
-    Ok(match text == sent.as_str() {
-        true => sent.clone(),
-        false => Json::from_string(text),
-    })
 }
 
 /// Whether valid JSON has a lone surrogate, or a number that becomes a string.

@@ -18,7 +18,7 @@ use crate::payload::PayloadRef;
 use document::{Document, Text};
 pub use surrogates::{parse, parse_with, replace_lone_surrogates, without_lone_surrogates};
 pub(crate) use tokens::tokens;
-pub use tokens::{content, parsed_bytes, replace_tokens, write_exact};
+pub use tokens::{content, exact, parsed_bytes, replace_tokens, write_exact};
 
 /// A JSON document as its text. Cloning is a reference count.
 ///

@@ -91,14 +91,35 @@ pub fn inexact(json: &str) -> impl Iterator<Item = Range<usize>> {
 /// The place behind the string that starts at `start`.
 pub(crate) fn end_of_string(bytes: &[u8], start: usize) -> usize {
     let mut at = start + 1;
-    while let Some(byte) = bytes.get(at) {
+    loop {
+        at += plain_bytes(bytes.get(at..).unwrap_or_default());
+        let Some(byte) = bytes.get(at) else {
+            return at;
+        };
         match byte {
             b'"' => return at + 1,
             b'\\' => at += 2,
             _ => at += 1,
         }
     }
-    at
+}
+
+/// How many of the first bytes are certainly neither quotes nor backslashes. It looks at eight of them at once.
+fn plain_bytes(bytes: &[u8]) -> usize {
+    const ONES: u64 = u64::from_le_bytes([1; 8]);
+    let (words, rest) = bytes.as_chunks::<8>();
+    for (place, word) in words.iter().enumerate() {
+        // The lowest bit that is set belongs to the first byte that equals `byte`.
+        let find = |byte: u8| {
+            let others = u64::from_le_bytes(*word) ^ (ONES * u64::from(byte));
+            others.wrapping_sub(ONES) & !others & (ONES << 7)
+        };
+        let found = find(b'"') | find(b'\\');
+        if found != 0 {
+            return 8 * place + found.trailing_zeros() as usize / 8;
+        }
+    }
+    bytes.len() - rest.len()
 }
 
 /// Reads JSON that another program has written. A number that would lose digits becomes a string with

@@ -34,7 +34,7 @@ class Point:
     y: int = 0
 
 
-NAMES = ["a", "b", "B", "", "é", "\uffff", "😀", "10", "9", "token"]
+NAMES = ["a", "b", "B", "", "é", "\ue000", "😀", "10", "9", "token"]
 SCALARS: list[Any] = [None, True, False, 0, 1, -7, 2**53 + 1, 1.0, -0.0, 0.1, 1 / 700, 1e-7, 1e16, 1e300, 'é"\n', "1"]
 ODD_NAMES: list[Any] = [1, 2.5, None, True, "\ud83d", "\ufffd", Text("t"), (1, 2)]
 ODD: list[Any] = [2**64, -(2**63) - 1, 2**64 - 1, float("nan"), float("inf"), -float("inf"), "\udc00", "Infinity", b"x"]

@@ -32,6 +32,12 @@ pub(crate) fn hide(value: &mut Value) {
     }
 }
 
+/// Whether [`hidden`] may find a link in any part of the text.
+pub(crate) fn may_have_link(text: &str) -> bool {
+    let has_slash = |behind: &str| SLASHES.iter().any(|slash| behind.starts_with(slash));
+    text.contains(PATH) && text.split(PATH).skip(1).any(has_slash)
+}
+
 /// The text with placeholders in place of links; `None` when it has none.
 pub(crate) fn hidden(text: &str) -> Option<String> {
     // Most strings are short, and a search takes longer to prepare than to run on them.

@@ -90,6 +90,20 @@ impl Masker {
         is_plain || self.url_encoded(text).is_some()
     }
 
+    /// Whether a part of the text may have a value, unless that part [`is_encoded`].
+    pub(super) fn may_find_plain(&self, text: &str) -> bool {
+        match &self.patterns {
+            Some(patterns) => patterns.is_match(text),
+            None => !self.values.is_empty(),
+        }
+    }
+
+    /// The same for two maskers with the same values.
+    pub(super) fn fingerprint(&self) -> u128 {
+        let text = serde_json::to_vec(&self.values).unwrap_or_default();
+        crane_core::proxy::fingerprint(&text)
+    }
+
     /// Where a value begins that may continue behind the text; otherwise the end of the text.
     pub(super) fn partial_at(&self, text: &str) -> usize {
         self.forms
@@ -120,9 +134,8 @@ impl Masker {
     /// [`Masker::text`] for values that are URL-encoded. Encoders differ in which characters they
     /// encode, and differ between the parts of a URL, so the text is decoded and not the value encoded.
     fn url_encoded(&self, text: &str) -> Option<String> {
-        let is_encoded = |byte| matches!(byte, b'%' | b'+' | b'\\');
         let patterns = self.decoded.as_ref();
-        let patterns = patterns.filter(|_| text.bytes().any(is_encoded))?;
+        let patterns = patterns.filter(|_| is_encoded(text))?;
         let bytes: Vec<u8> = decode(text).map(|(byte, _)| byte).collect();
         let mut lengths = decode(text).map(|(_, length)| length);
         // How far the decoded bytes are read, where that is in the text, and what of it is copied.
@@ -161,6 +174,15 @@ impl Masker {
             Value::Number(_) | Value::Null | Value::Bool(_) => value,
         }
     }
+}
+
+/// Whether the text has a byte that may begin an escape of URLs or of JSON.
+pub(super) fn is_encoded(text: &str) -> bool {
+    // Without an early exit, the bytes of a chunk are compared at once.
+    let note =
+        |found: bool, byte: &u8| found | (*byte == b'%') | (*byte == b'+') | (*byte == b'\\');
+    let mut chunks = text.as_bytes().chunks(64);
+    chunks.any(|chunk| chunk.iter().fold(false, note))
 }
 
 /// Where the longest end of `text` begins that is the beginning of `whole`.

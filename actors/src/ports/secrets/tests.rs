@@ -135,3 +135,22 @@ fn hides_in_the_text_of_an_output_what_it_hides_in_its_value() {
     );
     assert_eq!(hidden.to_value(), link.hide_in(secrets.mask_value(output)));
 }
+
+#[test]
+fn hides_the_same_in_json_text_as_in_its_value() {
+    let secrets = secrets(&[("A", value("s3/c é"), &[]), ("B", value("123456"), &[])]);
+    for (text, is_hidden) in [
+        (r#"["plain",{"n":12345}]"#, false),
+        (r#"["1+1\n",{"%":1}]"#, false),
+        (r#"[{"S3/c é":1}]"#, true),
+        ("[123456]", true),
+        (r#"["a","s3/c \u00e9"]"#, true),
+        (r#"["a","s3/c+é"]"#, true),
+        (r#"["a","s3%2Fc é"]"#, true),
+    ] {
+        let sent = Json::from_trusted(text);
+        let hidden = secrets.mask_json(sent.clone(), &[]);
+        assert_eq!(hidden.to_value(), secrets.mask_value(sent.to_value()));
+        assert_eq!(hidden != sent, is_hidden, "{text}");
+    }
+}

@@ -7,11 +7,14 @@ use std::fmt;
 use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::Value;
 
+use super::Json;
 use crate::number;
 
 /// About what a parsed value takes for each item or member, and for the name of a member on top, in bytes.
 const PARSED_VALUE_BYTES: usize = 100;
 const PARSED_NAME_BYTES: usize = 140;
+/// The depth at which the parser refuses a value.
+const PARSER_DEPTH: usize = 128;
 
 /// The strings (with their quotes), numbers, words and punctuation marks of JSON text, each with its offset.
 pub(crate) fn tokens(text: &str) -> impl Iterator<Item = (usize, &str)> {
@@ -83,21 +86,87 @@ pub fn replace_tokens(
 pub fn write_exact(text: &str, output: &mut String) -> serde_json::Result<()> {
     super::parse::<Valid>(text)?;
     output.reserve(text.len());
-    for (_, token) in tokens(text) {
+    let rest = rewrite(text, output)?;
+    output.push_str(rest);
+    Ok(())
+}
+
+/// A value as [`write_exact`] writes it, in one pass, and without a copy if it is written so already. Its syntax must
+/// have been checked, as it is when a [`Json`] is deserialized.
+///
+/// # Errors
+/// When it is nested too deeply, or has a number out of range.
+pub fn exact(sent: &Json) -> serde_json::Result<Json> {
+    let mut output = String::new();
+    let rest = rewrite(sent.as_str(), &mut output)?;
+    Ok(match rest.len() == sent.as_str().len() {
+        true => sent.clone(),
+        false => Json::from_string(output + rest),
+    })
+}
+
+/// Writes a text with valid syntax up to its last change, and returns the rest.
+fn rewrite<'t>(text: &'t str, output: &mut String) -> serde_json::Result<&'t str> {
+    let (mut kept, mut depth, mut buffer) = (0..0, 0_usize, Vec::new());
+    for (at, token) in tokens(text) {
         let is_usual = match token.as_bytes() {
-            [b'"', ..] => !token.contains('\\'),
+            [b'"', ..] => has_usual_escapes(token),
             b"-0" => false,
             [b'-' | b'0'..=b'9', rest @ ..] => {
                 rest.len() < 18 && rest.iter().all(u8::is_ascii_digit)
+                    || is_usual_fraction(token, &mut buffer)
+            }
+            [b'[' | b'{'] => {
+                depth += 1;
+                if depth == PARSER_DEPTH {
+                    super::parse::<Valid>(text)?;
+                }
+                true
+            }
+            [b']' | b'}'] => {
+                depth = depth.saturating_sub(1);
+                true
             }
             _ => true,
         };
-        match is_usual {
-            true => output.push_str(token),
-            false => output.push_str(&number::read_exact(token).unwrap_or(Value::Null).to_string()),
+        if at != kept.end || !is_usual {
+            output.reserve(text.len() - kept.start);
+            output.push_str(&text[kept]);
+            kept = at..at;
+        }
+        kept.end = at + token.len();
+        if !is_usual {
+            // The error of the whole text has the right line and column.
+            let whole_error = |_| super::parse::<Valid>(text).map(|_| Value::Null);
+            output.push_str(&number::read_exact(token).or_else(whole_error)?.to_string());
+            kept.start = kept.end;
         }
     }
-    Ok(())
+    Ok(&text[kept])
+}
+
+/// Whether a string has only the short escapes that Crane writes too.
+fn has_usual_escapes(token: &str) -> bool {
+    // Most strings are short, and a search takes longer to prepare than a look at each of their bytes.
+    if token.len() < 32 && token.bytes().all(|byte| byte != b'\\') {
+        return true;
+    }
+    let mut rest = token;
+    while let Some((_, escaped)) = rest.split_once('\\') {
+        let is_short = |first| matches!(first, '"' | '\\' | 'b' | 'f' | 'n' | 'r' | 't');
+        match escaped.strip_prefix(is_short) {
+            Some(behind) => rest = behind,
+            None => return false,
+        }
+    }
+    true
+}
+
+/// Whether a number is the shortest form of a double, as Crane writes it.
+fn is_usual_fraction(token: &str, buffer: &mut Vec<u8>) -> bool {
+    buffer.clear();
+    let is_written = |value: f64| serde_json::to_writer(&mut *buffer, &value).is_ok();
+    token.parse().is_ok_and(is_written) && buffer.as_slice() == token.as_bytes()
 }
 
 /// Any value, of which nothing is kept. Unlike serde's `IgnoredAny` it is refused wherever a [`Value`] is: for its
@@ -177,6 +246,44 @@ mod tests {
             let written = write_exact(text, &mut output).map(|()| output).ok();
             let parsed = number::read_exact(text).map(|value| value.to_string()).ok();
             assert_eq!(written, parsed, "{text}");
+        }
+    }
+
+    fn assert_exact(text: &str) {
+        let written = exact(&Json::from_trusted(text)).map(|json| json.to_string());
+        let parsed = number::read_exact(text).map(|value| value.to_string());
+        let shown = |error: serde_json::Error| error.to_string();
+        assert_eq!(written.map_err(shown), parsed.map_err(shown), "{text}");
+    }
+
+    #[test]
+    fn one_pass_refuses_what_the_parser_does() {
+        for depth in 126..130 {
+            assert_exact(&("[".repeat(depth) + &"]".repeat(depth)));
+        }
+        for text in [
+            "[1, 1e999]",
+            "[] ",
+            " 1",
+            "[1e2]",
+            "-0",
+            "-0.0",
+            "5.960464477539063e-8",
+        ] {
+            assert_exact(text);
+        }
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn one_pass_writes_what_the_parser_does(
+            double in proptest::num::f64::NORMAL | proptest::num::f64::SUBNORMAL,
+            number in r"-?(0|[1-9][0-9]{0,21})(\.[0-9]{1,19})?([eE][+-]?[0-9]{1,3})?",
+            string in r#"([a-z ]{0,12}|é|\\["\\/bfnrt]|\\u(001f|000a|00E9|d83d|de00)){0,12}"#,
+            space in " ?",
+        ) {
+            let double = Value::from(double);
+            assert_exact(&format!(r#"[{double},{space}{{"{string}":{number}}},"{string}"]"#));
         }
     }
 
