@@ -18,6 +18,7 @@ mod hiding;
 pub(crate) mod live;
 pub(crate) mod messages;
 pub(crate) mod order;
+pub(crate) mod prefixes;
 mod readers;
 pub(crate) mod relay;
 
@@ -25,7 +26,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 pub use crate::ports::wires::{
-    Fragment, Headers, ParsedRequest, Piece, ProxyRequest, ProxyResponse, Wires,
+    Continued, Fragment, Headers, ParsedRequest, Piece, Prefix, ProxyRequest, ProxyResponse, Wires,
 };
 pub use live::{Chunk, LiveResponse, ResponseHead};
 pub use messages::{AnsweredBy, ProxyCall, ProxySender, Refusal, RefusalKind};
@@ -36,6 +37,7 @@ pub(crate) struct Proxy {
     pub(crate) wires: Option<Arc<dyn Wires>>,
     pub(crate) readers: Arc<readers::RemoteReaders>,
     pub(crate) arrivals: Arc<order::Arrivals>,
+    pub(crate) prefixes: Arc<prefixes::Prefixes>,
     pub(crate) replaced_keys: caller::ReplacedKeys,
     /// Counts the requests that were sent to runs.
     pub(crate) tickets: AtomicU64,
@@ -49,6 +51,7 @@ impl Proxy {
             wires,
             readers: readers::RemoteReaders::new(),
             arrivals: Arc::default(),
+            prefixes: Arc::default(),
             replaced_keys: caller::ReplacedKeys::default(),
             tickets: AtomicU64::new(0),
             relays: Arc::default(),

@@ -39,6 +39,11 @@ pub trait Model: fmt::Debug + Send + Sync + 'static {
         &[]
     }
 
+    /// Whether [`Model::forward`] sends the [`ParsedRequest::earlier_messages`]. If not, it gets all messages as JSON.
+    fn forwards_earlier_messages(&self) -> bool {
+        false
+    }
+
     /// Sends exactly one request. The future may be dropped at any await. The caller hides secrets in the
     /// result, and shortens errors.
     fn complete<'a>(

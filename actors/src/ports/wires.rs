@@ -2,6 +2,7 @@
 //! behind them.
 
 use std::fmt;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use crane_core::model::{Completion, Conversation, ModelFailure};
@@ -21,6 +22,14 @@ pub trait Wires: fmt::Debug + Send + Sync + 'static {
     /// What is wrong with it and what to do, for a response with the status 400.
     fn parse(&self, request: ProxyRequest) -> Result<ParsedRequest, String>;
 
+    /// The same for a request that later ones may repeat.
+    ///
+    /// # Errors
+    /// As [`Wires::parse`].
+    fn parse_first(&self, request: ProxyRequest) -> Result<Continued, String> {
+        Ok((self.parse(request)?, None))
+    }
+
     /// A response in the form in which it is stored.
     fn pack(&self, status: u16, content_type: &str, body: &[u8]) -> StoredAnswer;
 
@@ -29,6 +38,24 @@ pub trait Wires: fmt::Debug + Send + Sync + 'static {
 
     /// The conversation of a call as people see it; earlier calls that it continues come first.
     fn conversation(&self, exchanges: &[Exchange]) -> Conversation;
+}
+
+/// A request, and the prefix with which the next one of its conversation will probably begin.
+pub type Continued = (ParsedRequest, Option<Box<dyn Prefix>>);
+
+/// The first bytes of a request, with what has been read of them.
+pub trait Prefix: Send + Sync {
+    /// Whether a request has the same route, and begins with these bytes.
+    fn begins(&self, request: &ProxyRequest) -> bool;
+
+    /// About how much memory it takes.
+    fn bytes(&self) -> usize;
+
+    /// Reads only the rest of a request that it [begins](Prefix::begins), with the outcome of [`Wires::parse`].
+    ///
+    /// # Errors
+    /// As [`Wires::parse`].
+    fn parse(self: Box<Self>, request: ProxyRequest) -> Result<Continued, String>;
 }
 
 /// A request as its client has sent it.
@@ -57,12 +84,14 @@ impl fmt::Debug for ProxyRequest {
 pub struct ParsedRequest {
     /// As it came.
     pub request: ProxyRequest,
-    /// Its body.
+    /// Its body, without the `earlier_messages`.
     pub json: Value,
     /// The model that it names.
     pub model: String,
     /// What a run records of it; `None` if it only counts tokens, which is forwarded without a record.
     pub digest: Option<RequestDigest>,
+    /// The JSON of the messages in its [`Prefix`], in parts and with commas. Only a model that asks for them gets any.
+    pub earlier_messages: Vec<Arc<[u8]>>,
 }
 
 /// The response of a provider, whatever its status, while it arrives.

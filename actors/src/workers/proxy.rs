@@ -7,7 +7,7 @@ use crane_core::model::entry_of;
 use crane_core::proxy::{self, ProxiedCall, ProxyAnswer, ProxyInput, RequestDigest, StoredAnswer};
 use crane_core::run::Input;
 use crane_core::tool::ToolCatalog;
-use crane_core::{Json, limits};
+use crane_core::{Json, RunId, limits};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
@@ -20,7 +20,6 @@ use crate::models::proxy::live::{Chunk, LiveResponse, ResponseHead};
 use crate::models::proxy::messages::{AnsweredBy, ProxyCall, ProxySender, Refusal, RefusalKind};
 use crate::models::proxy::order::Arrival;
 use crate::models::proxy::relay::relay;
-use crate::ports::secrets::Secrets;
 use crate::ports::wires::{ParsedRequest, ProxyRequest};
 use crate::support::memory::is_large;
 use crate::tools::tasks::token::TaskId;
@@ -58,7 +57,13 @@ impl TaskService {
             return Err(RefusalKind::Elsewhere.into());
         }
         let ProxyCall { sender, origin, .. } = call;
-        let parsed = parse(services, call.request, origin, sender.headers.clone());
+        let parsed = parse(
+            services,
+            id.run,
+            call.request,
+            origin,
+            sender.headers.clone(),
+        );
         let (request, model, digest) = parsed.await?;
         let arrivals = &services.proxy.arrivals;
         let arrival = arrivals.of(&sender, &call.id);
@@ -218,53 +223,16 @@ impl TaskService {
 /// A request, the name of the entry that serves it, and what its run gets of it.
 type Parsed = (Arc<HeldRequest>, Arc<str>, Option<Arc<RequestDigest>>);
 
-/// Reads a request; a large one on a thread that no run needs.
+/// Reads a request of a run; a large one on a thread that no run needs.
 async fn parse(
     services: &Arc<Services>,
+    run: RunId,
     request: ProxyRequest,
     origin: Option<String>,
     caller: CallerHeaders,
 ) -> Result<Parsed, Refusal> {
     let (services, size) = (services.clone(), request.body.len());
-    let read = move || -> Result<_, Refusal> {
-        let wires = services.proxy.wires.clone();
-        let wires = wires.ok_or_else(|| Refusal::invalid("this node has no model proxy"))?;
-        let parsed = wires.parse(request);
-        let mut parsed =
-            parsed.map_err(|problem| Refusal::invalid(services.secrets.mask_text(problem)))?;
-        let name = entry_for(&services, &parsed, origin.as_deref())?;
-        let entry = services
-            .tools
-            .model(&name)
-            .ok_or(RefusalKind::Unavailable)?;
-        let name = match entry.model.location().model == ANY {
-            true => format!("{} via {name}", parsed.model).into(),
-            false => name,
-        };
-        let request = &mut parsed.request;
-        request
-            .headers
-            .extend(caller.forwarded(&*entry.model).cloned());
-        let own = (services.secrets).including(own_secrets(&*entry.model, request));
-        let mut digest = parsed.digest.clone();
-        if let Some(digest) = &mut digest {
-            hide_in(
-                own.as_ref().unwrap_or(&services.secrets),
-                &parsed.request.body,
-                digest,
-            );
-        }
-        let _charge = is_large(size).then(|| services.memory.charge(REQUEST_COPIES * size));
-        Ok((
-            Arc::new(HeldRequest {
-                parsed,
-                wires,
-                _charge,
-            }),
-            name,
-            digest.map(Arc::new),
-        ))
-    };
+    let read = move || read(&services, run, request, origin.as_deref(), &caller);
     match is_large(size) {
         true => tokio::task::spawn_blocking(read)
             .await
@@ -273,20 +241,56 @@ async fn parse(
     }
 }
 
-/// Hides secrets and links in what the run stores of a request. Its hashes stay, and the provider gets it as it came.
-fn hide_in(secrets: &Secrets, body: &[u8], digest: &mut RequestDigest) {
-    let body = String::from_utf8_lossy(body);
-    if secrets.mask_text(body.to_string()) == body {
-        return;
+fn read(
+    services: &Services,
+    run: RunId,
+    request: ProxyRequest,
+    origin: Option<&str>,
+    caller: &CallerHeaders,
+) -> Result<Parsed, Refusal> {
+    let (wires, prefixes) = (services.proxy.wires.clone(), &services.proxy.prefixes);
+    let wires = wires.ok_or_else(|| Refusal::invalid("this node has no model proxy"))?;
+    let invalid = |problem| Refusal::invalid(services.secrets.mask_text(problem));
+    let size = request.body.len();
+    let hold = (size >= limits::PROXY_PREFIX_FROM_BYTES).then(|| prefixes.hold(run));
+    let earlier = hold.as_ref().and_then(|_| prefixes.take(run, &request));
+    let (prefix, hidden) = earlier.unzip();
+    let parsed = match prefix {
+        Some(prefix) => prefix.parse(request),
+        None if hold.is_some() => wires.parse_first(request),
+        None => wires.parse(request).map(|parsed| (parsed, None)),
+    };
+    let (mut parsed, prefix) = parsed.map_err(invalid)?;
+    let name = entry_for(services, &parsed, origin)?;
+    let entry = services
+        .tools
+        .model(&name)
+        .ok_or(RefusalKind::Unavailable)?;
+    if prefix.is_some() && !entry.model.forwards_earlier_messages() {
+        parsed = wires.parse(parsed.request).map_err(invalid)?;
     }
-    let pieces = digest.messages.iter_mut().chain([&mut digest.head]);
-    let arguments = digest
-        .tool_results
-        .iter_mut()
-        .map(|result| &mut result.arguments);
-    for json in pieces.map(|piece| &mut piece.json).chain(arguments) {
-        *json = secrets.mask_json(json.clone(), &[]);
+    let name = match entry.model.location().model == ANY {
+        true => format!("{} via {name}", parsed.model).into(),
+        false => name,
+    };
+    let request = &mut parsed.request;
+    request
+        .headers
+        .extend(caller.forwarded(&*entry.model).cloned());
+    let own = (services.secrets).including(own_secrets(&*entry.model, request));
+    let secrets = own.as_ref().unwrap_or(&services.secrets);
+    let mut digest = parsed.digest.clone();
+    let hidden = (digest.as_mut()).map(|it| hidden.unwrap_or_default().hide_in(secrets, it));
+    if let (Some(hold), Some(prefix), Some(hidden)) = (&hold, prefix, hidden) {
+        prefixes.keep(run, hold, prefix, hidden);
     }
+    let held = HeldRequest {
+        parsed,
+        wires,
+        prefixes: hold,
+        _charge: is_large(size).then(|| services.memory.charge(REQUEST_COPIES * size)),
+    };
+    Ok((Arc::new(held), name, digest.map(Arc::new)))
 }
 
 /// The name of the entry that serves a request. Of equal ones, the default models come first.

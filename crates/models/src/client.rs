@@ -264,6 +264,10 @@ impl Model for HttpModel {
         &self.forward_headers
     }
 
+    fn forwards_earlier_messages(&self) -> bool {
+        true
+    }
+
     fn lessons(&self) -> u64 {
         self.learned().count
     }

@@ -4,6 +4,7 @@
 //! ```text
 //!   request ── route ── canonical, times ──> digest, by which the run matches and reserves
 //!      └── edits ──> client::forward ──> frames ── answer ──> pieces for the caller, and the usage
+//!   request that repeats an earlier one ── prefix ──> the same, from only what it adds
 //!   stored request, answer ── blocks ──> conversation
 //!   a new and a stored request ── prompts ──> what an edit may change
 //! ```
@@ -16,16 +17,19 @@ mod digest;
 pub(crate) mod edits;
 pub(crate) mod media;
 mod packing;
+mod prefix;
 mod prompts;
 pub(crate) mod route;
 mod spelling;
 mod times;
 
-use crane_actors::proxy::{ParsedRequest, ProxyRequest, Wires};
+use crane_actors::proxy::{Continued, ParsedRequest, ProxyRequest, Wires};
 use crane_core::model::Conversation;
 use crane_core::proxy::{Exchange, StoredAnswer};
 use serde_json::Value;
 
+use digest::Messages;
+use prefix::KnownPrefix;
 use route::{Kind, Route};
 pub use route::{error_body, error_event, family, is_route, passes, passing_query};
 
@@ -35,23 +39,13 @@ pub struct ProviderWires;
 
 impl Wires for ProviderWires {
     fn parse(&self, request: ProxyRequest) -> Result<ParsedRequest, String> {
-        let route = Route::required(&request.path)?;
+        Route::required(&request.path)?;
         let json = read_body(&request.body)?;
-        let named = route.model.or(json["model"].as_str());
-        let model = named
-            .filter(|name| (1..=crane_core::limits::MODEL_NAME_BYTES).contains(&name.len()))
-            .ok_or("missing or invalid model; name the model or the entry of [models] in a string")?
-            .to_owned();
-        let digest = match route.kind {
-            Kind::TokenCount => None,
-            Kind::Answer | Kind::Embeddings => Some(digest::of(&route, &request, &model, &json)?),
-        };
-        Ok(ParsedRequest {
-            request,
-            json,
-            model,
-            digest,
-        })
+        parsed(request, json, Messages::default())
+    }
+
+    fn parse_first(&self, request: ProxyRequest) -> Result<Continued, String> {
+        KnownPrefix::default().read(request)
     }
 
     fn pack(&self, status: u16, content_type: &str, body: &[u8]) -> StoredAnswer {
@@ -65,6 +59,27 @@ impl Wires for ProviderWires {
     fn conversation(&self, exchanges: &[Exchange]) -> Conversation {
         conversation::of(exchanges)
     }
+}
+
+/// The request whose messages are those that were `read`, followed by those in `json`.
+fn parsed(request: ProxyRequest, json: Value, read: Messages) -> Result<ParsedRequest, String> {
+    let route = Route::required(&request.path)?;
+    let named = route.model.or(json["model"].as_str());
+    let model = named
+        .filter(|name| (1..=crane_core::limits::MODEL_NAME_BYTES).contains(&name.len()))
+        .ok_or("missing or invalid model; name the model or the entry of [models] in a string")?
+        .to_owned();
+    let digest = match route.kind {
+        Kind::TokenCount => None,
+        Kind::Answer | Kind::Embeddings => Some(digest::of(&route, &request, &model, &json, read)?),
+    };
+    Ok(ParsedRequest {
+        request,
+        json,
+        model,
+        digest,
+        earlier_messages: Vec::new(),
+    })
 }
 
 fn read_body(body: &[u8]) -> Result<Value, String> {

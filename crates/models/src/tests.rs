@@ -6,6 +6,7 @@ mod digests;
 mod files;
 mod formats;
 mod forwarding;
+mod prefixes;
 
 use std::time::Duration;
 

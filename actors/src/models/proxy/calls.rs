@@ -12,6 +12,7 @@ use tokio::sync::oneshot;
 use super::live::LiveResponse;
 use super::messages::RefusalKind;
 use super::order::Arrival;
+use super::prefixes::PrefixHold;
 use crate::ports::wires::{ParsedRequest, Wires};
 use crate::support::memory::Charge;
 
@@ -20,6 +21,7 @@ use crate::support::memory::Charge;
 pub(crate) struct HeldRequest {
     pub(crate) parsed: ParsedRequest,
     pub(crate) wires: Arc<dyn Wires>,
+    pub(crate) prefixes: Option<Arc<PrefixHold>>,
     pub(crate) _charge: Option<Charge>,
 }
 
@@ -58,6 +60,7 @@ pub(crate) struct ProxyCalls {
     /// Those of the present turn, by their tickets.
     arriving: HashMap<u64, Arrival>,
     running: HashMap<(StepIndex, Attempt), RunningCall>,
+    prefixes: Option<Arc<PrefixHold>>,
 }
 
 #[derive(Debug)]
@@ -76,6 +79,9 @@ impl Drop for RunningCall {
 impl ProxyCalls {
     /// Keeps a request that the run is about to get.
     pub(crate) fn keep(&mut self, asking: Asking) {
+        if asking.request.prefixes.is_some() {
+            self.prefixes.clone_from(&asking.request.prefixes);
+        }
         self.arriving.insert(asking.ticket, asking.arrival.clone());
         self.asking.insert(asking.ticket, asking);
     }

@@ -22,3 +22,11 @@ pub const UNRECORDED_TOOLS: usize = 100;
 pub const SHOWN_DIFFERENCE_BYTES: usize = 60;
 /// Differences between new and recorded requests that are kept for each caller, until its attempt ends.
 pub const PROXY_DIFFERENCES: usize = 8;
+/// Bytes of a request from which the node keeps what it has read of it, for the next request of its conversation.
+pub const PROXY_PREFIX_FROM_BYTES: usize = 32 << 10;
+/// Conversations of which a node keeps that.
+pub const PROXY_PREFIXES: usize = 1_024;
+/// Bytes of memory for all of them.
+pub const PROXY_PREFIX_BYTES: usize = 128 << 20;
+/// The last messages of a request, which are not kept: clients move the marks for the provider's cache among them.
+pub const PROXY_OPEN_MESSAGES: usize = 4;

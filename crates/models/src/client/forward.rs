@@ -58,7 +58,8 @@ impl HttpModel {
         loop {
             let form = self.learned().general_form();
             let post = self.post(route.url(&self.provider, &request.query), &passed, context)?;
-            let sent = post.body(edits.write(body, &form.changed(&edits.added)));
+            let sent =
+                post.body(edits.write(body, &parsed.earlier_messages, &form.changed(&edits.added)));
             let response = self.receive(sent.send(), false).await?;
             if response.status().is_success() {
                 let mut answer = Answer::new(&route);

@@ -195,8 +195,14 @@ pub(super) fn part(part: &Value) -> Option<Block<'_>> {
 }
 
 /// Finds the calls that results belong to: by their ids, or else by the names of their tools and their order.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct OpenCalls<T>(HashMap<String, VecDeque<T>>);
+
+impl<T> Default for OpenCalls<T> {
+    fn default() -> Self {
+        Self::new()
+    }
+}
 
 impl<T> OpenCalls<T> {
     pub(super) fn new() -> Self {
@@ -210,6 +216,13 @@ impl<T> OpenCalls<T> {
 
     pub(super) fn close(&mut self, result: &Returned<'_>) -> Option<T> {
         let mut keys = [result.id, result.name].into_iter();
-        keys.find_map(|key| self.0.get_mut(key)?.pop_front())
+        keys.find_map(|key| {
+            let calls = self.0.get_mut(key)?;
+            let call = calls.pop_front();
+            if calls.is_empty() {
+                self.0.remove(key);
+            }
+            call
+        })
     }
 }

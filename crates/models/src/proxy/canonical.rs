@@ -7,7 +7,7 @@ use crane_core::json::Json;
 use crane_core::proxy::{Piece, WrittenTime, fingerprint};
 use serde_json::{Map, Value};
 
-use super::blocks::{self, Author, Block, items, messages_name, parts_name};
+use super::blocks::{self, Block, parts_name};
 use super::spelling::name_in;
 use super::times;
 use crate::provider::Wire;
@@ -27,55 +27,43 @@ const MARKS: [&str; 2] = ["cache_control", "prompt_cache_breakpoint"];
 /// The members whose parts may have such marks.
 const MARKED: [&str; 4] = ["system", "tools", "content", "output"];
 
-/// A request in two parts.
-#[derive(Debug)]
-pub(super) struct Canonical {
-    /// All but the messages. It keeps those of the system that come first, under their usual name.
-    pub(super) head: Value,
-    pub(super) messages: Vec<Value>,
+/// All of a request but its messages, which are in the member `name`. It keeps the `leading` ones of the system.
+pub(super) fn head(body: &Value, name: &str, leading: Vec<Value>) -> Value {
+    let is_kept = |(key, _): &(&String, &Value)| *key != name && !IGNORED.contains(&key.as_str());
+    let members = body.as_object().into_iter().flatten().filter(is_kept);
+    let mut head: Value = members
+        .map(|(key, value)| (key.clone(), value.clone()))
+        .collect();
+    for (holder, key) in EARLIER {
+        if let Some(Value::Object(members)) = head.pointer_mut(holder) {
+            members.shift_remove(key);
+        }
+    }
+    unmark(&mut head);
+    if !leading.is_empty() {
+        head[name] = leading.into();
+    }
+    head
 }
 
-impl Canonical {
-    /// The request whose messages are in the member `name`, with adjacent messages of results sorted.
-    pub(super) fn of(wire: Wire, body: &Value, name: &str) -> Self {
-        let is_kept =
-            |(key, _): &(&String, &Value)| *key != name && !IGNORED.contains(&key.as_str());
-        let members = body.as_object().into_iter().flatten().filter(is_kept);
-        let mut head: Value = members
-            .map(|(key, value)| (key.clone(), value.clone()))
-            .collect();
-        for (holder, key) in EARLIER {
-            if let Some(Value::Object(members)) = head.pointer_mut(holder) {
-                members.shift_remove(key);
-            }
-        }
-        unmark(&mut head);
-        if name != messages_name(wire) {
-            let messages = vec![body[name].clone()];
-            return Self { head, messages };
-        }
-        let mut messages = items(&body[name]).to_vec();
-        messages.iter_mut().for_each(unmark);
-        sort_results(&mut messages, blocks::whole);
-        let is_system = |message: &&Value| blocks::author(message) == Author::System;
-        let leading = messages.iter().take_while(is_system).count();
-        if leading > 0 {
-            head[name] = messages.drain(..leading).collect();
-        }
-        Self { head, messages }
-    }
+/// Removes the marks of messages, and sorts adjacent ones that are results.
+pub(super) fn arrange(messages: &mut [Value]) {
+    messages.iter_mut().for_each(unmark);
+    sort_results(messages, blocks::whole);
+}
 
-    /// Sorts the adjacent results inside of each message.
-    pub(super) fn sort_parts(&mut self, wire: Wire) {
-        let mut ids = HashMap::new();
-        for message in &mut self.messages {
-            if let Some(Value::Array(parts)) = message.get_mut(parts_name(wire)) {
-                if wire == Wire::Gemini {
-                    parts.iter_mut().for_each(|part| renumber(part, &mut ids));
-                }
-                sort_results(parts, blocks::part);
-            }
+/// Whether [`arrange`] treats the messages up to this one the same, whatever follows.
+pub(super) fn ends_row(message: &Value) -> bool {
+    result_id(blocks::whole(message)).is_none()
+}
+
+/// Sorts the adjacent results inside of a message. `ids` has the numbers of the ids in earlier messages.
+pub(super) fn sort_parts(wire: Wire, message: &mut Value, ids: &mut HashMap<String, usize>) {
+    if let Some(Value::Array(parts)) = message.get_mut(parts_name(wire)) {
+        if wire == Wire::Gemini {
+            parts.iter_mut().for_each(|part| renumber(part, ids));
         }
+        sort_results(parts, blocks::part);
     }
 }
 
@@ -104,12 +92,16 @@ fn unmark(value: &mut Value) {
 
 /// Sorts each row of results by their ids: parallel tools end in any order. Without ids, the order has a meaning.
 fn sort_results(values: &mut [Value], read: fn(&Value) -> Option<Block<'_>>) {
-    let id = |value: &Value| match read(value) {
-        Some(Block::Result(result)) if !result.id.is_empty() => Some(result.id.to_owned()),
-        _ => None,
-    };
+    let id = |value: &Value| result_id(read(value)).map(str::to_owned);
     for row in values.chunk_by_mut(|first, next| id(first).is_some() && id(next).is_some()) {
         row.sort_by_cached_key(id);
+    }
+}
+
+fn result_id(block: Option<Block<'_>>) -> Option<&str> {
+    match block {
+        Some(Block::Result(result)) if !result.id.is_empty() => Some(result.id),
+        _ => None,
     }
 }
 

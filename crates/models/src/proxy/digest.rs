@@ -1,14 +1,17 @@
 //! What a run needs to know of a request: its pieces for matching, its results of tools, and what to reserve.
 
+use std::collections::HashMap;
+use std::sync::Arc;
+
 use crane_actors::proxy::ProxyRequest;
-use crane_core::json::Json;
+use crane_core::json::{Json, parsed_bytes};
 use crane_core::limits;
-use crane_core::proxy::{Prompts, RequestDigest, ToolResult};
+use crane_core::proxy::{Piece, Prompts, RequestDigest, ToolResult};
 use serde_json::Value;
 
 use super::ProviderWires;
-use super::blocks::{self, Author, Block, Call, OpenCalls, messages_name};
-use super::canonical::{Canonical, piece};
+use super::blocks::{self, Author, Block, OpenCalls, messages_name};
+use super::canonical::{self, piece};
 use super::edits;
 use super::route::{Kind, Route, passing_query};
 use super::spelling::member;
@@ -18,12 +21,16 @@ use crate::provider::Wire;
 const TOKEN_BYTES: usize = 2;
 /// Where a request names a conversation, a prompt or a cache that only the provider has.
 const KEPT_ELSEWHERE: [&str; 3] = ["conversation", "prompt", "cachedContent"];
+/// About what a message, a time, a call or a result takes in memory beside its text.
+const ITEM_BYTES: usize = 200;
 
+/// The digest of a request whose messages are those that were `read`, followed by those in `body`.
 pub(super) fn of(
     route: &Route<'_>,
     request: &ProxyRequest,
     model: &str,
     body: &Value,
+    mut read: Messages,
 ) -> Result<RequestDigest, String> {
     let (wire, is_answer) = (route.wire, route.kind == Kind::Answer);
     let name = if is_answer {
@@ -32,18 +39,13 @@ pub(super) fn of(
         "input"
     };
     check(wire, is_answer, name, &body[name])?;
-    let mut canonical = Canonical::of(wire, body, name);
-    let (tool_results, files) = match is_answer {
-        true => read_blocks(wire, &canonical.messages),
-        false => Default::default(),
-    };
-    canonical.sort_parts(wire);
-    let head = piece(&canonical.head, is_answer);
-    // The texts to embed are data, whatever time is in them.
-    let messages = Vec::from_iter(canonical.messages.iter().map(|message| {
-        let is_prompt = matches!(blocks::author(message), Author::System | Author::User);
-        piece(message, is_answer && is_prompt)
-    }));
+    match is_answer {
+        true => read.add(wire, blocks::items(&body[name]).to_vec()),
+        // The texts to embed are data, whatever time is in them.
+        false => read.pieces.push(piece(&body[name], false)),
+    }
+    let head = piece(&canonical::head(body, name, read.leading), is_answer);
+    let (messages, tool_results, files) = (read.pieces, read.results, read.files);
     let bytes: usize = messages
         .iter()
         .chain([&head])
@@ -99,7 +101,7 @@ fn check(wire: Wire, is_answer: bool, name: &str, messages: &Value) -> Result<()
 }
 
 /// What the model reads beside the text of a request.
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Files {
     /// Of their base64.
     bytes: usize,
@@ -122,24 +124,68 @@ impl Files {
     }
 }
 
-fn read_blocks(wire: Wire, messages: &[Value]) -> (Vec<ToolResult>, Files) {
-    let (mut results, mut files) = (Vec::new(), Files::default());
-    let mut calls: OpenCalls<Call<'_>> = OpenCalls::new();
-    for (position, message) in messages.iter().enumerate() {
+/// What has been read of the messages of a request so far.
+#[derive(Clone, Default)]
+pub(super) struct Messages {
+    /// Those of the system that come first. They belong to the head.
+    leading: Vec<Value>,
+    pieces: Vec<Piece>,
+    results: Vec<ToolResult>,
+    files: Files,
+    /// The names and arguments of the calls without a result.
+    calls: OpenCalls<(Arc<str>, Json)>,
+    ids: HashMap<String, usize>,
+    /// About what the arguments of all calls and the leading messages take.
+    other_bytes: usize,
+}
+
+impl Messages {
+    /// Reads further messages. The last of the earlier ones must [end a row](canonical::ends_row).
+    pub(super) fn add(&mut self, wire: Wire, mut messages: Vec<Value>) {
+        canonical::arrange(&mut messages);
+        for mut message in messages {
+            let author = blocks::author(&message);
+            if self.pieces.is_empty() && author == Author::System {
+                self.other_bytes += parsed_bytes(&message.to_string());
+                self.leading.push(message);
+                continue;
+            }
+            self.read_blocks(wire, &message);
+            canonical::sort_parts(wire, &mut message, &mut self.ids);
+            let is_prompt = matches!(author, Author::System | Author::User);
+            self.pieces.push(piece(&message, is_prompt));
+        }
+    }
+
+    /// About how much memory it takes.
+    pub(super) fn bytes(&self) -> usize {
+        let texts = self.pieces.iter().map(|piece| piece.json.size());
+        let times: usize = self.pieces.iter().map(|piece| piece.times.len()).sum();
+        let items = self.pieces.len() + times + self.results.len() + self.ids.len();
+        texts.sum::<usize>() + items * ITEM_BYTES + self.other_bytes
+    }
+
+    fn read_blocks(&mut self, wire: Wire, message: &Value) {
         if message["type"] == "item_reference" {
-            files.tokens += limits::UNSEEN_ITEM_TOKENS;
+            self.files.tokens += limits::UNSEEN_ITEM_TOKENS;
         }
         for block in blocks::of(wire, message) {
-            files.add(&block);
+            self.files.add(&block);
             match block {
-                Block::Call(call) => calls.open(call.id, call.name, call),
+                Block::Call(call) => {
+                    let arguments = arguments(call.arguments);
+                    self.other_bytes += ITEM_BYTES + call.id.len() + arguments.size();
+                    (self.calls).open(call.id, call.name, (call.name.into(), arguments));
+                }
                 Block::Result(result) => {
-                    let call = calls.close(&result);
-                    results.push(ToolResult {
-                        message: position,
+                    let call = self.calls.close(&result);
+                    let (name, arguments) =
+                        call.unwrap_or_else(|| (result.name.into(), Json::null()));
+                    self.results.push(ToolResult {
+                        message: self.pieces.len(),
                         call_id: (!result.id.is_empty()).then(|| result.id.into()),
-                        name: call.map_or(result.name, |call| call.name).into(),
-                        arguments: call.map_or_else(Json::null, |call| arguments(call.arguments)),
+                        name,
+                        arguments,
                         is_error: result.is_error,
                     });
                 }
@@ -147,7 +193,6 @@ fn read_blocks(wire: Wire, messages: &[Value]) -> (Vec<ToolResult>, Files) {
             }
         }
     }
-    (results, files)
 }
 
 /// The arguments of a call as JSON, also where the wire has them in a string.

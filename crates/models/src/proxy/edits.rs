@@ -1,9 +1,11 @@
 //! The changes to a request after it was matched: the usage of a stream, the limit of the answer, and the provider's
 //! name for the model in place of the name of its entry.
 
-use serde::Serializer as _;
+use std::sync::Arc;
+
 use serde_json::{Map, Value, json};
 
+use super::blocks::{items, messages_name};
 use super::route::{Kind, Route};
 use super::spelling::{member, name_in};
 use crate::provider::{Provider, Wire};
@@ -15,6 +17,8 @@ pub(crate) struct Edits {
     pub(crate) added: Value,
     /// Those that replace the caller's.
     replaced: Map<String, Value>,
+    /// The name of the member that has the messages.
+    messages: &'static str,
 }
 
 impl Edits {
@@ -28,6 +32,7 @@ impl Edits {
         let mut edits = Self {
             added: json!({}),
             replaced: Map::new(),
+            messages: messages_name(route.wire),
         };
         if route.model.is_none() && !provider.takes_any_model() {
             edits.set(body, "model", provider.model.as_str().into());
@@ -77,19 +82,42 @@ impl Edits {
     }
 
     /// The bytes of the request. They are written anew even without edits, so that the provider reads exactly what
-    /// Crane has read, also where the caller has repeated a member.
-    pub(crate) fn write(&self, body: &Value, added: &Value) -> Vec<u8> {
+    /// Crane has read, also where the caller has repeated a member. The `earlier` messages are written already.
+    pub(crate) fn write(&self, body: &Value, earlier: &[Arc<[u8]>], added: &Value) -> Vec<u8> {
         let is_kept = |(name, _): &(&String, &Value)| {
             added.get(name).is_none() && !self.replaced.contains_key(*name)
         };
         let own = body.as_object().into_iter().flatten().filter(is_kept);
         let added = added.as_object().into_iter().flatten();
-        let mut bytes = Vec::new();
-        // Nothing fails in writing values to memory.
-        let _ = serde_json::Serializer::new(&mut bytes)
-            .collect_map(own.chain(&self.replaced).chain(added));
+        let known: usize = earlier.iter().map(|part| part.len()).sum();
+        let mut bytes = Vec::with_capacity(known + known / 8);
+        bytes.push(b'{');
+        for (place, (name, value)) in own.chain(&self.replaced).chain(added).enumerate() {
+            bytes.extend((place > 0).then_some(b','));
+            append(&mut bytes, name);
+            bytes.push(b':');
+            if name != self.messages || earlier.is_empty() {
+                append(&mut bytes, value);
+                continue;
+            }
+            bytes.push(b'[');
+            earlier
+                .iter()
+                .for_each(|part| bytes.extend_from_slice(part));
+            for message in items(value) {
+                bytes.push(b',');
+                append(&mut bytes, message);
+            }
+            bytes.push(b']');
+        }
+        bytes.push(b'}');
         bytes
     }
+}
+
+fn append(bytes: &mut Vec<u8>, value: &impl serde::Serialize) {
+    // Nothing fails in writing a value to memory.
+    let _ = serde_json::to_writer(bytes, value);
 }
 
 /// A copy of an object, or a new one in place of anything else, with this member.

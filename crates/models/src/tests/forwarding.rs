@@ -340,7 +340,7 @@ fn sets_a_limit_where_the_caller_has_it_and_never_raises_one() {
         (EMBEDDINGS, json!({"model": "own"}), json!({"model": "own"})),
     ] {
         let edits = Edits::new(&Route::of(path).unwrap(), &body, &any, Some(50));
-        let sent: Value = serde_json::from_slice(&edits.write(&body, &edits.added)).unwrap();
+        let sent: Value = serde_json::from_slice(&edits.write(&body, &[], &edits.added)).unwrap();
         assert_eq!(sent, expected);
     }
 }
