@@ -64,7 +64,7 @@ async def start(
     post = await http_client(stack)
 
     async def run(shape):
-        return (await post("http://127.0.0.1:8080/api/v1/runs?wait=60s", requests[shape]))["result"]
+        return (await post("http://127.0.0.1:8080/api/v1/runs?wait=60s&view=summary", requests[shape]))["result"]
 
     await when_ready(lambda: run("chain"))
     await when_ready(lambda: run("fan"))
