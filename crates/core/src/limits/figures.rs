@@ -24,6 +24,8 @@ pub const COUNTED_NAME_BYTES: usize = 256;
 pub const FIGURE_GROUPS: usize = 1_000;
 /// Most names of scores that figures list.
 pub const FIGURE_SCORES: usize = 100;
+/// Most periods of a time series that PostgreSQL counts in one scan with the durations. More make too many combinations.
+pub const FIGURE_JOINT_POINTS: u32 = 256;
 /// Longest window of the time series of a selection, in seconds.
 pub const FIGURE_SECONDS: i64 = 365 * 24 * 3_600;
 /// Runs that a store counts before it lets writers have its catalog again.

@@ -1,8 +1,8 @@
 //! Figures in SQL, and the columns that they are made of.
 //!
-//! There is a statement each for the groups, the time series and the scores, and each can use parallel workers. A run's
-//! duration or period is reduced to an integer, its *code*, which a hash table counts far faster than a sort finds
-//! percentiles.
+//! A run's duration and period are reduced to an integer, its *code*, which a hash table counts far faster than a sort
+//! finds percentiles. One statement counts the groups and the time series, and another the scores; each can use parallel
+//! workers. The series gets a statement of its own where it would make about as many codes and keys as there are runs.
 
 use std::borrow::Cow;
 
@@ -69,6 +69,10 @@ struct Parts {
     is_further: &'static str,
     /// The columns of what a part has spent.
     spent: String,
+    /// The stored labels of the runs that are left out.
+    hidden: &'static [&'static str],
+    /// Whether all other runs count, and form one group.
+    is_everything: bool,
 }
 
 impl Parts {
@@ -85,6 +89,7 @@ impl Parts {
             let runs = values.add(Vec::from_iter(runs.iter().copied().map(Uuid)));
             all.push(format!("run_id IN (SELECT unnest({runs}::uuid[]))"));
         }
+        let is_everything = all == ["true"] && query.by.is_none();
         // Replays and deliveries are stored as children.
         let hidden = match filter.hides_children() {
             true => &[lineage::CHILD][..],
@@ -124,6 +129,8 @@ impl Parts {
             key: format!(r#"({key}) COLLATE "C""#),
             is_further,
             spent: AMOUNTS.map(amount).join(", "),
+            hidden,
+            is_everything,
         })
     }
 
@@ -146,7 +153,20 @@ impl Parts {
         let is_further = self.is_further;
         format!("coalesce(width_bucket({value}, {bounds}), 0) * 32 + status * 2 + {is_further}")
     }
+
+    /// The array of the times at which the periods begin, and at which the last one ends.
+    fn periods(&mut self, series: Series) -> String {
+        let bounds = Vec::from_iter((0..=series.points).map(|point| start_of(series, point)));
+        format!("{}::timestamptz[]", self.values.add(bounds))
+    }
 }
+
+fn start_of(series: Series, point: u32) -> Time {
+    Time(series.start.after(series.step * point))
+}
+
+/// What a period counts in a code that also has a duration: more than any code of a duration.
+const PERIOD: i32 = 1 << 15;
 
 const AMOUNTS: [&str; 4] = ["tokens", "input_tokens", "output_tokens", "cost"];
 
@@ -188,13 +208,17 @@ pub(super) async fn figures(shared: &Shared, asked: &Query) -> Result<Figures, E
     ) else {
         return Ok(figures);
     };
-    let text = groups_statement(&mut grouped, asked.by.is_some());
-    for row in grouped.rows(shared, &text).await? {
-        add_group(&mut figures, &row).map_err(unreadable)?;
+    let is_joint = asked.series.points <= limits::FIGURE_JOINT_POINTS
+        && !matches!(asked.by, Some(Grouping::Label(_)));
+    let series = is_joint.then_some(asked.series);
+    let text = groups_statement(&mut grouped, asked.by.is_some(), series);
+    let mut rows = grouped.rows(shared, &text).await?;
+    if !is_joint {
+        let text = series_statement(&mut timed, asked.series);
+        rows.extend(timed.rows(shared, &text).await?);
     }
-    let text = series_statement(&mut timed, asked.series);
-    for row in timed.rows(shared, &text).await? {
-        add_point(&mut figures, &row).map_err(unreadable)?;
+    for row in rows {
+        add_row(&mut figures, &row).map_err(unreadable)?;
     }
     let text = scores_statement(&mut scored, &figures);
     for row in scored.rows(shared, &text).await? {
@@ -220,28 +244,52 @@ fn spent(row: &Row) -> Result<Consumption, Problem> {
 }
 
 /// Returns the groups in their order, and the total in rows without a place. Each has codes of durations with their counts.
-fn groups_statement(parts: &mut Parts, has_groups: bool) -> String {
+/// With a series, it also returns the rows of [`series_statement`].
+fn groups_statement(parts: &mut Parts, has_groups: bool, series: Option<Series>) -> String {
     let bounds = Vec::from_iter(BOUNDS.iter().copied().map(Interval));
     let bounds = format!("{}::interval[]", parts.values.add(bounds));
-    let code = parts.code("completed_at - created_at", &bounds);
+    let mut code = parts.code("completed_at - created_at", &bounds);
+    if let Some(series) = series {
+        let periods = parts.periods(series);
+        code += &format!(" + width_bucket(created_at, {periods}) * {PERIOD}");
+    }
     let parts = parts.select(&format!(
         "{} AS key, {code} AS code, {}",
         parts.key, parts.spent
     ));
     let (listed, sums) = (limits::FIGURE_GROUPS * usize::from(has_groups), sums());
+    let mut cells =
+        format!("SELECT key, code, count(*) AS runs, {sums} FROM {parts} GROUP BY key, code");
+    let (mut timed, mut points) = (String::new(), String::new());
+    if series.is_some() {
+        timed = format!("timed AS MATERIALIZED ({cells}),");
+        cells = format!(
+            "SELECT key, code % {PERIOD} AS code, sum(runs)::bigint AS runs, {sums} FROM timed GROUP BY 1, 2"
+        );
+        points = format!(
+            "UNION ALL SELECT 0, 0, NULL, ARRAY[code / {PERIOD} * 32 + code % 32], ARRAY[sum(runs)::bigint], {sums}
+             FROM timed GROUP BY code / {PERIOD} * 32 + code % 32"
+        );
+    }
     format!(
-        "WITH cells AS MATERIALIZED (SELECT key, code, count(*) AS runs, {sums} FROM {parts} GROUP BY key, code)
+        "WITH {timed} cells AS MATERIALIZED ({cells})
         (SELECT row_number() OVER (ORDER BY coalesce(sum(cost), 0) DESC, sum(runs) DESC, key) AS place,
                 count(*) OVER () AS groups, key, array_agg(code) AS codes, array_agg(runs) AS counts, {sums}
          FROM cells GROUP BY key ORDER BY place LIMIT {listed})
         UNION ALL
         SELECT NULL, 0, NULL, ARRAY[code], ARRAY[sum(runs)::bigint], {sums} FROM cells GROUP BY code
-        ORDER BY place"
+        {points} ORDER BY place"
     )
 }
 
-fn add_group(figures: &mut Figures, row: &Row) -> Result<(), Problem> {
-    let is_total = row.try_get::<_, Option<i64>>("place")?.is_none();
+fn add_row(figures: &mut Figures, row: &Row) -> Result<(), Problem> {
+    match row.try_get::<_, Option<i64>>("place")? {
+        Some(0) => add_point(figures, row),
+        place => add_group(figures, row, place.is_none()),
+    }
+}
+
+fn add_group(figures: &mut Figures, row: &Row, is_total: bool) -> Result<(), Problem> {
     if !is_total {
         let key: Option<&str> = row.try_get("key")?;
         figures.groups.push((key.map(from_text), Tally::default()));
@@ -263,29 +311,31 @@ fn add_group(figures: &mut Figures, row: &Row) -> Result<(), Problem> {
     Ok(())
 }
 
-/// Returns a row for each code of a period. It reads only the runs of these periods.
+/// Returns a row with the place 0 for each code of a period. It reads only the runs of these periods.
 fn series_statement(parts: &mut Parts, series: Series) -> String {
-    let start = |point: u32| Time(series.start.after(series.step * point));
-    let starts = Vec::from_iter((0..series.points).map(start));
-    let starts = format!("{}::timestamptz[]", parts.values.add(starts));
+    let periods = parts.periods(series);
     let (first, end) = (
-        parts.values.add(start(0)),
-        parts.values.add(start(series.points)),
+        parts.values.add(start_of(series, 0)),
+        parts.values.add(start_of(series, series.points)),
     );
     parts.source += &format!(" AND created_at >= {first} AND created_at < {end}");
-    let code = parts.code("created_at", &starts);
+    let code = parts.code("created_at", &periods);
     let parts = parts.select(&format!("{code} AS code, tokens, cost"));
     format!(
-        "SELECT code, count(*), coalesce(sum(tokens), 0), coalesce(sum(cost), 0) FROM {parts} GROUP BY code"
+        "SELECT 0::bigint AS place, ARRAY[code] AS codes, ARRAY[count(*)] AS counts,
+                coalesce(sum(tokens), 0) AS tokens, coalesce(sum(cost), 0) AS cost FROM {parts} GROUP BY code"
     )
 }
 
 fn add_point(figures: &mut Figures, row: &Row) -> Result<(), Problem> {
-    let (runs, tokens, cost): (i64, f64, f64) = (row.try_get(1)?, row.try_get(2)?, row.try_get(3)?);
-    if let Some(code) = Code::read(row.try_get(0)?)
+    let (codes, counts): (Vec<i32>, Vec<i64>) = (row.try_get("codes")?, row.try_get("counts")?);
+    let (tokens, cost): (f64, f64) = (row.try_get("tokens")?, row.try_get("cost")?);
+    if let (&[code], &[runs]) = (&codes[..], &counts[..])
+        && let Some(code) = Code::read(code)
         && let Some(point) = figures.points.get_mut(code.number.wrapping_sub(1))
     {
-        point.add(code.status, unsigned(runs), tokens as u64, cost as u64);
+        let runs = if code.is_further { 0 } else { unsigned(runs) };
+        point.add(code.status, runs, tokens as u64, cost as u64);
     }
     Ok(())
 }
@@ -299,9 +349,18 @@ fn scores_statement(parts: &mut Parts, figures: &Figures) -> String {
         limits::FIGURE_SCORES,
     );
     let (key, is_further) = (&parts.key, parts.is_further);
-    let parts = parts.select(&format!(
-        "{key} AS key, name, value, {is_further} AS is_further"
-    ));
+    let columns = format!("{key} AS key, name, value, {is_further} AS is_further");
+    let parts = if parts.is_everything {
+        // The index of labels finds the hidden runs, so the others are not read again.
+        let has = |label| format!(r#"labels @> '{{"{label}": ""}}'"#);
+        let is_hidden = Vec::from_iter(parts.hidden.iter().map(has)).join(" OR ");
+        format!(
+            "(SELECT {columns} FROM run_scores WHERE NOT EXISTS
+                (SELECT FROM runs WHERE runs.run_id = run_scores.run_id AND ({is_hidden}))) parts"
+        )
+    } else {
+        parts.select(&columns)
+    };
     format!(
         "WITH sums AS MATERIALIZED (
             SELECT key, name, is_further, sum(value), count(*) FROM {parts} GROUP BY key, name, is_further
