@@ -20,6 +20,7 @@ mod client;
 mod disk;
 mod failing;
 mod notifications;
+mod opening;
 mod plans;
 mod power;
 mod signals;

@@ -39,7 +39,7 @@ use crane_core::{RunId, RunStatus, Seq};
 use hashbrown::HashTable;
 
 use crate::history::Place;
-use crate::{Summary, Unfinished};
+use crate::{Position, Summary, Unfinished};
 pub(crate) use counted::Counted;
 use labels::LabelIndex;
 use order::{Mask, Order, Selection};
@@ -216,18 +216,18 @@ impl Catalog {
 
     /// Every run that has not ended, oldest first.
     pub fn unfinished(&self) -> Vec<Unfinished> {
-        let mut all = Vec::with_capacity(self.count_unfinished());
-        let newest_first = self
-            .all
-            .descending(&self.slots, Selection::all(Mask::UNFINISHED))
-            .map(|slot| Unfinished {
-                run: self.slots.row(slot).run,
-                summary: self.summary(slot),
-                labels: (self.slots.row(slot).labels).map(|set| self.labels.of(Some(set)).into()),
-            });
-        all.extend(newest_first);
-        all.reverse();
-        all
+        self.unfinished_after(None, usize::MAX)
+    }
+
+    /// At most `limit` of them, which follow this place in the order.
+    pub(crate) fn unfinished_after(&self, last: Option<Position>, limit: usize) -> Vec<Unfinished> {
+        let slots = self.all.ascending(&self.slots, Mask::UNFINISHED, last);
+        let runs = slots.take(limit).map(|slot| Unfinished {
+            run: self.slots.row(slot).run,
+            summary: self.summary(slot),
+            labels: (self.slots.row(slot).labels).map(|set| self.labels.of(Some(set)).into()),
+        });
+        runs.collect()
     }
 
     /// Bytes the catalog holds, estimated from its capacities (allocator overhead not counted).

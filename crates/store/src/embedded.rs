@@ -7,7 +7,7 @@
 //!                        checkpointer thread ── sled, history ─┘   reader threads ──> load
 //! ```
 //!
-//! One thread appends, one moves runs out of the journal, two read from disk, a few write payloads
+//! One thread appends, one moves runs out of the journal, two read from disk, a few write large payloads
 //! before their appends are queued; nobody else touches a file, except that an upload writes its own chunks.
 //! A node has one of these; its directory is locked. As the copy of a replicated store it has no journal thread:
 //! `applier` makes writes visible that the replicated log has made durable, and `behind` journals them later.

@@ -35,6 +35,10 @@ pub const HISTORY_FILES: usize = 32;
 pub const PAYLOAD_WRITERS: usize = 4;
 /// Files of payloads that one of them has open at a time.
 pub const PAYLOAD_FILES: usize = 16;
+/// Bytes of the payloads of one append that go into the journal with it. Larger ones get their files first.
+pub const JOURNALED_PAYLOAD_BYTES: usize = 1 << 20;
+/// Bytes of such payloads that wait in memory for their files. While there are more, all get their files first.
+pub const UNSAVED_PAYLOAD_BYTES: usize = 16 << 20;
 
 /// Longest name of a file, and longest media type, in bytes.
 pub const FILE_NAME_BYTES: usize = 255;
@@ -78,7 +82,7 @@ pub const STORE_PAUSE_MAX: Duration = Duration::from_secs(1);
 /// How often a row is sent again while the database cannot tell whether it is there: an earlier, lost
 /// statement is just ending.
 pub const UNCLEAR_TRIES: usize = 50;
-/// Unfinished runs that are read from PostgreSQL at a time.
+/// Unfinished runs that are read from a store at a time.
 pub const RESTORE_PAGE: usize = 1_000;
 /// Ended runs that wait to be made readable for SQL, and long ones that wait to be merged; what does
 /// not fit is left for a sweep of its shard, or for the next time.

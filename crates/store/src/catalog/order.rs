@@ -247,6 +247,24 @@ impl Order {
             .flat_map(move |chunk| chunk.descending(rows, selection))
     }
 
+    /// The runs with these statuses that follow a place, oldest first.
+    pub(super) fn ascending<'a>(
+        &'a self,
+        rows: &'a Slots,
+        mask: Mask,
+        after: Option<Position>,
+    ) -> impl Iterator<Item = SlotId> + 'a {
+        let selection = Selection {
+            from: after,
+            ..Selection::all(mask)
+        };
+        self.chunks_within(rows, selection)
+            .iter()
+            .filter(move |chunk| mask.sum(&chunk.counts) > 0)
+            .flat_map(|chunk| chunk.slots.iter().copied())
+            .filter(move |slot| selection.has(rows, *slot) && Some(rows.row(*slot).key()) != after)
+    }
+
     pub(super) fn memory(&self) -> usize {
         let slots: usize = self.chunks.iter().map(|chunk| chunk.slots.capacity()).sum();
         slots * size_of::<SlotId>() + self.chunks.capacity() * size_of::<Chunk>()

@@ -1,6 +1,7 @@
 //! The checkpointer's thread: moves runs out of memory and out of the journal.
 //!
 //! ```text
+//!   small payloads ───> their files, synced, then out of memory
 //!   ended runs ───────> history (buffered), then out of the live table
 //!   passivated runs ──> sled in batches, then out of memory
 //!   old segments ─────> 1 history synced   2 snapshots flushed   3 cursor flushed
@@ -27,6 +28,7 @@ use super::behind::Behind;
 use super::copy::StoreCopy;
 use super::export::Export;
 use super::layout::is_no_space;
+use super::payloads::journaled;
 use super::snapshots::{Cursor, Snapshots};
 use super::work::{Backlog, PASSIVE_RUNS};
 use super::{Shared, lock};
@@ -201,6 +203,8 @@ impl Checkpointer {
         if std::mem::take(&mut self.backlog.prepare) {
             self.shared.segments.prepare(self.settings.spare_segments)?;
         }
+        // Before their runs go to history, where they count for retention, and before the cursor passes them.
+        journaled::save_all(&self.shared)?;
         self.write_ended()?;
         if !self.backlog.close {
             let asked = std::mem::take(&mut self.backlog.retire);

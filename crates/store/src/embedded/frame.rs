@@ -28,8 +28,10 @@ const MAGIC: [u8; 2] = [0xC1, 0xFE];
 static ZEROS: [u8; 4_096] = [0; 4_096];
 /// Version of the frame layout.
 const VERSION: u8 = 1;
-/// The only kind of frame so far: a batch of records.
+/// The kind of a frame: a batch of records.
 const BATCH: u8 = 1;
+/// The same with a record of payloads. A program that lacks these records reports that a newer one has written it.
+const WITH_PAYLOADS: u8 = 2;
 /// Most records of one frame (`count` is 16 bits wide).
 pub(crate) const MAX_RECORDS: usize = 16_384;
 /// A frame is closed when it has grown to this many bytes; one large record may pass it.
@@ -40,6 +42,7 @@ pub(crate) const FULL_BYTES: usize = 4 << 20;
 pub(crate) struct Builder {
     bytes: Vec<u8>,
     count: u16,
+    payload_bytes: usize,
 }
 
 impl Default for Builder {
@@ -47,6 +50,7 @@ impl Default for Builder {
         let mut builder = Self {
             bytes: Vec::with_capacity(256 << 10),
             count: 0,
+            payload_bytes: 0,
         };
         builder.clear();
         builder
@@ -62,12 +66,25 @@ impl Builder {
         self.bytes.clear();
         self.bytes.resize(HEADER, 0);
         self.count = 0;
+        self.payload_bytes = 0;
     }
 
     /// Adds one record, which `write` appends to the buffer.
     pub(crate) fn record(&mut self, write: impl FnOnce(&mut Vec<u8>)) {
         write(&mut self.bytes);
         self.count += 1;
+    }
+
+    /// Adds a record of payloads.
+    pub(crate) fn record_payloads(&mut self, write: impl FnOnce(&mut Vec<u8>)) {
+        let before = self.len();
+        self.record(write);
+        self.payload_bytes += self.len() - before;
+    }
+
+    /// Bytes of the records of payloads.
+    pub(crate) fn payload_bytes(&self) -> usize {
+        self.payload_bytes
     }
 
     /// Number of records.
@@ -96,7 +113,10 @@ impl Builder {
         let length = u32_of(self.bytes.len() - HEADER);
         self.bytes[..2].copy_from_slice(&MAGIC);
         self.bytes[2] = VERSION;
-        self.bytes[3] = BATCH;
+        self.bytes[3] = match self.payload_bytes {
+            0 => BATCH,
+            _ => WITH_PAYLOADS,
+        };
         self.bytes[4..8].copy_from_slice(&length.to_le_bytes());
         self.bytes[12..20].copy_from_slice(&lsn.to_le_bytes());
         self.bytes[20..24].copy_from_slice(&segment.to_le_bytes());
@@ -153,7 +173,7 @@ pub(crate) fn parse(bytes: &[u8], segment: u32) -> Result<Frame<'_>, Bad> {
     if checksum(whole) != u32_at(header, 8) {
         return Err(Bad::NoFrame("its checksum is wrong"));
     }
-    if (header[2], header[3]) != (VERSION, BATCH) {
+    if !matches!((header[2], header[3]), (VERSION, BATCH | WITH_PAYLOADS)) {
         return Err(Bad::Unknown {
             version: header[2],
             kind: header[3],

@@ -101,6 +101,27 @@ pub(crate) fn sync_dir(dir: &Path) -> Result<(), Error> {
         .at("cannot sync directory", dir)
 }
 
+/// Makes durable what a killed process may have left in the page cache below `path`.
+pub(crate) fn sync_all_in(path: &Path) -> Result<(), Error> {
+    use io::ErrorKind::{NotFound, PermissionDenied};
+    let synced = fs::metadata(path).and_then(|found| {
+        // Most files of sled are empty, and their directory has all that there is of them.
+        if found.is_dir() || found.len() > 0 {
+            File::open(path)?.sync_all()?;
+        }
+        found.is_dir().then(|| fs::read_dir(path)).transpose()
+    });
+    let entries = match synced {
+        // Nothing relies on what cannot be read, such as the `lost+found` of a volume.
+        Err(error) if matches!(error.kind(), NotFound | PermissionDenied) => None,
+        synced => synced.at("cannot sync", path)?,
+    };
+    for entry in entries.into_iter().flatten() {
+        sync_all_in(&entry.at("cannot list", path)?.path())?;
+    }
+    Ok(())
+}
+
 /// Whether a store was ever opened in `dir`.
 pub fn is_store(dir: &Path) -> bool {
     dir.join(FORMAT_FILE).is_file()

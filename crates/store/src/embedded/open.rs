@@ -142,7 +142,7 @@ fn assemble(
     let lsn = recovered.lsn;
     let mut journal = Journal::new(Arc::clone(&segments), active, offset, lsn, faults.clone());
     faults.pass("open.boot").at("cannot write", layout.root())?;
-    let payloads = PayloadFiles::open(layout.payloads())?;
+    let payloads = PayloadFiles::open(layout.payloads(), recovered.unsaved, options.segment_bytes)?;
     let unknown = payloads.reconcile(&recovered.catalog, &mut recovered.history);
     journal.commit(&mut boot_frame(epoch, &unknown, &recovered.rows))?;
     let reserve = options.disk_reserve.max(2 * options.segment_bytes);

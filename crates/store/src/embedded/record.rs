@@ -6,6 +6,7 @@
 //!   append:   run 16 | image
 //!   rows:     an encoded write of rows
 //!   retired:  (run 16)*
+//!   payloads: run 16 | (hash 32 | text block)*         right before the append that names them
 //!   image:    expected u64 | count u32 | summary block | labels block | events
 //! ```
 //!
@@ -13,6 +14,7 @@
 //! events, writes of rows) are the codec's; the version of this layout is the frame's.
 
 use crane_core::event::Labels;
+use crane_core::payload::{Payload, PayloadHash};
 use crane_core::{Epoch, RunId, Seq};
 
 use super::frame::{Fields, put_block};
@@ -22,11 +24,12 @@ const BOOT: u8 = 1;
 const APPEND: u8 = 2;
 const ROWS: u8 = 3;
 const RETIRED: u8 = 4;
+const PAYLOADS: u8 = 5;
 /// Removed runs that one record names at most.
 pub(crate) const RETIRED_AT_ONCE: usize = 16_384;
 
 /// One record of the journal, borrowed from its frame.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(crate) enum Record<'a> {
     /// The store was opened; every later record belongs to this epoch.
     Boot(Epoch),
@@ -36,6 +39,8 @@ pub(crate) enum Record<'a> {
     Rows(&'a [u8]),
     /// Retention has removed these runs; a later run may have the id of one of them.
     Retired(Retired<'a>),
+    /// The payloads of the run's next append, each with its text.
+    Payloads(RunId, Vec<(PayloadHash, &'a [u8])>),
 }
 
 /// Ids of removed runs.
@@ -135,6 +140,18 @@ pub(crate) fn put_append(out: &mut Vec<u8>, append: &Append) {
     });
 }
 
+/// Appends the record of the payloads of an append.
+pub(crate) fn put_payloads(out: &mut Vec<u8>, run: RunId, payloads: &[Payload]) {
+    out.push(PAYLOADS);
+    put_block(out, |out| {
+        out.extend_from_slice(&run.to_bytes());
+        for Payload { hash, value } in payloads {
+            out.extend_from_slice(&hash.0);
+            put_block(out, |out| out.extend_from_slice(value.as_str().as_bytes()));
+        }
+    });
+}
+
 /// Appends the record of a write of rows.
 pub(crate) fn put_rows(out: &mut Vec<u8>, write: &RowWrite) {
     out.push(ROWS);
@@ -180,6 +197,15 @@ fn parse<'a>(fields: &mut Fields<'a>) -> Result<Record<'a>, String> {
         ROWS => Ok(Record::Rows(body.0)),
         RETIRED if body.0.len().is_multiple_of(16) => Ok(Record::Retired(Retired(body.0))),
         RETIRED => Err(short()),
+        PAYLOADS => {
+            let run = RunId::from_bytes(body.array().ok_or_else(short)?);
+            let mut payloads = Vec::new();
+            while !body.0.is_empty() {
+                let hash = PayloadHash(body.array().ok_or_else(short)?);
+                payloads.push((hash, body.block().ok_or_else(short)?));
+            }
+            Ok(Record::Payloads(run, payloads))
+        }
         unknown => Err(format!("a record of unknown kind {unknown}")),
     }
 }

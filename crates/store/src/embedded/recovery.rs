@@ -4,6 +4,7 @@
 //!   history indexes ──> catalog
 //!   sled rows ────────> catalog, live table (events stay in sled)        sled is lost: rebuilt from
 //!   journal's tail ───> live table: events behind each run's snapshot    the export, then the same
+//!                       payloads that have no file yet
 //! ```
 //!
 //! No event is decoded: summaries and event numbers are enough. A record whose events a snapshot or
@@ -22,8 +23,10 @@ use crane_core::event::Labels;
 use crane_core::{Epoch, RunId, Seq, Timestamp};
 
 use super::frame::Frame;
-use super::layout::{At, Layout};
+use super::layout::{Layout, sync_all_in};
 use super::live::{self, Chunk, LiveShards, RunMap};
+use super::payloads::PayloadDir;
+use super::payloads::journaled::Unsaved;
 use super::readers::thawed;
 use super::record::{self, Image, Record, Retired};
 use super::scan::{self, Found};
@@ -42,6 +45,7 @@ pub(crate) struct Recovered {
     pub(crate) catalog: Catalog,
     pub(crate) live: LiveShards,
     pub(crate) rows: RowData,
+    pub(crate) unsaved: Unsaved,
     pub(crate) history: History,
     pub(crate) snapshots: Snapshots,
     pub(crate) export: Option<export::Export>,
@@ -67,6 +71,11 @@ pub(crate) struct Recovered {
 /// Reads the directory.
 pub(crate) fn recover(layout: &Layout, options: &Options) -> Result<Recovered, Error> {
     segments::remove_unfinished(&layout.journal())?;
+    // What is read from here on is taken for durable. Sled and the payloads see to their own files.
+    let staging = layout.root().join(super::applier::STAGING);
+    for part in [layout.journal(), layout.history(), layout.export(), staging] {
+        sync_all_in(&part)?;
+    }
     loop {
         let journal = layout.journal();
         let ids = segments::list(&journal)?;
@@ -76,7 +85,8 @@ pub(crate) fn recover(layout: &Layout, options: &Options) -> Result<Recovered, E
             expired.sort(entry, &mut catalog);
         })?;
         let mut loaded = rebuild::load(layout, options, !ids.is_empty())?;
-        let mut replay = Replay::new(catalog, expired, history.reader(), &mut loaded.contents)?;
+        let contents = &mut loaded.contents;
+        let mut replay = Replay::new(layout, catalog, expired, history.reader(), contents)?;
         let cursor = loaded.contents.cursor.unwrap_or(Cursor::START);
         let tail: Vec<u32> = ids
             .iter()
@@ -133,17 +143,18 @@ fn assemble(
         let size = segment.size;
         used.insert(*id, Used { first_lsn, size });
         if end_id == Some(*id) {
-            // A frame that a crash left unsynced is taken for durable from here on: make it so.
-            segment.file.sync_data().at("cannot sync", &segment.path)?;
             let offset = found.end.map_or(0, |(_, offset)| offset);
             end = Some((segment, offset));
         }
     }
     let (ended, dirtied) = replay.finish();
+    let is_gone = |run| replay.catalog.get(run).is_none();
+    replay.unsaved.forget_all(is_gone);
     Ok(Recovered {
         catalog: replay.catalog,
         live: replay.live,
         rows: replay.rows,
+        unsaved: replay.unsaved,
         history,
         snapshots: loaded.snapshots,
         export: loaded.export,
@@ -182,12 +193,15 @@ struct Replay {
     outdated: Vec<RunId>,
     rows: RowData,
     rows_lsn: u64,
+    payloads: PayloadDir,
+    unsaved: Unsaved,
     /// The last epoch that was opened in what was read of the journal.
     booted: Epoch,
 }
 
 impl Replay {
     fn new(
+        layout: &Layout,
         catalog: Catalog,
         expired: Expired,
         history: HistoryReader,
@@ -204,6 +218,8 @@ impl Replay {
             outdated: Vec::new(),
             rows: RowData::default(),
             rows_lsn: contents.rows_lsn,
+            payloads: PayloadDir(layout.payloads()),
+            unsaved: Unsaved::default(),
             booted: Epoch(0),
         };
         replay.add_snapshots(std::mem::take(&mut contents.runs));
@@ -248,6 +264,7 @@ impl Replay {
                 Record::Rows(bytes) => {
                     self.rows.apply(&codec::decode_row_write(bytes)?);
                 }
+                Record::Payloads(run, texts) => self.unsaved.replay(&self.payloads, run, &texts),
                 Record::Append(run, image) => self.append(run, &image, segment, offset)?,
             }
         }
@@ -261,6 +278,7 @@ impl Replay {
             self.remove(run);
             self.expired.retire(run, &mut self.catalog);
             self.orphans.remove(&run);
+            self.unsaved.forget(run);
             if lsn >= self.rows_lsn {
                 self.rows.forget_run(run);
             }

@@ -14,6 +14,8 @@
 //! not bound its memory, so that only live runs are kept here; its background flusher would wake an
 //! idle process five times a second, and aborts the process when a flush fails.
 
+mod confined;
+
 use std::collections::HashMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
@@ -23,7 +25,7 @@ use crane_core::event::Labels;
 use crane_core::{Epoch, RunId, Timestamp};
 
 use super::frame::Fields;
-use super::layout::{At, when_unlocked};
+use super::layout::{At, sync_all_in, when_unlocked};
 use super::live::Live;
 use super::record::{self, Image};
 use crate::{Error, Summary};
@@ -235,7 +237,10 @@ impl Snapshots {
             .flush_every_ms(None)
             .zstd_compression_level(1);
         let db = when_unlocked(|| {
-            catch_unwind(AssertUnwindSafe(|| config.open::<LEAF_FANOUT>()))
+            // In place of sled's own `sync`: its recovery takes for durable what it reads.
+            sync_all_in(dir)?;
+            confined::run(|| config.open::<LEAF_FANOUT>())
+                .at("cannot start a thread to open", dir)?
                 .map_err(|_| damaged(dir, "sled panicked while it opened the directory"))?
                 .at("cannot open", dir)
         })?;

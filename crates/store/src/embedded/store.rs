@@ -10,7 +10,7 @@ use crane_core::ids::SHARD_COUNT;
 use crane_core::payload::PayloadHash;
 use crane_core::run::OpenWaits;
 use crane_core::score::Score;
-use crane_core::{Json, RunId, RunStatus, Seq, ShardId};
+use crane_core::{Json, RunId, RunStatus, Seq, ShardId, limits};
 use futures_core::future::BoxFuture;
 use futures_core::stream::BoxStream;
 use futures_util::stream;
@@ -19,7 +19,7 @@ use tokio::sync::oneshot;
 use super::queue::{Job, Task, Waiter};
 use super::readers::{self, Request};
 use super::shared::Shared;
-use super::{backup, lock, read, write};
+use super::{backup, lock, payloads, read, write};
 use crate::catalog::Catalog;
 use crate::figures::scan::{self, InMemory};
 use crate::figures::{Figures, Query};
@@ -28,7 +28,7 @@ use crate::rows::RowData;
 use crate::scores::{ByRun, receipts};
 use crate::{
     Ack, Backup, Error, Fence, Filter, LabelQuery, LabeledRun, Listing, Page, Row, RowQuery,
-    RunImage, RunStore, Summary, Table, Unfinished, Write,
+    RunImage, RunStore, Summary, Table, Unfinished, Write, blocks,
 };
 
 /// The embedded store: a handle to its threads and to the state that they share.
@@ -68,10 +68,10 @@ impl InMemory for EmbeddedStore {
 
 impl RunStore for EmbeddedStore {
     fn submit(&self, write: Write, ack: Ack) {
-        let (intake, waiter) = (&self.shared.payloads.intake, Waiter::new(ack));
+        let waiter = Waiter::new(ack);
         match write {
-            Write::Append(append) if intake.is_for(&append) => intake.push(append, waiter),
-            Write::Append(_) | Write::Rows(_) => self.shared.queue.push(Job {
+            Write::Append(append) => payloads::submit(&self.shared, append, waiter),
+            Write::Rows(_) => self.shared.queue.push(Job {
                 task: Task::Write(write),
                 waiter,
             }),
@@ -95,6 +95,12 @@ impl RunStore for EmbeddedStore {
         hash: PayloadHash,
         range: Range<usize>,
     ) -> BoxFuture<'_, Result<Option<Vec<u8>>, Error>> {
+        // Memory first: a payload leaves it only when it has a file.
+        let unsaved = lock(&self.shared.payloads.unsaved).get(hash);
+        if let Some(value) = unsaved {
+            let bytes = value.as_str().as_bytes()[blocks::clamp(&range, value.size())].to_vec();
+            return Box::pin(std::future::ready(Ok(Some(bytes))));
+        }
         let (answer, bytes) = oneshot::channel();
         self.shared
             .readers
@@ -172,9 +178,16 @@ impl RunStore for EmbeddedStore {
     fn restore(&self, shards: Vec<Fence>) -> BoxStream<'_, Result<Unfinished, Error>> {
         let is_asked = |shard| shards.iter().any(|fence| fence.shard == ShardId(shard));
         let asked: Vec<bool> = (0..SHARD_COUNT).map(is_asked).collect();
-        let mut unfinished = read(&self.shared.catalog).unfinished();
-        unfinished.retain(|run| asked[usize::from(run.run.shard().0)]);
-        Box::pin(stream::iter(unfinished.into_iter().map(Ok)))
+        // A page at a time: together, their summaries would take more memory than the whole catalog.
+        let mut last = None;
+        let pages = std::iter::from_fn(move || {
+            let page = read(&self.shared.catalog).unfinished_after(last, limits::RESTORE_PAGE);
+            last = Some(page.last().map(|run| (run.summary.created_at, run.run))?);
+            Some(page)
+        });
+        let runs = pages.flatten();
+        let runs = runs.filter(move |run| asked[usize::from(run.run.shard().0)]);
+        Box::pin(stream::iter(runs.map(Ok)))
     }
 
     fn acquire(&self, shards: Vec<ShardId>) -> BoxFuture<'_, Result<Vec<Fence>, Error>> {

@@ -9,6 +9,7 @@ mod crashes;
 mod damage;
 mod files;
 mod golden;
+mod journaled;
 pub(crate) mod kit;
 mod payloads;
 mod probing;

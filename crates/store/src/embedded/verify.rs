@@ -3,7 +3,8 @@
 //! Checked: the checksums of journal, snapshots, export and history; that every run's events are
 //! numbered without gaps and are all there; that epochs never fall; that a round has one terminal
 //! event; that a run is in one place as one run; that every payload which an event names is there, with
-//! its hash and a reference of that run; that every file has its chunks. The store must not be open.
+//! its hash and a reference of that run, or still in the journal; that every file has its chunks. The
+//! store must not be open.
 
 pub(super) mod copy;
 mod files;
@@ -18,6 +19,7 @@ use crane_core::{Epoch, Event, RunId, Seq, Timestamp};
 use super::frame::Frame;
 use super::layout::{At, FORMAT_1, Layout, has_format, remove_all};
 use super::live::RunMap;
+use super::payloads::journaled::Unsaved;
 use super::payloads::{PayloadDir, file};
 use super::record::{self, Image, Record};
 use super::snapshots::{Cursor, Snapshots};
@@ -80,17 +82,22 @@ pub fn verify(dir: &Path) -> Result<Report, Error> {
     check.exports(&layout.export())?;
     // Apart from those of the journal, where a removed run may have the id of one of these.
     let mut elsewhere = std::mem::take(&mut check.named);
-    check.journal(&layout.journal())?;
+    let dir = PayloadDir(layout.payloads());
+    check.journal(&layout.journal(), &dir)?;
     // Their records stay in history without their payloads.
     for run in &check.erased {
         elsewhere.0.remove(run);
         check.known.remove(run);
     }
-    let dir = PayloadDir(layout.payloads());
     for payload in NamedPayloads::distinct([elsewhere, check.named]) {
         let (hash, path) = (payload.hash, dir.content(payload.hash));
-        let read = file::read(&path, hash, &(0..usize::MAX));
-        let has_reference = |run| dir.reference(hash, run, payload.bytes as u64).exists();
+        let read = match check.unsaved.get(hash) {
+            Some(value) => Ok(Some(value.as_str().into())),
+            None => file::read(&path, hash, &(0..usize::MAX)),
+        };
+        let has_reference = |run| {
+            check.unsaved.has(run, hash) || dir.reference(hash, run, payload.bytes as u64).exists()
+        };
         payload.check(
             &path.to_string_lossy(),
             read,
@@ -150,6 +157,8 @@ struct Check {
     expired: RunMap<Seq>,
     in_journal: RunMap<InJournal>,
     named: NamedPayloads,
+    /// The payloads whose files the next start will write.
+    unsaved: Unsaved,
     files: KnownFiles,
     /// The runs that have a mark.
     erased: HashSet<RunId>,
@@ -290,10 +299,10 @@ impl Check {
         Ok(())
     }
 
-    fn journal(&mut self, dir: &Path) -> Result<(), Error> {
+    fn journal(&mut self, dir: &Path, payloads: &PayloadDir) -> Result<(), Error> {
         let ids = segments::list(dir)?;
         let scanned = scan::scan(dir, &ids, None, |segment, offset, frame| {
-            self.frame(dir, segment, offset, frame);
+            self.frame(dir, payloads, segment, offset, frame);
             Ok(())
         });
         match scanned {
@@ -330,7 +339,14 @@ impl Check {
         Ok(())
     }
 
-    fn frame(&mut self, dir: &Path, segment: u32, offset: u64, frame: Frame<'_>) {
+    fn frame(
+        &mut self,
+        dir: &Path,
+        payloads: &PayloadDir,
+        segment: u32,
+        offset: u64,
+        frame: Frame<'_>,
+    ) {
         let path = segments::path(dir, segment);
         self.report.frames += 1;
         let mut count = 0;
@@ -345,6 +361,14 @@ impl Check {
                     for run in retired.runs() {
                         self.in_journal.remove(&run);
                         self.named.0.remove(&run);
+                        self.unsaved.forget(run);
+                    }
+                    None
+                }
+                Ok(Record::Payloads(run, texts)) => {
+                    // A start reads nothing before the cursor.
+                    if self.cursor.is_none_or(|cursor| cursor.segment <= segment) {
+                        self.unsaved.replay(payloads, run, &texts);
                     }
                     None
                 }

@@ -20,6 +20,7 @@ use super::frame::Builder;
 use super::journal::Journal;
 use super::layout::is_no_space;
 use super::live::{Chunk, RunMap};
+use super::payloads::journaled;
 use super::queue::{Job, Task, Waiter};
 use super::readers::Request;
 use super::{Shared, erasure, lock, read, record, write};
@@ -232,6 +233,7 @@ impl Writer {
     fn put(&mut self, job: Job) {
         match &job.task {
             Task::Write(Write::Append(append)) => {
+                journaled::put_record(&mut self.frame, append);
                 self.frame.record(|out| record::put_append(out, append));
                 self.tentative.insert(append.run, append.summary.seq);
             }
@@ -332,7 +334,8 @@ impl Writer {
         }
         let metrics = &self.shared.metrics;
         metrics.batch_records.record(self.frame.count());
-        metrics.journal_bytes.increment(self.frame.len() as u64);
+        let bytes = self.frame.len() - self.frame.payload_bytes();
+        metrics.journal_bytes.increment(bytes as u64);
         self.frame.clear();
         self.tentative.clear();
         self.changing.clear();
@@ -351,6 +354,7 @@ impl Writer {
                 waiters.push(job.waiter);
                 match job.task {
                     Task::Write(Write::Append(append)) => {
+                        journaled::publish(&shared, &append);
                         let (run, summary) = (append.run, append.summary);
                         catalog.live(run, &summary, append.labels.as_deref());
                         if summary.status.is_ended() {
@@ -387,9 +391,7 @@ impl Writer {
             .faults
             .pass("journal.applied")
             .map_err(|error| Shared::died(&error))?;
-        for waiter in waiters {
-            waiter.tell(Ok(()));
-        }
+        crate::wake_together(|| waiters.into_iter().for_each(|waiter| waiter.tell(Ok(()))));
         Ok(())
     }
 

@@ -1,4 +1,4 @@
-//! The queue in front of the payload threads: appends with payloads, and those of the same runs behind them.
+//! The queue in front of the payload threads: appends with large payloads, and those of the same runs behind them.
 //!
 //! One thread at a time works for a run, so that its appends reach the journal in order. The queue is bounded by
 //! its callers, as that of the journal is.
@@ -46,11 +46,9 @@ pub(crate) struct Intake {
 }
 
 impl Intake {
-    /// Whether an append must go through here.
-    pub(crate) fn is_for(&self, append: &Append) -> bool {
-        !append.payloads.is_empty()
-            || self.is_busy.load(Ordering::Acquire)
-                && lock(&self.inner).queued.contains_key(&append.run)
+    /// Whether the run has an append here, which its next one must follow.
+    pub(crate) fn has(&self, run: RunId) -> bool {
+        self.is_busy.load(Ordering::Acquire) && lock(&self.inner).queued.contains_key(&run)
     }
 
     /// Adds an append.

@@ -101,6 +101,7 @@ impl References {
     }
 }
 
-fn keys_of(run: RunId) -> RangeInclusive<(RunId, PayloadHash)> {
+/// All keys that a run can have.
+pub(super) fn keys_of(run: RunId) -> RangeInclusive<(RunId, PayloadHash)> {
     (run, PayloadHash([0; 32]))..=(run, PayloadHash([u8::MAX; 32]))
 }

@@ -68,13 +68,16 @@ fn save_when_there_is_space(shared: &Shared, append: &Append) -> Result<(), Erro
         return Ok(());
     }
     let is_new = append.expected == Seq(0) && read(&shared.catalog).get(append.run).is_none();
+    let named = append.payloads.iter();
+    let named = Vec::from_iter(named.map(|payload| (append.run, payload.clone())));
     let mut waiting = None;
     let error = loop {
         shared.still_open()?;
         if is_new && let Some(error) = shared.disk.refusing() {
             return Err(error);
         }
-        let Err(error) = save(shared, append) else {
+        let Err(error) = save(shared, append.run, &named) else {
+            count_saved(shared, append);
             return Ok(());
         };
         if !is_no_space(&error) {
@@ -82,10 +85,6 @@ fn save_when_there_is_space(shared: &Shared, append: &Append) -> Result<(), Erro
         }
         crate::metrics::error(Trouble::JournalSpace);
         waiting.get_or_insert_with(|| shared.disk.wait_for_space());
-        for payload in &append.payloads {
-            // The journal needs this space more. What stays is removed by the next start.
-            let _ = remove_all(&shared.payloads.dir.unfinished(payload.hash, append.run));
-        }
         if !is_new && shared.payloads.intake.pause() {
             break error;
         }
@@ -94,17 +93,21 @@ fn save_when_there_is_space(shared: &Shared, append: &Append) -> Result<(), Erro
     Err(shared.stopped())
 }
 
-/// Makes the payloads of an append and their references durable. May be repeated after an error.
-fn save(shared: &Shared, append: &Append) -> Result<(), Error> {
-    let (dir, run) = (&shared.payloads.dir, append.run);
-    let payloads: BTreeMap<_, _> = append
-        .payloads
+/// Makes payloads and the references of their runs durable. May be repeated after an error. `writer` is in the names of
+/// unfinished files, and only one thread at a time may use it.
+pub(super) fn save(
+    shared: &Shared,
+    writer: RunId,
+    named: &[(RunId, Payload)],
+) -> Result<(), Error> {
+    let dir = &shared.payloads.dir;
+    let payloads: BTreeMap<_, _> = named
         .iter()
-        .map(|payload| (payload.hash, payload))
+        .map(|(_, payload)| (payload.hash, payload))
         .collect();
     let mut references = lock(&shared.payloads.references);
-    for (hash, payload) in &payloads {
-        references.add(run, *hash, payload.value.size() as u64);
+    for (run, payload) in named {
+        references.add(*run, payload.hash, payload.value.size() as u64);
     }
     shared.metrics.storage_payloads.set(references.bytes as f64);
     drop(references);
@@ -112,10 +115,17 @@ fn save(shared: &Shared, append: &Append) -> Result<(), Error> {
     let is_missing = |payload: &&Payload| !file::is_valid(&dir.content(payload.hash), payload.hash);
     let missing: Vec<&Payload> = payloads.values().copied().filter(is_missing).collect();
     for some in missing.chunks(limits::PAYLOAD_FILES) {
-        write_files(shared, run, some)?;
+        let written = write_files(shared, writer, some);
+        if written.as_ref().is_err_and(is_no_space) {
+            for payload in some {
+                // The journal needs this space more. What stays is removed by the next start.
+                let _ = remove_all(&dir.unfinished(payload.hash, writer));
+            }
+        }
+        written?;
     }
-    for (hash, payload) in &payloads {
-        let path = dir.reference(*hash, run, payload.value.size() as u64);
+    for (run, payload) in named {
+        let path = dir.reference(payload.hash, *run, payload.value.size() as u64);
         shared
             .faults
             .pass("payload.reference")
@@ -137,7 +147,7 @@ fn save(shared: &Shared, append: &Append) -> Result<(), Error> {
             .pass("payload.directory_synced")
             .at("cannot sync", &dir.0)?;
     }
-    count_saved(shared, append);
+    shared.disk.look_again();
     Ok(())
 }
 
@@ -161,22 +171,23 @@ pub(crate) fn write_unsynced(shared: &Shared, append: &Append) -> Result<Vec<Pat
         unsynced.extend([content, dir.folder_of(hash)]);
     }
     count_saved(shared, append);
+    shared.disk.look_again();
     Ok(unsynced)
 }
 
-fn count_saved(shared: &Shared, append: &Append) {
+/// Counts the payloads of an append that are durable, and wakes the checkpointer after enough of them.
+pub(super) fn count_saved(shared: &Shared, append: &Append) {
     let bytes = append.payload_bytes();
     shared.metrics.payload_bytes.increment(bytes as u64);
     shared.work.add(|backlog| backlog.payload_bytes += bytes);
-    shared.disk.look_again();
 }
 
 /// Writes all files before it syncs the first, so that they share commits of the file system.
-fn write_files(shared: &Shared, run: RunId, payloads: &[&Payload]) -> Result<(), Error> {
+fn write_files(shared: &Shared, writer: RunId, payloads: &[&Payload]) -> Result<(), Error> {
     let (dir, faults) = (&shared.payloads.dir, &shared.faults);
     let mut written = Vec::with_capacity(payloads.len());
     for payload in payloads {
-        let path = dir.unfinished(payload.hash, run);
+        let path = dir.unfinished(payload.hash, writer);
         faults.pass("payload.write").at("cannot write", &path)?;
         let file = file::write(&path, payload).at("cannot write", &path)?;
         written.push((file, path, payload.hash));

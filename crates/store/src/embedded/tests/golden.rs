@@ -7,6 +7,7 @@
 use crane_core::{Epoch, RunId};
 
 use super::kit::{ModelRun, row_write};
+use crate::conformance::sample_payload;
 use crate::embedded::frame::{self, Builder, Fields};
 use crate::embedded::record::{self, Record};
 use crate::embedded::snapshots::Cursor;
@@ -87,6 +88,25 @@ fn the_record_of_retired_runs_keeps_its_bytes() {
         _ => None,
     });
     assert_eq!(read, runs);
+}
+
+#[test]
+fn the_record_of_payloads_keeps_its_bytes_and_its_kind_of_frame() {
+    let (run, payload) = (RunId::from_bytes([7; 16]), sample_payload(1, 4));
+    let mut builder = Builder::default();
+    builder.record_payloads(|out| record::put_payloads(out, run, std::slice::from_ref(&payload)));
+    let bytes = builder.finish(0x0102_0304_0506_0708, 0x0A0B_0C0D);
+    let (id, hash) = ("07".repeat(16), payload.hash);
+    let record = format!("0538000000{id}{hash}0400000022303022");
+    assert_eq!(hex(&bytes[..4]), "c1fe0102");
+    assert_eq!(hex(&bytes[frame::HEADER..]), record);
+    read(&hex(bytes), |record| match record {
+        Record::Payloads(id, texts) => {
+            assert_eq!((id, texts), (run, vec![(hash, &b"\"00\""[..])]));
+            Some(())
+        }
+        _ => None,
+    });
 }
 
 #[test]

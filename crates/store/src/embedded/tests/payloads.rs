@@ -17,7 +17,7 @@ use crate::embedded::{EmbeddedStore, verify};
 use crate::faults::{Faults, Order};
 use crate::{Error, RunStore};
 
-async fn create(
+pub(super) async fn create(
     store: &EmbeddedStore,
     number: u64,
     payload: &Payload,
@@ -27,7 +27,7 @@ async fn create(
     write(store, append).await
 }
 
-async fn has(store: &EmbeddedStore, payload: &Payload) -> bool {
+pub(super) async fn has(store: &EmbeddedStore, payload: &Payload) -> bool {
     store
         .payload(payload.hash, 0..usize::MAX)
         .await

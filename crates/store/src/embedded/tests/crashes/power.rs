@@ -31,8 +31,9 @@ impl Synced {
             "payload.synced" => {
                 let files = payload_files(dir).into_iter();
                 let written = files.filter(|path| path.extension().is_some_and(|end| end == "new"));
+                // Another thread may rename its own meanwhile.
                 self.payloads
-                    .extend(written.map(|path| path.metadata().unwrap().ino()));
+                    .extend(written.filter_map(|path| Some(path.metadata().ok()?.ino())));
             }
             "payload.directory_synced" => self.names = payload_files(dir).into_iter().collect(),
             _ => {}

@@ -106,8 +106,9 @@ pub(super) async fn play(
                 }
                 let ends = random.below(4) == 0;
                 let bytes = usize::try_from(random.below(400)).unwrap();
-                // Few enough for runs to share them, and for removed ones to come again.
-                let payload = (bytes % 4 == 0).then(|| sample_payload(step % 16, 60));
+                // Few enough for runs to share them, and for removed ones to come again. The smaller ones go into the journal.
+                let size = if step % 2 == 0 { 60 } else { 300 };
+                let payload = (bytes % 4 == 0).then(|| sample_payload(step % 16, size));
                 let append = run.next_with(epoch, bytes, payload.as_ref(), ends);
                 let outcome = write(store, append).await;
                 model.note(run, outcome)

@@ -1,0 +1,54 @@
+//! A thread that cannot execute programs, on which sled is opened.
+//!
+//! Whenever it opens, sled runs the program `sync` twice, and so waits until every file system of the machine is
+//! flushed. If the program does not start, sled only logs a warning. A seccomp filter holds for one thread and for those
+//! that it starts, so the rest of the process stays as it is.
+
+use std::collections::BTreeMap;
+use std::error::Error;
+use std::{io, thread};
+
+use seccompiler::{BpfProgram, SeccompAction, SeccompFilter};
+
+/// Calls `work` on such a thread, or on an ordinary one where the system has no filters. The inner error is a panic.
+pub(super) fn run<T: Send>(work: impl FnOnce() -> T + Send) -> io::Result<thread::Result<T>> {
+    thread::scope(|scope| {
+        let builder = thread::Builder::new().name("crane-open".to_owned());
+        let confined = builder.spawn_scoped(scope, || {
+            // This starts rayon's threads before they would inherit the filter. Sled shares them with the whole process.
+            rayon_core::current_num_threads();
+            if let Err(error) = forbid_programs() {
+                tracing::debug!(%error, "opening the store will sync all file systems");
+            }
+            work()
+        })?;
+        Ok(confined.join())
+    })
+}
+
+fn forbid_programs() -> Result<(), Box<dyn Error>> {
+    let filter = SeccompFilter::new(
+        BTreeMap::from([(libc::SYS_execve, Vec::new())]),
+        SeccompAction::Allow,
+        SeccompAction::Errno(libc::EPERM.unsigned_abs()),
+        std::env::consts::ARCH.try_into()?,
+    )?;
+    Ok(seccompiler::apply_filter(&BpfProgram::try_from(filter)?)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+
+    fn starts_a_program() -> bool {
+        Command::new("true").status().is_ok()
+    }
+
+    #[test]
+    fn only_its_own_thread_cannot_start_a_program() {
+        let on_rayon = || rayon_core::join(starts_a_program, || ()).0;
+        let started = super::run(|| (starts_a_program(), on_rayon()));
+        assert_eq!(started.unwrap().unwrap(), (false, true));
+        assert!(starts_a_program());
+    }
+}
