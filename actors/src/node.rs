@@ -20,6 +20,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use crane_core::restart::{RestartIntensity, RestartPolicy, Verdict};
+use crane_core::run::Rest;
 use crane_store::Unfinished;
 use futures_util::StreamExt;
 use ractor::{Actor, ActorId, ActorProcessingErr, ActorRef, SupervisionEvent};
@@ -282,20 +283,23 @@ impl NodeState {
     }
 }
 
-/// All unfinished runs, divided among `count` shards.
+/// The number of unfinished runs, and those that need a slot or a timer, divided among `count` shards.
 pub(crate) async fn unfinished_by_shard(
     services: &Services,
     count: usize,
-) -> Result<Vec<Vec<Unfinished>>, crane_store::Error> {
-    let mut shards = vec![Vec::new(); count];
+) -> Result<(usize, Vec<Vec<Unfinished>>), crane_store::Error> {
+    let (mut found, mut shards) = (0, vec![Vec::new(); count]);
     let fences = services.fences();
     if fences.is_empty() {
-        return Ok(shards);
+        return Ok((found, shards));
     }
     let mut runs = services.store.restore(fences);
     while let Some(unfinished) = runs.next().await {
         let unfinished = unfinished?;
-        shards[Shards::index_of(unfinished.run.shard(), count)].push(unfinished);
+        found += 1;
+        if unfinished.summary.rest() != Rest::UntilTold {
+            shards[Shards::index_of(unfinished.run.shard(), count)].push(unfinished);
+        }
     }
-    Ok(shards)
+    Ok((found, shards))
 }

@@ -115,8 +115,7 @@ impl Runtime {
         }
         tools::restore_breakers(&services).await?;
         crate::jobs::erasure::clear_last_errors(&services).await?;
-        let mut unfinished = unfinished_by_shard(&services, shards.count()).await?;
-        let count = unfinished.iter().map(Vec::len).sum();
+        let (count, mut unfinished) = unfinished_by_shard(&services, shards.count()).await?;
         let runs = unfinished.iter().flatten();
         let running = runs.filter(|run| run.summary.status == RunStatus::Running);
         let ran_alone = services.lease.is_none() && running.count() <= 1;
