@@ -122,7 +122,8 @@ async fn a_function_that_stays_leaves_its_slot_in_a_full_node() {
     assert_eq!(shop.poll("s", &mut held, "3s").await, 1);
     shop.post(&format!("/runs/{run}/signals/go"), &json!(5))
         .await;
-    shop.poll("s", &mut held, "3s").await;
+    // The other run gives the slot back in turn.
+    tokio::time::sleep(Duration::from_secs(3)).await;
     let fetched = shop.entry(&task, json!({ "n": 3, "after": after })).await;
     assert_eq!(fetched["record"][0]["output"], 5, "{fetched}");
 }
