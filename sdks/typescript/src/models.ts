@@ -683,6 +683,17 @@ export interface components {
          * @enum {string}
          */
         Priority: "high" | "normal" | "low";
+        /** @description Why a recorded call has failed. */
+        RecordedError: {
+            /** @description What is needed to build the exception again. */
+            data?: unknown;
+            /** @description Such as `permanent`, `rejected` or `outcome_unknown`. */
+            kind: string;
+            /** @description What went wrong, for people. */
+            message: string;
+            /** @description The class of the exception. */
+            type?: string | null;
+        };
         /** @description A webhook that was refused. */
         RefusedHook: {
             /**
@@ -866,6 +877,7 @@ export interface components {
             created_at: string;
             /** @description Why it failed. */
             error?: string | null;
+            failure?: components["schemas"]["RecordedError"] | null;
             /** @description The run that it is a fork of. */
             forked_from?: string | null;
             /** @description Its prompt, else the goal or the name of its plan, else the plan's first steps. */
@@ -884,6 +896,11 @@ export interface components {
             priority?: components["schemas"]["Priority"] | null;
             /** @description The kind of its failure, such as `step_failed` or `budget_exhausted`. */
             reason?: string | null;
+            /**
+             * @description Any JSON, once the run has completed; only in the response to a submission or a wait. Above 32 MiB it is
+             *     `{"$payload": ..}`.
+             */
+            result?: unknown;
             /** @description Steps that have had a failed attempt and have not ended. */
             retrying?: number;
             /** @description UUIDv7, or UUIDv5 where an Idempotency-Key was given. */

@@ -213,6 +213,21 @@ class PartCounts(BaseModel):
     waiting: Annotated[int, Field(description="Everything in it that has begun waits.", ge=0)]
 
 
+class RecordedError(BaseModel):
+    """
+    Why a recorded call has failed.
+    """
+
+    model_config = ConfigDict(
+        extra="allow",
+        protected_namespaces=(),
+    )
+    data: Annotated[Any | None, Field(description="What is needed to build the exception again.")] = None
+    kind: Annotated[str, Field(description="Such as `permanent`, `rejected` or `outcome_unknown`.")]
+    message: Annotated[str, Field(description="What went wrong, for people.")]
+    type: Annotated[str | None, Field(description="The class of the exception.")] = None
+
+
 class RefusedHook(BaseModel):
     """
     A webhook that was refused.
@@ -706,6 +721,7 @@ class RunSummary(BaseModel):
     completed_at: Annotated[AwareDatetime | None, Field(description="When it ended.")] = None
     created_at: Annotated[AwareDatetime, Field(description="When it was accepted.")]
     error: Annotated[str | None, Field(description="Why it failed.")] = None
+    failure: RecordedError | None = None
     forked_from: Annotated[str | None, Field(description="The run that it is a fork of.")] = None
     goal: Annotated[
         str, Field(description="Its prompt, else the goal or the name of its plan, else the plan's first steps.")
@@ -718,6 +734,12 @@ class RunSummary(BaseModel):
     priority: Literal["high", "normal", "low"] | None = None
     reason: Annotated[
         str | None, Field(description="The kind of its failure, such as `step_failed` or `budget_exhausted`.")
+    ] = None
+    result: Annotated[
+        Any | None,
+        Field(
+            description='Any JSON, once the run has completed; only in the response to a submission or a wait. Above 32 MiB it is\n`{"$payload": ..}`.'
+        ),
     ] = None
     retrying: Annotated[
         int | None, Field(description="Steps that have had a failed attempt and have not ended.", ge=0)

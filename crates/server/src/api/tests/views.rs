@@ -294,7 +294,7 @@ async fn compresses_large_responses_but_no_streams() {
 async fn compresses_responses_that_are_sent_in_pieces() {
     let bench = Bench::new().await;
     let steps = json!([{ "id": "a", "tool": "echo" }]);
-    let body = json!({ "plan": { "steps": steps }, "input": { "text": "x".repeat(12_000) } });
+    let body = json!({ "plan": { "steps": steps }, "input": { "text": "x".repeat(17_000) } });
     let mut run = String::new();
     for _ in 0..10 {
         run = path_of(&bench, &body).await;
