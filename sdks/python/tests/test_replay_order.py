@@ -216,6 +216,33 @@ def test_requests_keep_their_order_while_providers_are_listed(way: Way, model: M
     way.check(program, "12", "12")
 
 
+def test_timer_that_fires_while_providers_are_listed_beats_the_answer_again(
+    way: Way, model: Model, monkeypatch: pytest.MonkeyPatch
+):
+    model.before_end = lambda _: None
+    listed, has_fired = providers.listed, asyncio.Event()
+
+    async def after_the_timer(*args: Any) -> Any:
+        await has_fired.wait()
+        return await listed(*args)
+
+    async def program(_: object):
+        body = {"model": "m", "stream": True, "messages": [{"role": "user", "content": "a"}]}
+        async with httpx.AsyncClient(verify=False) as client:
+            request = asyncio.create_task(client.post(f"{model.url}/chat/completions", json=body))
+            await asyncio.sleep(0)
+            # In a replay, the recorded answer would be there long before the timer.
+            done, _ = await asyncio.wait([request], timeout=3000 if "answered" in effects else 0.001)
+            result = await effect("in time" if done else "late")
+            has_fired.set()
+            await request
+            await effect("answered")
+            return result
+
+    monkeypatch.setattr(providers, "listed", after_the_timer)
+    way.check(program, "late", "late", "answered")
+
+
 def test_answer_that_has_beaten_a_timer_beats_it_again(way: Way, model: Model):
     model.before_end = lambda _: None
 

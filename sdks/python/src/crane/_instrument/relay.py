@@ -77,8 +77,15 @@ class Relay:
         if threads.has_outlived(self._scope):
             return None
         is_on_loop = not self._is_blocking and running_loop() is self._host.loop
-        async with providers.queue(self._host) if is_on_loop else nullcontext():
-            listed = await self._providers()
+        # A replay may have the list at once, so a timer that fires meanwhile races with the request.
+        if order := self._order_of_scope() if is_on_loop else None:
+            order.unrouted += 1
+        try:
+            async with providers.queue(self._host) if is_on_loop else nullcontext():
+                listed = await self._providers()
+        finally:
+            if order:
+                order.unrouted -= 1
         route = routes.own(url, listed) or routes.configured(url, listed)
         if route and route.deployment is not None and self._scope.attempt.record.is_on_old_ground:
             route = None
@@ -136,6 +143,10 @@ class Relay:
         if incoming := self._incoming:
             self._incoming = None
             incoming.close()
+
+    def _order_of_scope(self) -> Order | None:
+        with self._host.lock:
+            return None if self._scope.is_closed else self._scope.attempt.order_of(self._scope)
 
     async def _providers(self) -> list[providers.Provider]:
         while True:

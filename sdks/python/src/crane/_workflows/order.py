@@ -71,6 +71,8 @@ class Order:
         self.begun = 0
         self.requests = set[int]()
         """The requests whose answers the scope has not got."""
+        self.unrouted = 0
+        """How many requests wait for the node's list of providers, and so have not begun."""
         self._counts: dict[str, int] = {}
         self._timers: list[Arrival] = []
         self._most_timers = 16
@@ -207,7 +209,7 @@ class Order:
 
     def _races(self, arrival: Arrival) -> bool:
         """Timers alone race only in the function itself. The next attempt of a step is meant to wait anew."""
-        if self.scope.open or self.requests - {arrival.request}:
+        if self.scope.open or self.requests - {arrival.request} or (self.unrouted and arrival.number):
             return True
         return not (self.scope.id and arrival.number) and self._has_timers(arrival)
 
@@ -250,7 +252,7 @@ class Order:
         if not self._races(arrival) or (arrival.number and self.is_full):
             return
         oldest = min([*self.requests, arrival.request or self.begun + 1])
-        rival = next((call.id for call in self.scope.open), bool(self.requests))
+        rival = next((call.id for call in self.scope.open), bool(self.requests or self.unrouted))
         note = Note(self.scope.last and self.scope.last.id, arrival.name, arrival.number, 1, oldest, self.begun, rival)
         last = self.unsent[-1] if self.unsent else None
         if last and note == replace(last, number=last.number + last.count, count=1):
