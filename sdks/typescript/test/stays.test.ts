@@ -9,7 +9,9 @@ import { server } from 'crane-runtime/testing'
 
 type Wait = (ctx: Flow) => Promise<unknown>
 
-const node = await server()
+const other = new Worker({ log() {} })
+const cheap = other.workflow('cheap', { run: (_, ctx) => ctx.sleep(500).then(() => ctx.signal('go')) })
+const node = await server({ workers: [other] })
 const client = node.client()
 after(() => node.close())
 
@@ -30,9 +32,6 @@ async function starts(t: TestContext, options: WorkerOptions, wait: Wait = (ctx)
       await wait(ctx)
       return count
     },
-  })
-  const cheap = worker.workflow(`cheap${workers}`, {
-    run: (_, ctx) => ctx.sleep(500).then(() => ctx.signal('go')),
   })
   const running = await worker.running()
   t.after(() => running.stop())
