@@ -2,6 +2,7 @@
 //!
 //! They stand below the actors, so that a feature can send to an actor without knowing it.
 
+pub(crate) mod directory;
 pub mod follow;
 pub mod follow_links;
 pub(crate) mod pending_ack;

@@ -26,6 +26,7 @@ pub mod conversations;
 mod driver;
 mod effects;
 mod functions;
+mod in_place;
 mod loading;
 mod memory;
 mod proxy;
@@ -45,10 +46,11 @@ use ractor::actor::messages::BoxedState;
 use ractor::{Actor, ActorId, ActorProcessingErr, ActorRef, SupervisionEvent};
 use tokio::sync::oneshot;
 
+use crate::mail::directory::Listing;
 use crate::mail::queued::{Queued, Reply};
 use crate::mail::run::RunMsg;
 use crate::mail::shards::{ShardMsg, Shards};
-use crate::mail::viewer::{Listing, Viewer};
+use crate::mail::viewer::{LongRun, Viewer};
 use crate::models::proxy::calls::ProxyCalls;
 use crate::observe::mailbox::{Mail, Mailbox};
 use crate::observe::metrics::ActorKind;
@@ -60,6 +62,7 @@ use crate::support::background::background;
 use crate::support::term::ShardTerm;
 use crate::tools::registry::KnownTools;
 use crate::triggers::notify::Outbox;
+use in_place::{InPlace, RunCell};
 
 /// The actor that carries out one run.
 #[derive(Debug)]
@@ -126,12 +129,21 @@ pub(crate) struct RunState {
     put_off: bool,
     /// Set while the run is in the quarantine; dropping it gives up the run's place there.
     quarantined: Option<oneshot::Sender<()>>,
-    /// Whether [`RunMsg::Lingered`] will come.
-    is_lingering: bool,
+    /// Set while [`RunMsg::Lingered`] will come.
+    lingering: Option<Alarm>,
     /// Only a run with large values has a share in the node's memory.
     memory: Option<Box<memory::RunMemory>>,
     /// Whether [`RunMsg::MemoryTurn`] will come.
     has_memory_alarm: bool,
+    in_place: InPlace,
+}
+
+/// What a run actor keeps between messages.
+#[derive(Debug)]
+pub(crate) struct Kept {
+    cell: Arc<RunCell>,
+    /// That of the state, for the shard, which cannot wait for the lock.
+    ending: Ending,
 }
 
 /// The events of a run that are not durable yet, and what goes with them.
@@ -157,7 +169,7 @@ struct Readers {
     audience: Arc<Audience>,
     describers: Vec<Viewer>,
     /// Set once the run is so long that readers come here.
-    listing: Option<Box<Listing>>,
+    listing: Option<Box<Listing<LongRun>>>,
     watcher: Option<oneshot::Sender<Run>>,
 }
 
@@ -197,8 +209,8 @@ pub(crate) enum Ending {
 
 /// How the actor that left this behind ended.
 pub(crate) fn ending(left: Option<BoxedState>) -> Ending {
-    left.and_then(|mut left| left.take::<Box<RunState>>().ok())
-        .map_or_else(Ending::default, |state| state.ending)
+    left.and_then(|mut left| left.take::<Kept>().ok())
+        .map_or_else(Ending::default, |kept| kept.ending)
 }
 
 /// Notifies the actor when its run leaves the quarantine, unless the result is dropped before.
@@ -239,15 +251,15 @@ impl RunState {
 
 impl Actor for RunActor {
     type Msg = Mail<RunMsg>;
+    type State = Kept;
     // Boxed: they move through several futures.
-    type State = Box<RunState>;
     type Arguments = Box<RunArgs>;
 
     async fn pre_start(
         &self,
         myself: ActorRef<Mail<RunMsg>>,
         mut args: Box<RunArgs>,
-    ) -> Result<Box<RunState>, ActorProcessingErr> {
+    ) -> Result<Kept, ActorProcessingErr> {
         args.run.make_spans(args.services.spans.is_some());
         let tools = args.services.tools.known();
         args.run.use_catalog(tools.set.clone());
@@ -255,7 +267,7 @@ impl Actor for RunActor {
         let queues = &args.services.tasks;
         let has_tasks = queues.is_used() && queues.lock().tasks_of(args.run.id).next().is_some();
         let me = Mailbox::new(myself, depth);
-        Ok(Box::new(RunState {
+        let cell = RunCell::new(Box::new(RunState {
             quarantined: args
                 .release
                 .map(|release| await_release(release, me.clone())),
@@ -298,44 +310,59 @@ impl Actor for RunActor {
             stopping: false,
             ending: Ending::default(),
             put_off: false,
-            is_lingering: false,
+            lingering: None,
             memory: None,
             has_memory_alarm: false,
-        }))
+            in_place: InPlace::default(),
+        }));
+        let ending = Ending::default();
+        Ok(Kept { cell, ending })
     }
 
     async fn post_start(
         &self,
         _myself: ActorRef<Mail<RunMsg>>,
-        state: &mut Box<RunState>,
+        kept: &mut Kept,
     ) -> Result<(), ActorProcessingErr> {
+        let mut state = kept.cell.enter().await?;
         if state.work.has_tasks {
             state.withdraw_tasks();
         }
-        state.proceed().await
+        state.proceed().await?;
+        kept.ending = state.finish();
+        Ok(())
     }
 
     async fn handle(
         &self,
         _myself: ActorRef<Mail<RunMsg>>,
         mail: Mail<RunMsg>,
-        state: &mut Box<RunState>,
+        kept: &mut Kept,
     ) -> Result<(), ActorProcessingErr> {
+        let mut state = kept.cell.enter().await?;
         let _timer = state.services.metrics.kind(ActorKind::Run).time();
         match mail.message {
             RunMsg::Input(queued) => state.queue.push_back(queued),
-            RunMsg::Durable(seq, result, pending) => state.durable(seq, result, pending).await?,
+            RunMsg::Durable(seq, Ok(()), pending) => {
+                let effects = state.durable(seq, pending);
+                state.carry_out(effects).await?;
+            }
+            RunMsg::Durable(_, Err(error), pending) => {
+                pending.handled();
+                state.refused(error)?;
+            }
             RunMsg::Save => state.alarmed(),
             RunMsg::StepEnded(actor) => state.step_reported(actor).await?,
             RunMsg::StepWaits(actor) => Box::pin(state.step_waits(actor)).await?,
             RunMsg::StepInput(actor, queued) => state.step_input(actor, queued),
             RunMsg::Passivate => {
                 state.passivate();
+                kept.ending = state.finish();
                 return Ok(());
             }
             RunMsg::ChildResponded(report) => state.child_responded(report),
-            RunMsg::Drain => {}
-            RunMsg::Lingered => state.is_lingering = false,
+            RunMsg::Drain | RunMsg::Proceed => {}
+            RunMsg::Lingered => state.lingering = None,
             RunMsg::Room(references) => {
                 state.end_wait_for_room();
                 Box::pin(state.read(&references)).await?;
@@ -348,27 +375,33 @@ impl Actor for RunActor {
             #[cfg(test)]
             RunMsg::Panic => panic!("asked to panic"),
         }
-        state.proceed().await
+        state.proceed().await?;
+        kept.ending = state.finish();
+        Ok(())
     }
 
     async fn handle_supervisor_evt(
         &self,
         _myself: ActorRef<Mail<RunMsg>>,
         event: SupervisionEvent,
-        state: &mut Box<RunState>,
+        kept: &mut Kept,
     ) -> Result<(), ActorProcessingErr> {
-        let (cell, report) = match event {
+        let (cell, error) = match event {
             SupervisionEvent::ActorTerminated(cell, _, _) => (cell, None),
-            SupervisionEvent::ActorFailed(cell, error) => {
-                let error = state.services.secrets.mask_text(error.to_string());
-                state.step_failed(cell.get_id(), &error);
-                (cell, Some(step::report_of_panic(&error)))
-            }
+            SupervisionEvent::ActorFailed(cell, error) => (cell, Some(error.to_string())),
             SupervisionEvent::ActorStarted(_)
             | SupervisionEvent::ProcessGroupChanged(_)
             | SupervisionEvent::PidLifecycleEvent(_) => return Ok(()),
         };
+        let mut state = kept.cell.enter().await?;
+        let report = error.map(|error| {
+            let error = state.services.secrets.mask_text(error);
+            state.step_failed(cell.get_id(), &error);
+            step::report_of_panic(&error)
+        });
         state.step_ended(cell.get_id(), report).await?;
-        state.proceed().await
+        state.proceed().await?;
+        kept.ending = state.finish();
+        Ok(())
     }
 }

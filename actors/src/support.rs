@@ -3,6 +3,7 @@
 pub(crate) mod alarms;
 pub(crate) mod background;
 pub mod clock;
+pub(crate) mod doorbell;
 pub(crate) mod error;
 pub mod files;
 pub(crate) mod hub;

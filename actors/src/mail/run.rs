@@ -43,11 +43,19 @@ pub(crate) enum RunMsg {
     Room(Vec<Json>),
     /// The run has had its large values in memory for another while.
     MemoryTurn,
+    /// Somebody has acted in the actor's place, and left the rest to it.
+    Proceed,
     /// Tell how the run stands, once that is durable.
     Describe(Viewer),
     /// Panic, for tests of supervision.
     #[cfg(test)]
     Panic,
+}
+
+/// A run that takes an input on the caller's thread.
+pub(crate) trait Inlet: Send + Sync {
+    /// Takes the input as its actor would; returns it if it has to go through the shard.
+    fn take(&self, queued: Queued) -> Option<Queued>;
 }
 
 impl RunInputs for Mailbox<RunMsg> {

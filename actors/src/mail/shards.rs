@@ -1,6 +1,6 @@
 //! The shard actors of a node: their messages, their addresses, and what is counted for each.
 
-use std::sync::{PoisonError, RwLock};
+use std::sync::{Arc, PoisonError, RwLock, Weak};
 
 use crane_core::tenant::Share;
 use crane_core::{Epoch, Run, RunId, ShardId, Timestamp};
@@ -10,7 +10,9 @@ use tokio::sync::oneshot;
 
 use crate::admission::places::Place;
 use crate::admission::slots::{RunPermit, Wish};
+use crate::mail::directory::Directory;
 use crate::mail::queued::Queued;
+use crate::mail::run::Inlet;
 use crate::mail::submit::Submit;
 use crate::mail::viewer::Viewer;
 use crate::observe::mailbox::Mailbox;
@@ -22,6 +24,8 @@ use crate::support::error::LoadError;
 pub(crate) struct Shards {
     actors: RwLock<Vec<Option<Mailbox<ShardMsg>>>>,
     counts: Box<[ShardCounts]>,
+    /// The loaded runs that have functions.
+    pub(crate) inlets: Arc<Directory<Weak<dyn Inlet>>>,
 }
 
 impl Shards {
@@ -30,6 +34,7 @@ impl Shards {
         Self {
             actors: RwLock::new(vec![None; count]),
             counts: (0..count).map(|_| ShardCounts::default()).collect(),
+            inlets: Arc::default(),
         }
     }
 
@@ -63,6 +68,17 @@ impl Shards {
     pub(crate) fn send(&self, shard: ShardId, message: ShardMsg) {
         if let Some(actor) = self.of(shard) {
             actor.send(message);
+        }
+    }
+
+    /// Hands an entry to its run, if possible on this thread. It may overtake what was sent to the run before.
+    pub(crate) fn enter(&self, run: RunId, queued: Queued) {
+        let left = match self.inlets.find(run).and_then(|inlet| inlet.upgrade()) {
+            Some(inlet) => inlet.take(queued),
+            None => Some(queued),
+        };
+        if let Some(queued) = left {
+            self.send(run.shard(), ShardMsg::Deliver(run, queued));
         }
     }
 

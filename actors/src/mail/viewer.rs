@@ -3,13 +3,13 @@
 //!
 //! Architecture Invariant: a viewer sees only what is durable, and so the same as a reader of the store.
 
-use std::collections::HashMap;
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
-use crane_core::{Run, RunId, limits};
+use crane_core::{Run, limits};
 use tokio::sync::oneshot;
 
+use crate::mail::directory::Directory;
 use crate::support::error::ChangeError;
 use crate::support::term::ShardTerm;
 
@@ -45,13 +45,11 @@ impl fmt::Debug for Viewer {
 }
 
 /// The actors of the runs with at least [`limits::LONG_RUN_EVENTS`] events. Shorter ones are not worth a message.
-#[derive(Debug, Default)]
-pub(crate) struct LongRuns(Mutex<HashMap<RunId, LongRun>>);
+pub(crate) type LongRuns = Directory<LongRun>;
 
 /// The actor of one of them.
 #[derive(Clone)]
 pub(crate) struct LongRun {
-    pub(crate) actor: ractor::ActorId,
     /// Sends a viewer to that actor.
     pub(crate) send: Arc<dyn Fn(Viewer) + Send + Sync>,
     pub(crate) term: Arc<ShardTerm>,
@@ -59,37 +57,7 @@ pub(crate) struct LongRun {
 
 impl fmt::Debug for LongRun {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("LongRun").field(&self.actor).finish()
-    }
-}
-
-/// Keeps an actor among the [`LongRuns`] until it is dropped.
-#[derive(Debug)]
-pub(crate) struct Listing(Arc<LongRuns>, RunId, ractor::ActorId);
-
-impl LongRuns {
-    fn lock(&self) -> MutexGuard<'_, HashMap<RunId, LongRun>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    pub(crate) fn list(self: &Arc<Self>, id: RunId, run: LongRun) -> Listing {
-        let listing = Listing(self.clone(), id, run.actor);
-        self.lock().insert(id, run);
-        listing
-    }
-
-    pub(crate) fn find(&self, id: RunId) -> Option<LongRun> {
-        self.lock().get(&id).cloned()
-    }
-}
-
-impl Drop for Listing {
-    fn drop(&mut self) {
-        let mut runs = self.0.lock();
-        // The run may have its next actor already.
-        if (runs.get(&self.1)).is_some_and(|run| run.actor == self.2) {
-            runs.remove(&self.1);
-        }
+        f.write_str("LongRun")
     }
 }
 

@@ -60,6 +60,8 @@ pub(crate) fn services(mut options: Options) -> Result<Services, StartError> {
         below,
         lazy_alarms: Alarms::new(limits::LAZY_DELAY),
         unseen_alarms: Alarms::new(limits::UNSEEN_DELAY),
+        linger_alarms: Alarms::new(limits::QUICK_TASK),
+        doorbell: Default::default(),
         long_runs: Arc::default(),
         ran_alone: AtomicBool::new(false),
         quarantine: Quarantine::new(store),

@@ -3,10 +3,11 @@
 
 use std::sync::atomic::Ordering;
 
+use crane_core::run::Effect;
 use crane_core::{Record, Seq};
-use crane_store::{Append, Error};
-use ractor::ActorProcessingErr;
+use crane_store::Append;
 
+use super::in_place::Shortcut;
 use super::{Batch, Replies, RunState, Waiting};
 use crate::mail::pending_ack::PendingAck;
 use crate::mail::run::RunMsg;
@@ -50,13 +51,13 @@ impl RunState {
         }
         // The run may be two batches ahead of the disk and no more, also when the disk hangs.
         match self.unsaved.patient.is_empty() && self.unsaved.saving.is_empty() {
-            true => self.save(),
+            true => self.save(None),
             false => self.wait_for_disk(Waiting::default()),
         }
     }
 
     /// Gives the store what is held.
-    fn save(&mut self) {
+    fn save(&mut self, shortcut: Option<Shortcut>) {
         let Some(last) = self.unsaved.held.last() else {
             return;
         };
@@ -75,7 +76,10 @@ impl RunState {
             if let (Some(sink), Ok(())) = (sink, &result) {
                 sink.export(spans);
             }
-            me.send(RunMsg::Durable(seq, result, pending));
+            match shortcut.filter(|_| result.is_ok()) {
+                Some(shortcut) => shortcut.acknowledge(seq, pending, me),
+                None => me.send(RunMsg::Durable(seq, result, pending)),
+            }
         });
         self.unsaved.saving.push_back(Batch {
             seq,
@@ -88,23 +92,14 @@ impl RunState {
     /// that is not.
     pub(super) fn wait_for_disk(&mut self, mut waiting: Waiting) {
         waiting.replies.append(&mut self.unsaved.patient);
-        self.save();
+        self.save(self.shortcut());
         if let Some(last) = self.unsaved.saving.back_mut() {
             last.waiting = Some(waiting);
         }
     }
 
-    /// The store's answer to a batch: what waited for it happens.
-    pub(super) async fn durable(
-        &mut self,
-        seq: Seq,
-        result: Result<(), Error>,
-        pending: PendingAck,
-    ) -> Result<(), ActorProcessingErr> {
-        if let Err(error) = result {
-            pending.handled();
-            return self.refused(error);
-        }
+    /// A batch is durable: what waited for it happens, except for the effects that are returned.
+    pub(super) fn durable(&mut self, seq: Seq, pending: PendingAck) -> Vec<Effect> {
         self.run.saved(seq);
         let mut waiting = None;
         while let Some(batch) = self.unsaved.saving.pop_front_if(|batch| batch.seq <= seq) {
@@ -120,17 +115,10 @@ impl RunState {
             .durable
             .store(seq.0, Ordering::Release);
         pending.handled();
-        if let Some(Waiting {
-            effects,
-            replies,
-            news,
-        }) = waiting
-        {
-            self.answer(replies);
-            self.raise_news(news);
-            self.carry_out(effects).await?;
-        }
-        Ok(())
+        let waiting = waiting.unwrap_or_default();
+        self.answer(waiting.replies);
+        self.raise_news(waiting.news);
+        waiting.effects
     }
 
     /// Takes out the replies that wait for the disk.

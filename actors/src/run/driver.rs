@@ -58,12 +58,8 @@ type Tracked = (usize, Reply, Option<(Option<Arc<str>>, Input)>);
 impl RunState {
     /// Takes turns as long as there is something to decide and nothing waits for the disk.
     pub(super) async fn proceed(&mut self) -> Result<(), ActorProcessingErr> {
-        self.describe();
-        self.give_way();
-        while !self.is_waiting()
-            && !self.stopping
-            && (!self.queue.is_empty() || self.record_tasks())
-        {
+        self.look_around();
+        while self.has_turn() {
             if self.term.is_over() {
                 self.leave();
                 return Ok(());
@@ -75,14 +71,30 @@ impl RunState {
             self.count_memory();
             self.carry_out(effects).await?;
         }
-        self.count_memory();
-        self.list_if_long();
-        self.offer_to_stop();
+        self.rest();
         Ok(())
     }
 
+    /// Serves those who wait for the run or for its memory, before a turn would put them off.
+    pub(super) fn look_around(&mut self) {
+        self.describe();
+        self.give_way();
+    }
+
+    /// Whether there is something to decide, and nothing waits for the disk.
+    pub(super) fn has_turn(&mut self) -> bool {
+        !self.is_waiting() && !self.stopping && (!self.queue.is_empty() || self.record_tasks())
+    }
+
+    /// No turn can be taken now.
+    pub(super) fn rest(&mut self) {
+        self.count_memory();
+        self.list_if_long();
+        self.offer_to_stop();
+    }
+
     /// Decides what has arrived, and returns the effects that need not wait for the disk.
-    fn take_turn(&mut self) -> Vec<Effect> {
+    pub(super) fn take_turn(&mut self) -> Vec<Effect> {
         let count = self.queue.len().min(limits::TURN_INPUTS);
         self.admit_entries(count);
         self.keep_requests(count);
@@ -329,12 +341,12 @@ impl RunState {
             && self.run.seq.0 >= limits::LONG_RUN_EVENTS
         {
             let (actor, term) = (self.me.clone(), self.term.clone());
+            let id = actor.actor().get_id();
             let long = LongRun {
-                actor: actor.actor().get_id(),
                 send: Arc::new(move |viewer| actor.send(RunMsg::Describe(viewer))),
                 term,
             };
-            let listing = self.services.long_runs.list(self.run.id, long);
+            let listing = self.services.long_runs.list(self.run.id, id, long);
             self.readers.listing = Some(Box::new(listing));
         }
     }

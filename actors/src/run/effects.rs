@@ -91,6 +91,9 @@ impl RunState {
         }
         if let Some(declared) = declared {
             self.work.has_tasks = true;
+            if self.run.executor(start.step).sends_entries() {
+                self.invite_entries();
+            }
             Sweeper::new(&self.services, &self.shards)
                 .offer(&self.run, &self.term, start, declared);
             return None;

@@ -55,6 +55,8 @@ impl RunState {
                 }
             }
         }
+        drop(queues);
+        self.invite_entries();
     }
 
     /// Sends an answer whose events are durable. It has all news of its function.

@@ -101,10 +101,10 @@ impl RunState {
             at.elapsed() < limits::PASSIVATE_AFTER || at.elapsed() < self.time_for_functions()
         });
         let lingers = is_recent && self.has_slot && !self.services.admission.slots.is_short();
-        if lingers && !std::mem::replace(&mut self.is_lingering, true) {
-            self.me
-                .actor()
-                .send_after(limits::QUICK_TASK, || Mail::uncounted(RunMsg::Lingered));
+        if lingers && self.lingering.is_none() {
+            let me = self.me.actor().clone();
+            let ring = move || drop(me.cast(Mail::uncounted(RunMsg::Lingered)));
+            self.lingering = Some(self.services.linger_alarms.set(ring));
         }
         lingers
     }

@@ -2,8 +2,8 @@
 //!
 //! Architecture Invariant: nothing here knows an actor. Their addresses are in [`crate::mail::shards`].
 
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 
 use tokio::sync::watch;
 
@@ -11,6 +11,7 @@ use crate::admission::quarantine::Quarantine;
 use crate::mail::viewer::LongRuns;
 use crate::observe::metrics::RuntimeMetrics;
 use crate::support::alarms::Alarms;
+use crate::support::doorbell::Doorbell;
 use crate::support::services::stands_on;
 use crate::{jobs, tools};
 
@@ -24,6 +25,10 @@ pub(crate) struct Services {
     pub(crate) lazy_alarms: Arc<Alarms>,
     /// The same while nobody does.
     pub(crate) unseen_alarms: Arc<Alarms>,
+    /// For actors that stay though they could sleep.
+    pub(crate) linger_alarms: Arc<Alarms>,
+    /// For the acknowledgements of runs with functions; the first of them starts it.
+    pub(crate) doorbell: OnceLock<Option<Arc<Doorbell>>>,
     pub(crate) long_runs: Arc<LongRuns>,
     /// Whether at most one run was running when the last node on this store ended. A store that nodes
     /// share does not show that.

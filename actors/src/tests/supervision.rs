@@ -4,12 +4,16 @@ use std::time::Duration;
 
 use crane_core::RunStatus;
 use crane_core::event::FailureReason;
+use crane_core::run::Input;
 use crane_core::tool::ErrorKind;
 use serde_json::json;
 
 use super::{Node, chain, one};
+use crate::mail::queued::{Queued, Reply};
 use crate::mail::shards::ShardMsg;
 use crate::mail::submit::SubmitError;
+use crate::mail::viewer::Viewer;
+use crate::tools::tasks::declaration::Declaration;
 
 #[tokio::test]
 async fn a_panicking_tool_fails_its_attempt_and_nothing_else() {
@@ -46,6 +50,55 @@ async fn a_run_actor_that_panics_is_restarted_and_its_run_goes_on() {
         1,
         "{names:?}"
     );
+}
+
+#[tokio::test]
+async fn a_panic_in_the_place_of_a_run_actor_fails_that_actor_and_not_the_caller() {
+    let node = Node::start().await;
+    let declaration = Declaration {
+        description: String::new(),
+        output_schema: None,
+        timeout: Duration::from_secs(60),
+        pure: false,
+        idempotent: true,
+        lease: Duration::from_secs(60),
+        max_parallel: None,
+        rate_limit: None,
+        breaker: Default::default(),
+        workflow: Some(Default::default()),
+    };
+    let (service, name) = (node.runtime.task_service(), crane_core::ToolName::new("t"));
+    let schema = json!({});
+    service.declare(&name, &declaration, &schema).await.unwrap();
+    let id = node
+        .submit(json!({ "steps": [{ "id": "t", "workflow": "t" }] }))
+        .await;
+    let inlet = || service.0.shards.inlets.find(id)?.upgrade();
+    let input = || Queued::silent(Input::TimerFired);
+    let failures = || {
+        let kind = crate::observe::metrics::ActorKind::Run;
+        service.0.services.metrics.kind(kind).failures.get()
+    };
+    let (viewer, _shown) = Viewer::new(|_| -> () { panic!("in place") });
+    let fatal = Queued {
+        reply: Reply::Verdict(viewer),
+        ..input()
+    };
+    let broken = inlet().unwrap();
+    assert!(broken.take(fatal).is_none());
+    // Nobody decides anything with the state that the panic has left.
+    assert!(broken.take(input()).is_some());
+    drop(broken);
+    assert_eq!(failures(), 0);
+    for _ in 0..1_000 {
+        if failures() == 1 {
+            break;
+        }
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    assert_eq!(failures(), 1);
+    node.runtime.cancel(id).await.unwrap();
+    assert_eq!(node.ended(id).await.status(), RunStatus::Cancelled);
 }
 
 #[tokio::test]

@@ -36,24 +36,53 @@ impl TaskService {
             .renew(&sent.session, services.clock.now());
         self.learn_tools(&sent.entries).await?;
         let (session, room, until) = (&sent.session, sent.room, Instant::now() + sent.wait);
-        let each = sent.entries.into_iter().map(|mut entry| {
-            let id = seal.open(&entry.task);
-            async move {
-                let Some(id) = id else {
-                    return Answer::over(OverReason::Stale);
-                };
-                hiding::hide_in(&services.secrets, &mut entry);
-                let may_be_kept = entry.suspend && services.admission.has_caps();
-                let decided = timeout_at(until, self.decide(input(id, session, room, entry), id));
-                let answer = decided.await.unwrap_or_else(|_| Answer::later());
-                // A function that waits for a cap is not suspended, and a full worker would ask again at once.
-                if may_be_kept && answer.status == AnswerStatus::Ok && answer.ready.is_empty() {
-                    tokio::time::sleep(limits::TASK_SWEEP).await;
-                }
-                self.with_values(id, answer).await
+        let may_be_kept = services.admission.has_caps();
+        let (mut entries, mut sent) = (sent.entries.into_iter(), Vec::new());
+        while entries.len() > 0 {
+            if !sent.is_empty() {
+                tokio::task::yield_now().await;
             }
+            let group = entries.by_ref().take(limits::ENTRIES_TOGETHER);
+            let each = group.map(|mut entry| {
+                let id = seal.open(&entry.task)?;
+                hiding::hide_in(&services.secrets, &mut entry);
+                Some((
+                    id,
+                    entry.suspend,
+                    self.send(input(id, session, room, entry), id),
+                ))
+            });
+            // The store takes up their events at once, and syncs once.
+            crane_store::wake_together(|| sent.extend(each));
+        }
+        let (mut answers, mut is_kept) = (Vec::with_capacity(sent.len()), false);
+        // From the last, which comes last, so that this task is woken once.
+        for each in sent.into_iter().rev() {
+            let Some((id, suspends, answer)) = each else {
+                answers.push((None, Answer::over(OverReason::Stale)));
+                continue;
+            };
+            let decided = timeout_at(until, self.decided(id, answer)).await;
+            let answer = decided.unwrap_or_else(|_| Answer::later());
+            is_kept |= suspends && answer.status == AnswerStatus::Ok && answer.ready.is_empty();
+            answers.push((Some(id), answer));
+        }
+        // A function that waits for a cap is not suspended, and a full worker would ask again at once.
+        if may_be_kept && is_kept {
+            tokio::time::sleep(limits::TASK_SWEEP).await;
+        }
+        let with_references = answers.iter_mut().filter_map(|(id, answer)| {
+            let has_references = answer.values_mut().any(|value| value.reference().is_some());
+            let id = id.filter(|_| has_references)?;
+            Some(self.add_values(id, answer))
         });
-        let answers = join_all(each).await;
+        let reads: Vec<_> = with_references.collect();
+        join_all(reads).await;
+        let answers: Vec<_> = answers
+            .into_iter()
+            .rev()
+            .map(|(_, answer)| answer)
+            .collect();
         for answer in &answers {
             services.metrics.entries.count(answer.status);
         }
@@ -75,16 +104,18 @@ impl TaskService {
         }
     }
 
-    async fn decide(&self, input: Box<EntryInput>, id: TaskId) -> Answer {
+    fn send(&self, input: Box<EntryInput>, id: TaskId) -> oneshot::Receiver<Answer> {
         let (sender, answer) = oneshot::channel();
         let queued = Queued {
             input: Input::Entry(input),
             by: None,
             reply: Reply::Entry(id, sender),
         };
-        self.0
-            .shards
-            .send(id.run.shard(), ShardMsg::Deliver(id.run, queued));
+        self.0.shards.enter(id.run, queued);
+        answer
+    }
+
+    async fn decided(&self, id: TaskId, answer: oneshot::Receiver<Answer>) -> Answer {
         if let Ok(answer) = answer.await {
             return answer;
         }
@@ -95,8 +126,8 @@ impl TaskService {
         }
     }
 
-    /// The answer with the values of its references.
-    async fn with_values(&self, id: TaskId, mut answer: Answer) -> Answer {
+    /// Replaces the references in an answer with their values.
+    async fn add_values(&self, id: TaskId, answer: &mut Answer) {
         let mut failure = None;
         for value in answer
             .values_mut()
@@ -110,9 +141,10 @@ impl TaskService {
                 }
             }
         }
-        let Some(error) = failure else { return answer };
-        self.note_unreadable(id, &error);
-        Answer::later()
+        if let Some(error) = failure {
+            self.note_unreadable(id, &error);
+            *answer = Answer::later();
+        }
     }
 
     /// Logs that a value of a record cannot be read, and fails the run if the store has lost it.

@@ -23,6 +23,7 @@ mod activity;
 mod connection;
 mod files;
 mod requests;
+mod rewake;
 mod stream;
 
 pub use activity::ClientWatch;

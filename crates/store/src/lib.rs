@@ -73,6 +73,7 @@ use serde::{Deserialize, Serialize, Serializer};
 pub use erasure::{LabelQuery, LabeledRun};
 pub use error::Error;
 pub use rows::{Receipt, Row, RowQuery, RowWrite, Table};
+pub use waiter::wakes::{wake, wake_together};
 
 /// Bytes of events that every store can hold of one run, without its payloads. A single event must stay below
 /// [`codec::VALUE_BYTES`].

@@ -1,5 +1,7 @@
 //! The one who waits for a write, whichever store makes it.
 
+pub(crate) mod wakes;
+
 use crate::{Ack, Error};
 
 /// The caller of a write, which is answered exactly once: dropped without an answer (a thread died

@@ -36,3 +36,6 @@ pub const RUN_WARNING_BYTES: usize = 1 << 20;
 pub const SHOWN_CHANGES: usize = 64;
 /// Levels of objects in the input of a workflow whose defaults its concurrency key sees.
 pub const DEFAULT_LEVELS: usize = 4;
+
+/// Entries of one request that are decided in a row and saved together, before other work has its turn.
+pub const ENTRIES_TOGETHER: usize = 64;

@@ -12,6 +12,7 @@ use tokio_util::either::Either;
 
 use super::activity::Activity;
 use super::requests::{RequestLimits, Requests};
+use super::rewake::rewaking;
 use super::stream::Stream;
 use super::tls::Tls;
 
@@ -79,7 +80,7 @@ pub(super) async fn serve(
     let mut connection = pin!(shared.http.serve_connection(stream, requests));
     let served = tokio::select! {
         biased;
-        served = connection.as_mut() => served,
+        served = rewaking(connection.as_mut()) => served,
         () = activity.closing() => {
             connection.as_mut().graceful_shutdown();
             connection.await

@@ -5,7 +5,7 @@
 //! it sleeps. The queue is bounded by its callers: a run has at most two batches in flight, and the runs
 //! and tool calls of a node are limited at admission.
 
-use std::sync::{Condvar, PoisonError};
+use std::sync::{Arc, Condvar, PoisonError};
 use std::time::Duration;
 
 use super::{Mutex, lock};
@@ -52,7 +52,7 @@ struct Inner {
 #[derive(Default)]
 pub(crate) struct Queue {
     inner: Mutex<Inner>,
-    wake: Condvar,
+    wake: Arc<Condvar>,
 }
 
 impl Queue {
@@ -68,7 +68,8 @@ impl Queue {
         let wake = std::mem::take(&mut inner.is_idle);
         drop(inner);
         if wake {
-            self.wake.notify_one();
+            let journal = self.wake.clone();
+            crate::wake(move || journal.notify_one());
         }
     }
 

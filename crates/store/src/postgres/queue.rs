@@ -4,7 +4,7 @@
 //! next (natural group commit, no timer). The queue is bounded by its callers: a run has at most two
 //! batches in flight, and the runs and tool calls of a node are limited at admission.
 
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 
 use tokio::sync::Notify;
 
@@ -39,7 +39,7 @@ struct Inner {
 #[derive(Default)]
 pub(crate) struct Queue {
     inner: Mutex<Inner>,
-    wake: Notify,
+    wake: Arc<Notify>,
 }
 
 impl Queue {
@@ -53,7 +53,8 @@ impl Queue {
         inner.jobs.push(job);
         drop(inner);
         if wakes {
-            self.wake.notify_one();
+            let writer = self.wake.clone();
+            crate::wake(move || writer.notify_one());
         }
         None
     }

@@ -53,7 +53,7 @@ struct Queued {
 #[derive(Default)]
 pub(super) struct Inbox {
     queued: Mutex<Queued>,
-    wake: Condvar,
+    wake: Arc<Condvar>,
 }
 
 impl Inbox {
@@ -73,7 +73,8 @@ impl Inbox {
         let wake = std::mem::take(&mut queued.is_idle);
         drop(queued);
         if wake {
-            self.wake.notify_one();
+            let driver = self.wake.clone();
+            crate::wake(move || driver.notify_one());
         }
         None
     }

@@ -68,6 +68,31 @@ async fn a_function_continues_over_a_crash_of_its_node() {
     assert_eq!(shop.run(&run).await["result"], json!([7]));
 }
 
+/// With several threads, entries and their acknowledgements do not pass through the run's mailbox.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_call_starts_before_it_is_durable_while_its_actor_is_bypassed() {
+    let shop = Shop::of_workflow(json!({})).await;
+    let (run, task) = shop.begin().await;
+    let hold = shop.store.hold_writes();
+    assert_eq!(shop.entry(&task, pay()).await["status"], "later");
+    drop(hold);
+    let started = shop.entry(&task, pay()).await;
+    assert_eq!(started["start"][0]["key"], format!("{run}/t.pay.1/1"));
+
+    shop.store.fail_next_write("disk on fire");
+    let next = json!({
+        "n": 2,
+        "after": started["after"],
+        "results": [{ "id": "a", "attempt": 1, "output": 7 }],
+        "calls": [{ "id": "b", "step": "ship" }],
+    });
+    let refused = shop.entry(&task, next).await;
+    assert_eq!(
+        [&refused["status"], &refused["start"]],
+        [&json!("later"), &Value::Null]
+    );
+}
+
 #[tokio::test(start_paused = true)]
 async fn only_the_session_that_holds_a_function_gets_its_calls_started() {
     let shop = Shop::of_workflow(json!({})).await;
