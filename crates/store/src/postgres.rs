@@ -39,6 +39,7 @@ mod figures;
 mod files;
 mod format1;
 mod historian;
+mod lanes;
 mod list;
 mod merge;
 mod migrate;

@@ -53,3 +53,8 @@ pub const GONE_LIVES: usize = 1_024;
 pub const OWNERSHIP_EVENTS: usize = 4_096;
 /// Shards or runs that one message between ownership machines names.
 pub const OWNERSHIP_NAMES: usize = 4_096;
+
+/// Open writes of a connection to PostgreSQL at which the next one helps. Below that, a statement costs more than its rows.
+pub const WRITER_LOAD: usize = 64;
+/// Bytes of a write that count as one more write.
+pub const WRITER_LOAD_BYTES: usize = 4 << 10;

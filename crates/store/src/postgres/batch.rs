@@ -212,7 +212,7 @@ pub(crate) fn is_sane(append: &Append) -> bool {
     append.events.count > 0 && upto == Some(append.summary.seq.0)
 }
 
-fn size(task: &Task) -> usize {
+pub(crate) fn size(task: &Task) -> usize {
     match task {
         Task::Probe => 0,
         Task::Write(Write::Append(append)) => append.events.bytes.len() + append.payload_bytes(),

@@ -15,6 +15,7 @@ use tokio::task::JoinHandle;
 
 use super::connect::{Connector, Purpose};
 use super::historian::Jobs;
+use super::lanes::Lanes;
 use super::migrate::{self, MIGRATIONS};
 use super::pool::Pool;
 use super::problem::Problem;
@@ -22,7 +23,7 @@ use super::queue::{Job, Queue, Task, Waiter};
 use super::shared::{Delays, Outage, Shared};
 use super::tenant_index::{self, TenantIndex};
 use super::writer::Writer;
-use super::{Options, failover, historian, lock, renewal, shards};
+use super::{Options, batch, failover, historian, lock, renewal, shards};
 use crate::engine::Engine;
 use crate::leases::Lease;
 use crate::metrics::Metrics;
@@ -35,6 +36,7 @@ const THREADS: usize = 2;
 pub struct PostgresStore {
     pub(super) shared: Arc<Shared>,
     queues: Vec<Arc<Queue>>,
+    lanes: Arc<Lanes>,
     engine: Engine,
     /// Writers and historian, until they were waited for.
     workers: Mutex<Vec<JoinHandle<()>>>,
@@ -83,6 +85,7 @@ impl PostgresStore {
             failover::look(&shared).await;
             let store = Self {
                 queues: (0..limits::STORE_WRITERS).map(|_| Arc::default()).collect(),
+                lanes: Arc::default(),
                 shared,
                 engine,
                 workers: Mutex::default(),
@@ -129,13 +132,20 @@ impl PostgresStore {
         })
     }
 
-    fn queue_of(&self, write: &Write) -> &Arc<Queue> {
-        let shard = match write {
+    fn write(&self, write: Write, ack: Ack) {
+        let shard = match &write {
             Write::Append(append) => append.run.shard().0,
             // Behind what the owner of its shard, or its run, has written.
             Write::Rows(write) => write.fence.map_or(0, |fence| fence.shard.0),
         };
-        &self.queues[usize::from(shard) % self.queues.len()]
+        let task = Task::Write(write);
+        let ticket = self.lanes.enter(shard, batch::size(&task));
+        let queue = &self.queues[ticket.writer];
+        let ack = Box::new(move |outcome| {
+            ack(outcome);
+            drop(ticket);
+        });
+        self.queue(queue, task, ack);
     }
 
     /// Queues a task. When the store is closed, the answer comes from elsewhere: callers may hold

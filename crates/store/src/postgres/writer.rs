@@ -9,7 +9,7 @@
 //! ```
 //!
 //! An answer that is lost changes nothing: the same statement is sent again and returns what is there.
-//! Shards are divided between the writers, so the writes of a run keep their order.
+//! A shard has one writer at a time ([`super::lanes`]), so the writes of a run keep their order.
 
 mod tables;
 mod uploads;
@@ -72,7 +72,7 @@ impl Writer {
                 metrics.append_seconds.record(took);
                 metrics.batch_records.record(group.len() as f64);
                 self.report(&group);
-                group.tell();
+                crate::wake_together(|| group.tell());
             }
             if let Some(upload) = self.uploads.pop_front() {
                 jobs = self.continue_upload(upload).await;

@@ -31,7 +31,7 @@ use crate::{
 
 impl RunStore for PostgresStore {
     fn submit(&self, write: Write, ack: Ack) {
-        self.queue(self.queue_of(&write), Task::Write(write), ack);
+        self.write(write, ack);
     }
 
     fn load(&self, run: RunId) -> BoxFuture<'_, Result<Option<RunImage>, Error>> {
