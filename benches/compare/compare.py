@@ -1,4 +1,4 @@
-"""Measures the same workloads on Crane and on other systems, one system at a time, and prints a Markdown table."""
+"""Measures the same workloads on Crane and on other systems, which take turns, and prints a Markdown table."""
 
 import argparse
 import datetime
@@ -17,22 +17,25 @@ from statistics import median
 from quick import scaled
 
 HERE = Path(__file__).resolve().parent
-OTHERS = ["crane_postgres", "crane.plan", "restate", "temporal", "temporal.tuned", "dbos", "langgraph"]
+OTHERS = ["restate", "crane_postgres", "crane.plan", "crane_typescript", "restate_typescript"]
+OTHERS += ["temporal", "temporal.tuned", "dbos", "langgraph"]
+# The systems take turns, so that a machine whose speed changes treats them alike.
+ROUNDS_A_TURN = 3
 CAVEAT = """\
 **The table compares these setups on one small machine, not what the systems can do in production.**
 Setups with bold text are handicapped: those systems can be much faster in other setups."""
 
 
-def measure(system, options):
+def measure(system, rounds, options):
     """Runs measure.py in a new directory, and ends all that it has started."""
     environment = {name: value for name, value in os.environ.items() if not name.startswith("CRANE_")}
     environment |= {"CRANE_BIN": str(options.program.resolve()), "TMPDIR": str(options.dir.resolve())}
     environment["PYTHONPATH"] += f":{HERE}"
-    command = [sys.executable, "-m", "measure", system, *map(str, (options.rounds, options.seconds, options.clients))]
+    command = [sys.executable, "-m", "measure", system, *map(str, (rounds, options.seconds, options.clients))]
     with tempfile.TemporaryDirectory(dir=options.dir) as folder, open(f"{folder}/log", "w") as log:
         process = subprocess.Popen(command, cwd=folder, env=environment, stdout=log, stderr=log, start_new_session=True)
         with suppress(subprocess.TimeoutExpired):
-            process.wait(300 + 3 * options.rounds * options.seconds)
+            process.wait(300 + 3 * rounds * options.seconds)
         with suppress(ProcessLookupError):
             os.killpg(process.pid, signal.SIGKILL)
         if process.wait():
@@ -95,18 +98,22 @@ def main():
     parser.add_argument("program", type=Path, help="a release build of crane")
     parser.add_argument("--write", action="store_true", help="put the table into docs/comparison.md")
     parser.add_argument("--against", nargs="*", choices=OTHERS, default=OTHERS, help="other systems (all)")
-    parser.add_argument("--rounds", type=int, default=scaled(5), help="for each workload (5)")
+    parser.add_argument("--rounds", type=int, default=scaled(9), help="for each workload (9)")
     parser.add_argument("--seconds", type=float, default=scaled(2.0), help="of a round; half for latencies (2)")
     parser.add_argument("--clients", type=int, default=scaled(32), help="runs at a time, for throughput (32)")
     parser.add_argument("--dir", type=Path, default="/var/tmp", help="on the disk to measure (/var/tmp)")
     options = parser.parse_args()
 
-    rows, busy = [], 0
-    for system in ["crane", *options.against]:
-        busy, began = max(busy, busy_cores()), time.monotonic()
-        rows.append(measure(system, options))
-        print(f"{system}: measured in {time.monotonic() - began:.0f}s", file=sys.stderr)
-    text = table(rows, options, busy)
+    rows, busy = {}, 0
+    for left in range(options.rounds, 0, -ROUNDS_A_TURN):
+        for system in ["crane", *options.against]:
+            busy, began = max(busy, busy_cores()), time.monotonic()
+            figures = measure(system, min(left, ROUNDS_A_TURN), options)
+            for key in ("chain", "fan", "rate"):
+                figures[key] += rows.get(system, {}).get(key, [])
+            rows[system] = figures
+            print(f"{system}: measured in {time.monotonic() - began:.0f}s", file=sys.stderr)
+    text = table(list(rows.values()), options, busy)
     print(text)
     if options.write:
         write("docs/comparison.md", text)
