@@ -268,7 +268,7 @@ impl TaskQueues {
         if let Some(session) = task.session() {
             let tasks = &mut self.sessions.entry(session.clone()).or_default().tasks;
             tasks.held.insert(id);
-            tasks.portion.working += spread::load(&task);
+            tasks.portion.working += task.load();
         }
         self.due.insert((task.due, id));
         self.tasks.insert(id, task);
@@ -303,7 +303,7 @@ impl TaskQueues {
         if let Some(session) = task.session().and_then(|id| self.sessions.get_mut(id)) {
             session.tasks.held.remove(&id);
             let working = &mut session.tasks.portion.working;
-            *working = working.saturating_sub(spread::load(&task));
+            *working = working.saturating_sub(task.load());
         }
         Some(task)
     }

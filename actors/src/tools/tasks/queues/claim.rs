@@ -8,11 +8,12 @@ use crane_core::event::TaskLease;
 use crane_core::{Timestamp, limits};
 use tokio::sync::futures::OwnedNotified;
 
+use super::roster::Rosters;
 use super::session::Session;
-use super::spread::Spread;
 use super::task::{Holder, Task};
-use super::{TaskQueues, TaskUpdate};
+use super::{Sessions, TaskQueues, TaskUpdate, Waiting};
 use crate::observe::metrics::tasks::TaskOutcome;
+use crate::support::clock::Clock;
 use crate::tools::entry::CallPermit;
 use crate::tools::tasks::declaration::DeclaredTool;
 use crate::tools::tasks::messages::{Claimed, PollId, SessionId, Taken};
@@ -52,6 +53,14 @@ impl Room {
             false => self.tool,
         }
     }
+}
+
+/// The parts of the queues that decide how functions spread over workers.
+pub(super) struct Spread<'a> {
+    pub(super) sessions: &'a Sessions,
+    pub(super) rosters: &'a Rosters,
+    pub(super) waiting: &'a Waiting,
+    pub(super) clock: &'a Clock,
 }
 
 /// What this node has for a poll.

@@ -12,7 +12,6 @@ use super::function::News;
 use super::hints::Remote;
 use super::roster::SessionCode;
 use super::routes::Route;
-use super::spread::Portion;
 use super::task::Task;
 use crate::tools::tasks::messages::{
     PollId, ServedTool, SessionId, StopReason, TaskToken, WorkerUpdate,
@@ -64,6 +63,24 @@ pub(super) struct SessionTasks {
     /// The same for functions that have sent entries.
     pub(super) omitted: HashSet<TaskId>,
     pub(super) portion: Portion,
+}
+
+/// What a session has got of this node's functions.
+#[derive(Debug, Default)]
+pub(super) struct Portion {
+    /// How many it holds that are not quiet.
+    pub(super) working: usize,
+    /// How many it was given in all.
+    pub(super) given: usize,
+    /// The last poll that has got a task, and is therefore being answered.
+    pub(super) served_poll: i64,
+}
+
+impl Portion {
+    /// Notes that a poll has got tasks, and how many of them are functions.
+    pub(super) fn serve(&mut self, poll: i64, functions: usize) {
+        (self.served_poll, self.given) = (poll, self.given.saturating_add(functions));
+    }
 }
 
 /// The last poll of a session.

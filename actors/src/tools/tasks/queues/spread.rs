@@ -10,59 +10,11 @@ use std::ops::Bound;
 
 use crane_core::{Timestamp, limits};
 
-use super::roster::{Crew, Rosters};
+use super::claim::Spread;
+use super::roster::Crew;
 use super::session::Session;
-use super::task::Task;
 use super::tool::TaskQueue;
-use super::{Sessions, Waiting};
-use crate::support::clock::Clock;
 use crate::tools::tasks::messages::{ServedTool, SessionId};
-
-/// What a session has got of this node's functions.
-#[derive(Debug, Default)]
-pub(super) struct Portion {
-    /// How many it holds that are not quiet.
-    pub(super) working: usize,
-    /// How many it was given in all.
-    given: usize,
-    /// The last poll that has got a task, and is therefore being answered.
-    served_poll: i64,
-}
-
-impl Portion {
-    /// Notes that a poll has got tasks, and how many of them are functions.
-    pub(super) fn serve(&mut self, poll: i64, functions: usize) {
-        (self.served_poll, self.given) = (poll, self.given.saturating_add(functions));
-    }
-}
-
-/// Whether a held function has stopped sending entries, as one does that only waits. It then is no load.
-#[derive(Debug, Default)]
-pub(crate) struct Activity {
-    /// The number of its latest entry when the sweeper last looked at it.
-    seen_entry: Option<u64>,
-    is_quiet: bool,
-}
-
-impl Activity {
-    /// Notes a look of the sweeper.
-    pub(super) fn look(&mut self, last_entry: u64) {
-        self.is_quiet = self.seen_entry.replace(last_entry) == Some(last_entry);
-    }
-}
-
-/// What a task adds to the load of its holder.
-pub(super) fn load(task: &Task) -> usize {
-    usize::from(task.is_function && !task.function.activity.is_quiet)
-}
-
-/// The parts of the queues that the rules read.
-pub(super) struct Spread<'a> {
-    pub(super) sessions: &'a Sessions,
-    pub(super) rosters: &'a Rosters,
-    pub(super) waiting: &'a Waiting,
-    pub(super) clock: &'a Clock,
-}
 
 impl Spread<'_> {
     /// Whether a session whose poll has `taken` so many functions here leaves the next one of a workflow to others.

@@ -15,7 +15,6 @@ use crane_core::{Address, Cause, Event, Json, Seq, Timestamp, ToolName, limits};
 use super::lanes::Audience;
 use super::local_calls::LocalCalls;
 use super::routes::Route;
-use super::spread::Activity;
 use super::text::OpenTexts;
 use crate::admission::caps::Lender;
 use crate::admission::gate::Verdict;
@@ -93,6 +92,21 @@ pub(crate) struct FunctionState {
     /// Which of those that are there may take it.
     pub(super) route: Route,
     pub(super) activity: Activity,
+}
+
+/// Whether a held function has stopped sending entries, as one does that only waits. It then is no load.
+#[derive(Debug, Default)]
+pub(super) struct Activity {
+    /// The number of its latest entry when the sweeper last looked at it.
+    seen_entry: Option<u64>,
+    is_quiet: bool,
+}
+
+impl Activity {
+    /// Notes a look of the sweeper.
+    pub(super) fn look(&mut self, last_entry: u64) {
+        self.is_quiet = self.seen_entry.replace(last_entry) == Some(last_entry);
+    }
 }
 
 /// What a dry run returned, and how long it took.
@@ -186,6 +200,11 @@ impl Task {
             let request = Request::task(&self.tool, &self.share);
             permit.lend(admission, request, (self.id.run, self.id.step));
         }
+    }
+
+    /// What it adds to the load of its holder.
+    pub(super) fn load(&self) -> usize {
+        usize::from(self.is_function && !self.function.activity.is_quiet)
     }
 
     /// Who may take it.
