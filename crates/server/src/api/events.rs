@@ -92,10 +92,7 @@ async fn get_events(
     let as_list = wants_list(&headers);
     let tail = api.node.router().tail(id, after, as_list).await?;
     let mut tail = tail.ok_or_else(|| ApiError::run_not_found(id))?;
-    if headers
-        .get("prefer")
-        .is_some_and(|it| it == "return=minimal")
-    {
+    if wants_minimal(&headers) {
         tail.omit_payloads();
     }
     if as_list {
@@ -197,6 +194,29 @@ pub(super) fn last_event_id(headers: &HeaderMap) -> Result<Seq, ApiError> {
         .ok_or_else(|| ApiError::header(LAST_EVENT_ID, "must be the id of an event, a number"))
 }
 
+/// Whether `Prefer` has `return=minimal` (RFC 7240). Of several `return`, the first one counts.
+fn wants_minimal(headers: &HeaderMap) -> bool {
+    headers
+        .get_all("prefer")
+        .iter()
+        .filter_map(|value| value.to_str().ok())
+        .flat_map(members)
+        .filter_map(|preference| preference.split(';').next()?.split_once('='))
+        .find(|(name, _)| name.trim().eq_ignore_ascii_case("return"))
+        .map(|(_, value)| value.trim().trim_matches('"'))
+        .is_some_and(|value| value.eq_ignore_ascii_case("minimal"))
+}
+
+/// Splits the value of a header at the commas outside of quotes.
+fn members(list: &str) -> impl Iterator<Item = &str> {
+    let (mut is_quoted, mut is_escaped) = (false, false);
+    list.split(move |character: char| {
+        is_quoted ^= character == '"' && !is_escaped;
+        is_escaped = is_quoted && !is_escaped && character == '\\';
+        character == ',' && !is_quoted
+    })
+}
+
 /// Whether a list is asked for rather than a stream; what admits neither, or both alike, gets the
 /// stream.
 fn wants_list(headers: &HeaderMap) -> bool {
@@ -235,6 +255,35 @@ fn quality(accepted: &[&str], class: &str, name: &str) -> f32 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn each_form_of_a_preference_is_understood() {
+        let wants = |lines: &str| {
+            let mut headers = HeaderMap::new();
+            for line in lines.lines() {
+                headers.append("prefer", HeaderValue::from_str(line).unwrap());
+            }
+            wants_minimal(&headers)
+        };
+        for minimal in [
+            "return=minimal",
+            "Return = \"Minimal\"",
+            "respond-async, return=minimal; a=b, wait=5",
+            "wait=5\nreturn=minimal",
+            r#"a="\",", b="\\", return=minimal"#,
+        ] {
+            assert!(wants(minimal), "{minimal}");
+        }
+        for whole in [
+            "",
+            "return=minimalist",
+            "return=representation, return=minimal",
+            "wait=5; return=minimal",
+            "a=\"b, return=minimal, c\"",
+        ] {
+            assert!(!wants(whole), "{whole}");
+        }
+    }
 
     #[test]
     fn what_is_accepted_decides_between_list_and_stream() {
