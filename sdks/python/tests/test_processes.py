@@ -52,8 +52,8 @@ class Program:
         self.folder = folder
         self.process: subprocess.Popen[str] | None = None
 
-    def start(self, before: str = "", **variables: str) -> "subprocess.Popen[str]":
-        (self.folder / "app.py").write_text(PROGRAM.replace("BEFORE", before))
+    def start(self, before: str = "", first: str = "", **variables: str) -> "subprocess.Popen[str]":
+        (self.folder / "app.py").write_text(first + PROGRAM.replace("BEFORE", before))
         environment = {**os.environ, "CRANE_BIN": crane.testing.binary(), **variables}
         self.process = subprocess.Popen(
             [sys.executable, "app.py"], cwd=self.folder, env=environment, stdout=-1, stderr=-1, text=True
@@ -141,6 +141,7 @@ def test_a_tool_stops_all_processes(program: Program, client: crane.sync.Client)
     [
         ("worker.tool(lambda: 1, name='echo')", '"echo"'),
         pytest.param("crane._child.parent and os._exit(3)", "exit code 3 before it was ready", marks=pytest.mark.long),
+        ("crane._child.parent and {}['key']", "exit code 1 before it was ready: KeyError: 'key'"),
         pytest.param("nothing.start()", "exit code 1 before it was ready", marks=pytest.mark.long),
     ],
 )
@@ -149,6 +150,15 @@ def test_a_start_that_fails_ends_the_worker(program: Program, client: crane.sync
     last = errors.splitlines()[-1]
     assert not output and "cannot start the worker" in last and problem in last, errors
     assert "starting another" not in errors and len(list(client.list())) == ("start" in before)
+
+
+def test_processes_start_as_the_program_did(program: Program, client: crane.sync.Client):
+    (program.folder / "inner").mkdir()
+    parent = program.start("os.environ.pop('KEY')", first="import os; os.chdir('inner')", KEY="1")
+    until(lambda: parent.poll() is not None or len(pids()) == 2)
+    parent.terminate()
+    output, errors = parent.communicate()
+    assert output == "ended\n", errors
 
 
 @pytest.mark.long

@@ -3,6 +3,7 @@
 import asyncio
 import contextvars
 from collections.abc import Iterator
+from datetime import timedelta
 from typing import Any
 
 import httpx
@@ -128,6 +129,18 @@ def test_a_full_worker_keeps_the_expensive_function_until_it_stops(
             return await asyncio.to_thread(waiting, client, flow, BIG)
 
     until(client, asyncio.run(main()), "code_suspended")
+
+
+def test_invalid_limits_are_named():
+    invalid: dict[str, list[Any]] = {
+        "stay_memory": ["256MB", None, float("nan"), True, -1],
+        "max_stay": [-1, True, timedelta(seconds=-1), "x", None, float("inf")],
+    }
+    for option, values in invalid.items():
+        for value in values:
+            with pytest.raises(ValueError, match=f"^invalid {option} "):
+                crane.Worker(**{option: value})
+    assert [crane.Worker(max_stay=one).max_stay for one in (0, 1.5, "1m", timedelta(hours=1))] == [0, 1.5, 60, 3600]
 
 
 def test_max_stay_ends_a_stay(client: crane.sync.Client):

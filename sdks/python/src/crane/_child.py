@@ -1,7 +1,7 @@
 """One of the processes of `worker.run(processes=N)`. It is the whole program, started again by its parent.
 
 A socket connects the two. The parent sends a byte for each request to stop, and its end closes when it dies. The child
-sends lines: `ready`, `stop`, and `ended` with the error of a start that has failed.
+sends lines: `ready`, `stop`, `raised` with an error of the code before `run`, and `ended` with that of a failed start.
 """
 
 import asyncio
@@ -13,6 +13,7 @@ import sys
 import threading
 from concurrent.futures import Future, InvalidStateError
 from contextlib import suppress
+from types import TracebackType
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from ._place import Place
@@ -48,6 +49,7 @@ class Parent:
         self._place = _Lent(**given["embedded"]) if given["embedded"] else None
         self._stops = (Future[None](), Future[None]())
         self._is_ready = False
+        self._plain_hook, sys.excepthook = sys.excepthook, self._report
         if sys.platform == "linux":
             # The thread cannot end a process in which native code keeps the interpreter's lock.
             with suppress(ImportError, OSError, AttributeError):
@@ -79,6 +81,11 @@ class Parent:
         for number in (signal.SIGTERM, signal.SIGINT) if threading.current_thread() is threading.main_thread() else ():
             asyncio.get_running_loop().add_signal_handler(number, self._stop, 0)
         await Service(worker, self._place, stops=self._stops).serve(self._note_ready)
+
+    def _report(self, kind: type[BaseException], error: BaseException, trace: TracebackType | None) -> None:
+        self._plain_hook(kind, error, trace)
+        if not self.worker:
+            self.say("raised", f"{kind.__name__}: {error}")
 
     def _note_ready(self) -> None:
         self._is_ready = True

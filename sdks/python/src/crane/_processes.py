@@ -29,10 +29,19 @@ _STABLE_SECONDS = 60
 # What a process gets to release its tasks and exit, before it is killed.
 _EXIT_SECONDS = 10
 
-# The program may change its directory later, and its command line may be relative to this one.
-_folder = None
-with suppress(OSError):
-    _folder = os.getcwd()
+
+def _first_folder() -> str | None:
+    """The directory in which the program has started. Python has put it in front of the name of a script."""
+    script = getattr(sys.modules.get("__main__"), "__file__", None) or ""
+    if sys.argv and script.endswith(f"/{sys.argv[0]}"):
+        return script.removesuffix(sys.argv[0])
+    with suppress(OSError):
+        return os.getcwd()
+    return None
+
+
+# The program may change both, and each process does so again.
+_folder, _variables = _first_folder(), dict(os.environ)
 
 
 async def supervise(worker: "Worker", count: int, stops: Stops) -> None:
@@ -90,6 +99,7 @@ class _Process:
         self.ready_at: float | None = None
         self._family = family
         self._problem: str | None = None
+        self._reason = ""
 
     async def run(self) -> str:
         """Waits for its end, and says how it has ended."""
@@ -120,10 +130,10 @@ class _Process:
         if self._problem:
             return f"{process.pid} has failed: {self._problem}"
         how = f"has ended with exit code {code}" if code >= 0 else f"was killed by signal {-code}"
-        return f"{process.pid} {how}{' before it was ready' if self.ready_at is None else ''}"
+        return f"{process.pid} {how}{' before it was ready' if self.ready_at is None else ''}{self._reason}"
 
     def _environment(self, descriptor: int) -> dict[str, str]:
-        environment, embedded = dict(os.environ), None
+        environment, embedded = dict(_variables), None
         if node := self._family.place.node:
             environment.update(CRANE_SERVER=node.server, CRANE_TOKEN=node.token, CRANE_PROXY="")
             embedded = {"group": node.group, "session": node.new_session()}
@@ -141,6 +151,8 @@ class _Process:
                         self._family.serving.add(self)
                     elif word == "stop":
                         self._family.worker.stop()
+                    elif word == "raised":
+                        self._reason = f": {problem}"
                     else:
                         self._problem = problem
                         self._family.serving.discard(self)

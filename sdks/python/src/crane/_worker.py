@@ -7,7 +7,8 @@ import socket
 import sys
 from collections.abc import AsyncGenerator, Callable, Mapping
 from concurrent.futures import Future
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
+from datetime import timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypedDict, TypeVar, overload
 
@@ -97,8 +98,8 @@ class Worker:
             )
         if not 1 <= slots <= _MAX_SLOTS:
             raise ValueError(f"invalid slots {slots}; use 1 to {_MAX_SLOTS}, and more processes for more")
-        if stay_memory < 0:
-            raise ValueError(f"invalid stay_memory {stay_memory}; use a number of bytes, or 0 for none")
+        if not _is_amount(stay_memory):
+            raise ValueError(f"invalid stay_memory {stay_memory!r}; use a number of bytes, or 0 for none")
         self.server = server
         self.token = token
         self.proxy = proxy
@@ -107,7 +108,7 @@ class Worker:
         self.slots = slots
         self.grace = grace
         self.workflow_slots = workflow_slots
-        self.max_stay = seconds(max_stay)
+        self.max_stay = _stay_seconds(max_stay)
         self.stay_memory = stay_memory
         self.data_dir = Path(data_dir).absolute() if data_dir else None
         self.code_version = CodeVersion(version, new_runs)
@@ -263,6 +264,18 @@ class Worker:
         if name in self.tools or name in self.workflows:
             kind = "tool" if name in self.tools else "workflow"
             raise ValueError(f'duplicate {kind} "{name}"; choose another name with name=')
+
+
+def _is_amount(value: object) -> bool:
+    return isinstance(value, int | float) and not isinstance(value, bool) and value >= 0
+
+
+def _stay_seconds(value: Duration) -> float:
+    # `seconds` would take a negative duration for 0.
+    if isinstance(value, str) or _is_amount(value.total_seconds() if isinstance(value, timedelta) else value):
+        with suppress(ValueError):
+            return seconds(value)
+    raise ValueError(f'invalid max_stay {value!r}; use seconds, a timedelta or a string such as "10m", or 0 for none')
 
 
 def _is_loop_running() -> bool:
