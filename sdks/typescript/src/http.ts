@@ -11,6 +11,9 @@ import { HttpProxy } from './proxy.js'
 // Tracers listen here. While one does, it gets to see all requests.
 const traced = channel('http.client.request.start')
 
+// Only the beginning, since each caller parses the body in its own way.
+const JSON_OR_NOTHING = /^\s*(?:[[{"\d-]|true|false|null|$)/
+
 /** The agents of the SDK's own requests. */
 export const ownAgents = new WeakSet<object>()
 
@@ -81,6 +84,9 @@ export class Endpoint {
     if (!/^https?:\/\//.test(this.url) || !URL.canParse(this.url)) {
       throw new CraneError(`invalid server "${this.url}"; use a URL such as http://127.0.0.1:8080`)
     }
+    if (/[^\t -~\x80-\xff]/.test(this.token)) {
+      throw new CraneError('invalid token: it has a character that no header can have; check `token` or CRANE_TOKEN')
+    }
     this.isTls = this.url.startsWith('https:')
     this.#place = proxy ? `${this.url} through the proxy ${proxy.origin}` : this.url
     const options = { keepAlive: true, timeout: IDLE_MS }
@@ -91,10 +97,12 @@ export class Endpoint {
     this.#pool = proxy || url.username || url.password ? undefined : new Pool(url, this.#place)
   }
 
-  /** Returns the whole response. */
+  /** Returns the whole response, which is JSON or empty. */
   async request(request: Request): Promise<Response> {
     const { method, path, body = '', timeoutMs, signal } = request
-    if (!this.#pool || typeof body !== 'string' || traced.hasSubscribers) return this.#read(await this.open(request))
+    if (!this.#pool || typeof body !== 'string' || traced.hasSubscribers) {
+      return this.#checked(await this.#read(await this.open(request)))
+    }
     const { pathname, search, host } = new URL(`${this.url}/api/v1${path}`)
     let head = `${method} ${pathname}${search} HTTP/1.1\r\nhost: ${host}\r\n`
     for (const [name, value] of Object.entries(this.#headers(request))) {
@@ -105,7 +113,7 @@ export class Endpoint {
     const response = await this.#pool.send(`${head}\r\n${body}`, timeoutMs, signal)
     const whole = { body: response.body, headers: response.headers }
     if (response.status >= 300) throw this.#refusal(response.status, whole)
-    return whole
+    return this.#checked(whole)
   }
 
   /** Returns the body piece by piece, or nothing for the status 204. */
@@ -169,7 +177,20 @@ export class Endpoint {
     return all
   }
 
+  #checked(response: Response): Response {
+    const { 'content-encoding': encoding = 'identity', 'content-type': type = 'text' } = response.headers
+    const isEncoded = encoding !== 'identity' && response.body !== ''
+    if (!isEncoded && JSON_OR_NOTHING.test(response.body)) return response
+    const what = isEncoded ? `Content-Encoding ${encoding}` : `${type} ${JSON.stringify(response.body.slice(0, 100))}`
+    throw new CraneError(
+      `${this.#place} has answered with ${what} instead of plain JSON; check CRANE_SERVER and any proxy on the way`,
+    )
+  }
+
   #refusal(status: number, { body, headers }: Response): Error {
+    if (status < 400 && headers.location) {
+      return new ApiError(status, `${this.#place} redirects to ${headers.location}; check CRANE_SERVER`)
+    }
     const error = new ApiError(status, body, Number(headers['retry-after']) * 1000 || 0)
     const mayBeOfProxy = !this.isTls && error.errorType === 'http_error'
     return (mayBeOfProxy && this.proxy?.failure(this.#place, status)) || error

@@ -97,6 +97,7 @@ export class Link implements Starter {
   readonly codeVersion: CodeVersion
   /** Its place among the program's workers, by which the processes that it starts find it. */
   readonly #number = made++
+  readonly #stays: StayLimits
   #server: Promise<Server> | undefined
   /** The test's server, with the worker that serves there. */
   #test: { server: Server; serving: Serving } | undefined
@@ -114,6 +115,7 @@ export class Link implements Starter {
     readonly tools: Map<string, Tool<never, unknown>>,
   ) {
     this.codeVersion = new CodeVersion(options)
+    this.#stays = stayLimits(options)
     register(this)
   }
 
@@ -348,7 +350,7 @@ export class Link implements Starter {
     const hasWorkflows = workflows.size > 0
     const code = hasWorkflows && { workflowSlots, version: this.codeVersion.read() }
     const refusesNewRuns = !replaying && !this.codeVersion.takesNewRuns()
-    const stays = stayLimits(options, refusesNewRuns)
+    const stays = refusesNewRuns ? { ...this.#stays, maxStayMs: 0 } : this.#stays
     const start = async (declared: () => void) => {
       const { connection, embedded, isTest } = await connect()
       const onReady = () => {
@@ -543,15 +545,11 @@ function checkSlots(name: string, slots: number, most: number): void {
 }
 
 /** A worker that takes no new runs is on its way out, so nothing stays there. */
-function stayLimits(
-  { maxStay = '1h', stayMemory = 256 * 2 ** 20 }: WorkerOptions,
-  refusesNewRuns: boolean,
-): StayLimits {
+function stayLimits({ maxStay = '1h', stayMemory = 256 * 2 ** 20 }: WorkerOptions): StayLimits {
   if (typeof stayMemory !== 'number' || !(stayMemory >= 0)) {
-    throw new CraneError(`invalid stayMemory ${inspect(stayMemory)}; use a number of bytes, such as 512 * 2 ** 20`)
+    throw new TypeError(`invalid stayMemory ${inspect(stayMemory)}; use a number of bytes, such as 512 * 2 ** 20`)
   }
-  const maxStayMs = milliseconds(maxStay, 'option maxStay')!
-  return { maxStayMs: refusesNewRuns ? 0 : maxStayMs, stayMemory }
+  return { maxStayMs: milliseconds(maxStay, 'option maxStay')!, stayMemory }
 }
 
 function defaultName(): string {

@@ -12,6 +12,7 @@ import { callable, defineWorkflow, type Workflow, type WorkflowOptions } from '.
 import { callers } from './workflow/frames.js'
 import type { Logger } from './workflow/logger.js'
 import type { Recorded } from './workflow/outputs.js'
+import { checkOptions } from './workflow/requests.js'
 
 type NoInput = z.ZodObject<Record<never, never>>
 
@@ -25,7 +26,7 @@ export interface WorkerOptions extends Connection {
   graceMs?: number
   /** Gets the worker's messages. Default: standard error. */
   log?: (message: string) => void
-  /** Called when plans can name the tools. */
+  /** Called when plans can name the tools. With several processes, only in their supervisor. */
   onReady?: () => void
   /** Workflows in memory at the same time. A suspended one needs no slot. Default: 1,000. */
   workflowSlots?: number
@@ -124,8 +125,9 @@ export class Worker {
    * With several `processes`, the program is started again for each. There this call serves and never returns, while
    * this process replaces those that end.
    */
-  async run({ processes = 1 }: { processes?: number } = {}): Promise<void> {
-    await this.#link.serveUntilSignal(processes)
+  async run(options: { processes?: number } = {}): Promise<void> {
+    checkOptions(options, ['processes'], 'worker.run')
+    await this.#link.serveUntilSignal(options.processes)
   }
 
   /**

@@ -74,6 +74,22 @@ it('reports a refusal with its status and its pause', async (t) => {
   assert.deepEqual([error instanceof ApiError, error.status, error.retryAfterMs], [true, 429, 7_000])
 })
 
+it('names the address that redirects, or answers with something else than JSON', async (t) => {
+  const answers = {
+    'HTTP/1.1 308\r\nLocation: https://crane.example/\r\n\r\n': 'redirects to https://crane.example/;',
+    [`${OK}Content-Type: text/html\r\n\r\n<p>Sign in`]: 'has answered with text/html "<p>Sign in" instead',
+    [`${OK}Content-Encoding: br\r\n\r\n1`]: 'has answered with Content-Encoding br instead',
+  }
+  for (const [answer, problem] of Object.entries(answers)) {
+    const { client } = await serve(t, (socket) => socket.end(answer))
+    assert.match((await caught(client.result('a'))).message, new RegExp(`^http://127.0.0.1:\\d+ ${problem}`))
+  }
+})
+
+it('names the setting of a token that no header can have', () => {
+  for (const token of ['one\ntwo', 'one…']) assert.throws(() => new Client({ token }), /invalid token.*CRANE_TOKEN/)
+})
+
 it('closes the connection of an aborted request', async (t) => {
   const controller = new AbortController()
   const { client, sockets } = await serve(t, () => controller.abort(new Error('enough')))

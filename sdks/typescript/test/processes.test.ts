@@ -120,6 +120,23 @@ describe('a worker of several processes', options, () => {
     assert.deepEqual([status, (await client.list({ plan: 'early' })).length], [1, 1])
   })
 
+  it('gives each the directory and the variables that the program has started with', async (t) => {
+    const { end } = await launch(
+      t,
+      `process.chdir(fs.mkdtempSync('inner'))
+      console.log(process.cwd().match(/inner/g).length, (process.env.MARKS = (process.env.MARKS ?? '') + 'x'))
+      const worker = new Worker({ onReady: () => worker.stop() })
+      worker.workflow('moved', { run() {} })
+      await worker.run({ processes: 2 })`,
+    )
+    assert.deepEqual((await end()).rest, ['1 x', '1 x', '1 x'])
+  })
+
+  it('refuses a text and an unknown option', async () => {
+    await assert.rejects(new Worker().run({ processes: '2' as never }), /invalid processes '2';/)
+    await assert.rejects(new Worker().run({ process: 2 } as never), /TypeError: unknown option "process"/)
+  })
+
   it('needs a whole number', async () =>
     assert.match((await caught(new Worker().run({ processes: 0 }))).message, /^invalid processes 0; use 1 or more/))
 })

@@ -55,3 +55,11 @@ describe('an expensive function', { concurrency: true, timeout: 120_000 }, () =>
   it('leaves before the timer of a package', async (t) =>
     assert.equal(await starts(t, {}, (ctx) => (packageTimer(6_000), ctx.signal('go'))), 2))
 })
+
+it('refuses invalid limits when the worker is made', () => {
+  for (const name of ['maxStay', 'stayMemory']) {
+    for (const value of [-1, NaN, '256MiB', true, null]) {
+      assert.throws(() => new Worker({ [name]: value }), { name: 'TypeError', message: new RegExp(name) })
+    }
+  }
+})

@@ -2,6 +2,7 @@
 // end, and tells them when to stop. It serves nothing itself.
 
 import { type ChildProcess, fork } from 'node:child_process'
+import { inspect } from 'node:util'
 import { ApiError, CraneError } from '../errors.js'
 import { type Order, type Report, type Role, ROLE } from './child.js'
 import { Wakeup } from './wakeup.js'
@@ -11,8 +12,9 @@ const PAUSE_MS = { first: 100, longest: 30_000 }
 const HEALTHY_MS = 60_000
 // Beyond the time of its tasks, a process gets this long to leave.
 const LEAVING_MS = 10_000
-// The program may change its directory before it serves.
+// The program may change both before it serves, and each process does so again.
 const DIRECTORY = process.cwd()
+const VARIABLES = { ...process.env }
 
 /** What the processes of a worker are started with. */
 export interface Family {
@@ -35,7 +37,7 @@ interface Place {
 /** Throws unless a worker can have this many processes. */
 export function checkProcesses(count: number): void {
   if (!Number.isInteger(count) || count < 1) {
-    throw new CraneError(`invalid processes ${count}; use 1 or more, such as os.availableParallelism()`)
+    throw new CraneError(`invalid processes ${inspect(count)}; use 1 or more, such as os.availableParallelism()`)
   }
   const isEvaluated = process.execArgv.some((flag) => /^(-e|-p|-pe|--eval|--print)(=|$)/.test(flag))
   if (count > 1 && (isEvaluated || (process.argv[1] ?? '-') === '-')) {
@@ -85,7 +87,7 @@ export class Processes {
   }
 
   #start(place: Place): void {
-    const env = { ...process.env, [ROLE]: JSON.stringify(this.family.role()) }
+    const env = { ...VARIABLES, [ROLE]: JSON.stringify(this.family.role()) }
     const [script, ...args] = process.argv.slice(1)
     const child = fork(script!, args, { cwd: DIRECTORY, env, stdio: ['ignore', 'inherit', 'inherit', 'ipc'] })
     let error: Error | undefined
