@@ -99,7 +99,7 @@ def main():
     parser.add_argument("--write", action="store_true", help="put the table into docs/comparison.md")
     parser.add_argument("--against", nargs="*", choices=OTHERS, default=OTHERS, help="other systems (all)")
     parser.add_argument("--rounds", type=int, default=scaled(9), help="for each workload (9)")
-    parser.add_argument("--seconds", type=float, default=scaled(2.0), help="of a round; half for latencies (2)")
+    parser.add_argument("--seconds", type=float, default=scaled(1.5), help="of a round; half for latencies (1.5)")
     parser.add_argument("--clients", type=int, default=scaled(32), help="runs at a time, for throughput (32)")
     parser.add_argument("--dir", type=Path, default="/var/tmp", help="on the disk to measure (/var/tmp)")
     options = parser.parse_args()

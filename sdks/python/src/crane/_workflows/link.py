@@ -31,6 +31,7 @@ _LANE_TICKS = 40
 _LOOK_SECONDS = 0.025
 _MOST_SENDERS = 16
 _MOST_ENTRIES = 500
+_FEW_ENTRIES = 8
 _SLOW_SECONDS = 0.1
 _LATER_SECONDS = 0.1
 _REQUEST_SECONDS = 15
@@ -270,6 +271,8 @@ class Link:
     def _take(self) -> Batch:
         batch: Batch = []
         room, overdue = ENTRY_BYTES, self._host.overdue
+        # If one batch had nearly all functions, this process and the node would wait for each other in turn.
+        most = min(_MOST_ENTRIES, max(_FEW_ENTRIES, len(self._host.executions) // _LANES))
         waiting, self._waiting, self._was_left = iter(self._waiting), {}, False
         for attempt in waiting:
             outbox, entry = attempt.outbox, attempt.entry
@@ -279,7 +282,7 @@ class Link:
                 ids = overdue.ids(attempt.task["task"]) if overdue.tasks and attempt.takes_overdue else None
                 entry = attempt.entry = outbox.take(attempt.is_reading, ids)
             room -= len(entry.body) + 1
-            if batch and (room < 0 or len(batch) == _MOST_ENTRIES):
+            if batch and (room < 0 or len(batch) == most):
                 self._waiting = dict.fromkeys((attempt, *waiting))
                 break
             batch.append((attempt, entry))
