@@ -26,6 +26,7 @@ from statistics import median
 
 from worker_instructions import SHARE, STEPS, worker
 
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "sdks/python/src"))
 import crane
 
 ROUNDS = math.ceil(5 * SHARE)

@@ -41,10 +41,7 @@ def job() -> int:
 
 
 async def burst() -> list[str]:
-    return [
-        run.run_id
-        for run in await asyncio.gather(*(job.start_async() for _ in range(RUNS)))
-    ]
+    return [run.run_id for run in await asyncio.gather(*(job.start_async() for _ in range(RUNS)))]
 
 
 def one_by_one() -> list[str]:
@@ -57,9 +54,7 @@ def one_by_one() -> list[str]:
 
 def measure(programs: int, processes: int) -> None:
     def show(arrival: str, runs: list[str]) -> None:
-        shares = sorted(
-            Counter(client.wait(run).result for run in runs).values(), reverse=True
-        )
+        shares = sorted(Counter(client.wait(run).result for run in runs).values(), reverse=True)
         figures = {
             "arrival": arrival,
             "shares": shares,
@@ -78,11 +73,7 @@ def measure(programs: int, processes: int) -> None:
         backlog = asyncio.run(burst())
         for _ in range(programs):
             command = [sys.executable, __file__, "--worker", str(processes)]
-            stack.callback(
-                stack.enter_context(
-                    subprocess.Popen(command, stderr=subprocess.DEVNULL)
-                ).terminate
-            )
+            stack.callback(stack.enter_context(subprocess.Popen(command, stderr=subprocess.DEVNULL)).terminate)
         show("backlog", backlog)
         time.sleep(2)
         show("burst", asyncio.run(burst()))
@@ -90,9 +81,7 @@ def measure(programs: int, processes: int) -> None:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(
-        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
-    )
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("program")
     os.environ["CRANE_BIN"] = os.path.abspath(parser.parse_args().program)
     measure(programs=3, processes=1)

@@ -45,11 +45,7 @@ for _ in range(int(sys.argv[1])):
 
 def run(folder: Path, program: str, runs: int) -> tuple[float, list[float]]:
     """The seconds of the whole script, and of each run."""
-    environment = {
-        name: value
-        for name, value in os.environ.items()
-        if not name.startswith("CRANE_")
-    }
+    environment = {name: value for name, value in os.environ.items() if not name.startswith("CRANE_")}
     environment.pop("PYTHONDONTWRITEBYTECODE", None)
     environment.update(
         CRANE_BIN=program,
@@ -76,9 +72,7 @@ def beside(folder: Path, program: str, megabytes: int) -> float:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(
-        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
-    )
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("program", type=os.path.abspath)
     parser.add_argument("--dir")
     parser.add_argument("--dirty", type=int, default=math.ceil(1000 * SHARE))
@@ -88,16 +82,11 @@ def main() -> None:
         (folder / "hello.py").write_text(HELLO)
         further = run(folder, arguments.program, 1 + math.ceil(200 * SHARE))[1][1:]
         print(
-            json.dumps(
-                {"figure": "a further run", "ms": round(1000 * median(further), 2)}
-            ),
+            json.dumps({"figure": "a further run", "ms": round(1000 * median(further), 2)}),
             flush=True,
         )
         for megabytes in (0, arguments.dirty):
-            seconds = median(
-                beside(folder, arguments.program, megabytes)
-                for _ in range(math.ceil(5 * SHARE))
-            )
+            seconds = median(beside(folder, arguments.program, megabytes) for _ in range(math.ceil(5 * SHARE)))
             print(
                 json.dumps(
                     {

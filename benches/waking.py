@@ -46,16 +46,12 @@ class Provider(BaseHTTPRequestHandler):
                 "usage": {"prompt_tokens": 10, "completion_tokens": 2},
             }
         ).encode()
-        self.wfile.write(
-            b"HTTP/1.0 200 OK\r\ncontent-type: application/json\r\n\r\n" + body
-        )
+        self.wfile.write(b"HTTP/1.0 200 OK\r\ncontent-type: application/json\r\n\r\n" + body)
 
 
 @crane.step
 async def read(n: int) -> str:
-    return (f'Line {n} of a file that the agent has read, with a "quote".\n' * 100)[
-        :5000
-    ]
+    return (f'Line {n} of a file that the agent has read, with a "quote".\n' * 100)[:5000]
 
 
 async def agent(ctx: crane.Flow, provider: str) -> int:
@@ -74,9 +70,7 @@ async def agent(ctx: crane.Flow, provider: str) -> int:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(
-        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
-    )
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("program")
     parser.add_argument("--wait", type=float, default=60 * SHARE)
     arguments = parser.parse_args()
@@ -84,9 +78,7 @@ def main() -> None:
     provider = ThreadingHTTPServer(("127.0.0.1", 0), Provider)
     threading.Thread(target=provider.serve_forever, daemon=True).start()
     url = f"http://127.0.0.1:{provider.server_port}/v1"
-    flows = {
-        name: worker.workflow(agent, name=name) for name, worker in workers.items()
-    }
+    flows = {name: worker.workflow(agent, name=name) for name, worker in workers.items()}
     crane.instrument()
     config = f'[models.fake]\nwire = "openai"\nmodel = "fake"\nurl = "{url}"\n'
     with (
@@ -95,9 +87,7 @@ def main() -> None:
     ):
         runs = {name: flow.start(url) for name, flow in flows.items()}
         if not all(waiting.acquire(timeout=300) for _ in runs):
-            raise SystemExit(
-                f"an agent has not got to its wait: {[run.get().error for run in runs.values()]}"
-            )
+            raise SystemExit(f"an agent has not got to its wait: {[run.get().error for run in runs.values()]}")
         time.sleep(arguments.wait)
         for name, run in runs.items():
             began = time.perf_counter()
