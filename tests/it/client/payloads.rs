@@ -28,8 +28,9 @@ fn commands_print_values_that_responses_leave_out() {
 #[test]
 fn a_run_fails_without_its_payload_and_continues_with_it() {
     let home = Home::new();
+    // The journal would have a copy of a smaller one.
     let steps = json!([
-        { "id": "large", "tool": "echo", "input": { "t": "${'x' * 50000}" } },
+        { "id": "large", "tool": "echo", "input": { "t": "${'x' * 1100000}" } },
         { "id": "flaky", "depends_on": ["large"], "tool": "fail", "input": { "times": 1 },
           "retry": { "max_attempts": 1 } },
     ]);
@@ -48,6 +49,6 @@ fn a_run_fails_without_its_payload_and_continues_with_it() {
     // The store may have made a new one.
     let _ = std::fs::remove_dir_all(&payloads);
     std::fs::rename(&backup, &payloads).unwrap();
-    assert_eq!(home.json("runs retry last --data d"), 50_000);
+    assert_eq!(home.json("runs retry last --data d"), 1_100_000);
     assert_eq!(home.crane("check --data d").code, Some(0));
 }
