@@ -13,7 +13,7 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::Response;
 use crane_actors::planner::NoPlan;
 use crane_actors::submit;
-use crane_api_types::{BASE, ErrorType};
+use crane_api_types::{BASE, ErrorType, Run};
 use crane_core::run::view::draw_plan;
 use crane_core::{limits, plan};
 use crane_router::{RouteError, View};
@@ -53,9 +53,9 @@ const SHORTEST_WAIT: Duration = Duration::from_millis(1);
         (models::PlanDocument = "application/yaml"),
     )),
     responses(
-        (status = CREATED, body = models::ListedRun, description = "The run was created and is saved",
+        (status = CREATED, body = Run, description = "The run was created and is saved",
             headers(("location" = String, description = "URL path of the run"))),
-        (status = OK, body = models::RunOrPlan, description = "The run that an earlier request with this key created; with `plan=only` the plan",
+        (status = OK, body = models::RunOrPlan, description = "The run that an earlier request with this key created; with `view=summary` the summary, also of a new run; with `plan=only` the plan",
             headers(("location" = String, description = "URL path of the run"))),
         (status = CONFLICT, body = crane_api_types::ApiError, description = "The key was used with another body, or the concurrency key of the plan refuses the run"),
         (status = GONE, body = crane_api_types::ApiError, description = "The run that this key has created was erased"),
@@ -72,9 +72,10 @@ pub(super) async fn post_run(
     api.admit()?;
     let wait = wait(parts.uri.query())?;
     let [preview, view] = query::values(parts.uri.query(), ["plan", "view"])?;
-    let view = match view.as_deref() {
-        None => View::Whole,
-        Some("summary") => View::Outcome,
+    // Generated clients rely on a whole run with the status 201.
+    let (view, created) = match view.as_deref() {
+        None => (View::Whole, StatusCode::CREATED),
+        Some("summary") => (View::Outcome, StatusCode::OK),
         Some(_) => return Err(ApiError::parameter("view", "must be summary")),
     };
     if !matches!(preview.as_deref(), None | Some("only" | "graph")) {
@@ -99,7 +100,7 @@ pub(super) async fn post_run(
     }
     let wait = wait.map(|wait| api.wait(wait));
     let accepted = api.node.router().route_submit_as(request, wait, view);
-    Ok(respond(accepted.await?, StatusCode::CREATED))
+    Ok(respond(accepted.await?, created))
 }
 
 /// Gets a run accepted, and responds with it.
