@@ -1,7 +1,8 @@
-// Crane for TypeScript: `Worker` serves your functions as workflows and tools, `Client` starts and follows runs.
+// Crane for TypeScript: `workflow`, `step` and `tool` make functions durable, `Client` starts and follows runs.
 
 export type { CapOptions, EventName, SubscriptionOptions, TenantFilter } from './administration.js'
 export * from './client.js'
+export { client, configure, defaultWorker, running, serve, tool, workflow } from './default.js'
 export { ApiError, CraneError, OutcomeUnknown, Permanent, Transient, Unreachable } from './errors.js'
 export { CallFailed, Rejected, RunFailed } from './errors.js'
 export { File } from './files.js'

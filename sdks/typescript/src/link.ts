@@ -97,7 +97,6 @@ export class Link implements Starter {
   readonly codeVersion: CodeVersion
   /** Its place among the program's workers, by which the processes that it starts find it. */
   readonly #number = made++
-  readonly #stays: StayLimits
   #server: Promise<Server> | undefined
   /** The test's server, with the worker that serves there. */
   #test: { server: Server; serving: Serving } | undefined
@@ -115,8 +114,12 @@ export class Link implements Starter {
     readonly tools: Map<string, Tool<never, unknown>>,
   ) {
     this.codeVersion = new CodeVersion(options)
-    this.#stays = stayLimits(options)
+    stayLimits(options)
     register(this)
+  }
+
+  configure(options: WorkerOptions): void {
+    Object.assign(this.options, options)
   }
 
   get isServing(): boolean {
@@ -350,7 +353,7 @@ export class Link implements Starter {
     const hasWorkflows = workflows.size > 0
     const code = hasWorkflows && { workflowSlots, version: this.codeVersion.read() }
     const refusesNewRuns = !replaying && !this.codeVersion.takesNewRuns()
-    const stays = refusesNewRuns ? { ...this.#stays, maxStayMs: 0 } : this.#stays
+    const stays = { ...stayLimits(options), ...(refusesNewRuns && { maxStayMs: 0 }) }
     const start = async (declared: () => void) => {
       const { connection, embedded, isTest } = await connect()
       const onReady = () => {

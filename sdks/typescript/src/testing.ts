@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Client, type RunRef } from './client.js'
+import { defaultWorker } from './default.js'
 import { ApiError, CraneError } from './errors.js'
 import { links } from './link.js'
 import type { Serving } from './link/serving.js'
@@ -35,7 +36,7 @@ export function call<I, O>(tool: Tool<I, O>, input: I, context: Partial<ToolCont
  * Each warning of a run is passed to `process.emitWarning` as a `ReplayWarning`.
  */
 export async function server({
-  workers = [],
+  workers = workersByDefault(),
   config = '',
   replay = false,
 }: { workers?: Worker[]; config?: string; replay?: boolean } = {}): Promise<Server> {
@@ -49,6 +50,11 @@ export async function server({
     await node.close()
     throw error
   }
+}
+
+function workersByDefault(): Worker[] {
+  const { tools, workflows } = links.get(defaultWorker())!
+  return tools.size || workflows.size ? [defaultWorker()] : []
 }
 
 /** A `crane serve` on loopback, at `url`. Its settings and data are in `directory`. */
@@ -132,6 +138,11 @@ export class Server {
     await this.#raiseRest()
     await this.kill()
     await rm(this.directory, { recursive: true, force: true })
+  }
+
+  /** Closes it at the end of a block with `await using`. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
   }
 
   /** Raises the warnings of the runs that the test has not waited for. It may have killed the server. */

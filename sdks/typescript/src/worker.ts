@@ -9,12 +9,12 @@ import { defineTool, type Tool, type ToolDefinition, type WorkerTool } from './t
 import { unreachable } from './tool/declaration.js'
 import type { Duration } from './values.js'
 import { callable, defineWorkflow, type Workflow, type WorkflowOptions } from './workflow.js'
-import { callers } from './workflow/frames.js'
+import { callers, isForeign } from './workflow/frames.js'
 import type { Logger } from './workflow/logger.js'
 import type { Recorded } from './workflow/outputs.js'
 import { checkOptions } from './workflow/requests.js'
 
-type NoInput = z.ZodObject<Record<never, never>>
+export type NoInput = z.ZodObject<Record<never, never>>
 
 /** The settings of a worker. */
 export interface WorkerOptions extends Connection {
@@ -92,7 +92,9 @@ export class Worker {
     const definition = defineWorkflow(name, options)
     this.#checkFree('workflow', name)
     this.#link.workflows.set(name, definition)
-    this.#link.codeVersion.add(callers(Worker.prototype.workflow, 1)[0])
+    this.#link.codeVersion.add(
+      callers(Worker.prototype.workflow, 3).find(isForeign) ?? callers(Worker.prototype.workflow, 1)[0],
+    )
     return callable(definition, this.#link)
   }
 

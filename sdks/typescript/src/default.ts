@@ -1,0 +1,58 @@
+// The worker of the process, for programs that make none of their own.
+
+import type { z } from 'zod'
+import type { Client } from './client.js'
+import { links } from './link.js'
+import type { ToolDefinition, WorkerTool } from './tool.js'
+import { type NoInput, type Running, Worker, type WorkerOptions } from './worker.js'
+import type { Workflow, WorkflowOptions } from './workflow.js'
+import type { Recorded } from './workflow/outputs.js'
+
+let made: Worker | undefined
+
+/** The worker that `workflow`, `tool`, `configure`, `serve` and `running` use. */
+export function defaultWorker(): Worker {
+  return (made ??= new Worker())
+}
+
+/** Makes a function a workflow, whose result is rebuilt from the record by the schema `output`. */
+export function workflow<T extends z.ZodType, S extends z.ZodType = NoInput>(
+  name: string,
+  options: WorkflowOptions<S, z.input<T>> & { output: T },
+): Workflow<z.input<S>, z.output<T>>
+/**
+ * Makes a function a workflow. Its calls are recorded; after a crash or a long wait it runs again from the top, and
+ * the record answers the calls that it has made.
+ */
+export function workflow<R, S extends z.ZodType = NoInput>(
+  name: string,
+  options: WorkflowOptions<S, R>,
+): Workflow<z.input<S>, Recorded<R>>
+export function workflow(name: string, options: WorkflowOptions<z.ZodType, unknown>): Workflow<unknown, unknown> {
+  return defaultWorker().workflow(name, options)
+}
+
+/** Makes a function a tool, which workflows, plans and agents can call. */
+export function tool<S extends z.ZodType, O>(name: string, options: ToolDefinition<S, O>): WorkerTool<z.input<S>, O> {
+  return defaultWorker().tool(name, options)
+}
+
+/** Changes these settings of the default worker, before or after the definitions, and keeps the others. */
+export function configure(options: WorkerOptions): void {
+  links.get(defaultWorker())!.configure(options)
+}
+
+/** Serves until SIGTERM or Ctrl-C. With several `processes`, the program is started again for each. */
+export function serve(options: { processes?: number } = {}): Promise<void> {
+  return defaultWorker().run(options)
+}
+
+/** Starts to serve beside a web application, and resolves when runs can be started. It leaves signals alone. */
+export function running(): Promise<Running> {
+  return defaultWorker().running()
+}
+
+/** Returns a client of the server that the workflows run on, and starts the embedded node if that is the one. */
+export function client(): Promise<Client> {
+  return defaultWorker().client()
+}
