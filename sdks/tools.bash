@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # Sourced by scripts that generate or check the SDKs. Installs pinned tools under ~/.cache.
 #   python_environment PYTHON PACKAGE...    prints the directory of an environment with these packages
-#   conda_environment NAME=VERSION          the same for a program of conda-forge
+#   conda_environment NAME=VERSION ...      the same for a program of conda-forge; further arguments go to micromamba
 #   node_environment PACKAGE@VERSION...     the same for packages of npm, which are in its node_modules
 #   pyright_directory                       the same for pyright, which is in its node_modules/.bin
 #   copy_sources DIRECTORY PATHSPEC...      copies the files that Git does not ignore, as they are now
@@ -37,12 +37,12 @@ python_environment() {
 }
 
 install_conda() {
-    rm -rf "$1" && micromamba create --quiet --yes --prefix "$1" --override-channels --channel conda-forge "$2"
+    rm -rf "$1" && micromamba create --quiet --yes --prefix "$1" --override-channels --channel conda-forge "${@:2}"
 }
 
 conda_environment() {
     local directory=$HOME/.cache/crane-ci/${1/=/-}
-    install_once "$directory" install_conda "$1" && echo "$directory"
+    install_once "$directory" install_conda "$@" && echo "$directory"
 }
 
 install_packages() {
