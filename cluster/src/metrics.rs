@@ -96,26 +96,33 @@ pub fn describe() {
     describe_counter!(
         "crane_gossip_bytes_total",
         Unit::Bytes,
-        "gossip over the network, by direction"
+        "Gossip traffic. Labels: direction (sent, received)."
     );
     describe_counter!(
         "crane_gossip_dropped_total",
-        "datagrams that were refused, by reason"
+        "Datagrams refused. Labels: reason (forged, replayed, malformed, truncated, foreign)."
     );
-    describe_gauge!("crane_cluster_members", "nodes of the cluster, by liveness");
+    describe_gauge!(
+        "crane_cluster_members",
+        "Nodes as this one sees them, including itself, without drained nodes. Labels: state \
+         (alive, suspect, down)."
+    );
     describe_histogram!(
         "crane_failure_detection_seconds",
         Unit::Seconds,
-        "from the last sign of life of a node to finding it down"
+        "Time from a node's last heartbeat until it was considered down."
     );
     describe_histogram!(
         "crane_takeover_seconds",
         Unit::Seconds,
-        "from finding a node down to owning a shard of it, a sample a shard"
+        "Time from considering a node down until this node owned one of its shards."
     );
     describe_counter!(
         "crane_placements_total",
-        "shards that came to this node, by reason"
+        "Shards that this node has taken. Labels: reason (unowned, takeover, handover)."
     );
-    describe_gauge!("crane_shards_owned", "shards that this node owns");
+    describe_gauge!(
+        "crane_shards_owned",
+        "Shards that this node owns, out of 512."
+    );
 }

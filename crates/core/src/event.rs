@@ -123,27 +123,29 @@ impl From<Event> for Fact {
     }
 }
 
-/// What happened.
+/// What happened. The first paragraph of each variant is its row in `docs/events.md`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, IntoStaticStr, VariantNames)]
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
 pub enum Event {
-    /// The run exists and will be carried out. Always the first event.
+    /// The run was created. This is always the first event. `worker_group`, `tenant` and `priority` are left out if
+    /// the run has none.
     RunAccepted(Box<Accepted>),
-    /// The planner made this plan (JSON text).
+    /// The planner turned the prompt into a plan.
     RunPlanned {
         /// The plan as the planner wrote it.
         plan: Json,
     },
-    /// The run got a slot and its first steps may start.
+    /// The run began to execute.
     RunStarted,
-    /// An attempt of a step starts with this input.
+    /// An attempt, a group or a loop began. For a workflow's function or call, `input` is null if it is the recorded
+    /// one.
     StepStarted {
         /// The resolved input (JSON text).
         input: Json,
     },
-    /// An attempt failed and another one follows at `retry_at`. An attempt that was interrupted by
-    /// the stop of its node does not count as a failure of the step.
+    /// An attempt failed, and another will follow at `retry_at`. An attempt that the stop of its node interrupted does
+    /// not count as a failure of the step.
     StepAttemptFailed {
         /// What went wrong.
         error: ToolError,
@@ -153,14 +155,14 @@ pub enum Event {
         #[serde(rename = "duration_ms", with = "as_milliseconds")]
         duration_us: u64,
     },
-    /// An attempt ended with its process: nothing is known of its outcome.
+    /// The process died during the attempt; `suspected` says whether the step may be the cause.
     StepAttemptLost {
         /// Whether the step may have caused the crash; only such losses count toward
         /// [`Limits::lost_attempts`](crate::Limits::lost_attempts).
         #[serde(default)]
         suspected: bool,
     },
-    /// The step is done; it never runs again.
+    /// The step completed; a group, loop or workflow omits `output` if it follows from its steps.
     StepCompleted {
         /// The output (JSON text). Users do not see that of a step whose output follows from the steps
         /// inside of it.
@@ -170,7 +172,7 @@ pub enum Event {
         #[serde(rename = "duration_ms", with = "as_milliseconds")]
         duration_us: u64,
     },
-    /// The step failed for good; its attempt is 0 when it failed before the first.
+    /// The step failed. Its attempt is 0 if it failed before the first.
     StepFailed {
         /// What went wrong.
         error: ToolError,
@@ -180,7 +182,8 @@ pub enum Event {
     },
     /// The step's `when` was false.
     StepSkipped,
-    /// The step was running when the run was cancelled.
+    /// The step was cancelled; `late` is what a built-in tool returned afterward. `withdrawn` marks a workflow's
+    /// approval or question that its function did not cancel itself.
     StepCancelled {
         /// Its outcome, when it reported one after the cancellation was durable; it has no effect on
         /// the run and is kept for the audit.
@@ -189,9 +192,9 @@ pub enum Event {
         #[serde(default, skip_serializing_if = "Not::not")]
         withdrawn: bool,
     },
-    /// Somebody asked for the run to be cancelled.
+    /// Someone asked to cancel the run.
     RunCancelRequested,
-    /// An ended run continues in a new round.
+    /// Someone retried the run or, with `undo`, only its failed undos.
     RunReopened {
         /// The new round.
         round: Round,
@@ -202,12 +205,12 @@ pub enum Event {
         #[serde(default)]
         restart: Option<Box<Restart>>,
     },
-    /// The run succeeded.
+    /// The run completed.
     RunCompleted {
         /// Its result (JSON text).
         result: Json,
     },
-    /// The run failed.
+    /// The run failed; `undone` and `not_undone` count the steps that have an undo.
     RunFailed {
         /// Why, as one of a few kinds.
         reason: FailureReason,
@@ -222,8 +225,10 @@ pub enum Event {
     },
     /// The run was cancelled.
     RunCancelled,
-    /// The attempt continues outside this node, also when the node restarts; its report is awaited. After a wait in the
-    /// queue of a tool of the node, it means that the call begins.
+    /// A worker took the attempt, or a call that had waited for its tool began. `code_version` is that of the worker,
+    /// for the function of a workflow. The data also has `at_most_once` if that is true.
+    ///
+    /// The attempt continues outside this node, also when the node restarts; its report is awaited.
     StepTaken {
         /// When the attempt fails if there is no report.
         until: Timestamp,
@@ -237,7 +242,8 @@ pub enum Event {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         code_version: Option<Arc<str>>,
     },
-    /// The steps of a group, of an item or of a turn came into the run.
+    /// The steps of a group, of some items or turns, or the calls of a model were added to the run. The data also has
+    /// these `steps`, and the address that they are `under`.
     StepsAdded {
         /// The items (from 0) or turns (from 1) that begin; 0 for a group.
         numbers: Numbers,
@@ -245,7 +251,9 @@ pub enum Event {
         #[serde(default)]
         calls: Vec<AddedCall>,
     },
-    /// The step waits.
+    /// The step is waiting for a `time`, `signal`, `approval`, `ask` or `budget`, or for its tool: `no_worker`,
+    /// `all_busy`, `rate` or `breaker`. For a tool that runs in the node, `text` names it, and `until` is when its rate
+    /// allows the next call.
     StepWaiting {
         /// For what.
         kind: WaitKind,
@@ -254,12 +262,12 @@ pub enum Event {
         /// When the time is over; for a rate, when it allows the next call.
         until: Option<Timestamp>,
     },
-    /// A call or a turn has shown that the step is not done; the next one begins at this time.
+    /// The `until` condition was false, and the next turn begins at this time.
     StepRepeats {
         /// The time.
         at: Timestamp,
     },
-    /// Somebody has sent something to the run, or to the step that asked for it.
+    /// A signal or an answer arrived.
     SignalReceived {
         /// Its name; of an answer the id of the step.
         name: Arc<str>,
@@ -269,18 +277,19 @@ pub enum Event {
         #[serde(default, rename = "_key")]
         key: Option<u128>,
     },
-    /// The attempt that has just started, or the planner, calls a model, and its cost is reserved.
+    /// The attempt, or the planner, is calling a model, and its cost is reserved.
     ModelCalled(Box<Reservation>),
-    /// That call has ended.
+    /// That call ended. If a crash interrupted it while it was still waiting for the model, it has `is_billed: false`
+    /// and comes with a `step_attempt_failed`.
     ModelSettled(Box<Settlement>),
-    /// The run or the step has another budget than its plan.
+    /// The node, a retry or a person changed the budget.
     BudgetSet {
         /// All of it.
         budget: Box<Budget>,
         /// The node's limit on the time of a run, which holds with any `on_exhausted`.
         max_time_us: Option<u64>,
     },
-    /// The step has met the limit of a budget.
+    /// The call did not fit into a budget.
     BudgetExhausted {
         /// Which limit.
         kind: BudgetKind,
@@ -289,44 +298,47 @@ pub enum Event {
         /// How far out the step with the budget is, 0 for this one; `None` for the run.
         levels_up: Option<usize>,
     },
-    /// A call that has waited for a person may start, or a retry has named a completed step that may be repeated.
+    /// A call that waited for approval may start, with `input` if the person changed it; a workflow's local call may
+    /// start; or a retry after undos may repeat the step.
     StepReleased {
         /// Its arguments, if the person has changed them.
         input: Option<Json>,
     },
-    /// The step has this delivery from its tool or its agent, even if these declare another one later.
+    /// The call got this delivery from its tool or its agent.
     DeliverySet {
         /// The delivery.
         delivery: Delivery,
     },
-    /// The run is a fork of another one.
+    /// The run is a fork of `source`.
     RunForked {
         /// That run.
         source: RunId,
     },
-    /// The source has done this step. All of these are stored together with the first event.
+    /// The fork copied a step of its source that it may reuse.
+    ///
+    /// All of these are stored together with the first event.
     RunRemembered(Box<Remembered>),
-    /// The step ends as a step of the source did, without a call.
+    /// The step reused an output; `source` is the `seq` of the `run_remembered` event that has it.
     StepKept {
         /// Its resolved input.
         input: Json,
         /// The `run_remembered` event with its output.
         source: Seq,
     },
-    /// Nothing starts and no timer fires until the run is resumed.
+    /// The run was paused. Nothing starts and no timer fires until it is resumed.
     RunPaused,
-    /// The run continues; its durations are longer by the pause.
+    /// The pause ended. The durations of the run are longer by the pause.
     RunResumed,
-    /// The steps of the run are over. It ends when its children have ended and its undos have run.
+    /// The run will fail, or be cancelled if there is no reason, once its children have ended and its undos have run.
     RunUndoing {
         /// Why it fails; `None` if it is cancelled.
         reason: Option<FailureReason>,
         /// The same in words.
         error: Option<Arc<str>>,
     },
-    /// The undo of this step comes into the run, as the step `ADDRESS:undo`.
+    /// The step's undo was added to the run as `ADDRESS:undo`.
     StepUndoing,
-    /// A child run does the work of the attempt that has just started.
+    /// A child run will do the step's work.
     ChildRequested {
         /// Its id.
         child_run: RunId,
@@ -339,32 +351,33 @@ pub enum Event {
         #[serde(default, rename = "_items")]
         items: Box<[TakenItems]>,
     },
-    /// That run exists, and is never created again.
+    /// The child was created, and is never created again.
     ChildAccepted,
-    /// It has ended.
+    /// The child ended.
     ChildEnded(Box<ChildEnd>),
-    /// This run is a child, and has got an order from its parent.
+    /// This run's parent told it to run, pause, stop, cancel or undo.
     ParentOrdered(Box<ParentOrder>),
-    /// The run has got the place that it was queued for.
+    /// The run got the concurrency key that it was queued for.
     RunAdmitted {
         /// The concurrency key, or the name of the schedule.
         key: Arc<str>,
     },
-    /// Somebody has asked for the next attempt of the step now, or for the end of its wait, before its time.
+    /// Someone asked for the next attempt, or for the end of a wait, ahead of its time.
     StepRetryRequested,
-    /// The run has a new form for the calls of its workflows.
+    /// The run has a new combination of tool and options for the calls of its workflows.
     FormAdded {
         /// A plan with one step, which has the action and the options of these calls (JSON text).
         form: Json,
     },
-    /// The function of this workflow has made a new call.
+    /// The function of this workflow made a call; its address is the workflow's, a dot, and `step`.
     CallAdded(Arc<RecordedCall>),
-    /// The function has asked again for this call, which was withdrawn or starts over with a retry.
+    /// The function asked again for this call, which was withdrawn, starts over with a retry, or is a request to a
+    /// model that got no answer.
     CallRepeated {
         /// The function had read its record up to this event.
         after: Seq,
     },
-    /// The function of this workflow has drawn a time or a random value.
+    /// The function drew a time or a random value.
     ValueRecorded {
         /// What the function recognizes it by.
         id: Arc<str>,
@@ -373,9 +386,10 @@ pub enum Event {
         /// The value (JSON text).
         value: Json,
     },
-    /// The failure of this step, which follows, was an exception in a worker.
+    /// The `step_failed` that follows was this exception in a worker.
     ErrorRaised(Box<ErrorDetail>),
-    /// The attempt of a function ends while its calls go on. The next one starts when one of them ends.
+    /// The function stopped until one of its calls ends, or with `resumes` only to start again; the local calls in
+    /// `ignored` do not wake it.
     CodeSuspended {
         /// The ids of the local calls that do not wake it by becoming ready: those that it has not reached, and those that
         /// only wait for a call of their own.
@@ -383,14 +397,14 @@ pub enum Event {
         /// Whether the next attempt is due at once, since the function has news already.
         resumes: bool,
     },
-    /// The attempt of a function ends because it has left its record, and a person is asked.
+    /// The function left its record, and the run is held for a person.
     CodeDiverged(Arc<Divergence>),
-    /// The person has answered, and the function runs again.
+    /// The person answered `keep` or `repeat`.
     DivergenceResolved {
         /// The answer.
         answer: Resolution,
     },
-    /// The function is about to end without these recorded calls.
+    /// The function is about to end without these recorded calls, which gives a warning unless it is `quiet`.
     CallsUnmatched {
         /// Their addresses.
         steps: Vec<Address>,
@@ -398,18 +412,25 @@ pub enum Event {
         #[serde(default, skip_serializing_if = "Not::not")]
         quiet: bool,
     },
-    /// A workflow of the source has this in its record. All of these are stored together with the first event.
+    /// The fork copied a call or a value from the record of a workflow.
+    ///
+    /// All of these are stored together with the first event.
     CallRemembered(Box<RememberedCall>),
-    /// This workflow takes a record of the source over, before its function runs.
+    /// The workflow takes over the record that begins at this `seq`.
+    ///
+    /// This happens before its function runs.
     RecordInherited {
         /// The first `call_remembered` event of that record.
         source: Seq,
     },
-    /// This run of the function sends requests to models through the proxy. The key of an earlier one ends.
+    /// This run of the function sends requests through the model proxy; the times describe its worker's clock.
+    ///
+    /// The key of an earlier run of the function ends.
     ProxyOpened(Arc<ProxySession>),
-    /// The proxy has refused a request. This attempt of the function gets no new call, and ends as soon as it can.
+    /// The proxy refused a request, so this attempt of the function ends without further calls.
     ProxyClosed,
-    /// The function has sent the request of this proxied call, for the first time or again.
+    /// The function sent the request of this proxied call, for the first time or again. The event also occurs when the
+    /// answer goes to a request with an edited prompt, or for the first time to a fork or a retried run.
     RequestReceived {
         /// The hash of the client's id for this try.
         #[serde(default, rename = "_id")]
@@ -421,7 +442,8 @@ pub enum Event {
         #[serde(default, rename = "_match", skip_serializing_if = "Option::is_none")]
         matched: Option<Arc<RequestMatch>>,
     },
-    /// The function uses these tools or models without a step, so they run again in each attempt.
+    /// The function uses these tools or models without a step, so they run again in each attempt. That gives warnings
+    /// unless it is `quiet`.
     ToolsUnrecorded {
         /// The names of the tools, or the addresses of the models.
         names: Vec<Arc<str>>,
@@ -429,23 +451,24 @@ pub enum Event {
         #[serde(default, skip_serializing_if = "Not::not")]
         quiet: bool,
     },
-    /// The failure of this attempt, which follows, has this traceback and log.
+    /// The attempt is about to fail, and its worker sent this traceback and these last log lines.
     ErrorTraced(Box<ErrorTrace>),
-    /// Only these people may decide the approval that this call has just asked for. Of a step with a child run: they
-    /// were asked in that run.
+    /// The call that has just asked for approval has these approvers, or they were asked in the step's child run.
     ApproversNamed(Arc<Approvers>),
-    /// The fork is a replay: it calls nothing outside but models. Stored together with the first event.
+    /// The fork is a replay, and calls nothing but models.
+    ///
+    /// It is stored together with the first event.
     RunReplayed(Arc<ReplayTerms>),
-    /// The replay is about to keep, for this step, the outcome of a call with another input.
+    /// The `step_kept` that follows has the output of a call with another input.
     StepApproximated,
-    /// The function of a replay has made these calls, which it has taken over with the record of its source.
+    /// The function of a replay made these calls of the record that it took over.
     CallsReused {
         /// Their addresses.
         steps: Vec<Address>,
     },
-    /// The replay cannot go on, and is about to fail.
+    /// The replay cannot go on, and fails with the reason `diverged`.
     ReplayDiverged(Arc<Miss>),
-    /// The run gets these warnings, or counts them again.
+    /// The run got these warnings, or counted them again.
     WarningsGiven {
         /// The warnings.
         warnings: Vec<Warning>,
@@ -453,8 +476,8 @@ pub enum Event {
         #[serde(default, rename = "_entry")]
         entry: Option<u64>,
     },
-    /// The attempt of this local call that has just ended has changed its arguments. Without paths, the changes of its
-    /// earlier attempts count no more.
+    /// The attempt of this local call that has just ended changed its arguments; without paths, the changes of earlier
+    /// attempts were dropped.
     ChangesRecorded {
         /// What it has changed, for people.
         paths: Vec<Arc<str>>,
@@ -462,7 +485,7 @@ pub enum Event {
         #[serde(default = "Json::null", rename = "_changes")]
         changes: Json,
     },
-    /// The call in the `run_remembered` event before this one has made these changes in the source.
+    /// The call in the `run_remembered` before it had changed its arguments.
     ChangesRemembered {
         /// What it has changed, for people.
         paths: Vec<Arc<str>>,
@@ -470,12 +493,16 @@ pub enum Event {
         #[serde(default = "Json::null", rename = "_changes")]
         changes: Json,
     },
-    /// This wait passes over a signal that does not fit its schema, and so do its other items, turns and calls.
+    /// The wait passed over the signal with this `seq`, which does not match its schema.
+    ///
+    /// Its other items, turns and calls pass over that signal too.
     SignalPassed {
         /// The `signal_received` event of that signal.
         signal: Seq,
     },
-    /// The replay rehearses an open function of its source, and calls nothing at all. Stored together with the first event.
+    /// The replay rehearses this open function of its source.
+    ///
+    /// Such a replay calls nothing at all. The event is stored together with the first one.
     RunRehearsed {
         /// The address of that function.
         function: Address,

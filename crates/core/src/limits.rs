@@ -1,4 +1,7 @@
 //! Every bound of the system, in one place: past a bound the caller gets a clear error.
+//!
+//! The comment of a bound that users can meet starts with "Limit:". Its first paragraph is then a row of
+//! `docs/limits.md`, as is that of each number in [`Limits`].
 
 mod agents;
 mod caps;
@@ -47,8 +50,9 @@ pub use traces::*;
 pub use workers::*;
 pub use workflows::*;
 
-/// Longest `${...}` expression or `when` condition, in bytes. Under this cap the expression
-/// parser cannot overflow a 2 MiB stack, so it is not settable.
+/// Limit: one `${...}` expression or `when` condition.
+///
+/// Under this cap the expression parser cannot overflow a 2 MiB stack, so it is not settable.
 pub const EXPRESSION_BYTES: usize = 512;
 /// Cost limit of one expression, in instructions of its virtual machine.
 pub const EXPRESSION_FUEL: u64 = 250_000;
@@ -59,11 +63,13 @@ pub const PLAN_EXPRESSIONS: usize = 50_000;
 /// Largest JSON text that one template may resolve to, in bytes. Not settable: it bounds the memory
 /// of an evaluation; the settable bound of a step's input is applied to what comes out.
 pub const RESOLVED_BYTES: usize = 64 << 20;
-/// Bytes of payloads that the expressions of one input or condition may read; they are in memory together.
+/// Limit: large values that the expressions of one input or condition read.
+///
+/// They are in memory together.
 pub const READ_PAYLOAD_BYTES: usize = 256 << 20;
 /// Bytes of saved payloads that an active run keeps in memory, beside twice the largest of them.
 pub const CACHED_PAYLOAD_BYTES: usize = 1 << 20;
-/// Largest value that a response of the API contains as a whole, in bytes.
+/// Limit: a value that a response of the API contains as a whole.
 pub const SHOWN_VALUE_BYTES: usize = 1 << 20;
 /// Bytes of values in one response, after which it contains only small ones.
 pub const RESPONSE_VALUE_BYTES: usize = 32 << 20;
@@ -71,9 +77,9 @@ pub const RESPONSE_VALUE_BYTES: usize = 32 << 20;
 pub const SMALL_VALUE_BYTES: usize = 1 << 10;
 /// Bytes of a payload that are read at a time for a client that downloads it.
 pub const DOWNLOAD_PIECE_BYTES: usize = 4 << 20;
-/// Longest question to a person, in bytes.
+/// Limit: a question to a person.
 pub const QUESTION_BYTES: usize = 1 << 20;
-/// Longest `range(...)` of an expression, in items.
+/// Limit: items of a `range(...)` in an expression.
 pub const RANGE_ITEMS: usize = 10_000;
 /// Things found wrong that one check, of a plan or of a store, reports; the rest is counted.
 pub const FINDINGS: usize = 1_000;
@@ -83,17 +89,17 @@ pub const PLAN_NAME_CHARS: usize = 200;
 pub const PLAN_TEXT_CHARS: usize = 4_000;
 /// Largest factor of a retry policy.
 pub const RETRY_FACTOR: f64 = 100.0;
-/// Deepest nesting of groups, loops and other plans in a plan.
+/// Limit: levels of groups, loops and other plans in a plan.
 pub const NESTED_LISTS: u32 = 8;
-/// Most turns that an `until` may ask for.
+/// Limit: turns of an `until` loop.
 pub const MOST_TURNS: u32 = 1_000_000;
 /// Turns of an `until` that names no number.
 pub const TURNS: u32 = 100;
 /// Items of a `for_each` in progress, unless it names a number.
 pub const PARALLEL_ITEMS: u32 = 10;
-/// Signals that a run keeps for waits that have not begun.
+/// Limit: signals that a run keeps for waits that have not begun.
 pub const KEPT_SIGNALS: usize = 1_000;
-/// Longest step id, in bytes.
+/// Limit: the id of a step.
 pub const STEP_ID_BYTES: usize = 64;
 /// Longest prompt, in characters.
 pub const PROMPT_CHARS: usize = 2_000;
@@ -134,13 +140,13 @@ pub const HTTP_HEADERS: usize = 100;
 pub const HTTP_RETRY_AFTER: Duration = Duration::from_secs(600);
 /// Most redirects the `http` tool follows in one call.
 pub const HTTP_REDIRECTS: usize = 10;
-/// Most labels a run may carry.
+/// Limit: labels of a run.
 pub const LABELS: usize = 64;
-/// Longest label key or value, in bytes.
+/// Limit: the key or the value of a label.
 pub const LABEL_BYTES: usize = 256;
-/// Deepest nesting of a plan, an input or an output.
+/// Limit: levels of JSON in a plan, an input or an output.
 pub const JSON_DEPTH: usize = 64;
-/// Longest message of a tool's error that is kept, in bytes; the rest is cut off.
+/// Limit: the message of a tool's error; the rest is cut off.
 pub const ERROR_BYTES: usize = 4_096;
 /// How long a lazy record may wait for an eager one to ride with.
 pub const LAZY_DELAY: Duration = Duration::from_millis(10);
@@ -156,9 +162,9 @@ pub const PLAN_CACHE: usize = 256;
 /// Batches of events that a reader of a run may be behind before the stream ends with `lagged`; the
 /// hub keeps no more of a run.
 pub const STREAM_BACKLOG: usize = 128;
-/// Largest report of a running step's progress, in bytes of JSON text.
+/// Limit: a report of a running step's progress, as JSON.
 pub const PROGRESS_BYTES: usize = 64 << 10;
-/// Bytes of an attempt's text that are streamed; its output has the whole text.
+/// Limit: the streamed text of an attempt; its output has the whole text.
 pub const TEXT_BYTES: usize = 256 << 10;
 /// Bytes of the texts of ended attempts that a node keeps for readers that are behind.
 pub const ENDED_TEXT_BYTES: usize = 8 << 20;
@@ -166,17 +172,17 @@ pub const ENDED_TEXT_BYTES: usize = 8 << 20;
 pub const TEXT_POLL_PAUSE: Duration = Duration::from_millis(20);
 /// Bytes of stored events that a reader of a run takes at a time.
 pub const STREAM_PIECE_BYTES: usize = 256 << 10;
-/// Longest `?wait=` of a request.
+/// Limit: the `?wait=` of a request.
 pub const LONGEST_WAIT: Duration = Duration::from_secs(60);
 /// Longest comment on the unknown outcomes of a run, in characters.
 pub const CHECK_COMMENT_CHARS: usize = 1_000;
 /// Most marks on the unknown outcomes of one round of a run: the first one and its corrections.
 pub const CHECKS_PER_ROUND: usize = 10;
-/// Longest idempotency key of a request, in bytes.
+/// Limit: the idempotency key of a request.
 pub const REQUEST_KEY_BYTES: usize = 255;
 /// Connections that the kernel holds for a listener before they are accepted.
 pub const LISTEN_BACKLOG: u32 = 4_096;
-/// Most runs, or other things, that one page of a list may hold.
+/// Limit: runs, or other things, on one page of a list.
 pub const PAGE_RUNS: usize = 100;
 /// How often a stream of events sends a comment, so that the connection stays open.
 pub const STREAM_HEARTBEAT: Duration = Duration::from_secs(15);
@@ -266,36 +272,38 @@ pub const QUARANTINE_DOUBLINGS: u32 = 5;
 
 /// Default timeout of a step.
 pub const STEP_TIMEOUT: Duration = Duration::from_secs(30);
-/// Longest timeout or retry interval a plan may ask for.
+/// Limit: a wait, a timeout or the interval between two attempts.
 pub const LONGEST_DURATION: Duration = Duration::from_secs(365 * 24 * 3600);
 
 /// The settable bounds, with the defaults of the contract.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Steps of one plan.
+    /// Steps in a plan, and in a run including all calls, items and turns.
     pub steps: usize,
-    /// Bytes of one step's input or output.
+    /// The input or output of a step, its changes of its arguments, a file, or a request to the model proxy.
     pub payload_bytes: usize,
-    /// Bytes of an input or output that is kept in its event; a larger one is stored apart.
+    /// An input or output that is kept in its event; a larger one is a large value, and is stored apart.
     pub inline_bytes: usize,
-    /// Bytes of the payloads of a run that are stored apart; equal ones count once.
+    /// All large values of a run; equal ones count once.
     pub run_payload_bytes: usize,
-    /// Bytes of a run: its encoded state and events, without payloads that are stored apart.
+    /// The state and the events of a run, without large values.
     pub run_bytes: usize,
-    /// Bytes of memory that a node holds for large values; work waits for room.
+    /// The memory that a node holds for large values; work waits for room.
     pub memory_bytes: usize,
-    /// Bytes of a request, and so of a plan file.
+    /// A plan file or a request, including the input of a run.
     pub request_bytes: usize,
     /// Attempts a retry policy may ask for.
     pub attempts: u32,
     /// Attempts of one step that may be lost to crashes, in a row and under suspicion, before the run
     /// fails as poisoned.
     pub lost_attempts: u32,
-    /// Steps of one run that run at once; 0 starts none, which is how a node goes down.
+    /// Steps of one run that run at once.
+    ///
+    /// 0 starts none, which is how a node goes down.
     pub parallel_steps: usize,
-    /// Runs of a node that have an actor at once.
+    /// Active runs on a node, not counting runs that only wait.
     pub active_runs: usize,
-    /// Accepted runs that may wait for a slot.
+    /// Runs that are queued behind the active ones.
     pub pending_runs: usize,
     /// The budget of a run, as far as its plan sets none.
     pub default_budget: Budget,

@@ -120,35 +120,36 @@ pub const OUTCOME_UNKNOWN: &str = "outcome unknown: ";
 /// [`OUTCOME_UNKNOWN`], so that older nodes do not repeat such a call either.
 pub const INVALID_OUTPUT: &str = "outcome unknown: the tool has returned an invalid output: ";
 
-/// The kinds of failure of a call; they decide over retries and the breaker.
+/// The kinds of failure of a call; they decide over retries and the breaker. `docs/events.md` lists them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ErrorKind {
-    /// The caller's mistake: never retried, not counted by the breaker.
+    /// The tool does not accept this input. The breaker does not count it.
     InvalidInput,
-    /// The tool failed in a way that may pass.
+    /// The tool failed, but may succeed later.
     Transient,
-    /// The tool failed in a way that will not pass.
+    /// Another attempt would fail in the same way.
     Permanent,
     /// The call took too long.
     Timeout,
-    /// The tool was not called: its breaker is open, or all its permits are taken, and the step has
-    /// waited for as long as it may.
+    /// The tool was not called: the step has waited for a worker, a permit or the breaker as long as it may.
     Unavailable,
-    /// The tool panicked.
+    /// The tool crashed.
     Panic,
     /// The call may or may not have had its effect, and must not be repeated automatically.
     OutcomeUnknown,
-    /// A template of the step could not be evaluated.
+    /// An expression could not be evaluated.
     Expression,
-    /// An input or output passed a limit.
+    /// A limit was exceeded.
     Limit,
-    /// The node was stopped properly while the call was running. Only the runtime reports this.
+    /// The node was stopped before the answer.
+    ///
+    /// Only the runtime reports this.
     Interrupted,
-    /// The tool has refused the call because it comes too early, and has done nothing.
+    /// The service refused the call because it came too early, and has done nothing.
     RateLimited,
-    /// The connection to a service, or that of its gateway, ended before its answer: the call may have had its effect.
+    /// The connection ended before the answer, or a gateway returned 504. The call may have had its effect.
     Disconnected,
-    /// A person has rejected it, or has not named it in the retry that would repeat it.
+    /// A person rejected the step, or a retry after undos may not repeat it.
     Rejected,
     /// Too many attempts in a row were lost with their workers: the call seems to kill them.
     Poisoned,

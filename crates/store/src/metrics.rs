@@ -86,50 +86,56 @@ pub fn describe() {
     describe_histogram!(
         APPEND_SECONDS,
         Unit::Seconds,
-        "Time from taking a batch to its acknowledgement, fdatasync included"
+        "Time to write and sync a batch."
     );
-    describe_histogram!(
-        BATCH_RECORDS,
-        Unit::Count,
-        "Records that shared one fdatasync or one commit"
+    describe_histogram!(BATCH_RECORDS, Unit::Count, "Records per batch.");
+    describe_counter!(
+        JOURNAL_BYTES,
+        Unit::Bytes,
+        "Bytes written to the journal, without large values."
     );
-    describe_counter!(JOURNAL_BYTES, Unit::Bytes, "Bytes written to the journal");
     describe_counter!(
         PAYLOAD_BYTES,
         Unit::Bytes,
-        "Bytes of payloads that runs have stored apart from their events"
+        "Bytes of large values stored; a shared value counts for each run."
     );
     describe_histogram!(
         CHECKPOINT_SECONDS,
         Unit::Seconds,
-        "Time of moving runs out of the journal"
+        "Time to move runs out of the journal."
     );
-    describe_counter!(
-        SNAPSHOT_BYTES,
-        Unit::Bytes,
-        "Bytes of snapshots written to sled"
+    describe_counter!(SNAPSHOT_BYTES, Unit::Bytes, "Bytes of snapshots written.");
+    describe_histogram!(
+        RECOVERY_SECONDS,
+        Unit::Seconds,
+        "Time to open the store at startup."
     );
-    describe_histogram!(RECOVERY_SECONDS, Unit::Seconds, "Time of opening the store");
     describe_counter!(
         RECOVERED_RUNS,
         Unit::Count,
-        "Unfinished runs found when opening the store"
+        "Unfinished runs found at startup."
     );
-    describe_counter!(ERRORS, Unit::Count, "Errors of the store by operation");
+    describe_counter!(
+        ERRORS,
+        Unit::Count,
+        "Errors of the store. Labels: op (journal_space, checkpoint_space, snapshots_rebuilt, \
+         corruption_accepted, append, row_write, renew, read, history, fatal)."
+    );
     describe_counter!(
         FENCED_WRITES,
         Unit::Count,
-        "Writes refused because their shard has another owner"
+        "Writes refused because another node has taken the shard."
     );
     describe_gauge!(
         STORAGE_BYTES,
         Unit::Bytes,
-        "Bytes on disk by class: journal, snapshots, export, history, payloads, log"
+        "Space used in the data directory. Labels: class (journal, snapshots, export, history, \
+         payloads, log)."
     );
     describe_gauge!(
         HISTORY_OLDEST,
         Unit::Seconds,
-        "When the run that ended first, of those still kept, ended; 0 when none is kept"
+        "When the oldest stored run ended, or 0."
     );
 }
 
@@ -173,31 +179,24 @@ pub(crate) fn copied(bytes: u64) {
 }
 
 fn describe_replication() {
-    describe_gauge!(IS_LEADER, "1 on the leader of the replicated store, else 0");
-    describe_gauge!(
-        HAS_LEADER,
-        "1 while this node is in touch with a leader, else 0"
-    );
-    describe_gauge!(TERM, "The number of the last election");
+    describe_gauge!(IS_LEADER, "1 on the leader.");
+    describe_gauge!(HAS_LEADER, "1 while this node knows a leader.");
+    describe_gauge!(TERM, "The Raft term, which grows with each election.");
     describe_gauge!(
         MEMBERS,
         Unit::Count,
-        "Members of the replicated store: voters, learners, and those of both that are unreachable"
+        "Members of the store. Labels: state (voter, learner, unreachable)."
     );
     describe_gauge!(
         LAG_ENTRIES,
         Unit::Count,
-        "On the leader, the committed entries that a member lacks; else 0"
+        "Committed entries that a member lacks; reported by the leader. Labels: member."
     );
-    describe_gauge!(
-        LOG_ENTRIES,
-        Unit::Count,
-        "Entries that the replicated log keeps"
-    );
+    describe_gauge!(LOG_ENTRIES, Unit::Count, "Entries in this node's log.");
     describe_counter!(
         COPY_BYTES,
         Unit::Bytes,
-        "Bytes of files that this node has copied from another member"
+        "Bytes copied for new or lagging members."
     );
 }
 

@@ -53,7 +53,7 @@ impl Exporter {
         source: SpanSource,
         options: ExportOptions,
     ) -> Result<Self, String> {
-        describe_counter!(SPANS, "Spans of traces, by outcome: sent, dropped.");
+        describe_counter!(SPANS, "Spans of traces. Labels: outcome (sent, dropped).");
         let [sent, dropped] =
             ["sent", "dropped"].map(|outcome| counter!(SPANS, "outcome" => outcome));
         let (queue, spans) = mpsc::channel(limits::SPAN_QUEUE);

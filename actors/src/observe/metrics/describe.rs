@@ -1,4 +1,6 @@
 //! What each metric of this crate means, for the recorder.
+//!
+//! The help of every crate's metrics also makes `docs/metrics.md`. It ends with "Labels: ..." if the metric has any.
 
 use metrics::{Unit, describe_counter, describe_gauge, describe_histogram};
 
@@ -6,73 +8,84 @@ use metrics::{Unit, describe_counter, describe_gauge, describe_histogram};
 const COUNTERS: &[(&str, &str)] = &[
     (
         "crane_cap_permits_total",
-        "Calls and runs that have passed their caps.",
+        "Calls and starts of runs that have passed their caps.",
     ),
     (
         "crane_cap_permits_expired_total",
-        "Grants of caps that expired before a call used them.",
+        "Grants that expired before a call used them.",
     ),
     (
         "crane_cap_reports_total",
-        "Reports of this node to another one that owns the caps.",
+        "Messages from this node to the owner of the caps.",
     ),
     (
         "crane_tasks_total",
-        "Tasks of workers, by tool and outcome.",
+        "Tasks that ended, late results, and tasks delivered again; each attempt of a workflow's \
+         function is a task. Labels: tool, outcome (completed, failed, timeout, cancelled, lost, \
+         released, stale, given_again, suspended, diverged).",
     ),
     (
         "crane_workflow_entries_total",
-        "Entries of the functions of workflows, by the status of their answers.",
+        "Entries that workers have sent for the functions of this node's workflows. Labels: \
+         status (ok, diverges, replay, later, over).",
     ),
     (
         "crane_run_warnings_total",
-        "Warnings that runs have recorded, with their repeats, by kind.",
+        "Warnings that runs have recorded, with their repeats. Labels: kind (that of the warning, \
+         or other).",
     ),
     (
         "crane_schedule_skipped_total",
-        "Ticks of schedules that got no run, by reason.",
+        "Ticks that started no run. Labels: reason (overlap, missed, refused).",
     ),
     (
         "crane_hooks_accepted_total",
-        "Webhooks that were accepted, by outcome.",
+        "Webhooks accepted. Labels: outcome (started, duplicate, ignored, challenge).",
     ),
     (
         "crane_hooks_refused_total",
-        "Webhooks that were refused, by reason.",
+        "Webhooks refused. Labels: reason.",
     ),
     (
         "crane_deliveries_total",
-        "Deliveries of subscriptions that ended, by outcome.",
+        "Deliveries that ended. Labels: outcome (completed, failed, cancelled).",
     ),
     (
         "crane_delivery_attempts_total",
-        "Attempts to deliver a message, by outcome.",
+        "Attempts to post a message; `put_off`: its subscription had too many requests in \
+         progress. Labels: outcome (delivered, failed, put_off).",
     ),
     (
         "crane_deliveries_overdue_total",
-        "Failed attempts of deliveries, from the third of each on.",
+        "Failed attempts, from the third of each delivery on.",
     ),
     ("crane_runs_submitted_total", "Runs accepted."),
     (
         "crane_runs_reopened_total",
-        "Ended runs that were opened again by a retry.",
+        "Ended runs that a retry reopened.",
     ),
     (
         "crane_undos_failed_total",
-        "Undos that have failed after all their attempts.",
+        "Undos that failed after all attempts.",
     ),
     (
         "crane_signals_total",
-        "Signals, approvals and answers that runs have received.",
+        "Signals, approvals and answers received.",
     ),
     (
         "crane_budget_exhausted_total",
-        "Calls that did not fit into a budget, by the kind of limit.",
+        "Calls that did not fit into a budget. Labels: kind.",
     ),
-    ("crane_runs_finished_total", "Runs that ended, by outcome."),
+    (
+        "crane_runs_finished_total",
+        "Runs that ended; a retried run counts again. Labels: outcome (completed, failed, \
+         cancelled).",
+    ),
     (
         "crane_runs_rejected_total",
-        "Submissions refused, by reason.",
+        "New runs refused; `unplaced`: no owner was reachable; `occupied`: their concurrency key \
+         or schedule had no room. Labels: reason (invalid, key_reused, too_many_runs, draining, \
+         disk_reserve, store, lost, unplaced, occupied).",
     ),
     (
         "crane_runs_erased_total",
@@ -80,69 +93,80 @@ const COUNTERS: &[(&str, &str)] = &[
     ),
     (
         "crane_runs_deduplicated_total",
-        "Submissions answered with the run that their key had created.",
+        "Requests with the `Idempotency-Key` of an existing run.",
     ),
     (
         "crane_steps_total",
-        "Steps that ended, by tool and outcome.",
+        "Steps that ended; the tool is `unknown` if this node lacks it, and `workflow:step` for \
+         the steps that run inside a workflow's process. Labels: tool, outcome (completed, \
+         failed, skipped, cancelled).",
     ),
     (
         "crane_step_retries_total",
-        "Attempts that failed and will be repeated, by reason.",
+        "Attempts to be repeated; `lost` in a crash, `interrupted` by a drain. Labels: reason \
+         (transient, timeout, tool_unavailable, panic, lost, interrupted, rate_limited, other).",
     ),
-    (
-        "crane_step_timeouts_total",
-        "Attempts that ran into their timeout.",
-    ),
-    ("crane_actor_spawns_total", "Actors spawned, by kind."),
+    ("crane_step_timeouts_total", "Attempts that timed out."),
+    ("crane_actor_spawns_total", "Actors started. Labels: kind."),
     (
         "crane_actor_restarts_total",
-        "Actors restarted, by kind and reason.",
+        "Restarts after a failure, or after the store refused a write. Labels: kind, reason \
+         (failed, store).",
     ),
     (
         "crane_actor_failures_total",
-        "Actors that panicked or failed, by kind.",
+        "Panics and errors; for `step`, panics of tools. Labels: kind.",
     ),
     (
         "crane_restart_budget_exhausted_total",
-        "Supervisors that gave an actor up, by kind.",
+        "Actors that failed too often: a run is poisoned, a tool restarts after a minute, and a \
+         shard ends the node. Labels: kind.",
     ),
     (
         "crane_model_calls_total",
-        "Requests sent to a model, by model and outcome.",
+        "Requests sent to a model. Labels: model, outcome (success, cancelled, or the kind of \
+         failure).",
     ),
     (
         "crane_model_tokens_total",
-        "Tokens that providers report, by model and kind; cached is part of input, reasoning of output.",
+        "Reported tokens; `input` includes `cached`, and `output` includes `reasoning`. Labels: \
+         model, kind (input, cached, output, reasoning).",
     ),
     (
         "crane_planner_plans_total",
-        "Plans made of prompts, by source: rules, model, cache.",
+        "Plans made from prompts. Labels: source (rules, model, cache).",
     ),
     (
         "crane_tool_calls_total",
-        "Calls that reached their tool and ended, by tool and outcome.",
+        "Calls that ended, including test calls. Labels: tool, outcome (success, failure, \
+         cancelled).",
     ),
     (
         "crane_tool_breaker_transitions_total",
-        "Breaker transitions, by new state.",
+        "Changes of a breaker's state. Labels: tool, to (closed, half_open, open).",
     ),
     (
         "crane_tool_usage_total",
-        "What calls have used up, by tool and unit.",
+        "Usage of tools that report it, such as `http`. Labels: tool, unit (request_bytes, \
+         response_bytes).",
     ),
     (
         "crane_tool_rejected_total",
-        "Calls refused before the tool was called, by reason.",
+        "Calls refused before they reached the tool. Labels: tool, reason (invalid_input, \
+         breaker_open, queue_full, waited_too_long).",
     ),
 ];
 
 /// Gauges with their help.
 const GAUGES: &[(&str, &str)] = &[
-    ("crane_subscriptions", "Subscriptions, by state."),
+    (
+        "crane_subscriptions",
+        "Subscriptions; all nodes of a cluster report the same ones. Labels: state (active, \
+         paused).",
+    ),
     (
         "crane_caps_waiting",
-        "Pairs of a resource and a tenant whose calls wait for a cap.",
+        "Pairs of a tool, model or host and a tenant whose calls wait for a cap on this node.",
     ),
     (
         "crane_caps_without_owner",
@@ -150,19 +174,19 @@ const GAUGES: &[(&str, &str)] = &[
     ),
     (
         "crane_model_cost_usd_total",
-        "Cost of the reported tokens in US dollars, by model.",
+        "Cost of the reported tokens in US dollars, if the model has a price. Labels: model.",
     ),
     (
         "crane_memory_held_bytes",
-        "Bytes that are taken or reserved for large values, of limits.memory_bytes.",
+        "The part of `limits.memory_bytes` that is in use or reserved for large values.",
     ),
     (
         "crane_memory_waiters",
-        "Downloads, runs, steps and requests that wait for room for a large value.",
+        "Operations that wait for memory for a large value.",
     ),
     (
         "crane_tenants_waiting",
-        "Tenants that have a run or a call in a queue of this node.",
+        "Tenants with a run or a call in a queue of this node; 0 without `[tenants]`.",
     ),
     (
         "crane_tenant_oldest_wait_seconds",
@@ -170,53 +194,57 @@ const GAUGES: &[(&str, &str)] = &[
     ),
     (
         "crane_workers",
-        "Sessions of workers in the cluster, by state: idle, busy, closing.",
+        "Worker sessions in the whole cluster. Labels: state (idle, busy, closing).",
     ),
     (
         "crane_worker_slots",
-        "Slots of workers, by tool and state: free, or busy with tasks of this node.",
+        "Slots that are free in the whole cluster, or busy with this node's tasks. Labels: tool, \
+         state (free, busy).",
     ),
     (
         "crane_tasks_waiting",
-        "Tasks that no worker has taken, by tool.",
+        "Tasks that no worker has taken; beyond 200 tools, the label is `other`. Labels: tool.",
     ),
     (
         "crane_tasks_oldest_seconds",
-        "How long the oldest of these tasks has waited, by tool; 0 without any.",
+        "Age of the oldest task that no worker has taken, or 0. Labels: tool.",
     ),
     (
         "crane_runs_active",
-        "Unfinished runs by status: pending, running, waiting.",
+        "Unfinished runs in the store; all nodes of a cluster report the same runs. Labels: state \
+         (pending, running, waiting).",
     ),
     (
         "crane_waits",
-        "Steps that wait for a signal, an approval or an answer, by kind.",
+        "Open waits in the store, and held workflows; timers are not counted. Labels: kind \
+         (signal, approval, ask, diverged).",
     ),
     (
         "crane_wait_oldest_seconds",
-        "How long the oldest of these steps has waited, by kind; 0 without any.",
+        "Age of the oldest open wait, or 0. Labels: kind.",
     ),
-    ("crane_actors", "Actors alive, by kind."),
     (
-        "crane_mailbox_depth",
-        "Messages sent and not yet handled, by kind of receiver.",
+        "crane_actors",
+        "Actors alive. Labels: kind (node, journal, tool_supervisor, tool, shard, run, step).",
     ),
+    ("crane_mailbox_depth", "Queued messages. Labels: kind."),
     (
         "crane_tool_breaker_state",
-        "Breaker state: 0 closed, 1 half-open, 2 open.",
+        "State of the breaker: 0 closed, 1 half-open, 2 open. Labels: tool.",
     ),
-    ("crane_tool_inflight", "Calls in progress, by tool."),
+    ("crane_tool_inflight", "Calls in progress. Labels: tool."),
     (
         "crane_tool_limit",
-        "Calls that may run at once, by tool; of http, to each host.",
+        "Calls allowed at once; for `http`, per host. Labels: tool.",
     ),
     (
         "crane_tool_oldest_call_seconds",
-        "How long the oldest call in progress has been running, by tool.",
+        "Age of the oldest call in progress; always 0 for a workflow. Labels: tool.",
     ),
     (
         "crane_tool_waiting",
-        "Calls that wait for a permit, the rate or the breaker, by tool.",
+        "Calls queued for a permit, a rate limit or a breaker, without steps that sleep through a \
+         long outage. Labels: tool.",
     ),
 ];
 
@@ -224,31 +252,31 @@ const GAUGES: &[(&str, &str)] = &[
 const HISTOGRAMS: &[(&str, &str)] = &[
     (
         "crane_model_first_token_seconds",
-        "Time from a request to its first text, or to an answer without text, by model.",
+        "Time until the first text, or until an answer without text. Labels: model.",
     ),
     (
         "crane_task_wait_seconds",
-        "Time a task waited until a worker took it, by tool.",
+        "Time until a worker took a task. Labels: tool.",
     ),
     (
         "crane_run_duration_seconds",
-        "Time from acceptance to the end of a run.",
+        "Time from acceptance to the end. Labels: outcome.",
     ),
     (
         "crane_run_queue_wait_seconds",
-        "Time a run waited for a slot; 0 for one that got it at once.",
+        "Time that a run waited for a slot; 0 if it got one at once.",
     ),
     (
         "crane_step_duration_seconds",
-        "Time of an attempt inside its tool, by tool.",
+        "Time that an attempt spent in its tool. Labels: tool.",
     ),
     (
         "crane_step_schedule_to_start_seconds",
-        "Time an attempt waited for a permit of its tool.",
+        "Time that an attempt waited for a permit.",
     ),
     (
         "crane_message_handle_seconds",
-        "Time of handling one message, by kind; of messages to run actors, one in 16.",
+        "Time to handle a message; run actors sample one in 16. Labels: kind.",
     ),
 ];
 

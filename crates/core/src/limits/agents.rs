@@ -2,13 +2,13 @@
 
 /// Answers of an agent that names no `max_turns`.
 pub const AGENT_TURNS: u32 = 50;
-/// Most tools of an agent.
+/// Limit: tools of an agent.
 pub const AGENT_TOOLS: usize = 512;
 /// Most tools that OpenAI takes in one request of Chat Completions.
 pub const CHAT_COMPLETIONS_TOOLS: usize = 128;
 /// Turns in a row with nothing but failed calls, after which an agent fails.
 pub const USELESS_TURNS: usize = 3;
-/// Most calls in one answer of a model.
+/// Limit: calls in one answer of a model.
 pub const ANSWER_CALLS: usize = 256;
 /// How often in a row a model is asked to repair its answer.
 pub const ANSWER_REPAIRS: usize = 2;
@@ -22,19 +22,23 @@ pub const LAST_ANSWER_TOKENS: u64 = 256;
 pub const SCHEMA_FUEL: usize = 100_000;
 /// Further ones for each value in it.
 pub const SCHEMA_FUEL_PER_VALUE: usize = 32;
-/// Bytes of a tool's output that a model gets.
+/// Limit: the part of a tool's output that a model gets.
 pub const RESULT_BYTES: usize = 64 << 10;
 /// Of a larger output a model gets only the size, since the whole is read for each request.
 pub const READ_RESULT_BYTES: usize = 8 << 20;
-/// Most images of tools' results in one request; notes stand in place of older ones.
+/// Limit: images of tools' results in one request; notes stand in place of older ones.
 pub const RESULT_IMAGES: usize = 20;
 /// Their bytes. With base64 and the text they stay below the 20 MB of a request to Gemini.
 pub const RESULT_IMAGES_BYTES: u64 = 12 << 20;
 /// Bytes of one of them. In base64 that is the 5 MiB that Anthropic takes.
 pub const RESULT_IMAGE_BYTES: u64 = 15 << 18;
-/// Most files of users' messages in one request. A step with more fails; those of earlier steps give way to notes.
+/// Limit: files of users' messages in one request.
+///
+/// A step with more fails; those of earlier steps give way to notes.
 pub const MESSAGE_FILES: usize = 100;
-/// Their bytes: the most that any provider takes.
+/// Limit: all files of users' messages in one request.
+///
+/// It is the most that any provider takes.
 pub const MESSAGE_FILES_BYTES: u64 = 50 << 20;
 /// Tokens that are reserved for an image. Providers scale large ones down, so its bytes say nothing.
 pub const IMAGE_TOKENS: usize = 2_000;
@@ -44,9 +48,9 @@ pub const DOCUMENT_TOKENS: usize = 6_000;
 pub const SHORTER_REQUESTS: u32 = 4;
 /// How often a step waits for a model that asks for a pause.
 pub const MODEL_PAUSES: u32 = 10;
-/// Most steps of a conversation over several runs that are read; older ones are left out.
+/// Limit: steps of a conversation over several runs; older ones are left out.
 pub const CONTINUED_STEPS: usize = 1_000;
-/// Bytes of such a conversation, after which older steps are left out.
+/// Limit: a conversation over several runs; older steps are left out.
 pub const CONTINUED_BYTES: usize = 16 << 20;
 /// Bytes of the files that it contains as base64, after which notes stand in place of older ones.
 pub const CONTINUED_FILE_BYTES: usize = 32 << 20;

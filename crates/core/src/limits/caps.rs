@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-/// Caps of a cluster.
+/// Limit: caps of a cluster.
 pub const CAPS: usize = 1_000;
-/// Entries of `on` in one cap.
+/// Limit: entries of `on` in one cap.
 pub const CAP_TARGETS: usize = 100;
 /// Bytes of one such entry.
 pub const CAP_TARGET_BYTES: usize = 300;

@@ -10,7 +10,7 @@ pub const LAST_CHILD_CHECK: Duration = Duration::from_secs(600);
 pub const CHILD_ORDER_PAUSE: Duration = Duration::from_secs(1);
 /// A child is not created later than this: it may have existed, and been removed by retention.
 pub const CHILD_CREATION_WINDOW: Duration = Duration::from_secs(24 * 3_600);
-/// Failed items that a loop with child runs lists. It counts all of them.
+/// Limit: failed items that a loop with child runs lists; it counts all of them.
 pub const LISTED_FAILED_ITEMS: usize = 1_000;
 /// Longest error of such an item, in characters. The child has all of it.
 pub const FAILED_ITEM_CHARS: usize = 500;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// Cases of one evaluation.
+/// Limit: cases of one evaluation.
 pub const EVALUATION_CASES: usize = 10_000;
 /// Cases that are in progress at a time.
 pub const PARALLEL_CASES: usize = 32;
@@ -14,9 +14,9 @@ pub const REHEARSAL_SETTLING: Duration = Duration::from_millis(1_500);
 pub const REHEARSAL_TIMEOUT: Duration = Duration::from_secs(180);
 /// Cases that get their shares of the budget together.
 pub const WAVE_CASES: usize = 500;
-/// Scorers of one evaluation.
+/// Limit: scorers of one evaluation.
 pub const SCORERS: usize = 8;
-/// Scores that all scorers together may give to one run.
+/// Limit: scores that all scorers together give to one run.
 pub const CASE_SCORES: usize = 16;
 /// Longest name of such a score, in bytes.
 pub const CASE_SCORE_NAME_BYTES: usize = 64;
@@ -30,7 +30,7 @@ pub const EVALUATION_ATTEMPTS: u32 = 20;
 pub const EVALUATION_WORKER_WAIT: Duration = Duration::from_secs(60);
 /// How long a cancelled evaluation waits for requests that are still on their way to other nodes.
 pub const EVALUATION_SETTLING: Duration = Duration::from_secs(1);
-/// Bytes of the events and payloads of an exported case, with its children.
+/// Limit: an exported case, with its children.
 pub const EXPORTED_CASE_BYTES: usize = 128 << 20;
 /// Longest line of a file of cases, in bytes.
 pub const CASE_LINE_BYTES: usize = 4 * EXPORTED_CASE_BYTES;

@@ -1,14 +1,16 @@
 //! The bounds of scores, previews, and the figures of a selection of runs.
 
-/// Longest name of a score.
+/// Limit: the name of a score.
 pub const SCORE_NAME_CHARS: usize = 64;
-/// Longest comment of a score.
+/// Limit: the comment of a score.
 pub const SCORE_COMMENT_CHARS: usize = 1_000;
 /// Largest absolute value of a score, so that every sum of scores is finite.
 pub const SCORE_VALUE: f64 = 1e15;
-/// Most scores of one run, and most conditions on scores in one filter.
+/// Limit: scores of one run, and conditions on scores in one filter.
 pub const RUN_SCORES: usize = 32;
-/// How often the scores of one run can be set or changed. Some stores keep each change until the run is removed.
+/// Limit: changes of the scores of one run.
+///
+/// Some stores keep each change until the run is removed.
 pub const SCORE_CHANGES: u32 = 500;
 
 /// Characters of the preview of an input or a result.

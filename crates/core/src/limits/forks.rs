@@ -1,6 +1,8 @@
 //! Bounds of forks and bulk actions.
 
-/// Bytes of payloads that a fork reads of its source; they are in memory together.
+/// Limit: large values that a fork reads of its source.
+///
+/// They are in memory together.
 pub const FORK_PAYLOAD_BYTES: usize = 512 << 20;
 /// Forks and previews whose sources a node reads at a time.
 pub const PARALLEL_FORKS: usize = 2;
@@ -8,7 +10,7 @@ pub const PARALLEL_FORKS: usize = 2;
 pub const FORK_FROM_STEPS: usize = 100;
 /// Largest input that a fork recognizes with its members in another order, in bytes. Stored hashes depend on it.
 pub const SORTED_INPUT_BYTES: usize = 16 << 10;
-/// Runs of one bulk action.
+/// Limit: runs of one bulk action.
 pub const BULK_RUNS: usize = 100_000;
 /// Steps into which a bulk action divides its runs.
 pub const BULK_BATCHES: usize = 100;

@@ -2,18 +2,20 @@
 
 use std::time::Duration;
 
-/// How far the signed time of a webhook may be from the node's clock, in both directions.
+/// Limit: how far the signed time of a webhook may be from the node's clock, in both directions.
 pub const HOOK_TOLERANCE: Duration = Duration::from_secs(5 * 60);
-/// Secrets of one hook. Each costs a pass over the body of a request that nobody has signed.
+/// Limit: secrets of one hook.
+///
+/// Each costs a pass over the body of a request that nobody has signed.
 pub const HOOK_SECRETS: usize = 8;
 /// Refusals of one hook for one reason that a node logs and lists in a minute. Further ones are only counted.
 pub const HOOK_REFUSALS: usize = 20;
 
 /// How long a follow link is valid by default.
 pub const FOLLOW_TTL: Duration = Duration::from_secs(15 * 60);
-/// Longest life of a follow link.
+/// Limit: the life of a follow link.
 pub const LONGEST_FOLLOW_TTL: Duration = Duration::from_secs(24 * 3600);
-/// Steps that a follow link may name.
+/// Limit: steps that a follow link names.
 pub const FOLLOWED_STEPS: usize = 16;
 /// Longest address of such a step, in bytes.
 pub const FOLLOWED_STEP_BYTES: usize = 200;

@@ -20,7 +20,7 @@ pub const MODEL_NAME_BYTES: usize = 256;
 pub const MODEL_LINGER: Duration = Duration::from_millis(50);
 /// Largest response of a provider, in bytes. A stream has some 300 bytes for each token.
 pub const MODEL_RESPONSE_BYTES: usize = 64 << 20;
-/// Largest event of such a stream, and longest text of an answer, in bytes.
+/// Limit: the text of a model's answer, and one event of its stream.
 pub const MODEL_EVENT_BYTES: usize = 4 << 20;
 /// Most calls and other parts of one answer.
 pub const MODEL_ANSWER_PARTS: usize = 4_096;

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-/// Subscriptions of a cluster; every node has all of them in memory.
+/// Limit: subscriptions of a cluster.
+///
+/// Every node has all of them in memory.
 pub const SUBSCRIPTIONS: usize = 10_000;
 /// Longest URL of a subscription, in bytes.
 pub const SUBSCRIPTION_URL_BYTES: usize = 2_048;
@@ -17,7 +19,7 @@ pub const DELIVERY_PAUSES: [u64; 9] =
     [5, 300, 1_800, 7_200, 18_000, 36_000, 50_400, 72_000, 86_400];
 /// Failed attempts from which on a delivery counts as overdue.
 pub const OVERDUE_ATTEMPTS: u32 = 3;
-/// How long a receiver may take to respond.
+/// Limit: how long the receiver of a notification may take to respond.
 pub const DELIVERY_TIME: Duration = Duration::from_secs(15);
 /// Longest pause that a receiver may ask for with `Retry-After`.
 pub const DELIVERY_RETRY_AFTER: Duration = Duration::from_secs(24 * 3_600);

@@ -20,7 +20,7 @@ pub const BOXES_WITH_LANES: usize = 400;
 /// Longest edge that gets such room, in layers.
 pub const LANE_LAYERS: usize = 30;
 
-/// Most runs that a search reads for one page.
+/// Limit: runs that a search reads for one page.
 pub const SEARCHED_RUNS: usize = 20_000;
 /// Once its page is full, a search counts matches among so many runs.
 pub const COUNTED_RUNS: usize = 5_000;
@@ -63,7 +63,7 @@ pub const STATS_POINTS: i64 = 3_600;
 /// Most tools that statistics list.
 pub const STATS_TOOLS: usize = 512;
 
-/// Entries of each kind that the audit log keeps.
+/// Limit: entries of each kind that the audit log keeps.
 pub const AUDIT_ENTRIES: usize = 2_500;
 /// A node removes old entries after so many new ones of a kind.
 pub const AUDIT_PRUNE_EVERY: usize = 250;

@@ -6,7 +6,7 @@ use std::time::Duration;
 pub const SHORTEST_INTERVAL: Duration = Duration::from_secs(1);
 /// Longest cron pattern or name of a time zone, in characters.
 pub const CRON_CHARS: usize = 256;
-/// Most missed ticks that `catch_up: all` runs.
+/// Limit: missed ticks of a schedule that `catch_up: all` runs.
 pub const CAUGHT_UP_TICKS: usize = 100;
 /// Default age up to which a missed tick is caught up.
 pub const CATCH_UP_WINDOW: Duration = Duration::from_secs(24 * 3600);
@@ -29,11 +29,13 @@ pub const LISTED_SKIPS: usize = 20;
 /// Longest explanation of a skipped tick, in characters.
 pub const SKIP_DETAIL_CHARS: usize = 300;
 
-/// Longest concurrency key, in bytes.
+/// Limit: a concurrency key.
 pub const CONCURRENCY_KEY_BYTES: usize = 256;
-/// Highest `limit` of a concurrency key: its holders fit into one row.
+/// Limit: the `limit` of a concurrency key.
+///
+/// Its holders fit into one row.
 pub const CONCURRENCY_LIMIT: usize = 1_000;
-/// Most runs that wait for one key.
+/// Limit: runs that wait for one concurrency key.
 pub const QUEUED_RUNS: usize = 10_000;
 /// After this time an entry of a line is removed if its run has not been created.
 pub const LINE_ENTRY_WAIT: Duration = Duration::from_secs(10);

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 /// Most rows of one table.
 pub const TABLE_ROWS: usize = 100_000;
-/// Bytes of all rows of one table, keys included.
+/// Limit: all rows of one table with their keys, such as all stored plans.
 pub const TABLE_BYTES: usize = 256 << 20;
 /// Longest key of a row, and longest idempotency key of a write of rows, in bytes.
 pub const ROW_KEY_BYTES: usize = 512;
@@ -17,9 +17,9 @@ pub const WRITE_ROWS: usize = 1_000;
 pub const WRITE_BYTES: usize = 2 * STORED_PLAN_BYTES + (1 << 20);
 /// Most receipts of writes to one table that no run made; the oldest are forgotten first.
 pub const LOOSE_RECEIPTS: usize = 10_000;
-/// Largest stored plan, in bytes of JSON text.
+/// Limit: a stored plan as JSON, and all stored plans that one plan uses.
 pub const STORED_PLAN_BYTES: usize = 4 << 20;
-/// Stored plans that one plan may use, with those that they use.
+/// Limit: stored plans that one plan uses, directly or indirectly.
 pub const USED_PLANS: usize = 100;
 /// How often a stored plan is read again that another request replaces meanwhile.
 pub const STORED_PLAN_READS: u32 = 10;
@@ -40,9 +40,9 @@ pub const JOURNALED_PAYLOAD_BYTES: usize = 1 << 20;
 /// Bytes of such payloads that wait in memory for their files. While there are more, all get their files first.
 pub const UNSAVED_PAYLOAD_BYTES: usize = 16 << 20;
 
-/// Longest name of a file, and longest media type, in bytes.
+/// Limit: the name of a file, and its media type.
 pub const FILE_NAME_BYTES: usize = 255;
-/// How long a file is kept while no run and no stored plan names it.
+/// Limit: how long a file is kept while no run and no stored plan names it.
 pub const UNUSED_FILE: Duration = Duration::from_secs(24 * 3600);
 /// How often an upload notes that it is still in progress.
 pub const UPLOAD_RENEWAL: Duration = Duration::from_secs(600);

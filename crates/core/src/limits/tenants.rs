@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// Highest weight of a tenant.
+/// Limit: the weight of a tenant.
 pub const TENANT_WEIGHT: u32 = 1_000;
 /// Most tenants with another weight than 1. Every node has them all in memory.
 pub const WEIGHTED_TENANTS: usize = 100_000;
@@ -21,7 +21,7 @@ pub const TASK_RUN_TRIES: usize = 20;
 /// Pause between two of these.
 pub const TASK_RUN_PAUSE: Duration = Duration::from_millis(50);
 
-/// Most groups of an approval.
+/// Limit: groups of approvers of one approval.
 pub const APPROVER_GROUPS: usize = 32;
 /// Longest name of a group, in characters.
 pub const GROUP_CHARS: usize = 64;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// Tools that workers may declare.
+/// Limit: tools that workers declare.
 pub const DECLARED_TOOLS: usize = 1_000;
 /// Declared tools that metrics name; the label of further ones is `other`.
 pub const LABELED_TOOLS: usize = 200;
@@ -134,7 +134,7 @@ pub const MCP_REPAIRED_BYTES: usize = 64 << 20;
 pub const MCP_MESSAGE_BYTES: usize = 16 << 20;
 /// Calls of one MCP server that run at once.
 pub const MCP_CALLS: usize = 64;
-/// Tools of one MCP server, and entries of a list that Crane's own MCP server reads.
+/// Limit: tools of one MCP server, and entries of a list that Crane's own MCP server reads.
 pub const MCP_TOOLS: usize = 1_000;
 /// Longest name of a tool at its MCP server, in bytes.
 pub const MCP_NAME_BYTES: usize = 128;

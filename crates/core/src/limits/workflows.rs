@@ -4,15 +4,17 @@
 pub const CALL_ID_BYTES: usize = 96;
 /// Longest target or label of a call, and longest class of an exception, in bytes.
 pub const TARGET_BYTES: usize = 256;
-/// Largest data of an exception that is kept, in bytes.
+/// Limit: the data of an exception that is kept.
 pub const ERROR_DATA_BYTES: usize = 4 << 10;
-/// Different forms of calls in one run.
+/// Limit: different combinations of a target and options among the calls of one run.
+///
+/// Each is a form.
 pub const FORMS: usize = 1_000;
 /// Largest form, with the stored plans in it, in bytes.
 pub const FORM_BYTES: usize = 8 << 20;
-/// Deepest nesting of workflows in one run, and of local calls in one workflow.
+/// Limit: levels of workflows in one run, and of steps in one workflow.
 pub const WORKFLOW_LEVELS: usize = 8;
-/// Largest undo of a call with its input, in bytes.
+/// Limit: the undo of a call, with its input.
 pub const UNDO_BYTES: usize = 1 << 20;
 /// Recorded calls that a divergence shows.
 pub const DIVERGED_CALLS: usize = 20;
@@ -20,19 +22,19 @@ pub const DIVERGED_CALLS: usize = 20;
 pub const SHOWN_INPUT_BYTES: usize = 4 << 10;
 /// Calls that a workflow lists as unmatched.
 pub const UNMATCHED_CALLS: usize = 1_000;
-/// Bytes of the traceback and the log lines of one failed attempt.
+/// Limit: the traceback and the log lines of one failed attempt.
 pub const TRACE_BYTES: usize = 16 << 10;
-/// Bytes of these in one run, after which it keeps no more of them.
+/// Limit: all tracebacks and log lines of one run; it keeps no further ones.
 pub const RUN_TRACE_BYTES: usize = 16 << 20;
-/// Different warnings that a run keeps.
+/// Limit: different warnings that a run keeps.
 pub const WARNINGS: usize = 32;
-/// Longest message of a warning, and longest reason of a hold that an SDK gives, in bytes.
+/// Limit: the message of a warning, and the reason that an SDK gives for holding a run.
 pub const WARNING_BYTES: usize = 2 << 10;
 /// Longest kind of a warning, in bytes.
 pub const WARNING_KIND_BYTES: usize = 64;
 /// Bytes of the warnings in the events of one run, after which it counts no more repeats of them.
 pub const RUN_WARNING_BYTES: usize = 1 << 20;
-/// Paths of changes that a step shows.
+/// Limit: changes of its arguments that a step shows.
 pub const SHOWN_CHANGES: usize = 64;
 /// Levels of objects in the input of a workflow whose defaults its concurrency key sees.
 pub const DEFAULT_LEVELS: usize = 4;

@@ -81,13 +81,17 @@ impl RouteMetrics {
 
 /// Describes the metrics; once is enough.
 pub(super) fn describe() {
-    describe_counter!(REQUESTS, "HTTP requests answered, by route and code.");
+    describe_counter!(
+        REQUESTS,
+        "Requests answered; the route is a pattern such as `/api/v1/runs/{id}`, or `other`. \
+         Labels: route, code."
+    );
     describe_histogram!(
         SECONDS,
         Unit::Seconds,
-        "Time from a request's head to its answer's, by route."
+        "Time until the response starts, including `?wait`. Labels: route."
     );
-    describe_gauge!(SUBSCRIBERS, "Readers of event streams.");
+    describe_gauge!(SUBSCRIBERS, "Open event streams.");
     gauge!(SUBSCRIBERS).increment(0.0);
 }
 
