@@ -1,13 +1,15 @@
-"""Crane for Python: `Worker` serves your functions as workflows and tools, `Client` starts and follows runs."""
+"""Crane for Python: `workflow`, `step` and `tool` make functions durable, and `Client` starts and follows runs."""
 
 from typing import TYPE_CHECKING
 
 from . import _lazy, sync
 from ._builders import agent_step, llm_step
 from ._context import Context
+from ._default import configure, running, serve, tool, workflow
 from ._errors import ApiError, CallFailed, Error, OutcomeUnknown, Permanent, Rejected, Transient, Unreachable
 from ._files import File
 from ._instrument import instrument, model_env, model_url
+from ._running import Running
 from ._streams import Progress
 from ._text import Delta, Message
 from ._tool import Step, Tool
@@ -55,6 +57,7 @@ __all__ = [
     "Run",
     "RunHandle",
     "RunSummary",
+    "Running",
     "Schedule",
     "Score",
     "Step",
@@ -67,6 +70,7 @@ __all__ = [
     "Worker",
     "Workflow",
     "agent_step",
+    "configure",
     "current",
     "instrument",
     "llm_step",
@@ -74,7 +78,11 @@ __all__ = [
     "model_url",
     "models",
     "recorded",
+    "running",
+    "serve",
     "step",
     "sync",
     "testing",
+    "tool",
+    "workflow",
 ]

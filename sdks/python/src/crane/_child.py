@@ -5,6 +5,7 @@ sends lines: `ready`, `stop`, `raised` with an error of the code before `run`, a
 """
 
 import asyncio
+import itertools
 import json
 import os
 import signal
@@ -31,10 +32,11 @@ class _Lent(Place):
 
     def __init__(self, group: str, session: str) -> None:
         super().__init__(None, None, "")
-        self.group, self._session = group, session
+        self.group, self._session, self._numbers = group, session, itertools.count()
 
     def new_session(self) -> str:
-        return self._session
+        number = next(self._numbers)
+        return f"{self._session}.{number}" if number else self._session
 
 
 class Parent:

@@ -40,6 +40,10 @@ class CodeVersion:
         digests = {self._digest(*home) if (home := _home(function)) else "" for function in functions}
         return None if "" in digests else _hash("".join(sorted(digests)).encode())[:_DIGITS]
 
+    def forget(self) -> None:
+        """Has the files read again, since the process has loaded them again."""
+        self._digest.cache_clear()
+
     def takes_new_runs(self) -> bool:
         """Whether the worker also begins runs, and does not only continue its own."""
         if self._new_runs is not None:

@@ -5,7 +5,7 @@ import functools
 import inspect
 import logging
 import time
-from collections.abc import AsyncIterator, Iterator, Mapping
+from collections.abc import AsyncIterator, Callable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from types import TracebackType
@@ -13,7 +13,8 @@ from typing import Any, cast
 
 from pydantic_core import from_json
 
-from . import _exceptions, _failures, _losses, _replay_worker
+from . import _around, _exceptions, _failures, _losses, _replay_worker
+from ._around import Around
 from ._context import Context
 from ._errors import ApiError
 from ._http import path
@@ -66,9 +67,11 @@ class Runner:
         ledger: Ledger,
         threads: Threads,
         hosting: Hosting | None,
+        around: Around | None,
     ) -> None:
         self.ledger = ledger
         self._tools = tools
+        self._around = around
         self._nodes = nodes
         self._threads = threads
         self._loop = asyncio.get_running_loop()
@@ -79,6 +82,7 @@ class Runner:
         self._running: dict[str, asyncio.Task[None]] = {}
         self._is_closing = False
         self._failure: asyncio.Future[Exception] = self._loop.create_future()
+        self._retired: asyncio.Future[None] = self._loop.create_future()
         session = str(ledger.identity["session"])
         self._texts = Texts(nodes, session)
         self._host = Host(hosting, nodes, session, self, self._texts, threads) if hosting else None
@@ -92,15 +96,21 @@ class Runner:
         self._session.start()
         deadline = 0.0
         try:
-            await _first([stop, self._failure], None)
+            await _first([stop, self._retired, self._failure], None)
             self._session.drain()
-            deadline = self._loop.time() + grace
             functions = [asyncio.wrap_future(self._host.drain())] if self._host else []
 
             def unfinished() -> list[asyncio.Future[None]]:
                 return [*self._running.values(), *(one for one in functions if not one.done())]
 
-            if not (is_quiet or self._failure.done()) and (self._running or (self._host and self._host.executions)):
+            while unfinished() and not (stop.done() or self._failure.done()):
+                await _first([*unfinished(), stop, self._failure], None)
+            deadline = self._loop.time() + grace
+            if (
+                stop.done()
+                and not (is_quiet or self._failure.done())
+                and (self._running or (self._host and self._host.executions))
+            ):
                 log.info("waiting up to %gs for running tasks; press Ctrl-C again to stop now", grace)
             while unfinished() and self._loop.time() < deadline and not (hurry.done() or self._failure.done()):
                 await _first([*unfinished(), hurry, self._failure], deadline - self._loop.time())
@@ -108,6 +118,11 @@ class Runner:
             await self._close(0 if hurry.done() else deadline)
         if self._failure.done():
             raise self._failure.result()
+
+    def retire(self) -> None:
+        """Takes no more tasks, and ends after the running ones, however long those take."""
+        if not self._retired.done():
+            self._retired.set_result(None)
 
     def receive(self, tasks: list[dict[str, Any]], stops: list[dict[str, str]], news: list[str]) -> None:
         """Starts and stops tasks. Workflows get theirs without the event loop, which one of their steps may block."""
@@ -249,18 +264,24 @@ class Runner:
             job.has_succeeded = True
             return _write(job, tool, value)
 
+        async def await_end(begin: Callable[[], object]) -> object:
+            value = begin()
+            job.interruptible = asyncio.current_task()
+            if inspect.isawaitable(value):
+                value = await value
+            if isinstance(value, AsyncIterator):
+                job.has_succeeded = not tool.is_generator
+                value = [item async for item in cast(AsyncIterator[object], value)]
+            job.interruptible = None
+            job.has_succeeded = True
+            return cast(object, value)
+
+        invoke = functools.partial(tool.invoke, input, job.context)
         if tool.is_async:
-            value = tool.invoke(input, job.context)
+            value = await _around.call_async(self._around, lambda: await_end(invoke))
         else:
-            value = await self._threads.run(lambda: finish(tool.invoke(input, job.context)))
-        job.interruptible = asyncio.current_task()
-        if inspect.isawaitable(value):
-            value = await value
-        if isinstance(value, AsyncIterator):
-            job.has_succeeded = not tool.is_generator
-            value = [item async for item in cast(AsyncIterator[object], value)]
-        job.interruptible = None
-        job.has_succeeded = True
+            returned = await self._threads.run(lambda: _around.call(self._around, lambda: finish(invoke())))
+            value = await await_end(lambda: returned)
         if isinstance(value, Iterator):
             return await self._threads.run(functools.partial(finish, cast(object, value)))
         return value

@@ -1,6 +1,10 @@
-"""One period in which a worker serves: it declares its tools and workflows, and then runs a session."""
+"""One period in which a worker serves: it declares its tools and workflows, and then runs a session.
+
+When its definitions or settings change, a new session takes over, and the earlier one only finishes what it has begun.
+"""
 
 import asyncio
+import itertools
 import json
 import logging
 import os
@@ -9,7 +13,7 @@ import threading
 import time
 import warnings
 import weakref
-from collections import OrderedDict
+from collections import ChainMap, OrderedDict
 from collections.abc import AsyncGenerator, Callable
 from concurrent.futures import Future, InvalidStateError
 from contextlib import asynccontextmanager, closing, suppress
@@ -28,6 +32,7 @@ from ._runner import Runner
 from ._threads import Threads
 from ._values import encode, present
 from ._workers import workers
+from ._workflows import unserved
 from ._workflows.host import Hosting
 from ._workflows.stays import Limits
 from ._workflows.warnings import ReplayWarning, Shown
@@ -41,15 +46,26 @@ Stops = tuple[Future[None], Future[None]]
 """The first request to stop, and the second."""
 
 _KEPT_FAILURES = 64
+# A module's definitions arrive one by one.
+_SETTLING_SECONDS = 0.05
 _NO_NEW_RUNS = ", taking no new runs"
 
 _services: "weakref.WeakKeyDictionary[Worker, list[Service]]" = weakref.WeakKeyDictionary()
 
+if hasattr(os, "register_at_fork"):
+    # A child has none of the threads that serve.
+    os.register_at_fork(after_in_child=_services.clear)
+
 
 def service_of(worker: "Worker") -> "Service | None":
     """What serves a worker because the program has asked for that."""
-    services = _services.get(worker)
-    return services[-1] if services else None
+    return next((one for one in _services.get(worker, [])[::-1] if not one.is_implicit), None)
+
+
+def renew(worker: "Worker") -> None:
+    """Has a worker served with its present definitions and settings, if it is served."""
+    for service in _services.get(worker, [])[:]:
+        service.renew()
 
 
 def request_stop(stops: Stops) -> None:
@@ -70,34 +86,45 @@ def stop_at_signals(worker: "Worker") -> None:
 
 
 class Service:
-    """Serves a worker once. With `is_implicit` it does so for calls of `run`, which show errors themselves."""
+    """Serves a worker once. With `is_implicit` it does so for calls of `run`, which show errors themselves.
+
+    With `embeds` it also uses the embedded node without workflows, and may begin before anything is defined.
+    """
 
     def __init__(
-        self, worker: "Worker", place: Place | None = None, *, stops: Stops | None = None, is_implicit: bool = False
+        self,
+        worker: "Worker",
+        place: Place | None = None,
+        *,
+        stops: Stops | None = None,
+        is_implicit: bool = False,
+        embeds: bool = False,
     ) -> None:
-        if not worker.tools and not worker.workflows:
+        if not (worker.tools or worker.workflows or embeds):
             raise ValueError(
-                "missing tools; decorate a function with @worker.tool or @worker.workflow before the worker starts"
+                "missing tools; decorate a function with @worker.tool or @worker.workflow, or with @crane.tool or "
+                "@crane.workflow for the default worker, before the worker starts"
             )
         self._replay_group = _replay_worker.group() if _replay_worker.is_active() else None
-        if self._replay_group and not any(one.workflows for one in workers()):
+        if self._replay_group and not embeds and not any(one.workflows for one in workers()):
             raise ValueError("missing workflows; a replay worker runs no tools, so start the program that has them")
         self.worker = worker
         self.workflows = dict(worker.workflows)
         self._tools = dict(worker.tools)
-        self.grace = worker.grace
+        self._embeds = embeds
+        self.is_for_tests = False
         self.replays = False
         self.raised_warnings: set[tuple[str, str, str]] | None = None
         """In the testing kit: the runs, kinds and messages of the warnings that it has raised."""
         self._shown = Shown()
         self.is_implicit = is_implicit
         self.stops = stops or (Future[None](), Future[None]())
-        self.ready = Future[Place]()
-        """Done when runs can name the workflows, or with the error that has prevented that."""
-        self.ready.set_running_or_notify_cancel()
-        self.ended = Future[None]()
+        self.ready: Future[Place] = _uncancellable()
+        """Done when runs can name the workflows, or with the error that has prevented that. A change replaces it."""
+        self.is_renewing = False
+        """Whether the node may still have declarations that the program has replaced."""
+        self.ended: Future[None] = _uncancellable()
         """Done when it has stopped serving, for any reason."""
-        self.ended.set_running_or_notify_cancel()
         self.error: Exception | None = None
         self.loop: asyncio.AbstractEventLoop | None = None
         self.awaited: set[object] = set()
@@ -107,27 +134,63 @@ class Service:
         self.version: str | None = None
         """The code version, once it is ready. Only workflows have one."""
         self._place = place
-        self._runner: Runner | None = None
+        self._runners: dict[Runner, asyncio.Task[None]] = {}
+        """The last one takes new tasks."""
+        self._lock = threading.Lock()
+        self._changed = Future[None]()
+        self._was_stopped = False
+
+    @property
+    def grace(self) -> float:
+        """The seconds that running tasks get when it stops."""
+        return 0 if self.is_for_tests else self.worker.grace
+
+    @property
+    def place(self) -> Place | None:
+        """Where it serves, if that is known by now."""
+        return ready.result() if (ready := self.ready).done() else self._place
+
+    def announce(self) -> None:
+        """Makes it a service of its worker. `serve` does so, if that has not happened before."""
+        if self not in (listed := _services.setdefault(self.worker, [])):
+            listed.append(self)
 
     async def serve(self, on_ready: Callable[[], object] | None = None) -> None:
         """Serves on the running loop until it is stopped or cancelled."""
         self.loop = asyncio.get_running_loop()
         stop, hurry = map(asyncio.wrap_future, self.stops)
-        listed = [] if self.is_implicit else _services.setdefault(self.worker, [])
-        listed.append(self)
+        self.announce()
         try:
             with isolated(), closing(Threads()) as threads:
                 await self._serve(threads, stop, hurry, on_ready)
         except Exception as error:
-            self.error = error
+            self.error, self._was_stopped = error, stop.done()
             raise
         finally:
-            listed.remove(self)
             stop.cancel()
             hurry.cancel()
+            self.end()
+
+    def end(self) -> None:
+        """Tells all who wait for it that it does not serve."""
+        with suppress(KeyError, ValueError):
+            _services[self.worker].remove(self)
+        with self._lock:
             if not self.ready.done():
                 self.ready.set_exception(self.error or Error("the worker has stopped before it was ready"))
             self.ended.set_result(None)
+
+    def renew(self) -> None:
+        """Has the worker's present definitions and settings served. Any thread may call it."""
+        with self._lock:
+            if self.ended.done() or self.stops[0].done():
+                return
+            if (runner := self._runner) and runner.ledger.is_paused:
+                return self.stop()
+            if self.ready.done():
+                self.ready, self.is_renewing = _uncancellable(), True
+            if not self._changed.done():
+                self._changed.set_result(None)
 
     @asynccontextmanager
     async def running(self) -> AsyncGenerator[None, None]:
@@ -135,7 +198,7 @@ class Service:
         task = asyncio.ensure_future(self.serve())
         try:
             await asyncio.wrap_future(self.ready)
-            task.add_done_callback(self._log_early_end)
+            task.add_done_callback(lambda _: self.log_early_end())
             yield
         finally:
             self.stop()
@@ -147,10 +210,11 @@ class Service:
 
     def pause(self) -> bool:
         """Takes no more tasks until `resume`, but keeps its session. Returns false if it has work, or has failed."""
-        runner = self._runner
-        if not runner or self.ended.done() or not runner.is_at_rest():
-            return False
-        runner.ledger.is_paused = True
+        with self._lock:
+            runner, has_changed = self._runner, self._changed.done() or len(self._runners) > 1
+            if not runner or has_changed or self.ended.done() or not self.ready.done() or not runner.is_at_rest():
+                return False
+            runner.ledger.is_paused = True
         # This thread tells the node itself, so that a run which the program starts next cannot come here.
         report = encode({"session": runner.ledger.identity["session"], "slots": 0, "workflow_slots": 0})
         try:
@@ -164,8 +228,9 @@ class Service:
         worker, runner = self.worker, self._runner
         if not runner or self.ended.done() or (self._tools, self.workflows) != (worker.tools, worker.workflows):
             return False
-        if place_of(worker, embeds=True) is not self.ready.result():
+        if self.stops[0].done() or place_of(worker, embeds=True) is not self.ready.result():
             return False
+        unserved.settle(worker)
         runner.ledger.is_paused = False
         runner.report()
         return True
@@ -182,7 +247,16 @@ class Service:
 
     def has_effect_under_way(self) -> bool:
         """Whether stopping now would leave a call with an unknown outcome. Any thread may ask."""
-        return bool(self._runner and self._runner.has_effect_under_way())
+        return any(runner.has_effect_under_way() for runner in list(self._runners))
+
+    def log_early_end(self) -> None:
+        """Logs the error that has ended it, unless the program has stopped it, and so gets that error."""
+        if self.error and not self._was_stopped:
+            log.error("the worker has ended, and serves nothing until the program starts again: %s", self.error)
+
+    @property
+    def _runner(self) -> Runner | None:
+        return next(reversed(list(self._runners)), None)
 
     async def _serve(
         self,
@@ -191,17 +265,67 @@ class Service:
         hurry: "asyncio.Future[None]",
         on_ready: Callable[[], object] | None,
     ) -> None:
+        has_served = False
+        try:
+            while not stop.done():
+                with self._lock:
+                    changed = self._changed = Future[None]()
+                    self._tools, self.workflows = dict(self.worker.tools), dict(self.worker.workflows)
+                try:
+                    outcome = await self._begin(threads, stop, hurry, None if has_served else on_ready)
+                except Exception as error:
+                    if not has_served:
+                        raise
+                    # The next execution of the cell or module may correct it.
+                    log.error("cannot serve the changed definitions: %s", outcome := error)
+                if outcome is None:
+                    break
+                has_served = True
+                self._conclude(outcome)
+                await self._until(asyncio.wrap_future(changed), stop)
+                if not stop.done():
+                    await asyncio.sleep(_SETTLING_SECONDS)
+            await asyncio.gather(*self._runners.values())
+        finally:
+            for task in (tasks := list(self._runners.values())):
+                task.cancel()
+            await asyncio.gather(*tasks, return_exceptions=True)
+
+    def _conclude(self, outcome: Place | Exception) -> None:
+        with self._lock:
+            if not self._changed.done():
+                self.is_renewing = False
+                self.ready.set_exception(outcome) if isinstance(outcome, Exception) else self.ready.set_result(outcome)
+
+    async def _until(self, *events: "asyncio.Future[None]") -> None:
+        """Waits for one of the events, and raises the error of a session that fails before."""
+        while not any(event.done() for event in events):
+            await asyncio.wait([*events, *self._runners.values()], return_when=asyncio.FIRST_COMPLETED)
+            for runner, task in list(self._runners.items()):
+                if task.done():
+                    del self._runners[runner]
+                    task.result()
+
+    async def _begin(
+        self,
+        threads: Threads,
+        stop: "asyncio.Future[None]",
+        hurry: "asyncio.Future[None]",
+        on_ready: Callable[[], object] | None,
+    ) -> Place | None:
+        """Starts a session in the place of the earlier ones. Returns `None` if the worker is stopped before that."""
         worker = self.worker
         takes_new_runs = bool(self._replay_group) or worker.code_version.takes_new_runs()
+        unserved.settle(worker)
         if self.workflows:
             functions = [one.function for one in self.workflows.values()]
             self.version = await threads.run(lambda: worker.code_version.of(functions))
-        place = self._place or await threads.run(lambda: place_of(worker, embeds=bool(self.workflows)))
+        place = self._place or await threads.run(lambda: place_of(worker, self._embeds or bool(self.workflows)))
         nodes = Nodes(endpoints(place.server, place.token, place.proxy))
         tools = await threads.run(lambda: self._declare(nodes, takes_new_runs, stop.done))
         if stop.done():
-            return
-        names = ", ".join([*worker.tools, *self.workflows])
+            return None
+        names = ", ".join([*self._tools, *self.workflows]) or "nothing yet"
         if self._replay_group:
             names = f"replays of {', '.join(self.workflows) or 'no workflow'}"
         terms = (f" with code version {self.version}" if self.version else "") + (
@@ -212,10 +336,8 @@ class Service:
         if on_ready:
             on_ready()
         if not tools:
-            # Another worker of this program has the workflows.
-            self.ready.set_result(place)
-            await stop
-            return
+            # Another worker of this program has the workflows, or they are still to be defined.
+            return place
         # A worker that Crane has started for a run of the embedded node stands in for the script of that run.
         group = place.group or (os.environ.get("CRANE_WORKER_GROUP") if os.environ.get("CRANE_WORK") == "1" else None)
         group = self._replay_group or group
@@ -227,13 +349,33 @@ class Service:
         if self.workflows:
             # A version that is on its way out holds no run, so that each can be moved to another.
             stays = Limits(worker.max_stay if takes_new_runs else 0, worker.stay_memory)
-            hosting = Hosting(self.workflows, worker.workflow_slots, self.replays, self._note, self._shown, stays)
+            # A task that arrives before the next session has begun gets the new code, too.
+            workflows = ChainMap(worker.workflows, self.workflows)
+            hosting = Hosting(
+                workflows, worker.workflow_slots, self.replays, self._note, self._shown, stays, worker.around_step
+            )
             watch()
         slots = 0 if self._replay_group else worker.slots
         ledger = Ledger(identity, slots, worker.workflow_slots if hosting else None, self.version)
-        self._runner = Runner(worker.tools, nodes, ledger, threads, hosting)
-        self.ready.set_result(place)
-        await self._runner.serve(stop, hurry, self.grace, is_quiet=self.is_implicit)
+        runner = Runner(ChainMap(worker.tools, self._tools), nodes, ledger, threads, hosting, worker.around_step)
+        for earlier in self._runners:
+            earlier.retire()
+        self._runners[runner] = asyncio.ensure_future(runner.serve(stop, hurry, self.grace, is_quiet=self.is_implicit))
+        # A task that is cancelled before its first turn would not close its session.
+        await asyncio.sleep(0)
+        if not self.is_implicit:
+            self._stop_superseded()
+        return place
+
+    def _stop_superseded(self) -> None:
+        """Stops the workers of a module's earlier executions. Only those have the very same definitions as this one."""
+        own = [*self._tools.values(), *self.workflows.values()]
+        for worker in itertools.takewhile(lambda one: one is not self.worker, reversed(workers())):
+            theirs = [*worker.tools.values(), *worker.workflows.values()]
+            if theirs and all(one in own for one in theirs):
+                for service in _services.get(worker, [])[:]:
+                    if not (service.is_implicit or service.stops[0].done()):
+                        service.stop()
 
     def _declare(self, nodes: Nodes, takes_new_runs: bool, is_stopped: Callable[[], bool]) -> list[object]:
         declared: list[object] = []
@@ -242,7 +384,7 @@ class Service:
         try:
             if self._replay_group:
                 return self._declare_missing(nodes, is_stopped)
-            for name, tool in {**self.worker.tools, **self.workflows}.items():
+            for name, tool in {**self._tools, **self.workflows}.items():
                 target = path("tools", name) + query
                 response = nodes.request("PUT", target, encode(tool.declaration), is_stopped, timeout=10)
                 declared.append({"name": name, "schema": json.loads(response)["schema"]})
@@ -271,6 +413,9 @@ class Service:
             self.failures.popitem(last=False)
         return self.is_implicit
 
-    def _log_early_end(self, _: "asyncio.Future[Any]") -> None:
-        if self.error and not self.stops[0].done():
-            log.error("the worker has ended, and serves nothing until the program starts again: %s", self.error)
+
+def _uncancellable() -> Future[Any]:
+    """Many wait for it, so one of them must not cancel it."""
+    future = Future[Any]()
+    future.set_running_or_notify_cancel()
+    return future

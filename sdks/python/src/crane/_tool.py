@@ -15,6 +15,7 @@ from . import _losses, _replay_worker
 from ._callables import Described
 from ._context import Context
 from ._errors import Permanent
+from ._executions import Made
 from ._inputs import InputSchema, Misnamed, masks, with_accepted_names
 from ._outputs import Output
 from ._shapes import Layout, dotted
@@ -60,6 +61,7 @@ class Tool(Generic[P, R]):
         self.function = function
         self.name = name or described.name
         self.settings = settings
+        self.made = Made(function)
         self.is_async: bool = described.is_async
         self.is_generator: bool = described.is_generator
         self.is_unbound_method: bool = described.is_unbound_method

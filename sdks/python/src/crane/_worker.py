@@ -12,14 +12,15 @@ from datetime import timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypedDict, TypeVar, overload
 
-from . import _child
+from . import _around, _child
+from ._around import Around
 from ._code_version import CodeVersion
 from ._place import place_of
 from ._processes import supervise
-from ._service import Service, request_stop, stop_at_signals
+from ._service import Service, renew, request_stop, stop_at_signals
 from ._tool import Tool
 from ._values import Duration, duration, seconds
-from ._workers import register
+from ._workers import register, workers
 from ._workflows import flow, sync_flow
 from ._workflows.options import check
 from ._workflows.serving import used_loop
@@ -74,7 +75,13 @@ class Worker:
 
     `version` names its code, by default CRANE_CODE_VERSION or else a hash of the workflows' source files. An open run
     stays with its version while a worker has that. With `new_runs=False` or CRANE_NEW_RUNS=0 it begins no run.
+
+    `around_step` is a context manager, or a function that returns one. It is entered for each attempt of a step or a
+    tool, in the thread or task that runs it.
     """
+
+    _called = "worker"
+    """What messages call it."""
 
     def __init__(
         self,
@@ -91,7 +98,9 @@ class Worker:
         new_runs: bool | None = None,
         max_stay: Duration = "1h",
         stay_memory: int = 256 * 2**20,
+        around_step: Around | None = None,
     ) -> None:
+        _around.check(around_step)
         if not 1 <= workflow_slots <= _MAX_SLOTS:
             raise ValueError(
                 f"invalid workflow_slots {workflow_slots}; use 1 to {_MAX_SLOTS}, and more processes for more"
@@ -103,13 +112,14 @@ class Worker:
         self.server = server
         self.token = token
         self.proxy = proxy
-        self.name = name or Path(sys.argv[0]).stem.strip("-_") or "python"
+        self.name = name or Path(*sys.argv[:1]).stem.strip("-_") or "python"
         self._is_named = bool(name)
         self.slots = slots
         self.grace = grace
         self.workflow_slots = workflow_slots
         self.max_stay = _stay_seconds(max_stay)
         self.stay_memory = stay_memory
+        self.around_step = around_step
         self.data_dir = Path(data_dir).absolute() if data_dir else None
         self.code_version = CodeVersion(version, new_runs)
         self.tools: dict[str, Tool[..., Any]] = {}
@@ -135,7 +145,9 @@ class Worker:
     def tool(self, function: Callable[..., Any] | None = None, /, **options: Any) -> Any:
         """Makes a function a tool. Its type hints are the schema; a function without `async` runs in a thread."""
         if isinstance(function, str):
-            raise TypeError(f'invalid argument "{function}"; to name a tool, use @worker.tool(name="{function}")')
+            raise TypeError(
+                f'invalid argument "{function}"; to name a tool, use @{self._called}.tool(name="{function}")'
+            )
         known = ToolOptions.__annotations__
         for option in options:
             if option not in known:
@@ -150,11 +162,7 @@ class Worker:
                 tool = Tool(given.function, name or given.name, {**given.settings, **options})
             else:
                 tool = Tool(given, name, options)
-            earlier = self.tools.get(tool.name)
-            # The method of an object takes the place of the one that was decorated in its class.
-            if not earlier or earlier.function is not getattr(tool.function, "__func__", None):
-                self._check_name(tool.name)
-            self.tools[tool.name] = tool
+            self._add(tool)
             return tool
 
         return add if function is None else add(function)
@@ -182,14 +190,13 @@ class Worker:
         """
         if isinstance(function, str):
             raise TypeError(
-                f'invalid argument "{function}"; to name a workflow, use @worker.workflow(name="{function}")'
+                f'invalid argument "{function}"; to name a workflow, use @{self._called}.workflow(name="{function}")'
             )
-        check(settings, WorkflowSettings, "@worker.workflow")
+        check(settings, WorkflowSettings, f"@{self._called}.workflow")
 
         def add(function: Callable[..., Any]) -> Workflow[..., Any]:
             definition = Definition(function, settings)
-            self._check_name(definition.name)
-            self.workflows[definition.name] = definition
+            self._add(definition)
             return Workflow(self, definition.remote, definition, {})
 
         return add if function is None else add(function)
@@ -260,10 +267,35 @@ class Worker:
         else:
             await self.serve()
 
-    def _check_name(self, name: str) -> None:
-        if name in self.tools or name in self.workflows:
-            kind = "tool" if name in self.tools else "workflow"
-            raise ValueError(f'duplicate {kind} "{name}"; choose another name with name=')
+    def _add(self, new: Tool[..., Any]) -> None:
+        earlier = self._find(new.name)
+        # The method of an object takes the place of the one that was decorated in its class.
+        is_bound = earlier and earlier.kind == new.kind == "tool" and earlier.function is _unbound(new.function)
+        if earlier and not (is_bound or new.made.repeats(earlier.made)):
+            raise ValueError(f'duplicate {earlier.kind} "{new.name}"; choose another name with name=')
+        register(self)
+        others = [one for one in reversed(workers()) if one is not self and one.server == self.server]
+        if not earlier:
+            # The module has made a new worker, and the one of its last execution may still serve.
+            candidates = filter(None, (one._find(new.name) for one in others))
+            earlier = next((one for one in candidates if new.made.reloads(one.made)), None)
+        for worker in (self, *(one for one in others if earlier and one._find(new.name) is earlier)):
+            if isinstance(new, Definition):
+                worker.workflows[new.name] = new
+                worker.tools.pop(new.name, None)
+            else:
+                worker.tools[new.name] = new
+                worker.workflows.pop(new.name, None)
+            if earlier:
+                worker.code_version.forget()
+            renew(worker)
+
+    def _find(self, name: str) -> Tool[..., Any] | None:
+        return self.tools.get(name) or self.workflows.get(name)
+
+
+def _unbound(function: object) -> object:
+    return getattr(function, "__func__", None)
 
 
 def _is_amount(value: object) -> bool:

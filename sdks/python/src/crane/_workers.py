@@ -14,7 +14,14 @@ _numbers = itertools.count()
 
 def register(worker: "Worker") -> None:
     """Notes a worker for as long as the program keeps it."""
-    _workers[next(_numbers)] = worker
+    if worker not in _workers.values():
+        _workers[next(_numbers)] = worker
+
+
+def unregister(worker: "Worker") -> None:
+    """Undoes `register`."""
+    for number in [number for number, one in _workers.items() if one is worker]:
+        del _workers[number]
 
 
 def workers() -> "list[Worker]":

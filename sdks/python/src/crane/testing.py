@@ -1,19 +1,21 @@
 """Helpers for tests: call a tool without a server, or start a real server for a `with` block."""
 
 import asyncio
+import inspect
 import os
 import re
 import subprocess
+import sys
 import tempfile
 import threading
 import time
 from collections.abc import Callable, Generator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ContextDecorator, ExitStack, contextmanager, suppress
 from pathlib import Path
-from typing import TypeVar
+from typing import Any, TypeVar
 
-from . import sync
+from . import _default, sync
 from ._binary import binary
 from ._client import RunRef
 from ._context import Context
@@ -22,10 +24,12 @@ from ._place import Place
 from ._service import Service
 from ._tool import Tool
 from ._worker import Worker
+from ._workers import workers as all_workers
 from ._workflows.serving import end_lingering
+from ._workflows.steps import step_of
 from .models import OpenWait
 
-__all__ = ["Server", "binary", "call", "server"]
+__all__ = ["Block", "Server", "binary", "call", "server"]
 
 _R = TypeVar("_R")
 _START_SECONDS = 60
@@ -43,6 +47,35 @@ class Server:
         self.directory = directory
         self.url = "http://127.0.0.1:0"
         self._process: subprocess.Popen[str] | None = None
+        self.stubs = ExitStack()
+        """Closing it removes all stubs, as the end of the block of `server` does."""
+
+    def stub(self, step: Callable[..., Any], function: Callable[..., Any]) -> None:
+        """Has `function` called in the place of a step or a tool, with its arguments, until the server's block ends.
+
+        Its calls are still recorded, approved and retried, so a replay does not repeat them. The stub of a step with
+        `async` needs none, and so it can be a `Mock`.
+        """
+        target: Any = step
+        if found := step_of(step):
+            holder, member = found.latest().source, "stub"
+        elif isinstance(target, Tool):
+            holder, member = _declared(target), "function"
+        else:
+            raise TypeError(f"cannot stub {step!r}; pass a function with @crane.step or @crane.tool")
+        if inspect.iscoroutinefunction(function) and not holder.is_async:
+            raise TypeError(f'the stub of "{holder.name}" is async, but that function is not; remove `async`')
+        skipped = 1 if found and found.is_bound else 0
+
+        def call(*args: Any, **kwargs: Any) -> Any:
+            return function(*args[skipped:], **kwargs)
+
+        async def call_async(*args: Any, **kwargs: Any) -> Any:
+            result = call(*args, **kwargs)
+            return await result if inspect.isawaitable(result) else result
+
+        self.stubs.callback(setattr, holder, member, getattr(holder, member))
+        setattr(holder, member, call_async if holder.is_async else call)
 
     def client(self) -> sync.Client:
         """Returns a synchronous client of this server."""
@@ -92,6 +125,8 @@ class Server:
 
     def start(self) -> None:
         """Starts the server. After `kill` it has the same address and data as before."""
+        if sys.platform == "win32":
+            raise Error("cannot start a server: the program crane does not run on Windows; run these tests in WSL")
         # The developer's own settings could point a test at a real database.
         environment = {name: value for name, value in os.environ.items() if not name.startswith("CRANE_")}
         environment["CRANE_MODELS_FROM_ENV"] = "true"
@@ -111,7 +146,7 @@ class Server:
         finally:
             watchdog.cancel()
         self.kill()
-        raise Error(f"crane did not start: {log.read_text()[-2000:]}")
+        raise Error(f"crane did not start: {log.read_text(errors='replace')[-2000:]}")
 
     def kill(self) -> None:
         """Ends the server as a crash does."""
@@ -134,17 +169,57 @@ class Server:
                 state = client.get(run)
 
 
-@contextmanager
-def server(*workers: Worker, config: str = "", replay: bool = False) -> Generator[Server, None, None]:
-    """Runs a server on a free port with temporary data, and each of `workers` in a thread.
+class Block(ContextDecorator):
+    """What `server` returns, for `with` and `async with`."""
+
+    def __init__(self, workers: tuple[Worker, ...], config: str, replay: bool) -> None:
+        self._arguments = (workers, config, replay)
+        self._stack = ExitStack()
+
+    def __enter__(self) -> Server:
+        return self._stack.enter_context(_server(*self._arguments))
+
+    def __exit__(self, *error: Any) -> None:
+        self._stack.__exit__(*error)
+
+    async def __aenter__(self) -> Server:
+        entering = asyncio.ensure_future(asyncio.to_thread(self.__enter__))
+        try:
+            return await asyncio.shield(entering)
+        except asyncio.CancelledError:
+            # The thread goes on, and would leave a server behind.
+            await asyncio.wait([entering])
+            await self.__aexit__(None, None, None)
+            raise
+
+    async def __aexit__(self, *error: Any) -> None:
+        await asyncio.to_thread(self.__exit__, *error)
+
+
+def server(*workers: Worker, config: str = "", replay: bool = False) -> Block:
+    """Runs a server on a free port with temporary data, and each of `workers`, or else the default worker, in a thread.
 
     Within the block CRANE_SERVER names this server, and CRANE_PROXY is not set. `config` is the content of
     the server's crane.toml. With `replay`, each workflow starts over whenever one of its calls has ended, and waiting
     for a run that the guard holds raises `CallFailed`. Each warning of a run is raised as a `ReplayWarning`.
     """
+    return Block(workers, config, replay)
+
+
+def _declared(tool: Tool[..., Any]) -> Tool[..., Any]:
+    """The tool that workers call. The given one may be a copy with options."""
+    served = (one.tools.get(tool.name) for one in all_workers())
+    return next((one for one in served if one and one.made.identity == tool.made.identity), tool)
+
+
+@contextmanager
+def _server(workers: tuple[Worker, ...], config: str, replay: bool) -> Generator[Server, None, None]:
+    if not workers and (_default.worker.tools or _default.worker.workflows):
+        workers = (_default.worker,)
     with ExitStack() as stack:
         node = Server(Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="crane-"))))
-        (node.directory / "crane.toml").write_text(config)
+        (node.directory / "crane.toml").write_text(config, encoding="utf-8")
+        stack.enter_context(node.stubs)
         stack.callback(node.kill)
         stack.callback(end_lingering)
         node.start()
@@ -177,7 +252,7 @@ def _serving(
     worker: Worker, url: str, replays: bool, raised: set[tuple[str, str, str]]
 ) -> Generator[Service, None, None]:
     service = Service(worker, Place(url, worker.token, ""))
-    service.grace, service.replays, service.raised_warnings = 0, replays, raised
+    service.is_for_tests, service.replays, service.raised_warnings = True, replays, raised
     with ThreadPoolExecutor(1) as thread:
         ended = thread.submit(lambda: asyncio.run(service.serve()))
         try:

@@ -3,7 +3,7 @@
 What users touch:
 
     steps       `@crane.step`
-    workflow    what `@worker.workflow` returns; `runs` starts its runs, and `handles` refer to them
+    workflow    what `@crane.workflow` returns; `runs` starts its runs, and `handles` refer to them
     outcomes    awaits a run, while `serving` serves the worker and `prompts` shows what the run waits for
     flow        `ctx`, with `sync_flow` for code without asyncio and `context` for what both have
 
@@ -30,7 +30,7 @@ What keeps that going:
     host        the functions of one session; its clock calls `upkeep`
     overdue     bodies that go on after their timeouts, and keep their places under caps
     turns       tells when a function on a shared event loop is idle, and runs its tasks at once if it is
-    embedded    the node of a program that has no server
+    embedded    the node of a program that has no server; `unserved` warns of runs there that no process serves
 
 One lock, that of the host, guards all attempts. No code of the user runs under it. Only `turns` and the code of the
 user depend on the event loop, so a step without `async` can block that loop and still reach the node.

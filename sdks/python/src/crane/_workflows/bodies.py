@@ -9,7 +9,7 @@ from typing import Any, cast
 
 from pydantic_core import from_json
 
-from .. import _exceptions, _failures
+from .. import _around, _exceptions, _failures
 from .._errors import Error, Transient
 from .._http import path
 from .._isolation import is_in_tool
@@ -78,7 +78,7 @@ def _invoke(attempt: Attempt) -> Any:
 async def _await_function(attempt: Attempt) -> None:
     try:
         try:
-            value = await _invoke(attempt)
+            value = await _around.call_async(None, lambda: _invoke(attempt))
         finally:
             if sent := _unsent_text(attempt.root):
                 await asyncio.wrap_future(sent)
@@ -95,7 +95,7 @@ async def _await_function(attempt: Attempt) -> None:
 def _run_function(attempt: Attempt) -> None:
     try:
         try:
-            value = _invoke(attempt)
+            value = _around.call(None, lambda: _invoke(attempt))
         finally:
             if sent := _unsent_text(attempt.root):
                 sent.result()
@@ -193,7 +193,7 @@ async def _await_body(call: Call, scope: Scope) -> None:
     try:
         assert call.body
         try:
-            value = await call.body()
+            value = await _around.call_async(attempt.host.hosting.around_step, call.body)
         finally:
             if scope.text and (sent := _unsent_text(scope)):
                 await asyncio.wrap_future(sent)
@@ -228,7 +228,7 @@ def run(call: Call, scope: Scope, is_with_caller: bool) -> None:
     try:
         assert call.body
         try:
-            value = call.body()
+            value = _around.call(scope.attempt.host.hosting.around_step, call.body)
         finally:
             if scope.text and (sent := _unsent_text(scope)):
                 sent.result()

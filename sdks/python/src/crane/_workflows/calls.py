@@ -6,7 +6,7 @@ import functools
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, cast
 
-from .. import _exceptions
+from .. import _django, _exceptions
 from .._shapes import dotted
 from . import bodies, frames, numbers, unawaited
 from .frameworks import context_member, renew_interrupt
@@ -125,6 +125,8 @@ def block(call: Call) -> Any:
         _check_waits(scope, is_on_loop)
     if call.owner is not None or call.function is not None:
         check_twins(call)
+    if not call.is_inline or call.form.needs_approval:
+        _django.rest()
     attempt.host.link.carry(attempt, attempt.make, call)
     if not call.is_settled:
         _block_on(call)
@@ -148,6 +150,7 @@ def start(call: Call) -> Call:
 def first(calls: Sequence[Call]) -> Call:
     """Blocks until one of some started calls has ended, and returns the one that the record has first."""
     attempt = calls[0].scope.attempt
+    _django.rest()
     with attempt.host.lock:
         if not any(call.is_settled for call in calls):
             attempt.release_started()
@@ -212,6 +215,9 @@ def _block_on(call: Call) -> None:
             bodies.run(call, scope, True)
         if call.is_settled:
             return
+        if scope and not isinstance(scope.outcome, bytes):
+            # The next attempt may be far away.
+            _django.rest()
 
 
 def check_awaited(scope: Scope) -> None:

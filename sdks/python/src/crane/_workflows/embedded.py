@@ -19,6 +19,10 @@ from .._errors import Error, embedded_urls
 
 _CLOSING_SECONDS = 10
 _RESTART_SECONDS = 0.2
+_ON_WINDOWS = (
+    "the program crane does not run on Windows; run this program in WSL, or set CRANE_SERVER to the address of a "
+    "server, which may run in WSL"
+)
 
 _lock = threading.Lock()
 _attachments: dict[Path | None, "Attachment"] = {}
@@ -31,6 +35,8 @@ class Attachment:
     """This process's hold on the node of one folder, and its notes of the runs that it has started there."""
 
     def __init__(self, directory: Path | None) -> None:
+        if sys.platform == "win32":
+            raise Error(f"cannot start the embedded node: {_ON_WINDOWS}")
         self.directory = directory
         """`None` leaves the choice to the settings, whose default is ./crane-data."""
         self.program = binary()

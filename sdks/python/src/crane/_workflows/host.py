@@ -11,6 +11,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Protocol
 
+from .._around import Around
 from .._nodes import Nodes
 from .._texts import Texts
 from .._threads import Threads
@@ -59,6 +60,7 @@ class Hosting:
     """Gets the run, the address and the error of a failed function. Returns true if it shows the error to the user."""
     shown: Shown = field(default_factory=Shown)
     stays: Limits = field(default_factory=Limits)
+    around_step: Around | None = None
 
 
 class Execution:

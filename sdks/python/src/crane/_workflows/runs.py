@@ -22,7 +22,7 @@ from .._service import Service, service_of, stop_at_signals
 from .._transfers import by_content
 from .._transport import Transport
 from .._values import duration, encode, present
-from . import others
+from . import others, unserved
 from .handles import RunHandle, SyncRunHandle
 from .identity import digest
 from .options import with_durations
@@ -44,8 +44,13 @@ class Launch:
 
     def __init__(self, worker: "Worker", definition: "Definition", options: Mapping[str, Any]) -> None:
         self.worker = worker
-        self.definition = definition
+        self._definition = definition
         self.options = options
+
+    @property
+    def definition(self) -> "Definition":
+        """The latest, since the module may have been executed again."""
+        return self.worker.workflows.get(self._definition.name, self._definition)
 
     def run(self, args: _Arguments, kwargs: dict[str, Any]) -> Any:
         """Returns the result of a new run, or of the one that a killed process has left."""
@@ -93,7 +98,7 @@ class Launch:
     def place(self) -> Place:
         """Where the worker is served, or would be."""
         service = service_of(self.worker)
-        return service.ready.result() if service and service.ready.done() else place_of(self.worker, embeds=True)
+        return (service and service.place) or place_of(self.worker, embeds=True)
 
     async def place_async(self) -> Place:
         """Like `place`."""
@@ -144,7 +149,7 @@ class Launch:
     async def _start(self, place: Place, transport: Transport, input: bytes, key: str) -> str:
         service = service_of(self.worker)
         is_declared = service is not None and service.ready.done()
-        if place.node and not is_declared:
+        if not is_declared and (place.node or (service and service.is_renewing)):
             is_declared = await self._declare(transport)
         try:
             run = await self._submit(transport, "", input, None, key)
@@ -153,6 +158,8 @@ class Launch:
             if is_declared or error.status not in (400, 404, 422) or not await self._ensure_declared(transport):
                 raise
             run = await self._submit(transport, "", input, None, key)
+        if place.node and not service and not current.get():
+            unserved.doubt(self.worker, self.definition.name, place)
         return run["run_id"]
 
     async def _submit(
@@ -197,7 +204,7 @@ class Launch:
     async def _run(self, service: Service, place: Place, transport: Transport, input: bytes, content: str) -> Any:
         name = self.definition.name
         if name not in service.workflows:
-            raise RuntimeError(f'workflow "{name}" is defined after its worker has started; define it before that')
+            raise RuntimeError(f'"{name}" has been defined again, and is no longer a workflow')
         # A web application must not answer a request with the run of one that it had before a restart.
         node = place.node if service.is_implicit and not self.options.get("key") and not current.get() else None
         # A key belongs to one request, so other labels or another budget make another note.

@@ -12,9 +12,9 @@ import os
 import sys
 import threading
 import time
-from collections.abc import AsyncGenerator, Generator
+from collections.abc import AsyncGenerator, Coroutine, Generator
 from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from .._service import Service, service_of
 from .scope import running_loop
@@ -35,7 +35,7 @@ class _Shared:
         self.users = 0
         self.logging = ExitStack()
         self.paused_at = 0.0
-        self.ended = contextvars.Context().run(asyncio.run_coroutine_threadsafe, self._serve(), loop)
+        self.ended = _start(self._serve(), loop)
 
     async def _serve(self) -> None:
         # Those who wait find the error in the service.
@@ -74,7 +74,7 @@ def serving(worker: "Worker") -> Generator[Service, None, None]:
                     has_paused = not is_interrupted and shared.service.pause() and _linger(shared, loop)
                 finally:
                     if not has_paused:
-                        _wait_for_end(shared, is_interrupted)
+                        wait_for_end(shared.service, is_interrupted)
 
 
 @asynccontextmanager
@@ -93,9 +93,9 @@ async def serving_async(worker: "Worker") -> AsyncGenerator[Service, None]:
         raise
     finally:
         if _leave(worker, loop):
-            ended = asyncio.wrap_future(shared.ended)
+            ended = asyncio.wrap_future(shared.service.ended)
             with shared.logging:
-                for _ in _stopping(shared, is_interrupted):
+                for _ in _stopping(shared.service, is_interrupted):
                     await asyncio.wait([ended], timeout=0.05)
 
 
@@ -171,6 +171,7 @@ def _forget() -> None:
     """A child that was forked has none of the threads of its parent's workers."""
     global _lock
     _lock = threading.Lock()
+    _shared.clear()
     _lingering.clear()
     _ending.clear()
 
@@ -179,18 +180,18 @@ if hasattr(os, "register_at_fork"):
     os.register_at_fork(after_in_child=_forget)
 
 
-def _wait_for_end(shared: _Shared, is_interrupted: bool) -> None:
-    for _ in _stopping(shared, is_interrupted):
-        concurrent.futures.wait([shared.ended], timeout=0.05)
+def wait_for_end(service: Service, is_interrupted: bool) -> None:
+    """Stops a service that has another thread."""
+    for _ in _stopping(service, is_interrupted):
+        concurrent.futures.wait([service.ended], timeout=0.05)
 
 
-def _stopping(shared: _Shared, is_interrupted: bool) -> Generator[None, None, None]:
+def _stopping(service: Service, is_interrupted: bool) -> Generator[None, None, None]:
     """Stops a service, and yields until it has ended. After Ctrl-C it waits only for what cannot be repeated."""
-    service = shared.service
     service.stop()
     tell_at: float | None = time.monotonic() + 0.3
     try:
-        while not shared.ended.done():
+        while not service.ended.done():
             if is_interrupted and not service.has_effect_under_way():
                 service.stop()
             elif tell_at and time.monotonic() > tell_at:
@@ -222,6 +223,15 @@ def _logging() -> Generator[None, None, None]:
 def used_loop() -> asyncio.AbstractEventLoop | None:
     """The loop of `run`, if this process has one."""
     return _loops.get(os.getpid())
+
+
+def in_background(coroutine: Coroutine[Any, Any, None]) -> None:
+    """Runs a coroutine on the loop of `run`."""
+    _start(coroutine, _background_loop())
+
+
+def _start(coroutine: Coroutine[Any, Any, None], loop: asyncio.AbstractEventLoop) -> concurrent.futures.Future[None]:
+    return contextvars.Context().run(asyncio.run_coroutine_threadsafe, coroutine, loop)
 
 
 def _background_loop() -> asyncio.AbstractEventLoop:

@@ -3,12 +3,14 @@
 import asyncio
 import functools
 import inspect
+import weakref
 from collections.abc import Callable, Collection, Mapping
 from types import MethodType
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Protocol, TypeVar, cast, overload
 
 from .. import _replay_worker
 from .._callables import Described
+from .._executions import Made
 from . import calls, results, threads, unawaited
 from .changes import Watch
 from .identity import Parameters, digest
@@ -30,6 +32,9 @@ S = TypeVar("S")
 
 _ADVICE = 'pass plain data, a model or a dataclass, or leave it out of the record with @crane.step(ignore=["NAME"])'
 _RUNS_LOOP = frozenset({"run", "run_sync", "run_until_complete", "result", "async_to_sync"})
+
+_defined: "dict[object, list[tuple[Made, weakref.ref[_Source]]]]" = {}
+"""The steps of the latest execution of each module, by their name and their function's."""
 
 
 class StepFunction(Protocol[P, R]):
@@ -79,9 +84,29 @@ def step(function: Callable[..., Any] | None = None, /, **settings: Any) -> Any:
         if isinstance(cast(object, function), classmethod | staticmethod):
             raise TypeError("@crane.step cannot decorate a classmethod or a staticmethod; put it below that decorator")
         made = LocalStep(_Source(function, name, ignore), settings)
+        _replace_earlier(made)
         return _Method(made) if made.source.is_method else made.as_function()
 
     return decorate if function is None else decorate(function)
+
+
+def _replace_earlier(new: "LocalStep") -> None:
+    """Other modules may have imported a step of a module that is now executed again. Objects keep their classes."""
+    source = new.source
+    function: Any = source.function
+    if not inspect.isfunction(function) or not function.__qualname__.isidentifier():
+        return
+    if not (made := Made(function)).is_in_own_module:
+        return
+    key = (source.name, made.identity)
+    known = [(one, step) for one, step in _defined.get(key, ()) if step()]
+    # One function may be several steps with other settings. Each is replaced by the one in its position.
+    for index, (one, step) in enumerate(known):
+        if made.reloads(one) and (earlier := step()) and earlier.function is not function:
+            earlier.successor = new
+            del known[index]
+            break
+    _defined[key] = [*known, (made, weakref.ref(source))]
 
 
 def _checked_paths(ignore: Any) -> list[str]:
@@ -96,6 +121,10 @@ class _Source:
 
     def __init__(self, function: Callable[..., Any], name: str | None, ignore: Collection[str]) -> None:
         self.function = function
+        self.stub: Callable[..., Any] | None = None
+        """What a test has put in the place of the function."""
+        self.successor: LocalStep | None = None
+        """The step that a later execution of its module has defined."""
         self._described = described = Described(function)
         self.name = name or described.name
         self.what = f'step "{self.name}"'
@@ -135,12 +164,27 @@ class LocalStep:
     """A step with its options, and with its object if it is a method."""
 
     def __init__(
-        self, source: _Source, options: Mapping[str, Any], bound: tuple[object, ...] = (), form: Form | None = None
+        self,
+        source: _Source,
+        options: Mapping[str, Any],
+        bound: tuple[object, ...] = (),
+        form: Form | None = None,
+        changed: Mapping[str, Any] | None = None,
     ) -> None:
         self.source = source
         self.form = form or Form("step", source.name, options)
         self._options = options
         self._bound = bound
+        self.is_bound = bool(bound)
+        self._changed = changed or {}
+        """The options that are not those of its definition."""
+
+    def latest(self) -> "LocalStep":
+        """Itself, or what has replaced it, with the same options for its calls."""
+        step = self
+        while step.source.successor:
+            step = step.source.successor
+        return step if step is self or not self._changed else step._with(self._changed)
 
     def bind(self, instance: object) -> "LocalStep":
         """The step of one object."""
@@ -149,15 +193,17 @@ class LocalStep:
     def options(self, **options: Any) -> Any:
         """Returns the same step with other options. `name` labels its calls."""
         check(options, StepOptions, self.source.what)
-        return LocalStep(self.source, {**self._options, **options}, self._bound).as_function()
+        return self._with(options).as_function()
 
     def prepare(self, scope: Scope, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Call:
         """A call with these arguments."""
         source, form = self.source, self.form
+        if source.successor:
+            return self.latest().prepare(scope, args, kwargs)
         parameters, args = source.parameters, self._bound + args
         if form.input_head and not kwargs and (input := parameters.encode_scalars(args)):
             call = Call(scope, form, digest(scope.id, form.stem, input[1]), form.input_head + input[0], source.returns)
-            call.body = functools.partial(source.function, *args)
+            call.body = functools.partial(source.stub or source.function, *args)
             call.is_async, call.origin, call.owner = source.is_async, source.origin, source.owner
         else:
             call = self._prepare_any(scope, args, kwargs)
@@ -169,28 +215,36 @@ class LocalStep:
         """A real function, so that frameworks which inspect it see the original's signature and kind."""
         plain: Any = MethodType(self.source.function, self._bound[0]) if self._bound else self.source.function
 
+        def unrecorded(*args: Any, **kwargs: Any) -> Any:
+            return (self.source.stub or self.source.function)(*self._bound, *args, **kwargs)
+
         def call(*args: Any, **kwargs: Any) -> Any:
+            if self.source.successor:
+                return self.latest().as_function()(*args, **kwargs)
             if (scope := current.get()) is None:
                 self._check_unrecorded()
-                return plain(*args, **kwargs)
+                return unrecorded(*args, **kwargs)
             if self.source.passes_coroutine and calls.is_async_code(scope):
                 return call_async(*args, **kwargs)
             if not threads.carried.get():
                 return calls.block(self.prepare(scope, args, kwargs))
             made = self._prepare_in_job(scope, args, kwargs)
-            return calls.block(made) if made else threads.outside(plain, *args, **kwargs)
+            return calls.block(made) if made else threads.outside(unrecorded, *args, **kwargs)
 
         async def call_async(*args: Any, **kwargs: Any) -> Any:
+            if self.source.successor:
+                result = self.latest().as_function()(*args, **kwargs)
+                return await result if inspect.isawaitable(result) else result
             if (scope := current.get()) is None:
                 self._check_unrecorded()
-                return await plain(*args, **kwargs)
+                return await unrecorded(*args, **kwargs)
             made = (
                 self._prepare_in_job(scope, args, kwargs)
                 if threads.carried.get()
                 else self.prepare(scope, args, kwargs)
             )
             if not made:
-                return await threads.outside(asyncio.ensure_future, plain(*args, **kwargs))
+                return await threads.outside(asyncio.ensure_future, unrecorded(*args, **kwargs))
             made.is_async = True
             return await calls.wait(made)
 
@@ -203,11 +257,14 @@ class LocalStep:
         vars(function)["__crane_step__"] = (self, function.__code__)
         return function
 
+    def _with(self, options: Mapping[str, Any]) -> "LocalStep":
+        return LocalStep(self.source, {**self._options, **options}, self._bound, changed={**self._changed, **options})
+
     def _prepare_any(self, scope: Scope, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Call:
         source = self.source
         given = source.parameters.bind(args, kwargs)
         call = calls.prepare(scope, self.form, source.parameters, given, source.returns, _ADVICE)
-        call.body = functools.partial(source.function, *args, **kwargs)
+        call.body = functools.partial(source.stub or source.function, *args, **kwargs)
         call.is_async, call.origin = source.is_async, source.origin
         for value in given.values():
             if type(value) not in LEAVES:

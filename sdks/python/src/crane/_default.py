@@ -1,0 +1,85 @@
+"""The process's default worker, which has the functions with `@crane.workflow` and `@crane.tool`."""
+
+import os
+from typing import TYPE_CHECKING, Any, TypedDict
+
+from ._around import Around
+from ._running import Running
+from ._service import renew
+from ._values import Duration
+from ._worker import Worker
+from ._workers import register, unregister
+from ._workflows.options import check
+from ._workflows.scope import running_loop
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+
+class WorkerSettings(TypedDict, total=False):
+    """The arguments of `Worker`."""
+
+    server: str | None
+    token: str | None
+    name: str | None
+    slots: int
+    grace: float
+    proxy: str | None
+    workflow_slots: int
+    data_dir: str | os.PathLike[str] | None
+    version: str | None
+    new_runs: bool | None
+    max_stay: Duration
+    stay_memory: int
+    around_step: Around | None
+
+
+class _Default(Worker):
+    """It counts as one of the program's workers only when the program has used it."""
+
+    _called = "crane"
+
+    def __init__(self) -> None:
+        super().__init__()
+        unregister(self)
+        self._settings: dict[str, Any] = {}
+
+    def configure(self, changes: dict[str, Any]) -> None:
+        register(self)
+        if (settings := self._settings | changes) != self._settings:
+            unregister(checked := Worker(**settings))
+            self._settings = settings
+            vars(self).update(vars(checked), tools=self.tools, workflows=self.workflows, _stops=self._stops)
+            renew(self)
+
+
+worker = _Default()
+workflow = worker.workflow
+tool = worker.tool
+
+
+def configure(**settings: "Unpack[WorkerSettings]") -> Worker:
+    """Changes these settings of the default worker, before or after its definitions, and returns that worker.
+
+    The settings are the arguments of `Worker`.
+    """
+    check(settings, WorkerSettings, "crane.configure")
+    worker.configure({**settings})
+    return worker
+
+
+def serve(*, processes: int = 1) -> None:
+    """Serves the default worker until SIGTERM or Ctrl-C, as `Worker.run` does."""
+    if running_loop():
+        raise RuntimeError("crane.serve() would block the running event loop; use crane.running()")
+    worker.run(processes=processes)
+
+
+def running() -> Running:
+    """Serves the default worker beside the rest of the program, also what is defined later.
+
+    With `with` it serves in a thread for the time of the block, and with `async with` on the running event loop. Called
+    alone, it serves in a thread until the process ends. A process that is forked does not serve unless it calls it too.
+    """
+    register(worker)
+    return Running(worker)
