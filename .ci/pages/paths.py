@@ -10,7 +10,7 @@ import sys
 from pathlib import Path, PurePosixPath
 
 ROOT = Path(__file__).resolve().parents[2]
-PAGES = ["ARCHITECTURE.md", "docs/contributing.md", "docs/internals/*.md", "docs/adr/*.md", "sdks/README.md"]
+PAGES = ["ARCHITECTURE.md", "docs/internals/*.md", "docs/adr/*.md", "sdks/README.md"]
 BLOCK = re.compile(r"(?ms)^ *```.*?^ *```")
 SOURCE_ENDINGS = (".rs", ".js", ".ts", ".py", ".sql", "/")
 

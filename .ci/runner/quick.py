@@ -19,7 +19,7 @@ from table import ROOT, Step
 # What all crates are built with.
 WORKSPACE_FILES = ("Cargo.toml", "Cargo.lock", ".cargo/config.toml", ".config/nextest.toml")
 # The pages whose commands can be run.
-PAGE = re.compile(r"((examples/[^/]+|sdks(/[^/]+)?)/)?README\.md|docs/[^/]+\.md")
+PAGE = re.compile(r"((examples/[^/]+|sdks(/[^/]+)?)/)?README\.md|docs/([^/]+|internals/contributing)\.md")
 
 
 def git(*arguments: str) -> list[str]:

@@ -122,5 +122,5 @@ class Quick(unittest.TestCase):
         assert "test(/^http::/)" in quick.test_filter(["tests/it/http/hostile.rs"], CRATES)
 
     def test_a_page_selects_no_test_in_rust(self):
-        last = quick.choose(["docs/caps.md"], CRATES)[-1]
-        assert (last.name, last.run.split()[2:]) == ("manual", ["docs/caps.md"])
+        last = quick.choose(["docs/runs.md"], CRATES)[-1]
+        assert (last.name, last.run.split()[2:]) == ("manual", ["docs/runs.md"])
