@@ -210,7 +210,8 @@ def test_a_wrong_subscription_is_refused_with_advice(node: Node, change: dict[st
 
 def test_the_receiver_of_the_manual_works(node: Node) -> None:
     page = (Path(__file__).parents[2] / "docs/notifications.md").read_text()
-    [source], port = re.findall(r"(?s)```python\n(.*?)```", page), next(PORTS)
+    [source] = [block for block in re.findall(r"(?s)```python\n(.*?)```", page) if "standardwebhooks" in block]
+    port = next(PORTS)
     options = ["--url", f"http://127.0.0.1:{port}", "--event", "run.failed", "--label", "case=manual"]
     secret = node.crane("subscriptions", "put", "manual", *options).stdout.strip()
     variables = {**os.environ, "WEBHOOK_SECRET": secret, "PORT": str(port)}
