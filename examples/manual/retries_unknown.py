@@ -16,7 +16,7 @@ async def order(card: str) -> str:
         return await charge(card)
     except crane.OutcomeUnknown:
         return "we are checking your payment"
-    except crane.CallFailed:
+    except Exception:
         return "your payment has failed"
 
 
