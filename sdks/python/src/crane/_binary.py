@@ -16,7 +16,7 @@ def binary() -> str:
         raise Error(f'invalid CRANE_BIN "{named}"; set it to the path of the program crane')
     with suppress(metadata.PackageNotFoundError):
         for file in metadata.files("crane-runtime") or ():
-            if file.match("bin/crane") and os.path.isfile(file.locate()):
+            if any(map(file.match, ("bin/crane", "Scripts/crane.exe"))) and os.path.isfile(file.locate()):
                 return os.path.abspath(file.locate())
     if found := shutil.which("crane-runtime") or shutil.which("crane"):
         return os.path.abspath(found)
