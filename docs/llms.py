@@ -20,21 +20,22 @@ def chapters(items: list[Any]) -> Iterator[dict[str, Any]]:
         yield from chapters(chapter["sub_items"])
 
 
-def first_sentence(page: str) -> str:
+def description(page: str) -> str:
+    """Returns the first sentences of a page, until they have 80 characters or their paragraph ends."""
     paragraph = NOT_PROSE.sub("", page).strip().partition("\n\n")[0]
     text = re.sub(r"\[([^\]]*)\]\([^)]*\)", r"\1", " ".join(paragraph.split()))
-    return re.split(r"(?<=\.) ", text)[0].rstrip(".:") + "."
+    return re.sub(r"^(.{80,}?\.) .*", r"\1", text).rstrip(".:") + "."
 
 
 def index(title: str, items: list[Any]) -> Iterator[str]:
     """Yields the lines of llms.txt. The items after the separator are the files that book.py has added."""
     introduction, *listed = items[: items.index("Separator")]
-    yield f"# {title}\n\n> {first_sentence(introduction['Chapter']['content'])}"
+    yield f"# {title}\n\n> {description(introduction['Chapter']['content'])}"
     for item in listed:
         if "PartTitle" in item:
             yield f"\n## {item['PartTitle']}\n"
         for chapter in chapters([item]):
-            yield f"- [{chapter['name']}]({chapter['path']}): {first_sentence(chapter['content'])}"
+            yield f"- [{chapter['name']}]({chapter['path']}): {description(chapter['content'])}"
 
 
 def main() -> None:

@@ -17,7 +17,7 @@ def problem(text: str) -> str | None:
     if rest := text[found.end() if found else 0 :]:
         return f"its format is wrong at {rest[:100]!r}; does that page start with a sentence?"
     links: dict[str, str] = dict(re.findall(r"(?m)^- \[(.+?)\]\((\S+)\):", text))
-    if missing := {*re.findall(r"- \[(.+)\]\(\S+\)", SUMMARY)} - links.keys():
+    if missing := {*re.findall(r"- \[(.+)\]\(\S+\)", SUMMARY.replace("`", ""))} - links.keys():
         return f"it lacks {missing}"
     for copy in (BOOK / path for path in links.values()):
         if not copy.is_file() or not copy.read_text().startswith("# "):

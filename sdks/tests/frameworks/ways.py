@@ -28,7 +28,7 @@ from workflows.sites import ENDS, until
 
 _CONVERSATION = ("instructions", "systemInstruction", "messages", "input", "contents")
 _RANDOM = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|(?<=[-_])[0-9a-f]{12,}")
-# The first recipe of docs/clouds.md.
+# The first recipe for clouds in docs/models.md.
 _AZURE = """
     [models.azure]
     wire = "openai-responses"
