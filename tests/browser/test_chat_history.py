@@ -1,4 +1,4 @@
-"""The chats of examples/chat and docs/chats.md keep their history. These tests start no browser."""
+"""The chats of examples/chat and docs/agents.md keep their history. These tests start no browser."""
 
 import asyncio
 import runpy
@@ -12,13 +12,13 @@ from programs import ROOT, serving
 EXAMPLE = ROOT / "examples/chat"
 SOURCES = {
     "example": (EXAMPLE / "app.py").read_text(),
-    "page": (ROOT / "docs/chats.md").read_text().split("```python\n")[1].split("```")[0],
+    "page": (ROOT / "examples/manual/agents_chat.py").read_text(),
 }
 
 
 async def converse(app: dict[str, Any]) -> crane.Run:
     """Cancels two queued messages between the first and the last, and returns the last turn."""
-    async with app["worker"].running(), app["client"] as client:
+    async with crane.running(), app["client"] as client:
 
         async def send(customer: str, text: str) -> crane.Run:
             await app["send"](customer, text)

@@ -1,4 +1,4 @@
-"""The recipes of docs/clouds.md, as they are written there, against a fake provider and fake commands."""
+"""The recipes for clouds in docs/models.md, as they are written there, against a fake provider and fake commands."""
 
 import os
 import re
@@ -10,7 +10,7 @@ import pytest
 import crane
 from wires.provider import provider
 
-PAGE = Path(__file__).parents[3] / "docs/clouds.md"
+PAGE = Path(__file__).parents[3] / "docs/models.md"
 VERTEX = "/v1/projects/my-project/locations/us-central1/publishers/google/models/gemini-2.5-flash"
 VARIABLES = ["AZURE_OPENAI_API_KEY", "ANTHROPIC_FOUNDRY_API_KEY", "AWS_BEARER_TOKEN_BEDROCK"]
 # The path, the only header with credentials, and the model in the body.
@@ -45,7 +45,8 @@ def accounts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def recipes(url: str) -> str:
-    blocks = "\n".join(re.findall(r"(?s)```toml\n(.*?)```", PAGE.read_text()))
+    section = PAGE.read_text().partition("\n## Azure, Bedrock and Vertex AI\n")[2]
+    blocks = "\n".join(re.findall(r"(?s)```toml\n(.*?)```", section))
     config, replaced = re.subn(r'(?m)^url = "https://[^/]+', f'url = "{url}', blocks)
     assert re.findall(r"\[models\.(\w+)\]", config) == list(EXPECTED) and replaced == len(EXPECTED)
     return config

@@ -84,9 +84,8 @@ fn every_plan_of_the_document_is_valid() {
     let document = [
         "docs/agents.md",
         "docs/budgets.md",
-        "docs/chats.md",
-        "docs/fixed-arguments.md",
-        "docs/first-agent.md",
+        "docs/models.md",
+        "docs/plans.md",
     ]
     .map(|page| std::fs::read_to_string(repository(page)).unwrap())
     .concat();

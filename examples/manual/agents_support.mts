@@ -1,0 +1,19 @@
+// An agent that sees only the orders of its customer.
+// prints: Order 7 of ada is on its way.
+
+import { tool, workflow } from 'crane-runtime'
+import { z } from 'zod'
+
+const findOrder = tool('find_order', {
+  description: 'Returns the state of an order.',
+  input: z.object({ customer: z.string(), order: z.number() }),
+  run: ({ customer, order }) => `Order ${order} of ${customer} is on its way.`,
+})
+
+const support = workflow('support', {
+  input: z.object({ customer: z.string(), question: z.string() }),
+  run: ({ customer, question }, ctx) =>
+    ctx.agent('reply', { prompt: question, tools: [{ tool: findOrder, input: { customer } }] }),
+})
+
+console.log(await support.run({ customer: 'ada', question: 'Where is order 7?' }))
