@@ -37,9 +37,11 @@ async def converse(app: dict[str, Any]) -> crane.Run:
 def test_cancelled_messages_leave_the_history(source: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(EXAMPLE)
     monkeypatch.syspath_prepend(EXAMPLE)
-    (tmp_path / "app.py").write_text(SOURCES[source])
+    # Both define the workflow `chat`. In one file, the later definition replaces the earlier one.
+    app = tmp_path.parent / "chat_app.py"
+    app.write_text(SOURCES[source])
     with serving(runpy.run_path("fake_model.py")["Model"]) as url:
         config = (EXAMPLE / "crane.toml").read_text().replace("http://127.0.0.1:8092", url)
         with crane.testing.server(config=config):
-            last = asyncio.run(converse(runpy.run_path(str(tmp_path / "app.py"))))
+            last = asyncio.run(converse(runpy.run_path(str(app))))
     assert last.result == "Your first message was “Hello”.", last.error
