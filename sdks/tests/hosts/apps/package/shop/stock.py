@@ -1,0 +1,6 @@
+import crane
+
+
+@crane.workflow
+def reserve(part: str) -> str:
+    return f"reserved a {part}"
