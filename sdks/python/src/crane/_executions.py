@@ -29,6 +29,10 @@ class Made:
         self.identity = (name, self._home, self._function)
         """The same for each execution of a module."""
 
+    def __getstate__(self) -> dict[str, Any]:
+        """Frameworks copy tools, and a frame cannot be copied."""
+        return vars(self) | {"_execution": None}
+
     def repeats(self, earlier: "Made") -> bool:
         """Whether it is a later execution of the same file. A script may be imported again under another name."""
         is_same = (self._home, self._function) == (earlier._home, earlier._function)
