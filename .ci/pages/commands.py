@@ -108,7 +108,8 @@ def main():
         "cargo --version",
     ):
         assert not run("control", f"```sh\n{broken}\n```")[0], f"not noticed: {broken}"
-    documents = "".join(page.read_text() for page in [ROOT / "README.md", *ROOT.glob("docs/*.md")])
+    pages = [ROOT / "README.md", ROOT / "benches/README.md", *ROOT.glob("docs/**/*.md")]
+    documents = "".join(page.read_text() for page in pages)
     for command in EXCEPTIONS:
         assert re.search(rf"(?m)(^|`){re.escape(command)}( +#|$|`)", documents), f"unused in exceptions.toml: {command}"
     with ThreadPoolExecutor(2) as pool:

@@ -12,7 +12,15 @@ from concurrent.futures import ThreadPoolExecutor
 
 from blocks import EXCEPTIONS, MEASUREMENT, ROOT, blocks, commands, without_comment
 
-PAGES = ["README.md", "docs/*.md", "examples/*/README.md", "sdks/README.md", "sdks/*/README.md"]
+PAGES = [
+    "README.md",
+    "docs/*.md",
+    "docs/internals/contributing.md",
+    "benches/README.md",
+    "examples/*/README.md",
+    "sdks/README.md",
+    "sdks/*/README.md",
+]
 CLUSTER_TESTS = re.compile(r"(?<=--test cluster )\w+")
 # A filter that selects nothing is no error for Cargo and Criterion. So these commands must print a result.
 RESULTS = {r"cargo (test|quick)": r"test result: ok\. [1-9]", r"--bench micro|make bench": r"(?m)^Success$"}

@@ -98,6 +98,31 @@ new_run() {
     esac
 }
 
+# Leaves $1 runs of the workflow `order`, with the code version $2, held by a worker whose step has another argument.
+held_runs() {
+    save held.py 'import sys, crane
+@crane.step
+async def charge(amount: int): return amount
+@crane.workflow
+async def order(ctx):
+    await charge(int(sys.argv[1]))
+    await ctx.signal("paid")
+crane.serve()'
+    CRANE_SERVER=$url CRANE_CODE_VERSION=$2 python held.py 1 &
+    local old=$! id
+    await curl "$url/api/v1/tools/order"
+    for _ in $(seq "$1"); do curl -s "$url/api/v1/runs" --json '{"workflow": "order"}' >/dev/null; done
+    await has_waiting "$1" signal
+    kill "$old" && wait "$old"
+    CRANE_SERVER=$url CRANE_CODE_VERSION=new python held.py 2 &
+    for id in $(crane runs list --plan order --limit "$1" --output ids); do crane runs signal "$id" paid >/dev/null; done
+    await has_waiting "$1" diverged
+}
+
+has_waiting() {
+    curl "$url/api/v1/runs?view=summary&limit=100&waiting_for=$2" | jq -e "length == $1"
+}
+
 # Starts PostgreSQL, with the superuser postgres.
 postgres() {
     # The server is killed with the page, so its files and its shared memory must end with the namespaces.
@@ -157,7 +182,7 @@ case $1 in
         postgres
         psql --command 'CREATE ROLE crane LOGIN' --command 'CREATE DATABASE crane OWNER crane'
         ;;
-    docs/contributing.md)
+    docs/internals/contributing.md)
         cp -r "$root/console" .
         ln -s "${node_modules:?}" .
         ;;
@@ -203,20 +228,12 @@ case $1 in
         save shop.py $'import crane\nw = crane.Worker()\n@w.tool\ndef shout(text: str): return text.upper()\nw.run()'
         export S3_BUCKET=pictures
         ;;
-    docs/bulk.md)
+    docs/console.md)
         serve crane serve
         save failing.yaml 'steps: [{id: a, tool: calculator, input: {expression: 1 / 0}}]'
         for _ in {1..41}; do crane run failing.yaml --label team=red 2>/dev/null || true; done
+        held_runs 41 2f9c41d07ab3
         ;;
-    docs/backup.md | docs/operating.md | docs/runbooks.md | docs/watching.md) serve crane serve ;;
-    docs/membership.md)
-        "$root/.ci/pages/blocks.py" docs/replication.md 'exec crane serve' >node.sh
-        eval "$("$root/.ci/pages/blocks.py" docs/replication.md 'crane cluster status')"
-        # A read at node2 waits until that node has the run.
-        crane runs list --server http://127.0.0.1:8082
-        kill -9 "${node1:?}" "${node2:?}" "${node3:?}"
-        wait
-        rm -r node1 node3
-        ;;
+    docs/backup.md | docs/operating.md | docs/alerts.md) serve crane serve ;;
     docs/upgrade.md) crane run examples/order.yaml ;;
 esac

@@ -44,7 +44,7 @@ use crate::{metrics, output, telemetry};
     after_help = "Press Ctrl-C or send SIGTERM to stop the node: it waits for running steps first. \
     Repeat to stop it at once.\n\n\
     For a cluster, give each node its own name and address, and all of them the same seeds \
-    (see docs/replication.md):\n  \
+    (see docs/cluster.md):\n  \
     export CRANE__NODE__NAME=node1\n  \
     export CRANE__CLUSTER__LISTEN=127.0.0.1:7941\n  \
     export CRANE__CLUSTER__SEEDS=127.0.0.1:7941,127.0.0.1:7942,127.0.0.1:7943\n  \
