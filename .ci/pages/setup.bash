@@ -210,7 +210,7 @@ case $1 in
         sed -i 's|https://[^"]*|http://127.0.0.1:8000|g' examples/research.yaml
         export CRANE__TOOLS__HTTP__ALLOW_PRIVATE=true
         ;;
-    docs/retries.md | docs/forks.md) work crane work --tool pay -- sh -c 'test -e paid || sleep 60' ;;
+    docs/retries.md | docs/child-runs.md) work crane work --tool pay -- sh -c 'test -e paid || sleep 60' ;;
     docs/approvals.md)
         work crane work --tool mail -- sh -c 'jq -r .link >link'
         submit waiting '{id: a, tool: mail, input: {link: "${signals.b.url}"}}, {id: b, wait: {approval: Pay}}'
@@ -218,7 +218,13 @@ case $1 in
         LINK=$(<./link)
         export LINK
         ;;
-    docs/notification-recipes.md)
+    docs/schedules.md)
+        cp examples/manual/schedules.toml crane.toml
+        export STRIPE_WEBHOOK_SECRET=whsec_example CRANE_SERVER=$url
+        serve crane serve
+        python examples/manual/schedules.py
+        ;;
+    docs/notifications.md)
         sed -n '/^```toml/,/^```$/{/```/!p}' "$root/$1" >crane.toml
         export SLACK_WEBHOOK_URL=https://hooks.slack.com/services/example RESEND_API_KEY=example
         ;;
