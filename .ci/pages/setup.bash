@@ -175,8 +175,7 @@ kubernetes() {
 }
 
 case $1 in
-    docs/first-agent.md | docs/planner.md) outside ;;
-    docs/models.md | docs/budgets.md | docs/evaluations.md) with_model ;;
+    docs/agents.md | docs/evaluations.md | docs/models.md | docs/plans.md) with_model ;;
     docs/postgresql.md) postgres ;;
     examples/support/README.md)
         postgres
@@ -205,11 +204,6 @@ case $1 in
         curl -s "$url/api/v1/runs" --json '{"workflow": "order"}'
         await find_waiting_run
         ;;
-    docs/agents.md)
-        with_model
-        sed -i 's|https://[^"]*|http://127.0.0.1:8000|g' examples/research.yaml
-        export CRANE__TOOLS__HTTP__ALLOW_PRIVATE=true
-        ;;
     docs/retries.md | docs/child-runs.md) work crane work --tool pay -- sh -c 'test -e paid || sleep 60' ;;
     docs/approvals.md)
         work crane work --tool mail -- sh -c 'jq -r .link >link'
@@ -227,12 +221,6 @@ case $1 in
     docs/notifications.md)
         sed -n '/^```toml/,/^```$/{/```/!p}' "$root/$1" >crane.toml
         export SLACK_WEBHOOK_URL=https://hooks.slack.com/services/example RESEND_API_KEY=example
-        ;;
-    docs/workers.md)
-        save resize.json '{"type": "object"}'
-        save resize.sh $'#!/bin/sh\ncat'
-        save shop.py $'import crane\nw = crane.Worker()\n@w.tool\ndef shout(text: str): return text.upper()\nw.run()'
-        export S3_BUCKET=pictures
         ;;
     docs/console.md)
         serve crane serve
