@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use anyhow::Context as _;
-use rustix::fs::Advice;
 use rustix::time::ClockId;
 use tokio::time::Instant;
 
@@ -151,7 +150,8 @@ pub(crate) fn forget(dir: &Path) -> anyhow::Result<()> {
         let file = File::open(path)?;
         // What has not been written to the disk stays in the cache.
         file.sync_all()?;
-        rustix::fs::fadvise(&file, 0, None, Advice::DontNeed)?;
+        #[cfg(target_os = "linux")]
+        rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed)?;
     }
     Ok(())
 }

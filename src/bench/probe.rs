@@ -7,6 +7,8 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::time::Duration;
 
+pub use crane_system::resident_bytes;
+use crane_system::waited_for_core;
 use tokio::time::Instant;
 
 /// Appends that are timed.
@@ -55,28 +57,6 @@ fn append(file: &File, number: usize) -> io::Result<Duration> {
     Ok(took.saturating_sub(waited_for_core().saturating_sub(waited)))
 }
 
-/// How long this thread has waited for a free core so far; zero where the system does not report it.
-fn waited_for_core() -> Duration {
-    // Nanoseconds on a core, nanoseconds waiting for one, number of turns.
-    let stat = fs::read_to_string("/proc/thread-self/schedstat").unwrap_or_default();
-    let waited = stat.split_whitespace().nth(1);
-    let waited = waited.and_then(|waited| waited.parse().ok());
-    Duration::from_nanos(waited.unwrap_or_default())
-}
-
-/// Memory of this process that is in use, in bytes; `None` where the system does not report it.
-pub fn resident_bytes() -> Option<u64> {
-    resident(&fs::read_to_string("/proc/self/status").ok()?)
-}
-
-fn resident(status: &str) -> Option<u64> {
-    let line = status
-        .lines()
-        .find_map(|line| line.strip_prefix("VmRSS:"))?;
-    let kibibytes: u64 = line.trim().strip_suffix(" kB")?.parse().ok()?;
-    Some(kibibytes * 1_024)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -95,12 +75,5 @@ mod tests {
     fn the_median_is_not_moved_by_a_slow_append() {
         let times = [9_000, 3, 1, 2, 4].map(Duration::from_micros);
         assert_eq!(median(times.to_vec()), Duration::from_micros(3));
-    }
-
-    #[test]
-    fn reads_the_resident_memory() {
-        let status = "VmPeak:\t  9000 kB\nVmRSS:\t    1234 kB\nThreads:\t2\n";
-        assert_eq!(resident(status), Some(1_234 * 1_024));
-        assert_eq!(resident("VmPeak:\t9 kB\n"), None);
     }
 }

@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpStream};
 use std::time::Duration;
 
 use rustix::net::sockopt::Timeout;
-use rustix::net::{self, AddressFamily, SocketFlags, SocketType};
+use rustix::net::{self, AddressFamily, SocketType};
 use serde_json::Value;
 
 use crate::history::History;
@@ -58,7 +58,10 @@ fn connect(address: SocketAddr) -> Result<TcpStream, Failure> {
     let [a, b, c, _] = address.ip().octets();
     let here = SocketAddrV4::new(Ipv4Addr::new(a, b, c, HOST), 0);
     let reach = || {
-        let flags = SocketFlags::CLOEXEC;
+        #[cfg(target_os = "linux")]
+        let flags = net::SocketFlags::CLOEXEC;
+        #[cfg(not(target_os = "linux"))]
+        let flags = net::SocketFlags::empty();
         let socket = net::socket_with(AddressFamily::INET, SocketType::STREAM, flags, None)?;
         net::bind(&socket, &here)?;
         // That of connecting as well (socket(7)).

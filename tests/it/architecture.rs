@@ -17,15 +17,27 @@ use cargo_metadata::{DependencyKind, Metadata, MetadataCommand, Package};
 const BELOW: &[(&str, &[&str])] = &[
     ("crane-core", &[]),
     ("crane-consensus", &[]),
+    ("crane-system", &[]),
+    ("protobuf-build", &[]),
+    ("protoc-bin-vendored", &[]),
     ("crane-api-types", &["crane-core"]),
-    ("crane-store", &["crane-core", "crane-consensus"]),
-    ("crane-actors", &["crane-core", "crane-store"]),
+    (
+        "crane-store",
+        &["crane-core", "crane-consensus", "crane-system"],
+    ),
+    (
+        "crane-actors",
+        &["crane-core", "crane-store", "crane-system"],
+    ),
     ("crane-models", &["crane-core", "crane-actors"]),
     (
         "crane-tools",
         &["crane-core", "crane-store", "crane-actors"],
     ),
-    ("crane-cluster", &["crane-core", "crane-store"]),
+    (
+        "crane-cluster",
+        &["crane-core", "crane-store", "crane-system"],
+    ),
     ("crane-mcp", &["crane-core", "crane-actors"]),
     ("crane-traces", &["crane-core", "crane-actors"]),
     ("crane-client", &["crane-core", "crane-api-types"]),
@@ -47,6 +59,7 @@ const BELOW: &[(&str, &[&str])] = &[
             "crane-traces",
             "crane-router",
             "crane-client",
+            "crane-system",
         ],
     ),
     ("crane-stamp", &[]),
@@ -55,6 +68,7 @@ const BELOW: &[(&str, &[&str])] = &[
         &[
             "crane-server",
             "crane-stamp",
+            "crane-system",
             "crane-core",
             "crane-api-types",
             "crane-store",

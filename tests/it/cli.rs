@@ -7,6 +7,7 @@
 
 mod advice;
 mod agents;
+#[cfg(target_os = "linux")]
 mod broken;
 mod doors;
 mod figures;

@@ -14,15 +14,12 @@ const PAGES_WITH_PLANS: &[&str] = &[
     "approvals",
     "child-runs",
     "concurrency",
-    "expressions",
-    "hooks",
+    "notifications",
     "plan-reference",
     "plans",
     "retries",
     "schedules",
-    "start",
     "tools",
-    "undo",
 ];
 
 fn page(name: &str) -> String {
@@ -78,7 +75,7 @@ fn filters(document: &str) -> Vec<(Vec<String>, String, Value)> {
 
 #[test]
 fn every_filter_is_documented_with_a_true_example() {
-    let (home, filters) = (Home::new(), filters(&page("expressions")));
+    let (home, filters) = (Home::new(), filters(&page("plan-reference")));
     let expressions: Map<String, Value> = filters
         .iter()
         .map(|(_, expression, _)| (expression.clone(), json!(format!("${{{expression}}}"))))
@@ -112,9 +109,7 @@ fn listed(file: &str, constant: &str) -> BTreeSet<String> {
 
 #[test]
 fn every_field_test_and_kind_of_error_is_documented() {
-    let document = ["plan-reference", "expressions", "events"]
-        .map(page)
-        .concat();
+    let document = ["plan-reference", "events"].map(page).concat();
     let mut names = listed("expr/names.rs", "TESTS");
     for file in ["plan/check.rs", "plan/step.rs", "plan/retry.rs"] {
         names.extend(listed(file, "FIELDS"));

@@ -42,6 +42,9 @@ pub(crate) fn wait_until_gone(pid: &str) {
     let begun = tokio::time::Instant::now();
     eventually("the end of the process", || {
         assert!(begun.elapsed().as_secs() < 20, "process {pid} still runs");
-        !fs::read_to_string(format!("/proc/{pid}/stat")).is_ok_and(|stat| !stat.contains(") Z "))
+        let process = rustix::process::Pid::from_raw(pid.parse().unwrap()).unwrap();
+        rustix::process::test_kill_process(process).is_err()
+            || fs::read_to_string(format!("/proc/{pid}/stat"))
+                .is_ok_and(|stat| stat.contains(") Z "))
     });
 }

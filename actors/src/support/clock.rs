@@ -6,7 +6,6 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, UNIX_EPOCH};
 
 use crane_core::Timestamp;
-use rustix::time::{ClockId, clock_gettime};
 
 /// How often the difference to the machine's time of day is looked at, in microseconds.
 const COMPARED_EVERY: i64 = 10_000;
@@ -32,13 +31,7 @@ impl Clock {
             let since = now.duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO);
             Timestamp::default().after(since)
         };
-        // Also runs while the machine sleeps.
-        let running = || {
-            let now = clock_gettime(ClockId::Boottime);
-            let nanos = u32::try_from(now.tv_nsec).unwrap_or(0);
-            Duration::new(u64::try_from(now.tv_sec).unwrap_or(0), nanos)
-        };
-        Self::steady(day, running)
+        Self::steady(day, crane_system::boot_time)
     }
 
     /// A clock that starts at the time of day and runs with `running`, the time since some point in the

@@ -1,6 +1,7 @@
 //! Sockets to and from other nodes, made so that a peer that falls silent is noticed.
 
 use std::io;
+use std::os::fd::AsFd as _;
 use std::time::Duration;
 
 use ractor_cluster::NetworkStream;
@@ -18,10 +19,7 @@ const HANDSHAKE: Duration = Duration::from_secs(5);
 
 fn tune(stream: &TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)?;
-    let millis = u32::try_from(UNACKNOWLEDGED.as_millis()).unwrap_or(u32::MAX);
-    rustix::net::sockopt::set_tcp_user_timeout(stream, millis)?;
-    rustix::net::sockopt::set_socket_keepalive(stream, true)?;
-    Ok(())
+    crane_system::limit_unacknowledged(stream.as_fd(), UNACKNOWLEDGED)
 }
 
 /// How long a greeting may take. A connection that sends nothing holds a place for so long.

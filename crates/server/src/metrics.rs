@@ -3,7 +3,7 @@
 //! ```text
 //!   crates ──> Recorder: counters, gauges, the buckets of histograms ──────┐
 //!   runtime's counts ──> Runtime::show_metrics ────────────────────────────┼──> GET /metrics
-//!   /proc/self ──────────────────────────────────────────────(when asked)──┘
+//!   the system ──────────────────────────────────────────────(when asked)──┘
 //! ```
 //!
 //! The recorder is the process's, since that is how the crates reach it; it is installed once, by
@@ -17,9 +17,9 @@ mod recorder;
 
 use std::sync::{Arc, OnceLock};
 
+use crane_system::ProcessMetrics;
 use metrics::{SetRecorderError, describe_gauge, gauge};
 use metrics_exporter_prometheus::{BuildError, PrometheusBuilder};
-use metrics_process::Collector;
 
 pub use recorder::Recorder;
 
@@ -39,7 +39,7 @@ pub enum Error {
 
 struct Exporter {
     recorder: Arc<Recorder>,
-    process: Collector,
+    process: ProcessMetrics,
 }
 
 static EXPORTER: OnceLock<Exporter> = OnceLock::new();
@@ -54,15 +54,12 @@ pub fn install() -> Result<(), Error> {
     metrics::set_global_recorder(recorder.clone()).map_err(|_| {
         BuildError::from(SetRecorderError(PrometheusBuilder::new().build_recorder()))
     })?;
-    let process = Collector::default();
+    let process = ProcessMetrics::default();
     process.describe();
     crane_store::metrics::describe();
     crane_actors::metrics::describe();
     crane_cluster::metrics::describe();
-    describe_gauge!(
-        "crane_build_info",
-        "Always 1; the labels name the running version and commit."
-    );
+    describe_gauge!("crane_build_info", "Always 1. Labels: version, commit.");
     let labels = [
         ("version", env!("CARGO_PKG_VERSION")),
         ("commit", crate::commit::get()),

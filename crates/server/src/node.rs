@@ -45,6 +45,7 @@ use futures_util::future::BoxFuture;
 use crate::cluster::{self, Cluster, Link, Port, StoreKind};
 use crate::config::Config;
 use crate::life::Life;
+use crate::server::files;
 pub use error::OpenError;
 use host::Host;
 
@@ -96,6 +97,7 @@ impl Node {
             if config.store.postgres.is_some() {
                 return Err(OpenError::Shared);
             }
+            files::raise_limit(config.api.max_connections);
             let clock = Clock::system();
             let store_options = store_options(config, &clock);
             // Opening reads and syncs files for as long as recovery takes.
@@ -118,6 +120,7 @@ impl Node {
     /// As [`Node::open`], and what keeps it from its cluster.
     pub fn serve(config: &Config, api: String) -> BoxFuture<'_, Result<Self, OpenError>> {
         Box::pin(async move {
+            files::raise_limit(config.api.max_connections);
             let clock = Clock::system();
             // MCP servers start before the node has a lease, which could run out meanwhile.
             if let Some(postgres) = &config.store.postgres {

@@ -21,7 +21,7 @@
 
 mod activity;
 mod connection;
-mod files;
+pub(crate) mod files;
 mod requests;
 mod rewake;
 mod stream;

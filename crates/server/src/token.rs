@@ -135,7 +135,16 @@ impl Caller {
 
 /// The accepted tokens, each with its caller.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Tokens(Vec<(TokenHash, Caller)>);
+pub struct Tokens(Vec<Known>);
+
+/// An accepted token.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Known {
+    pub(crate) hash: TokenHash,
+    pub(crate) caller: Caller,
+    /// Whether it has the role `work` beside that of `caller`. Of any two other roles, one includes the other.
+    pub(crate) also_works: bool,
+}
 
 impl Tokens {
     /// Whether the list is empty, so that no token is needed.
@@ -150,26 +159,41 @@ impl Tokens {
 
     /// Accepts one more token.
     pub fn add(&mut self, hash: TokenHash, caller: Caller) {
-        self.0.push((hash, caller));
+        self.0.push(Known {
+            hash,
+            caller,
+            also_works: false,
+        });
+    }
+
+    pub(crate) fn of(tokens: Vec<Known>) -> Self {
+        Self(tokens)
     }
 
     /// The caller with this token; `None` if it is unknown. The time it takes does not depend on which
-    /// token it is, or how close it is to one.
+    /// token it is, or how close it is to one. A token with `work` and another role has the other one here.
     pub fn admit(&self, token: &[u8]) -> Option<&Caller> {
+        Some(&self.find(token)?.caller)
+    }
+
+    pub(crate) fn find(&self, token: &[u8]) -> Option<&Known> {
         let presented = TokenHash::of(token);
         let mut found = u64::MAX;
-        for (place, (known, _)) in (0_u64..).zip(&self.0) {
-            let is_same = known.0.as_bytes().ct_eq(presented.0.as_bytes());
+        for (place, known) in (0_u64..).zip(&self.0) {
+            let is_same = known.hash.0.as_bytes().ct_eq(presented.0.as_bytes());
             found.conditional_assign(&place, is_same);
         }
-        let (_, caller) = self.0.get(usize::try_from(found).ok()?)?;
-        Some(caller)
+        self.0.get(usize::try_from(found).ok()?)
     }
 }
 
 impl FromIterator<(TokenHash, Caller)> for Tokens {
     fn from_iter<I: IntoIterator<Item = (TokenHash, Caller)>>(tokens: I) -> Self {
-        Self(tokens.into_iter().collect())
+        let mut all = Self::default();
+        for (hash, caller) in tokens {
+            all.add(hash, caller);
+        }
+        all
     }
 }
 

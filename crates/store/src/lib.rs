@@ -17,7 +17,6 @@
 
 mod blocks;
 pub mod catalog;
-mod clock;
 pub mod codec;
 #[cfg(any(test, feature = "testing"))]
 pub mod conformance;

@@ -1,4 +1,4 @@
-//! The function of the workflow, and the entries by which one attempt makes its calls (docs/workflow-protocol.md).
+//! The function of the workflow, and the entries by which one attempt makes its calls (sdks/workflow-protocol.md).
 
 use std::collections::{HashMap, HashSet};
 use std::mem;

@@ -23,7 +23,7 @@ const CROWDED: &[(&str, usize)] = &[
     ("crates/core/src", 45),
     ("crates/router/src", 23),
     ("crates/server/src", 17),
-    ("crates/store/src", 29),
+    ("crates/store/src", 28),
 ];
 
 /// The folders of `crane-actors`. Each may use those before it.
@@ -77,6 +77,26 @@ fn adds_methods(text: &str) -> bool {
     let is_inherent = |line: &str| line.starts_with("impl ") && !line.contains(" for ");
     text.lines()
         .any(|line| is_inherent(line) && line.ends_with("Services {"))
+}
+
+/// The modules that are compiled differently for some system.
+fn asking_for_the_system(modules: &Modules) -> Vec<String> {
+    let asks = |text: &String| {
+        ["target_os", "target_vendor", "\"/proc/"]
+            .iter()
+            .any(|word| text.contains(word))
+    };
+    let asking = modules.iter().filter(|(_, text)| asks(text));
+    asking.map(|(path, _)| path.join("::")).collect()
+}
+
+#[test]
+fn only_one_crate_tells_systems_apart() {
+    for source in sources() {
+        let asking = asking_for_the_system(&modules_of(&source));
+        let is_that_crate = source == "crates/system/src";
+        assert_eq!(!asking.is_empty(), is_that_crate, "{source}: {asking:?}");
+    }
 }
 
 #[test]

@@ -35,6 +35,7 @@ fn every_metric_of_the_contract_is_there_from_the_first_scrape() {
     let text = node.scrape();
     let names = NAMES.split_whitespace().map(|name| format!("crane_{name}"));
     let process = ["process_cpu_seconds_total", "process_resident_memory_bytes"];
+    let process = process.into_iter().filter(|_| cfg!(target_os = "linux"));
     for name in names.chain(process.map(str::to_owned)) {
         assert!(text.contains(&format!("# HELP {name} ")), "{name}: {text}");
         assert!(text.contains(&format!("# TYPE {name} ")), "{name}: {text}");

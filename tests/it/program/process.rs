@@ -96,10 +96,16 @@ impl Process {
         status.unwrap()
     }
 
-    /// Its resident memory in bytes (Linux).
+    /// Its resident memory in bytes.
     pub(crate) fn memory(&self) -> usize {
-        let status = format!("/proc/{}/status", self.pid());
-        let status = std::fs::read_to_string(status).unwrap();
+        let pid = self.pid().to_string();
+        let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_else(|_| {
+            let listed = Command::new("ps").args(["-o", "rss=", "-p", &pid]).output();
+            format!(
+                "VmRSS: {}",
+                String::from_utf8_lossy(&listed.unwrap().stdout)
+            )
+        });
         let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
         let number = line.unwrap().split_whitespace().next().unwrap();
         number.parse::<usize>().unwrap() << 10

@@ -4,7 +4,6 @@ use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
-use rustix::process::{Resource, getrlimit, setrlimit};
 use serde_json::json;
 
 use super::{Answer, PATIENCE, Serving, closes_within};
@@ -15,11 +14,7 @@ const SOON: Duration = Duration::from_secs(5);
 
 /// Room for the sockets of a test; gives how many there may be.
 fn sockets(wanted: u64) -> usize {
-    let mut limit = getrlimit(Resource::Nofile);
-    let most = limit.maximum.unwrap_or(u64::MAX);
-    limit.current = Some(most.min(limit.current.unwrap_or(most).max(wanted + 200)));
-    setrlimit(Resource::Nofile, limit).unwrap();
-    let allowed = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+    let allowed = crane_system::allow_open_files(wanted + 200);
     usize::try_from(wanted.min(allowed.saturating_sub(200))).unwrap()
 }
 
@@ -122,6 +117,24 @@ fn a_node_that_may_open_few_files_serves_as_many_as_it_can() {
     let answer = node.post("/api/v1/runs?wait=10s", r#"{"prompt":"calculate 1 + 1"}"#);
     assert!(answer.body.contains("\"completed\""), "{answer:?}");
     drop(slow);
+}
+
+#[test]
+fn a_low_limit_of_open_files_is_raised_before_the_store_opens() {
+    let home = Home::new();
+    let run = home.command(["run", "--prompt", "calculate 20 + 22"]);
+    let ended = std::process::Command::new("sh")
+        .args(["-c", "ulimit -S -n 24 && exec \"$@\"", "sh"])
+        .arg(run.get_program())
+        .args(run.get_args())
+        .current_dir(home.path(""))
+        .output()
+        .unwrap();
+    assert!(ended.status.success(), "{ended:?}");
+    assert!(
+        String::from_utf8_lossy(&ended.stdout).contains("42"),
+        "{ended:?}"
+    );
 }
 
 #[test]

@@ -5,7 +5,6 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpSocket;
@@ -130,9 +129,11 @@ async fn listen_once(
     }
 }
 
-/// Memory in MB, now and at most, and processor time in seconds of a process.
+/// Memory in MB, now and at most, and processor time in seconds of a process, where the system has `/proc`.
 fn cost(pid: u32) -> (f64, f64, f64) {
-    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
+    let Ok(status) = std::fs::read_to_string(format!("/proc/{pid}/status")) else {
+        return (f64::NAN, f64::NAN, f64::NAN);
+    };
     let memory = |name: &str| {
         let line = status.lines().find(|line| line.starts_with(name)).unwrap();
         let kilobytes: f64 = line.split_whitespace().nth(1).unwrap().parse().unwrap();
@@ -149,12 +150,7 @@ fn cost(pid: u32) -> (f64, f64, f64) {
 #[test]
 fn a_thousand_listeners_to_a_hundred_runs_get_everything_once() {
     // A socket each, here and in the node.
-    let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
-    let all = Rlimit {
-        current: maximum,
-        maximum,
-    };
-    setrlimit(Resource::Nofile, all).unwrap();
+    crane_system::allow_open_files(u64::MAX);
     let home = Home::new();
     let node = Node::start(&home);
     node.wait_until_ready();

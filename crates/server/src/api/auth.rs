@@ -11,7 +11,7 @@ use super::doors::Doors;
 use super::error::ApiError;
 use super::roles::{self, Need};
 use crate::config::ApiConfig;
-use crate::token::{Caller, Tokens};
+use crate::token::{Caller, Known, Tokens};
 
 /// Marks a request that the node sends to itself for a caller whose token it has checked.
 #[derive(Clone, Debug)]
@@ -49,8 +49,16 @@ impl Access {
         }
         let caller = match request.extensions().get() {
             Some(OnBehalfOf(caller)) => caller,
-            None => admit(&self.tokens, request.headers())
-                .map_err(|reason| ApiError::new(ErrorType::Unauthorized, reason))?,
+            None => {
+                let token = admit(&self.tokens, request.headers())
+                    .map_err(|reason| ApiError::new(ErrorType::Unauthorized, reason))?;
+                // A token with two roles acts in the one that the request needs.
+                if token.also_works && roles::needs_work(need, token.caller.role) {
+                    let (role, caller) = (Role::Work, token.caller.clone());
+                    return Ok(Some(Caller { role, ..caller }));
+                }
+                &token.caller
+            }
         };
         match need {
             Need::RoleOrWork(_) if caller.role == Role::Work => {}
@@ -71,14 +79,14 @@ pub(super) fn is_health(path: &str) -> bool {
     health.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
-fn admit<'t>(tokens: &'t Tokens, headers: &HeaderMap) -> Result<&'t Caller, &'static str> {
+fn admit<'t>(tokens: &'t Tokens, headers: &HeaderMap) -> Result<&'t Known, &'static str> {
     let mut given = headers.get_all(header::AUTHORIZATION).iter();
     let (Some(value), None) = (given.next(), given.next()) else {
         return Err("one header is needed: Authorization: Bearer TOKEN");
     };
     let token = bearer(value.as_bytes()).ok_or("it must be: Authorization: Bearer TOKEN")?;
-    let caller = tokens.admit(token);
-    caller.ok_or("the token is not known to this node")
+    let known = tokens.find(token);
+    known.ok_or("the token is not known to this node")
 }
 
 /// The token of a header's value; the scheme is written in any case.

@@ -147,7 +147,7 @@ async fn get_health(State(api): State<Api>, caller: Option<Extension<Caller>>) -
                 cpus: thread::available_parallelism().map_or(1, usize::from),
                 pid: std::process::id(),
                 uptime_seconds: runtime.uptime().as_secs_f64(),
-                memory_bytes: memory(),
+                memory_bytes: crane_system::resident_bytes(),
             },
             checks: checks
                 .into_iter()
@@ -197,14 +197,6 @@ fn why_apart(has_joined: bool, is_working: bool) -> Option<&'static str> {
             "it is cut off from its cluster: gossip, gateway or ownership has stopped; see the log",
         ),
     }
-}
-
-/// Resident memory, from `/proc/self/status`: `VmRSS:   12345 kB`.
-fn memory() -> Option<u64> {
-    let text = std::fs::read_to_string("/proc/self/status").ok()?;
-    let line = text.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
-    let kilobytes: u64 = line.split_whitespace().next()?.parse().ok()?;
-    Some(kilobytes * 1_024)
 }
 
 fn answer(fine: bool, body: impl Serialize) -> Response {

@@ -16,6 +16,8 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 }
 
 /// Shows the name of your token, and what you may do with it.
+///
+/// If the token has the role `work` beside another one, `role` is that other one.
 #[utoipa::path(
     get, path = "/me", tag = "operating", operation_id = "me",
     responses((status = OK, description = "The caller", body = Identity)),

@@ -167,6 +167,15 @@ pub(super) fn permit(caller: &Caller, needed: Role) -> Result<(), ApiError> {
     Err(ApiError::new(ErrorType::Forbidden, detail).with(json!({ "needed": needed, "role": role })))
 }
 
+/// Whether the role `work` meets a need that `role` does not.
+pub(super) fn needs_work(need: Need, role: Role) -> bool {
+    match need {
+        Need::Role(needed) => needed == Role::Work && !includes(role, needed),
+        Need::RoleOrWork(needed) => !includes(role, needed),
+        Need::Nothing | Need::Token | Need::Approver => false,
+    }
+}
+
 fn includes(role: Role, needed: Role) -> bool {
     match role {
         Role::Read | Role::Work => needed == role,

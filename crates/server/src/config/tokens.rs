@@ -1,16 +1,18 @@
 //! `[api] tokens`: a list of tokens that allow everything, or a table `[api.tokens.NAME]` for each token,
-//! with its role.
+//! with its roles.
 
 use std::sync::Arc;
 
 use crane_api_types::Role;
 use crane_core::ToolName;
 use crane_core::approvers::check_group;
+use serde_json::Value as Json;
 
 use super::origin::Origin;
 use super::reader::{Reader, Section};
 use super::sections::{NAME_CHARS, is_name};
-use crate::token::{Caller, Entry, TokenHash, Tokens};
+use super::value::Value;
+use crate::token::{Caller, Entry, Known, TokenHash, Tokens};
 
 const SETTING: &str = "api.tokens";
 
@@ -36,7 +38,7 @@ pub(super) fn read(reader: &mut Reader, warnings: &mut Vec<String>) -> Tokens {
 }
 
 fn table(reader: &mut Reader) -> Tokens {
-    let mut tokens: Vec<(TokenHash, Caller)> = Vec::new();
+    let mut tokens: Vec<Known> = Vec::new();
     for name in reader.tables(SETTING) {
         let place = format!("{SETTING}.{name}");
         if !is_name(&name) {
@@ -47,7 +49,8 @@ fn table(reader: &mut Reader) -> Tokens {
                 ),
             );
         }
-        let (hash, role, [tools, calls]) = token(reader.section(&place));
+        let (hash, given, [tools, calls]) = token(reader.section(&place));
+        let (role, works) = (widest(&given), given.contains(&Role::Work));
         let groups = groups(reader, &place, role);
         for (key, advice) in [
             ("hash", "`crane config token` prints one".to_owned()),
@@ -57,7 +60,7 @@ fn table(reader: &mut Reader) -> Tokens {
                 reader.complain(&place, format!("missing {key}; {advice}"));
             }
         }
-        if tools.is_some() && role.is_some_and(|role| role != Role::Work) {
+        if tools.is_some() && role.is_some_and(|role| !works || role == Role::Admin) {
             let problem = "has no effect, requires role = \"work\"";
             reader.complain(&format!("{place}.tools"), problem);
         }
@@ -69,7 +72,7 @@ fn table(reader: &mut Reader) -> Tokens {
         let Some((hash, role)) = hash.zip(role) else {
             continue;
         };
-        if tokens.iter().any(|(known, _)| *known == hash) {
+        if tokens.iter().any(|known| known.hash == hash) {
             let problem = "is the hash of another token, too; create a token for each name";
             reader.complain(&format!("{place}.hash"), problem);
         }
@@ -80,9 +83,25 @@ fn table(reader: &mut Reader) -> Tokens {
             calls: calls.map(Arc::from),
             groups,
         };
-        tokens.push((hash, caller));
+        tokens.push(Known {
+            hash,
+            caller,
+            also_works: works && role != Role::Work,
+        });
     }
-    tokens.into_iter().collect()
+    Tokens::of(tokens)
+}
+
+/// The role that includes all others of a token, except perhaps `work`.
+fn widest(given: &[Role]) -> Option<Role> {
+    let order = [
+        Role::Admin,
+        Role::Operate,
+        Role::Submit,
+        Role::Read,
+        Role::Work,
+    ];
+    order.into_iter().find(|role| given.contains(role))
 }
 
 fn groups(reader: &mut Reader, place: &str, role: Option<Role>) -> Option<Arc<[Arc<str>]>> {
@@ -98,12 +117,17 @@ fn groups(reader: &mut Reader, place: &str, role: Option<Role>) -> Option<Arc<[A
 /// The lists `tools` and `calls`.
 type Lists = [Option<Vec<ToolName>>; 2];
 
-fn token(mut section: Section<'_>) -> (Option<TokenHash>, Option<Role>, Lists) {
+fn token(mut section: Section<'_>) -> (Option<TokenHash>, Vec<Role>, Lists) {
     let hash = section.optional("hash", hash, |_| "***".to_owned());
-    let role = section.optional("role", role, |role| role.as_str().to_owned());
+    let show = |given: &Vec<Role>| match given.as_slice() {
+        [] => Json::Null,
+        [only] => only.as_str().into(),
+        several => several.iter().map(|role| role.as_str()).collect(),
+    };
+    let given = section.read("role", Vec::new(), one_or_more_roles, show);
     let names =
         |key| section.optional_list(key, |name| Ok(ToolName::new(name)), ToolName::to_string);
-    (hash, role, ["tools", "calls"].map(names))
+    (hash, given, ["tools", "calls"].map(names))
 }
 
 /// Never repeats the text: it may be the token itself.
@@ -116,6 +140,17 @@ fn hash(text: &str) -> Result<TokenHash, String> {
                 .to_owned(),
         ),
     }
+}
+
+fn one_or_more_roles(value: &Value) -> Result<Vec<Role>, String> {
+    let names = match value {
+        Value::List(_) | Value::Words(_) => value.list()?,
+        other => vec![other.text()?.to_owned()],
+    };
+    if names.is_empty() {
+        return Err(format!("names no role; use one or more of {}", roles()));
+    }
+    names.iter().map(|name| role(name)).collect()
 }
 
 fn role(text: &str) -> Result<Role, String> {

@@ -33,9 +33,9 @@ use super::snapshots::{Cursor, Snapshots};
 use super::work::{Backlog, PASSIVE_RUNS};
 use super::{Shared, lock};
 use crate::Error;
-use crate::clock::boot_time;
 use crate::history::History;
 use crate::metrics::Trouble;
+use crane_system::boot_time;
 
 /// Numbers that steer the checkpointer; see [`super::Options`].
 #[derive(Clone, Copy, Debug)]

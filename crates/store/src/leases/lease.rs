@@ -10,9 +10,9 @@ use std::time::Duration;
 use crane_core::{Generation, NodeName};
 
 use crate::Error;
-use crate::clock::boot_time;
 use crate::embedded::lock;
 use crate::leases::Owner;
+use crane_system::boot_time;
 
 #[derive(Clone, Debug)]
 struct Held {

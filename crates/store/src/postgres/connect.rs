@@ -197,7 +197,7 @@ fn is_about_tls(problem: &Problem) -> bool {
 
 /// A name that no other store has, since a takeover ends the connections of a dead node by it.
 fn application(node: &str) -> String {
-    let boot = crate::clock::boot_time().as_nanos() & 0xffff_ffff;
+    let boot = crane_system::boot_time().as_nanos() & 0xffff_ffff;
     let unique = format!("#{}.{boot:x}", std::process::id());
     // The server keeps 63 bytes.
     let mut name = format!("crane {node}");

@@ -10,8 +10,8 @@ use super::problem::Problem;
 use super::shared::{Delays, Shared};
 use super::{shards, sql};
 use crate::Error;
-use crate::clock::boot_time;
 use crate::metrics::{self, Trouble};
+use crane_system::boot_time;
 
 /// The connection for renewals.
 #[derive(Default)]

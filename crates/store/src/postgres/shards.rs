@@ -17,9 +17,9 @@ use super::problem::Problem;
 use super::shared::Shared;
 use super::sql;
 use super::types::{big, unsigned};
-use crate::clock::boot_time;
 use crate::leases::{Death, NodeLease, Owner, ShardRow, ShardTable};
 use crate::{Error, Fence};
+use crane_system::boot_time;
 
 /// A duration as the statements take it.
 pub(crate) fn millis(duration: Duration) -> i64 {

@@ -15,11 +15,11 @@ use super::problem::Problem;
 use super::renewal::RenewalConn;
 use super::tenant_index::TenantIndex;
 use super::{Clock, lock};
-use crate::clock::boot_time;
 use crate::leases::Lease;
 use crate::lifecycle::Lifecycle;
 use crate::metrics::{self, Metrics, Trouble};
 use crate::{Error, Retention};
+use crane_system::boot_time;
 
 /// What the writers, the historian and the handle of a store share.
 pub(crate) struct Shared {

@@ -188,7 +188,7 @@ impl PostgresStore {
 
 /// Migrates, and waits for the database if it is not there yet.
 async fn make_ready(shared: &Shared) -> Result<(), Error> {
-    let until = crate::clock::boot_time() + shared.lease.ttl();
+    let until = crane_system::boot_time() + shared.lease.ttl();
     let mut delays = Delays::new(shared.lease.ttl());
     loop {
         let result = async {
@@ -202,7 +202,7 @@ async fn make_ready(shared: &Shared) -> Result<(), Error> {
         };
         let delay = delays.next();
         let passes = matches!(problem, Problem::Lost(_) | Problem::Busy { .. });
-        if !passes || crate::clock::boot_time() + delay > until {
+        if !passes || crane_system::boot_time() + delay > until {
             return Err(migrate::explain(problem, &shared.connector));
         }
         tokio::time::sleep(delay).await;

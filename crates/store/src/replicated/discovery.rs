@@ -17,10 +17,10 @@ use super::links::{self, Survey};
 use super::machine::Machine;
 use super::protocol::Hello;
 use super::shared::Shared;
-use crate::clock::boot_time;
 use crate::embedded::layout::remove_all;
 use crate::embedded::{is_store, lock};
 use crate::{Error, RunStore as _};
+use crane_system::boot_time;
 
 /// How long a node without other seeds listens before it founds a cluster. If it has lost its disk, the other members
 /// call in this time, unless they are down or cut off.

@@ -16,10 +16,10 @@ use serde::{Deserialize, Serialize};
 use super::command::{self, Change, Entry, Kind, Origin};
 use super::ownership::{Outcome, Ownership};
 use super::session::{Session, respond};
-use crate::clock::boot_time;
 use crate::embedded::applier::{Applier, Verdict};
 use crate::embedded::{EmbeddedStore, read, write};
 use crate::{Error, Write};
+use crane_system::boot_time;
 
 /// The key of the row with the [`Ownership`].
 const OWNERSHIP: &str = "ownership";

@@ -50,7 +50,7 @@ struct Proposal {
     made_at: Duration,
 }
 
-/// The commands that this node has not applied yet. All times are those of [`crate::clock::boot_time`].
+/// The commands that this node has not applied yet. All times are those of [`crane_system::boot_time`].
 #[derive(Default)]
 pub(super) struct Session {
     /// Of the last command that was made.

@@ -3,7 +3,7 @@
 use crane_api_types::Role;
 
 use super::*;
-use crate::token::{Caller, TokenHash};
+use crate::token::{Caller, Known, TokenHash, Tokens};
 
 /// Each operation of the document that changes something, with the role that it needs.
 const CHANGES: &[(&str, &str, Role)] = &[
@@ -138,6 +138,56 @@ async fn a_worker_reads_only_the_tools_of_workers() {
     assert_eq!(status("get").await.as_u16(), 200);
     let built_in = ask(&bench, Role::Work, "get", &format!("{BASE}/tools/http")).await;
     built_in.refused(403, "forbidden");
+}
+
+#[tokio::test]
+async fn a_token_with_two_roles_may_do_what_either_allows_and_no_more() {
+    for (role, also_works, refused) in [
+        (Role::Submit, true, vec!["/tools/other", "/runs/x/cancel"]),
+        (
+            Role::Read,
+            true,
+            vec!["/tools/other", "/runs", "/runs/x/cancel"],
+        ),
+        (
+            Role::Read,
+            false,
+            vec![
+                "/tools/own",
+                "/tools/other",
+                "/files",
+                "/runs",
+                "/runs/x/cancel",
+            ],
+        ),
+    ] {
+        let mut config = Config::default();
+        config.api.tokens = Tokens::of(vec![Known {
+            hash: TokenHash::of(role.as_str().as_bytes()),
+            caller: Caller {
+                role,
+                tools: Some([crane_core::ToolName::new("own")].into()),
+                ..Caller::admin()
+            },
+            also_works,
+        }]);
+        let bench = Bench::with(config).await;
+        let mut forbidden = Vec::new();
+        for (method, path) in [
+            ("put", "/tools/own"),
+            ("put", "/tools/other"),
+            ("get", "/tools/http"),
+            ("post", "/files"),
+            ("post", "/runs"),
+            ("post", "/runs/x/cancel"),
+        ] {
+            let answer = ask(&bench, role, method, &format!("{BASE}{path}")).await;
+            if answer.status.as_u16() == 403 {
+                forbidden.push(path);
+            }
+        }
+        assert_eq!(forbidden, refused, "{role:?}");
+    }
 }
 
 #[tokio::test]

@@ -39,6 +39,37 @@ fn a_table_gives_each_token_a_name_and_a_role() {
 }
 
 #[test]
+fn a_token_may_have_several_roles() {
+    let with = |roles: &str| table().replace("\"work\"", roles);
+    for (roles, widest, also_works) in [
+        (r#"["work"]"#, Role::Work, false),
+        (r#"["work", "submit"]"#, Role::Submit, true),
+        (
+            r#"["read", "operate", "work", "work"]"#,
+            Role::Operate,
+            true,
+        ),
+    ] {
+        let tokens = read(&with(roles), &[], &[]).unwrap().config.api.tokens;
+        let known = tokens.find(b"two").unwrap();
+        assert_eq!((known.caller.role, known.also_works), (widest, also_works));
+    }
+    let variable = [("CRANE__API__TOKENS__CI__ROLE", "work,submit")];
+    let loaded = read(&table(), &variable, &[]).unwrap();
+    assert!(loaded.config.api.tokens.find(b"one").unwrap().also_works);
+    assert!(loaded.text().contains(r#"role = ["work", "submit"]"#));
+    for (roles, problem) in [
+        ("[]", "names no role"),
+        (r#"["work", "root"]"#, "invalid role \\\"root"),
+        (r#"["read", "submit"]"#, "has no effect"),
+        (r#"["work", "admin"]"#, "has no effect"),
+    ] {
+        let error = format!("{:?}", read(&with(roles), &[], &[]).unwrap_err());
+        assert!(error.contains(problem), "{error}");
+    }
+}
+
+#[test]
 fn a_table_of_tokens_is_shown_without_hashes() {
     let loaded = read(&table(), &[], &[]).unwrap();
     let shown = loaded.text();

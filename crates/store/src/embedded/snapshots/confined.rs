@@ -4,11 +4,7 @@
 //! flushed. If the program does not start, sled only logs a warning. A seccomp filter holds for one thread and for those
 //! that it starts, so the rest of the process stays as it is.
 
-use std::collections::BTreeMap;
-use std::error::Error;
 use std::{io, thread};
-
-use seccompiler::{BpfProgram, SeccompAction, SeccompFilter};
 
 /// Calls `work` on such a thread, or on an ordinary one where the system has no filters. The inner error is a panic.
 pub(super) fn run<T: Send>(work: impl FnOnce() -> T + Send) -> io::Result<thread::Result<T>> {
@@ -17,23 +13,13 @@ pub(super) fn run<T: Send>(work: impl FnOnce() -> T + Send) -> io::Result<thread
         let confined = builder.spawn_scoped(scope, || {
             // This starts rayon's threads before they would inherit the filter. Sled shares them with the whole process.
             rayon_core::current_num_threads();
-            if let Err(error) = forbid_programs() {
+            if let Err(error) = crane_system::forbid_programs() {
                 tracing::debug!(%error, "opening the store will sync all file systems");
             }
             work()
         })?;
         Ok(confined.join())
     })
-}
-
-fn forbid_programs() -> Result<(), Box<dyn Error>> {
-    let filter = SeccompFilter::new(
-        BTreeMap::from([(libc::SYS_execve, Vec::new())]),
-        SeccompAction::Allow,
-        SeccompAction::Errno(libc::EPERM.unsigned_abs()),
-        std::env::consts::ARCH.try_into()?,
-    )?;
-    Ok(seccompiler::apply_filter(&BpfProgram::try_from(filter)?)?)
 }
 
 #[cfg(test)]
@@ -48,7 +34,8 @@ mod tests {
     fn only_its_own_thread_cannot_start_a_program() {
         let on_rayon = || rayon_core::join(starts_a_program, || ()).0;
         let started = super::run(|| (starts_a_program(), on_rayon()));
-        assert_eq!(started.unwrap().unwrap(), (false, true));
+        let has_filters = cfg!(target_os = "linux");
+        assert_eq!(started.unwrap().unwrap(), (!has_filters, true));
         assert!(starts_a_program());
     }
 }

@@ -14,13 +14,13 @@ use crane_consensus::MemberId;
 use tokio::task::AbortHandle;
 
 use super::Driver;
-use crate::clock::boot_time;
 use crate::embedded::EmbeddedStore;
 use crate::embedded::copy::StoreCopy;
 use crate::replicated::directory::NodeFile;
 use crate::replicated::inbox::Input;
 use crate::replicated::transfer;
 use crate::{Error, RunStore as _};
+use crane_system::boot_time;
 
 /// Different snapshots that are kept. The copy includes those from before its last round.
 const SNAPSHOTS: usize = 256;

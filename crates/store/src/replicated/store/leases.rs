@@ -7,13 +7,13 @@ use futures_core::future::BoxFuture;
 use tokio::time::{Instant, sleep};
 
 use super::{PAUSE, ReplicatedStore};
-use crate::clock::boot_time;
 use crate::embedded::read;
 use crate::leases::{Death, Leases, NodeLease, Owner, ShardTable};
 use crate::metrics::{self, Trouble};
 use crate::replicated::command::Change;
 use crate::replicated::protocol::{Report, Request, Response};
 use crate::{Error, Fence};
+use crane_system::boot_time;
 
 impl ReplicatedStore {
     /// The leader's report, once a read has shown that it was still the leader. This node has then applied all that
