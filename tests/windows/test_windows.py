@@ -1,0 +1,75 @@
+"""Both SDKs on Windows' interpreters under Wine, against a node on Linux. .ci/systems/windows sets them up."""
+
+import json
+import os
+import subprocess
+import time
+from contextlib import ExitStack
+from pathlib import Path
+
+import crane
+import httpx
+import pytest
+
+WINDOWS, APPS = Path(os.environ["WINDOWS"]), Path(os.environ["WINDOWS_APPS"])
+COMMANDS = {"python": [WINDOWS / "python.exe", APPS / "app.py"], "node": [WINDOWS / "node.exe", APPS / "app.mjs"]}
+
+
+def wait_for(process, condition):
+    while not condition():
+        assert process.poll() is None
+        time.sleep(0.1)
+
+
+@pytest.fixture
+def server():
+    with crane.testing.server() as server:
+        yield server
+
+
+@pytest.fixture(params=COMMANDS)
+def start(request, tmp_path):
+    """Starts the application. What it prints goes to the file `said`, since Node cannot use a pipe of Linux."""
+
+    def start(action, server=None):
+        environment = {name: value for name, value in os.environ.items() if name not in ("CRANE_BIN", "PYTHONPATH")}
+        if server:
+            environment["CRANE_SERVER"] = server.url
+        with (tmp_path / "said").open("a") as said:
+            command = ["wine", *COMMANDS[request.param], action]
+            options = {"cwd": tmp_path, "env": environment, "stdin": subprocess.DEVNULL, "stdout": said, "stderr": said}
+            process = stack.enter_context(subprocess.Popen(command, **options))
+        stack.callback(process.kill)
+        return process
+
+    (tmp_path / "letter.txt").write_bytes(b"dear ada,\r\nhello\n")
+    with ExitStack() as stack:
+        yield start
+    print((tmp_path / "said").read_text(errors="replace"))
+
+
+def test_a_script_runs_steps_and_tools_with_files_and_ends(server, start, tmp_path):
+    assert start("run", server).wait() == 0
+    assert json.loads((tmp_path / "said").read_text().splitlines()[-1]) == {"total": 380}
+    assert (tmp_path / "loud.txt").read_bytes() == b"DEAR ADA,\r\nHELLO\n"
+
+
+def test_a_killed_worker_does_not_repeat_its_step(server, start, tmp_path):
+    worker = start("serve", server)
+    with server.client() as client:
+        wait_for(worker, lambda: httpx.get(f"{server.url}/api/v1/tools/order").is_success)
+        run = client.submit(workflow="order", input={"customer": "Zoë 李"})
+        wait_for(worker, client.waits)
+        worker.kill()
+        worker.wait()
+        start("serve", server)
+        client.approve(run, client.waits()[0].step)
+        assert client.wait(run).result == "Zoë 李 paid"
+    assert (tmp_path / "charges").read_text().splitlines() == ["Zoë 李"]
+
+
+def test_without_a_server_the_error_points_to_wsl(start, tmp_path):
+    assert start("run").wait() == 1
+    said = (tmp_path / "said").read_text()
+    assert "WSL" in said
+    assert "CRANE_SERVER" in said
