@@ -4,8 +4,6 @@ import time
 
 import crane
 
-worker = crane.Worker()
-
 
 @crane.step
 def reserve(item: str) -> int:
@@ -25,7 +23,7 @@ def ship(item: str) -> None:
     time.sleep(5)
 
 
-@worker.workflow
+@crane.workflow
 def checkout(customer: str, item: str) -> str:
     cents = reserve(item)
     receipt = charge(customer, cents)

@@ -7,9 +7,9 @@ import shop
 from fastapi import Body, Depends, FastAPI, HTTPException
 from fastapi.staticfiles import StaticFiles
 
-worker, client = crane.Worker(), crane.Client()
-app = FastAPI(lifespan=lambda _: worker.running())
-orders, refund = worker.tool(shop.orders), worker.tool(idempotent=False)(shop.refund)
+client = crane.Client()
+app = FastAPI(lifespan=lambda _: crane.running())
+orders, refund = crane.tool(shop.orders), crane.tool(idempotent=False)(shop.refund)
 Customer = Annotated[str, Depends(shop.signed_in)]
 
 
@@ -22,7 +22,7 @@ async def last_turn(customer: str, before: str) -> dict[str, str] | None:
             return {"run": before, "step": "chat.reply.1"}
 
 
-@worker.workflow(concurrency={"key": "${input.customer}"}, budget={"usd": 0.50})
+@crane.workflow(concurrency={"key": "${input.customer}"}, budget={"usd": 0.50})
 async def chat(ctx: crane.Flow, customer: str, text: str) -> str:
     own = {"customer": customer}  # The model neither sees this argument nor can set it.
     tools = [orders.for_agent(input=own), refund.for_agent(input=own, approve="always", approve_timeout="1h")]

@@ -8,7 +8,6 @@ from langchain.agents import create_agent
 from langchain.tools import tool
 
 crane.instrument()
-worker = crane.Worker()
 
 
 @tool
@@ -28,7 +27,7 @@ def refund(order: str, cents: int) -> str:
 desk = create_agent("openai:gpt-5-mini", [get_order, refund])
 
 
-@worker.workflow(budget={"tokens": 200_000})
+@crane.workflow(budget={"tokens": 200_000})
 async def support(question: str) -> str:
     state = await desk.ainvoke({"messages": [{"role": "user", "content": question}]})
     return state["messages"][-1].text

@@ -4,7 +4,6 @@ import crane
 from agents import Agent, Runner, function_tool
 
 crane.instrument()
-worker = crane.Worker()
 
 
 @function_tool
@@ -24,7 +23,7 @@ def refund(order: str, cents: int) -> str:
 desk = Agent(name="desk", model="gpt-5-mini", tools=[get_order, refund])
 
 
-@worker.workflow(budget={"tokens": 200_000})
+@crane.workflow(budget={"tokens": 200_000})
 async def support(question: str) -> str:
     return (await Runner.run(desk, question)).final_output
 

@@ -4,7 +4,6 @@ import crane
 from pydantic_ai import Agent, RunContext
 
 crane.instrument()
-worker = crane.Worker()
 
 desk = Agent("openai-responses:gpt-5-mini", deps_type=str)
 
@@ -23,7 +22,7 @@ def refund(order: str, cents: int) -> str:
     return f"refunded {cents} cents for {order}"
 
 
-@worker.workflow(budget={"tokens": 200_000})
+@crane.workflow(budget={"tokens": 200_000})
 async def support(customer: str, question: str) -> str:
     return (await desk.run(question, deps=customer)).output
 

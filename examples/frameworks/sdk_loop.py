@@ -9,7 +9,6 @@ from openai import OpenAI, pydantic_function_tool
 from pydantic import create_model
 
 crane.instrument()
-worker = crane.Worker()
 client = OpenAI()
 
 
@@ -30,7 +29,7 @@ tools = [
 ]
 
 
-@worker.workflow(budget={"tokens": 200_000, "model_calls": 20})
+@crane.workflow(budget={"tokens": 200_000, "model_calls": 20})
 def support(question: str) -> str:
     messages: list[Any] = [{"role": "user", "content": question}]
     while True:

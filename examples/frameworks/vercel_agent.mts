@@ -2,11 +2,10 @@
 
 import { openai } from '@ai-sdk/openai'
 import { generateText, stepCountIs, tool } from 'ai'
-import { instrument, step, Worker } from 'crane-runtime'
+import { instrument, step, workflow } from 'crane-runtime'
 import { z } from 'zod'
 
 instrument()
-const worker = new Worker()
 
 const tools = {
   get_order: tool({
@@ -25,7 +24,7 @@ const tools = {
   }),
 }
 
-const support = worker.workflow('support', {
+const support = workflow('support', {
   input: z.object({ question: z.string() }),
   budget: { tokens: 200_000 },
   async run({ question }) {

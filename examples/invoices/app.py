@@ -6,13 +6,13 @@ from pathlib import Path
 import books
 import crane
 
-worker, client = crane.Worker(), crane.Client()
-worker.tool(books.book)
-worker.tool(books.tell_approver)
+client = crane.Client()
+crane.tool(books.book)
+crane.tool(books.tell_approver)
 
 
 async def main() -> None:
-    async with worker.running():
+    async with crane.running():
         await client.put_plan("invoice", Path("invoice.yaml"))
         while True:
             for path in sorted(Path("inbox").glob("*.pdf")):

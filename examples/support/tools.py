@@ -5,9 +5,8 @@ from datetime import datetime, timedelta
 import crane
 from fakes.web import COMPANY, post
 
-worker = crane.Worker()
 # When a worker is silent for five seconds, another one gets its calls.
-tool = worker.tool(lease=5)
+tool = crane.tool(lease=5)
 
 
 @tool
@@ -54,4 +53,4 @@ def count_answers(until: datetime) -> int:
 
 
 if __name__ == "__main__":
-    worker.run()
+    crane.serve()

@@ -20,11 +20,11 @@ from workflows.test_embedded import Script
 
 EXAMPLES = SDKS.parent / "examples/frameworks"
 PAGES = {
-    "openai_agents.py": "openai-agents",
-    "pydantic_agent.py": "pydantic-ai",
-    "langgraph_agent.py": "langgraph",
-    "vercel_agent.mts": "vercel-ai",
-    "sdk_loop.py": "sdk-loop",
+    "openai_agents.py": "frameworks",
+    "pydantic_agent.py": "frameworks-each",
+    "langgraph_agent.py": "frameworks-each",
+    "vercel_agent.mts": "frameworks-each",
+    "sdk_loop.py": "frameworks-each",
 }
 
 
@@ -83,7 +83,7 @@ def test_asks_and_refunds_with_fake_model(folder: Folder, example: str):
 
 @pytest.mark.parametrize("example", PAGES)
 def test_page_shows_code_of_example(example: str):
-    page = (SDKS.parent / f"docs/frameworks-{PAGES[example]}.md").read_text()
+    page = (SDKS.parent / f"docs/{PAGES[example]}.md").read_text()
     _heading, code = (EXAMPLES / example).read_text().split("\n\n", 1)
     assert re.sub(r"\A(#.*\n)+\n", "", code) in page
 
