@@ -109,6 +109,25 @@ fn scripts_share_a_node_that_is_restarted_and_ends_after_the_last() {
 }
 
 #[test]
+fn the_token_outlasts_a_reload_but_not_a_night() {
+    let home = Home::new();
+    let visit = || {
+        let script = Attached::start(&home, "--script a.py");
+        let (address, process) = (script.text("console"), node(&home).unwrap());
+        script.done();
+        wait_until_gone(&process.to_string());
+        address
+    };
+    let first = visit();
+    assert_eq!(visit(), first);
+    let notes = fs::File::open(home.path("crane-data/attach/notes")).unwrap();
+    let left = notes.metadata().unwrap().modified().unwrap();
+    let evening = left - std::time::Duration::from_secs(8 * 3_600);
+    notes.set_modified(evening).unwrap();
+    assert_ne!(visit(), first);
+}
+
+#[test]
 fn the_next_process_gets_the_key_of_a_killed_one() {
     let home = Home::new();
     let _keeper = Attached::start(&home, "--script other.py");

@@ -22,6 +22,8 @@ use crate::{output, process};
 const PATIENCE: Duration = Duration::from_secs(20);
 /// After this time it prints what it waits for.
 const SILENCE: Duration = Duration::from_secs(2);
+/// A node that starts this soon after the last script has left keeps the token, so that an open console still works.
+const RELOAD: Duration = Duration::from_secs(3_600);
 /// A longer log is emptied when a node starts.
 const LOG_BYTES: u64 = 1 << 20;
 
@@ -186,7 +188,9 @@ impl Starter {
         let folder = &self.folder;
         // Living scripts know the token, and so does the console in which somebody has watched a killed one.
         let has_notes = fs::read_dir(folder.notes())?.next().is_some();
-        if !has_notes || !folder.token().is_ok_and(|token| !token.is_empty()) {
+        let last_left = fs::metadata(folder.notes())?.modified()?;
+        let is_reload = last_left.elapsed().is_ok_and(|since| since < RELOAD);
+        if !(has_notes || is_reload) || !folder.token().is_ok_and(|token| !token.is_empty()) {
             folder.set_token(&endpoint::new_token()?)?;
         }
         // In a container, the new node may get the process id of the one that has left this file.
