@@ -27,7 +27,7 @@ def problem(example: Path) -> str | None:
     source = example.read_text()
     if not (expected := comments("prints", source)):
         return "it has no comment `prints: TEXT`"
-    script = [f". '{HERE}/setup.bash' example", "with_model"]
+    script = [f". '{HERE}/setup.bash' example", "with_model &>outside.log"]
     script += [f"cp {file.name} crane.toml" for file in example.parent.glob(f"{example.stem.replace('_', '?')}.toml")]
     script += comments("run", source) or [COMMANDS[example.suffix].format(example.stem)]
     command = [str(HERE.parent / "isolated"), "120", "bash", "-euo", "pipefail", "-c", "\n".join(script)]
