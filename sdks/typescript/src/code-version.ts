@@ -14,39 +14,45 @@ const MOST_NEIGHBORS = 1_000
 const MOST_ENTRIES = 20_000
 const SOURCE = /^[^.].*\.([cm]?[jt]s|[jt]sx)$/
 
+interface Settings {
+  version?: string
+  newRuns?: boolean
+}
+
+/** Throws if one of the two settings is invalid. */
+export function checkVersion({ version, newRuns }: Settings): void {
+  if (version !== undefined) checked(version, 'version')
+  if (newRuns !== undefined && typeof newRuns !== 'boolean') {
+    throw new CraneError(`invalid newRuns ${inspect(newRuns)}; use true or false`)
+  }
+}
+
 /** The settings `version` and `newRuns` of one worker, with their defaults. */
 export class CodeVersion {
-  /** The frames that have defined its workflows. */
-  readonly #definers: (NodeJS.CallSite | undefined)[] = []
   /** By file. Files that are edited later do not change the code that the process has loaded. */
   readonly #byFile = new Map<string, string>()
   readonly #byFolder = new Map<string, string>()
 
-  constructor(readonly options: { version?: string; newRuns?: boolean }) {
-    const { version, newRuns } = options
-    if (version !== undefined) checked(version, 'version')
-    if (newRuns !== undefined && typeof newRuns !== 'boolean') {
-      throw new CraneError(`invalid newRuns ${inspect(newRuns)}; use true or false`)
-    }
+  constructor(readonly worker: { options: Settings }) {}
+
+  /** Has the files read again, since the process has loaded them again. */
+  forget(): void {
+    this.#byFile.clear()
+    this.#byFolder.clear()
   }
 
-  /** Notes where a workflow is defined. */
-  add(definer: NodeJS.CallSite | undefined): void {
-    this.#definers.push(definer)
-  }
-
-  /** The version, unless a workflow has no source. The first call reads files. */
-  read(): string | undefined {
-    if (this.options.version) return this.options.version
+  /** The version of the workflows that these frames have defined, unless one has no source. It may read files. */
+  read(definers: (NodeJS.CallSite | undefined)[]): string | undefined {
+    if (this.worker.options.version) return this.worker.options.version
     const named = process.env.CRANE_CODE_VERSION?.trim()
     if (named) return checked(named, 'CRANE_CODE_VERSION')
-    const digests = new Set(this.#definers.map((frame) => (frame ? this.#digest(frame) : '')))
+    const digests = new Set(definers.map((frame) => (frame ? this.#digest(frame) : '')))
     return digests.has('') ? undefined : hash([...digests].sort().join('')).slice(0, DIGITS)
   }
 
   /** Whether the worker also begins runs, and does not only continue its own. */
   takesNewRuns(): boolean {
-    if (this.options.newRuns !== undefined) return this.options.newRuns
+    if (this.worker.options.newRuns !== undefined) return this.worker.options.newRuns
     const value = process.env.CRANE_NEW_RUNS?.trim() ?? ''
     if (/^(|0|1|false|true)$/i.test(value)) return !/^(0|false)$/i.test(value)
     throw new CraneError(`invalid CRANE_NEW_RUNS "${value}"; use 0 for a worker that takes no new runs, or 1`)

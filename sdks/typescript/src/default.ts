@@ -2,13 +2,23 @@
 
 import type { z } from 'zod'
 import type { Client } from './client.js'
-import { links } from './link.js'
 import type { ToolDefinition, WorkerTool } from './tool.js'
-import { type NoInput, type Running, Worker, type WorkerOptions } from './worker.js'
+import { links, type NoInput, type Running, Worker, type WorkerOptions } from './worker.js'
 import type { Workflow, WorkflowOptions } from './workflow.js'
 import type { Recorded } from './workflow/outputs.js'
+import { checkOptions } from './workflow/requests.js'
+
+const SETTINGS = Object.keys({
+  ...{ server: 0, token: 0, proxy: 0, dataDir: 0, name: 0, slots: 0, workflowSlots: 0, graceMs: 0, version: 0 },
+  ...{ newRuns: 0, maxStay: 0, stayMemory: 0, errors: 0, log: 0, logger: 0, onReady: 0, aroundStep: 0 },
+} satisfies Record<keyof WorkerOptions, 0>)
 
 let made: Worker | undefined
+
+/** The default worker, if it has something to serve. */
+export function usedWorkers(): Worker[] {
+  return made && (made.tools.size || links.get(made)!.workflows.size) ? [made] : []
+}
 
 /** The worker that `workflow`, `tool`, `configure`, `serve` and `running` use. */
 export function defaultWorker(): Worker {
@@ -39,7 +49,9 @@ export function tool<S extends z.ZodType, O>(name: string, options: ToolDefiniti
 
 /** Changes these settings of the default worker, before or after the definitions, and keeps the others. */
 export function configure(options: WorkerOptions): void {
-  links.get(defaultWorker())!.configure(options)
+  checkOptions(options, SETTINGS, 'configure')
+  const link = links.get(defaultWorker())!
+  link.configure({ ...link.options, ...options })
 }
 
 /** Serves until SIGTERM or Ctrl-C. With several `processes`, the program is started again for each. */

@@ -1,6 +1,7 @@
 // Crane for TypeScript: `workflow`, `step` and `tool` make functions durable, `Client` starts and follows runs.
 
 export type { CapOptions, EventName, SubscriptionOptions, TenantFilter } from './administration.js'
+export type { AroundStep, StepInfo } from './around.js'
 export * from './client.js'
 export { client, configure, defaultWorker, running, serve, tool, workflow } from './default.js'
 export { ApiError, CraneError, OutcomeUnknown, Permanent, Transient, Unreachable } from './errors.js'

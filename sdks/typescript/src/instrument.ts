@@ -65,7 +65,7 @@ function address(caller: string): string {
   const scope = currentScope()
   if (!scope) {
     throw new CraneError(
-      `${caller} is called outside of a workflow; call it in the function of worker.workflow, or in one of its steps`,
+      `${caller} is called outside of a workflow; call it in the function of a workflow, or in one of its steps`,
     )
   }
   const traffic = Traffic.of(scope.attempt)

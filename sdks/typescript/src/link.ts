@@ -5,11 +5,14 @@ import { randomUUID } from 'node:crypto'
 import { hostname } from 'node:os'
 import { parse } from 'node:path'
 import { inspect } from 'node:util'
+import { wrapped } from './around.js'
 import { Client, type RunRef } from './client.js'
-import { CodeVersion } from './code-version.js'
+import { checkVersion, CodeVersion } from './code-version.js'
 import { ApiError, CraneError, Permanent, recorded, RunFailed } from './errors.js'
 import { files, withFiles } from './files/value.js'
+import { isBuilding, refuseInBuild } from './hosts.js'
 import { type Connection, endpoints, path } from './http.js'
+import { type Defined, Definitions } from './link/definitions.js'
 import { adopt, attach, type Embedded, nextSession } from './link/embedded.js'
 import { Handle } from './link/handle.js'
 import { Questions, word } from './link/questions.js'
@@ -23,21 +26,21 @@ import {
   runWithSameFiles,
   submission,
 } from './link/runs.js'
-import { Serving } from './link/serving.js'
+import { Borrowed, type Offer, Serving } from './link/serving.js'
 import { type Brief, Summaries } from './link/summaries.js'
+import { Unserved } from './link/unserved.js'
 import { isReplayWorker, replayConnection, replayGroup, withoutTriggers } from './replay-worker.js'
 import { clients, privateKey } from './starter.js'
 import { hidden } from './tokens.js'
-import type { Tool } from './tool.js'
 import { Transport } from './transport.js'
 import { milliseconds, type Run } from './values.js'
-import type { WorkerOptions } from './worker.js'
+import type { Running, WorkerOptions } from './worker.js'
 import { refuseEarlyRun, role, serveAsChild, stopFamily } from './worker/child.js'
 import { Instance } from './worker/instance.js'
 import { checkProcesses, Processes } from './worker/processes.js'
 import type { Task } from './worker/protocol.js'
 import { isVerdict } from './worker/verdict.js'
-import { register, workers } from './workers.js'
+import { register, unregister, workers } from './workers.js'
 import type { Definition, RunOptions, Starter } from './workflow.js'
 import { type Errand, recording, recordRequest } from './workflow/others.js'
 import { rebuild } from './workflow/outputs.js'
@@ -50,8 +53,6 @@ const MAX_SLOTS = 1_000
 const MAX_WORKFLOW_SLOTS = 4_000
 // A short run ends within the request that starts it.
 const FIRST_WAIT_MS = 250
-// The next `run` of a script finds the worker still there.
-const LINGER_MS = 1_000
 const EXIT_MS = 1_000
 const KEPT_ERRORS = 100
 
@@ -68,15 +69,6 @@ interface Server {
   raise?: (run: Brief) => void
 }
 
-/** A worker that serves only because runs are awaited. */
-interface Borrowed {
-  serving: Serving
-  /** Rejects each wait for a run. */
-  waiting: Set<(error: unknown) => void>
-  /** While nothing is awaited: ends its lingering. */
-  resume?: () => void
-}
-
 /** How a worker serves this time. */
 interface Manner {
   /** Whether functions run again after each call, as a test. */
@@ -84,17 +76,18 @@ interface Manner {
   /** Whether the start is not logged. */
   isQuiet?: boolean
   processes?: number
+  /** The settings that differ from the worker's. */
+  options?: WorkerOptions
 }
-
-/** The link of each worker, for the testing kit. */
-export const links = new WeakMap<object, Link>()
 
 let made = 0
 
 /** The private part of a `Worker`. */
 export class Link implements Starter {
-  readonly workflows = new Map<string, Definition>()
-  readonly codeVersion: CodeVersion
+  readonly #definitions = new Definitions()
+  readonly tools = this.#definitions.tools
+  readonly workflows = this.#definitions.workflows
+  readonly #codeVersion = new CodeVersion(this)
   /** Its place among the program's workers, by which the processes that it starts find it. */
   readonly #number = made++
   #server: Promise<Server> | undefined
@@ -102,28 +95,75 @@ export class Link implements Starter {
   #test: { server: Server; serving: Serving } | undefined
   /** The worker that the program has started itself. */
   #own: Serving | undefined
+  /** How many calls of `serve` and `running` share it, and have not stopped. */
+  #users = 0
   #borrowed: Borrowed | undefined
   #workOnly: Promise<never> | undefined
   readonly #shown = new Shown((line) => this.log(line))
+  readonly #unserved = new Unserved((line) => this.log(line))
   readonly #declared = new Set<Definition>()
   /** What the functions of the latest failed runs have thrown. */
   readonly #thrown = new Map<string, unknown>()
 
-  constructor(
-    readonly options: WorkerOptions,
-    readonly tools: Map<string, Tool<never, unknown>>,
-  ) {
-    this.codeVersion = new CodeVersion(options)
-    stayLimits(options)
+  constructor(public options: WorkerOptions) {
+    checkSettings(options)
     register(this)
   }
 
+  /** Replaces all settings. A worker that serves goes on with the new ones. */
   configure(options: WorkerOptions): void {
-    Object.assign(this.options, options)
+    checkSettings(options)
+    if (placeOf(options) !== placeOf(this.options)) {
+      this.#server = undefined
+      this.#declared.clear()
+    }
+    this.options = options
+    this.#renew()
+  }
+
+  /**
+   * Adds a tool or a workflow, or replaces that of an earlier execution of its module. Returns the link that its worker
+   * has from now on: a new worker continues the one that the earlier execution has made, which may be serving.
+   */
+  define(defined: Defined): Link {
+    this.#definitions.check(defined)
+    const { name, definer } = defined
+    const isOutdated = (other: Link) => {
+      const earlier = other.#definitions.all.get(name)
+      return other !== this && earlier && definer.repeats(earlier.definer) && isSameWorker(other.options, this.options)
+    }
+    const outdated = (workers() as Link[]).filter(isOutdated).reverse()
+    const isNew = !this.#definitions.all.has(name) && !this.#server && !this.isServing
+    const link = (isNew && outdated[0]) || this
+    if (link !== this) {
+      unregister(this)
+      link.configure(this.options)
+      for (const one of this.#definitions.all.values()) link.#set(one)
+    }
+    // Each of the others may still be continued by another new worker.
+    for (const other of outdated) other.#set({ ...defined, definer: other.#definitions.all.get(name)!.definer })
+    link.#set(defined)
+    return link
+  }
+
+  #set(defined: Defined): void {
+    if (this.#definitions.all.has(defined.name)) this.#codeVersion.forget()
+    this.#definitions.set(defined)
+    this.#renew()
+  }
+
+  #renew(): void {
+    this.#borrowed?.giveBack()
+    for (const one of [this.#test?.serving, this.#own, this.#borrowed]) one?.renew(this.log)
   }
 
   get isServing(): boolean {
-    return !!(this.#test ?? this.#own ?? this.#borrowed)
+    return !!(this.#test ?? this.#own ?? this.#isBorrowed)
+  }
+
+  /** A worker that a signal stops takes the waits for new runs with it. */
+  get #isBorrowed(): boolean {
+    return !!this.#borrowed && (!this.#borrowed.isStopping || !!this.#borrowed.signal)
   }
 
   /** The way to its server. Only a worker with workflows starts the embedded node for that. */
@@ -143,14 +183,19 @@ export class Link implements Starter {
     return (await this.#connect()).client
   }
 
-  /** Starts to serve, at the program's request. A worker without workflows gets no embedded node unless it `embeds`. */
+  /**
+   * Starts to serve at the program's request, unless it does already. A worker without workflows gets no embedded node
+   * unless it `embeds`.
+   */
   serve(embeds = this.workflows.size > 0, processes = 1): Serving {
-    this.#giveBack()
-    const own = this.#serve(
-      embeds || isReplayWorker() ? () => this.#connect() : async () => this.#at(this.options),
-      this.#isChild ? { ...this.options, onReady: undefined } : this.options,
-      { processes },
-    )
+    if (this.#own && !this.#own.isStopping) {
+      this.#users++
+      return this.#own
+    }
+    this.#borrowed?.giveBack()
+    const connect = embeds || isReplayWorker() ? () => this.#connect() : async () => this.#at(this.options)
+    const own = this.#serve(connect, { processes, options: this.#isChild ? { onReady: undefined } : {} })
+    this.#users = 1
     this.#own = own
     this.#count(own)
     const clear = () => this.#own === own && (this.#own = undefined)
@@ -158,8 +203,26 @@ export class Link implements Starter {
     return own
   }
 
+  /** Serves until each caller has stopped. */
+  async running(): Promise<Running> {
+    const own = isBuilding() ? undefined : this.serve(true)
+    const isFirst = this.#users === 1
+    await own?.ready
+    if (isFirst) own?.done.catch((error: Error) => this.log(`the worker has stopped: ${error.message}`))
+    let hasLeft = false
+    const stop = async () => {
+      const isShared = own === this.#own && !own?.isStopping && (hasLeft || --this.#users > 0)
+      hasLeft = true
+      if (isShared) return
+      own?.stop()
+      await own?.done
+    }
+    return { stop, [Symbol.asyncDispose]: stop }
+  }
+
   /** Serves until SIGTERM or Ctrl-C. */
   async serveUntilSignal(processes = 1): Promise<void> {
+    if (isBuilding()) return
     // The program's other workers serve in the parent.
     if (role) return this.#isChild ? serveAsChild(() => this.serve()) : new Promise(() => {})
     checkProcesses(processes)
@@ -179,9 +242,9 @@ export class Link implements Starter {
 
   /** Serves for the server of a test, which gets the runs of the workflows meanwhile. */
   serveTest(url: string, replays: boolean, raise: (run: Brief) => void): Serving {
-    this.#giveBack()
+    this.#borrowed?.giveBack()
     const server = { ...this.#at({ server: url, token: this.options.token, proxy: '' }, undefined, true), raise }
-    const serving = this.#serve(async () => server, { ...this.options, graceMs: 0, onReady: undefined }, { replays })
+    const serving = this.#serve(async () => server, { replays, options: { graceMs: 0, onReady: undefined } })
     const test = (this.#test = { server, serving })
     this.#count(serving)
     const clear = () => this.#test === test && (this.#test = undefined)
@@ -191,6 +254,7 @@ export class Link implements Starter {
 
   async run(definition: Definition, input: unknown, options: RunOptions): Promise<unknown> {
     if (isReplayWorker()) return this.#serveReplays(definition)
+    refuseInBuild(`a run of "${definition.name}"`)
     const isScript = !isInTask() && !this.#test
     if (isScript) refuseEarlyRun(definition.name)
     if (isScript && isWorkProcess() && (this.#workOnly || !this.#own)) {
@@ -238,7 +302,10 @@ export class Link implements Starter {
 
   async #start(definition: Definition, input: unknown, options: RunOptions): Promise<Handle<unknown>> {
     if (isReplayWorker()) return this.#serveReplays(definition)
+    refuseInBuild(`a run of "${definition.name}"`)
     if (!isInTask() && !this.#test) refuseEarlyRun(definition.name)
+    // The caller may have kept the workflow of an earlier execution of its module.
+    definition = this.workflows.get(definition.name) ?? definition
     const server = await this.#connect()
     const { summaries, connection, embedded } = server
     const submit = () =>
@@ -261,6 +328,7 @@ export class Link implements Starter {
       if (!(await isDeclared(connection, definition.name))) await declare().catch(() => Promise.reject(error))
       return submit()
     })
+    if (embedded) await this.#unserved.check(connection, definition.name, () => this.isServing)
     return this.#handle(server, definition, run.run_id, run)
   }
 
@@ -328,12 +396,29 @@ export class Link implements Starter {
     done.then(end, end)
   }
 
-  #serve(connect: () => Promise<Server>, options: WorkerOptions, how: Manner = {}): Serving {
+  #serve(connect: () => Promise<Server>, how: Manner): Serving {
+    return outside(() => new Serving(this.#offers(connect, how)))
+  }
+
+  /** Returns the function that tells what to serve, at the start and after each change. */
+  #offers(connect: () => Promise<Server>, how: Manner): () => Offer {
+    let first: Offer | undefined
+    this.#unserved.cancel()
+    return () => {
+      if (!first) return (first = this.#offer(connect, how))
+      // Other processes have their own definitions.
+      if ((how.processes ?? 1) > 1) return first
+      return this.#offer(connect, { ...how, isQuiet: true, options: { ...how.options, onReady: undefined } })
+    }
+  }
+
+  #offer(connect: () => Promise<Server>, how: Manner): Offer {
     const { replays = false, isQuiet = false, processes = 1 } = how
+    const options = { ...this.options, ...how.options }
     const { name = defaultName(), slots = 64, workflowSlots = 1_000, graceMs = 25_000 } = options
     const { tools, workflows, log } = this
     if (!tools.size && !workflows.size) {
-      throw new CraneError('missing tools; call worker.tool or worker.workflow before the worker starts')
+      throw new CraneError('missing tools and workflows; define them, or import their module, before the worker starts')
     }
     checkSlots('slots', slots, MAX_SLOTS)
     checkSlots('workflowSlots', workflowSlots, MAX_WORKFLOW_SLOTS)
@@ -351,9 +436,10 @@ export class Link implements Starter {
     )
     const { errors = [], logger = console } = options
     const hasWorkflows = workflows.size > 0
-    const code = hasWorkflows && { workflowSlots, version: this.codeVersion.read() }
-    const refusesNewRuns = !replaying && !this.codeVersion.takesNewRuns()
+    const code = hasWorkflows && { workflowSlots, version: this.#codeVersion.read(this.#definitions.frames) }
+    const refusesNewRuns = !replaying && !this.#codeVersion.takesNewRuns()
     const stays = { ...stayLimits(options), ...(refusesNewRuns && { maxStayMs: 0 }) }
+    const around = () => this.options.aroundStep
     const start = async (declared: () => void) => {
       const { connection, embedded, isTest } = await connect()
       const onReady = () => {
@@ -383,7 +469,9 @@ export class Link implements Starter {
       }
       return new Instance(setup, {
         call(task, context, nodes) {
-          const call = () => tools.get(task.tool)!(task.input as never, context)
+          const [{ runId, step, attempt }, wrapper] = [context, around()]
+          const body = () => tools.get(task.tool)!(task.input as never, context)
+          const call = wrapper ? () => wrapped(wrapper, { name: task.tool, runId, step, attempt }, body) : body
           // Tracking the context slows all promises down, so it is left out where nothing would use it.
           const isTracked = hasWorkflows || files.isUsed || clients.areUsed || task.labels
           return isTracked ? inTool({ nodes, task: task.task, calling: task }, call) : call()
@@ -394,7 +482,7 @@ export class Link implements Starter {
         log,
         onReady,
         workflows: {
-          ...{ slots: workflowSlots, errors, logger, replays, log, shown: this.#shown },
+          ...{ slots: workflowSlots, errors, logger, replays, log, around, shown: this.#shown },
           ...stays,
           code: (attempt) => workflows.get(attempt.task.tool)!.code(attempt),
           onHeld: (task) => this.#onHeld(task),
@@ -402,80 +490,26 @@ export class Link implements Starter {
         },
       })
     }
-    return outside(() => new Serving(new Set(declarations.map(([name]) => name)), graceMs, start))
+    const settings = JSON.stringify([placeOf(options), name, slots, graceMs, code, refusesNewRuns, stays])
+    const terms = [settings, logger, ...errors, ...declarations.flat()]
+    return { names: new Set(declarations.map(([name]) => name)), terms, graceMs, start }
   }
 
   /** Makes sure that this process serves while `work` is awaited. */
   async #whileServing<T>({ name }: Definition, work: () => Promise<T>): Promise<T> {
-    const size = this.tools.size + this.workflows.size
     const served = this.#test?.serving ?? this.#own
-    if (served) {
-      if (!served.names.has(name)) {
-        throw new CraneError(`workflow "${name}" was defined after the worker had started; define it before`)
-      }
-      await served.ready
-      return work()
-    }
-    if (!this.#borrowed || (this.#borrowed.serving.names.size !== size && !this.#borrowed.serving.signal)) {
-      this.#giveBack()
-      this.#borrowed = this.#borrow()
-    }
-    const borrowed = this.#borrowed
-    borrowed.resume?.()
-    serving.count++
-    let leave!: () => void
-    try {
-      // A race with a promise that lives as long as the worker would keep every result.
-      return await new Promise<T>((resolve, reject) => {
-        borrowed.waiting.add(reject)
-        leave = () => borrowed.waiting.delete(reject)
-        if (!borrowed.serving.signal) borrowed.serving.ready.then(work).then(resolve, reject)
-      })
-    } finally {
-      leave()
-      serving.count--
-      if (!borrowed.waiting.size) this.#linger(borrowed)
-    }
+    if (!served) return (this.#isBorrowed ? this.#borrowed! : this.#borrow()).during(work)
+    await served.ready
+    if (served.names.has(name)) return work()
+    throw new CraneError(`workflow "${name}" was defined after the worker had started; define it before`)
   }
 
   #borrow(): Borrowed {
-    const serving = this.#serve(() => this.#connect(), this.options, { isQuiet: true })
-    const borrowed: Borrowed = { serving, waiting: new Set() }
-    const end = (error: unknown) => {
-      if (this.#borrowed === borrowed) this.#borrowed = undefined
-      for (const reject of borrowed.waiting) reject(error)
-    }
-    serving.untilSignal().then(() => {
-      const { signal } = serving
-      // The steps have had their time, and the signal has its usual effect.
-      if (signal && !process.listenerCount(signal)) process.kill(process.pid, signal)
-      end(new CraneError(`${signal} has stopped the worker; the run continues when a worker serves its workflow again`))
-    }, end)
+    const offers = this.#offers(() => this.#connect(), { isQuiet: true })
+    const borrowed = (this.#borrowed = outside(() => new Borrowed(offers, () => !!this.#own)))
+    const clear = () => this.#borrowed === borrowed && (this.#borrowed = undefined)
+    borrowed.done.then(clear, clear)
     return borrowed
-  }
-
-  /** Keeps an unused worker for the next `run`. It keeps no process alive, and leaves in order before one ends. */
-  #linger(borrowed: Borrowed): void {
-    const giveBack = () => this.#giveBack(borrowed)
-    const timer = outside(() => setTimeout(giveBack, LINGER_MS).unref())
-    process.on('beforeExit', giveBack)
-    borrowed.serving.hold(false)
-    borrowed.resume = () => {
-      borrowed.resume = undefined
-      clearTimeout(timer)
-      process.off('beforeExit', giveBack)
-      borrowed.serving.hold(true)
-    }
-    if (this.#borrowed !== borrowed || this.#own) giveBack()
-  }
-
-  /** Stops a worker that lingers. */
-  #giveBack(borrowed = this.#borrowed): void {
-    if (!borrowed?.resume) return
-    borrowed.resume()
-    if (borrowed.serving.signal) return
-    if (this.#borrowed === borrowed) this.#borrowed = undefined
-    borrowed.serving.stop()
   }
 
   /** Returns the JSON of a run's result. `notes` is set if the script's next process would join the run. */
@@ -513,7 +547,7 @@ export class Link implements Starter {
 
   #onHeld({ run_id, tool }: Task): void {
     // `run` shows the two calls.
-    if (this.#borrowed || isReplayWorker()) return
+    if (this.#isBorrowed || isReplayWorker()) return
     this.log(
       `workflow ${tool} of run ${run_id} is held, since it differs from its record; see crane runs show ${run_id}`,
     )
@@ -527,7 +561,7 @@ export class Link implements Starter {
       this.#thrown.delete(old)
     }
     // `run` throws the error itself, and a failed call has been logged where it failed.
-    if (this.#borrowed || isVerdict(error) || recorded.has(error as object)) return
+    if (this.#isBorrowed || isVerdict(error) || recorded.has(error as object)) return
     this.log(`workflow ${tool} of run ${run_id} has thrown ${inspect(error)}`)
   }
 }
@@ -540,6 +574,22 @@ async function readResult({ output }: Definition, json: unknown): Promise<unknow
 /** Whether Crane has started this process with `--work`. */
 function isWorkProcess(): boolean {
   return process.env.CRANE_WORK === '1'
+}
+
+function checkSettings(options: WorkerOptions): void {
+  checkVersion(options)
+  stayLimits(options)
+  if (options.aroundStep === undefined || typeof options.aroundStep === 'function') return
+  throw new TypeError(`invalid aroundStep ${inspect(options.aroundStep)}; use a function, such as (run) => run()`)
+}
+
+function placeOf({ server, token, proxy, dataDir }: WorkerOptions): string {
+  return JSON.stringify([server, token, proxy, dataDir])
+}
+
+/** A worker that is made for another server, or to keep another version alive, does not take a worker's place. */
+function isSameWorker(one: WorkerOptions, other: WorkerOptions): boolean {
+  return placeOf(one) === placeOf(other) && one.version === other.version
 }
 
 function checkSlots(name: string, slots: number, most: number): void {

@@ -1,6 +1,7 @@
 // Any function as a recorded step, which runs in the process of the workflow that calls it.
 
 import type { z } from 'zod'
+import { stubbed, wrapped } from './around.js'
 import { CraneError } from './errors.js'
 import { decode } from './json/decode.js'
 import { isReplayWorker, refuseUnrecorded } from './replay-worker.js'
@@ -127,6 +128,7 @@ function define(name: string, fn: AnyFunction, settings: Settings, origin?: Orig
       return canonical(inputOf({ ...sorted, own }, ignore, () => false))
     }
     const watch = Watch.of(sorted, ignore)?.hold(args, attempt.changes, needsApproval ? shown : undefined)
+    const body = () => stubbed(name, fn).apply(self, watch?.given.args ?? args)
     return {
       kind: 'step',
       target: name,
@@ -142,7 +144,12 @@ function define(name: string, fn: AnyFunction, settings: Settings, origin?: Orig
       read,
       origin,
       body: {
-        run: () => fn.apply(self, watch?.given.args ?? args),
+        run() {
+          const around = attempt.surroundings.around()
+          if (!around) return body()
+          const start = currentScope()!.start!
+          return wrapped(around, { name, runId: attempt.task.run_id, step: start.step, attempt: start.attempt }, body)
+        },
         write,
         isIdempotent,
         timeoutMs,
@@ -161,7 +168,7 @@ function define(name: string, fn: AnyFunction, settings: Settings, origin?: Orig
           'of a workflow; if a callback has lost it, wrap that in AsyncResource.bind, or call .function on purpose',
       )
     }
-    const value = await fn.apply(self, args)
+    const value = await stubbed(name, fn).apply(self, args)
     return output ? reader(output, place)(decode(await writeOutput(value, output))) : (value ?? null)
   }
 

@@ -6,15 +6,18 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { type Stub, stubs } from './around.js'
 import { Client, type RunRef } from './client.js'
-import { defaultWorker } from './default.js'
+import { usedWorkers } from './default.js'
 import { ApiError, CraneError } from './errors.js'
-import { links } from './link.js'
+import { refuseOnWindows } from './hosts.js'
 import type { Serving } from './link/serving.js'
 import type { Brief } from './link/summaries.js'
 import { program } from './program.js'
+import type { StepFunction } from './step.js'
 import { testContext, type Tool, type ToolContext } from './tool.js'
-import type { Worker } from './worker.js'
+import { links, type Worker } from './worker.js'
+import { targetOf } from './workflow/requests.js'
 import { ReplayWarning, warningsOf } from './workflow/warnings.js'
 
 export { ReplayWarning }
@@ -28,7 +31,8 @@ export function call<I, O>(tool: Tool<I, O>, input: I, context: Partial<ToolCont
 }
 
 /**
- * Starts a server on a free port with temporary data, and `workers` for it. Call `close` at the end.
+ * Starts a server on a free port with temporary data, and for it `workers`, or else the default worker. Declare it
+ * with `await using`, or call `close` at the end.
  *
  * The program `crane` is found by CRANE_BIN, in this package, or on the PATH. `config` is the content of its
  * crane.toml. Until `close`, `run` and `start` of the workers' workflows use this server, and a run that is held throws.
@@ -36,10 +40,11 @@ export function call<I, O>(tool: Tool<I, O>, input: I, context: Partial<ToolCont
  * Each warning of a run is passed to `process.emitWarning` as a `ReplayWarning`.
  */
 export async function server({
-  workers = workersByDefault(),
+  workers = usedWorkers(),
   config = '',
   replay = false,
 }: { workers?: Worker[]; config?: string; replay?: boolean } = {}): Promise<Server> {
+  refuseOnWindows("the testing kit's server")
   const node = new Server(await mkdtemp(join(tmpdir(), 'crane-')))
   try {
     await writeFile(join(node.directory, 'crane.toml'), config)
@@ -52,17 +57,13 @@ export async function server({
   }
 }
 
-function workersByDefault(): Worker[] {
-  const { tools, workflows } = links.get(defaultWorker())!
-  return tools.size || workflows.size ? [defaultWorker()] : []
-}
-
 /** A `crane serve` on loopback, at `url`. Its settings and data are in `directory`. */
 export class Server {
   url = 'http://127.0.0.1:0'
   #process: ChildProcess | undefined
   #ended: Promise<unknown> | undefined
   readonly #workers: Serving[] = []
+  readonly #stubs: Stub[] = []
   readonly #raised = new Set<string>()
   /** The token of a worker with workflows, if there is one. */
   #flows: { token?: string } | undefined
@@ -106,6 +107,26 @@ export class Server {
     await serving.ready
   }
 
+  /** Until `close`, runs `fn` in place of the step's function. The call is still recorded, approved and retried. */
+  stub<A extends unknown[], R, This>(
+    step: StepFunction<A, R, This>,
+    fn: NoInfer<(this: This, ...args: A) => R | Promise<R>>,
+  ): void
+  /** The same for a tool, whose input and output are still checked. */
+  stub<I, O>(tool: Tool<I, O>, fn: NoInfer<(input: I, context: ToolContext) => O | Promise<O>>): void
+  stub(target: Partial<StepFunction<never, unknown> & Tool<never, unknown>>, fn: Stub['replacement']): void {
+    const tool = targetOf(target)
+    const original = tool?.kind === 'tool' ? target.declaration : target?.function
+    if (!original || typeof fn !== 'function') {
+      throw new TypeError(
+        "invalid arguments of stub; use a step or a tool and a function, as in (charge, () => 'paid')",
+      )
+    }
+    const stub = { name: (tool ?? (target as { name: string })).name, original, replacement: fn }
+    this.#stubs.push(stub)
+    stubs.add(stub)
+  }
+
   /** Ends the run's next timer: a sleep, a wait's timeout or a backoff. It waits for one, and moves no clock. */
   async skip(run: RunRef): Promise<void> {
     const client = this.client()
@@ -135,6 +156,7 @@ export class Server {
   async close(): Promise<void> {
     for (const worker of this.#workers) worker.stop()
     await Promise.allSettled(this.#workers.map(({ done }) => done))
+    for (const stub of this.#stubs) stubs.delete(stub)
     await this.#raiseRest()
     await this.kill()
     await rm(this.directory, { recursive: true, force: true })

@@ -1,6 +1,7 @@
 // A function as a tool: its declaration, its input, and steps that call it. Nothing here uses the network.
 
 import { z } from 'zod'
+import { stubbed } from './around.js'
 import { CraneError } from './errors.js'
 import { refuseUnrecorded } from './replay-worker.js'
 import { checkInput } from './tool/input.js'
@@ -123,7 +124,7 @@ export function defineTool<S extends z.ZodType, O>(
   const plain = async (value: z.input<S>, given?: Context) => {
     refuseUnrecorded(`tool "${name}"`)
     const context = given && 'text' in given ? (given as ToolContext) : { ...testContext(), ...given }
-    const result = await run(await checkInput(input, value), context)
+    const result = await stubbed(name, run, tool.declaration)(await checkInput(input, value), context)
     return output ? checkOutput(output, result) : result
   }
   const recorded = (value: z.input<S>, options?: CallOptions<z.input<S>>): Promise<O> => {
@@ -140,7 +141,7 @@ export function defineTool<S extends z.ZodType, O>(
     isPure: options.pure,
     schema: schema as Target['schema'],
   })
-  return Object.assign(call, {
+  const tool: WorkerTool<z.input<S>, O> = Object.assign(call, {
     options: (options: CallOptions<z.input<S>>) => (value: z.input<S>) => recorded(value, options),
     asUndo: (input: unknown) => ({ tool: name, input }) as NonNullable<Step['undo']>,
     step: (id: string, input: unknown, more?: StepOptions) => ({ id, tool: name, input, ...more }) as Step,
@@ -155,4 +156,5 @@ export function defineTool<S extends z.ZodType, O>(
       rate_limit: rateLimit,
     },
   })
+  return tool
 }

@@ -1,15 +1,19 @@
 // The worker as its users see it: tools, workflows, start and stop.
 
 import type { z } from 'zod'
+import type { AroundStep } from './around.js'
 import type { Client } from './client.js'
-import { CraneError, type ErrorClass } from './errors.js'
+import type { ErrorClass } from './errors.js'
+import { isBuilding } from './hosts.js'
 import type { Connection } from './http.js'
-import { Link, links } from './link.js'
+import { Link } from './link.js'
+import type { Defined } from './link/definitions.js'
+import { Definer } from './reloads.js'
 import { defineTool, type Tool, type ToolDefinition, type WorkerTool } from './tool.js'
 import { unreachable } from './tool/declaration.js'
 import type { Duration } from './values.js'
 import { callable, defineWorkflow, type Workflow, type WorkflowOptions } from './workflow.js'
-import { callers, isForeign } from './workflow/frames.js'
+import { definingFrame } from './workflow/frames.js'
 import type { Logger } from './workflow/logger.js'
 import type { Recorded } from './workflow/outputs.js'
 import { checkOptions } from './workflow/requests.js'
@@ -47,31 +51,40 @@ export interface WorkerOptions extends Connection {
   version?: string
   /** Whether it begins runs, besides continuing those of its version. Default: true, unless CRANE_NEW_RUNS is 0. */
   newRuns?: boolean
+  /** Wraps each attempt of a step or a tool, such as in a span or a database session: `(run, step) => run()`. */
+  aroundStep?: AroundStep
 }
 
 /** A worker that serves beside other work of the program. */
 export interface Running extends AsyncDisposable {
-  /** Stops like `worker.stop`, and resolves when the worker has left. */
+  /** Stops like `worker.stop`, and resolves when the worker has left. It goes on for other callers of `running`. */
   stop(): Promise<void>
 }
 
+/** The link of each worker, for `configure` and the testing kit. */
+export const links = new WeakMap<Worker, Link>()
+
 /** Serves functions as tools and as workflows. */
 export class Worker {
-  /** The tools by name. */
-  readonly tools = new Map<string, Tool<never, unknown>>()
-  readonly #link: Link
+  constructor(options: WorkerOptions = {}) {
+    links.set(this, new Link(options))
+  }
 
-  constructor(readonly options: WorkerOptions = {}) {
-    this.#link = new Link(options, this.tools)
-    links.set(this, this.#link)
+  /** Its settings. */
+  get options(): WorkerOptions {
+    return this.#link.options
+  }
+
+  /** The tools by name. */
+  get tools(): Map<string, Tool<never, unknown>> {
+    return this.#link.tools
   }
 
   /** Makes a function a tool. */
   tool<S extends z.ZodType, O>(name: string, options: ToolDefinition<S, O>): WorkerTool<z.input<S>, O> {
-    this.#checkFree('tool', name)
     const tool = defineTool(name, options)
+    this.#define({ kind: 'tool', name, tool, definer: new Definer() })
     for (const problem of unreachable(options.input)) this.#link.log(`warning: tool "${name}": ${problem}`)
-    this.tools.set(name, tool)
     return tool
   }
 
@@ -89,13 +102,10 @@ export class Worker {
     options: WorkflowOptions<S, R>,
   ): Workflow<z.input<S>, Recorded<R>>
   workflow(name: string, options: WorkflowOptions<z.ZodType, unknown>): Workflow<unknown, unknown> {
-    const definition = defineWorkflow(name, options)
-    this.#checkFree('workflow', name)
-    this.#link.workflows.set(name, definition)
-    this.#link.codeVersion.add(
-      callers(Worker.prototype.workflow, 3).find(isForeign) ?? callers(Worker.prototype.workflow, 1)[0],
-    )
-    return callable(definition, this.#link)
+    const workflow = defineWorkflow(name, options)
+    const frame = definingFrame(Worker.prototype.workflow)
+    this.#define({ kind: 'workflow', name, workflow, frame, definer: new Definer() })
+    return callable(workflow, () => this.#link)
   }
 
   /** Returns a client of the server that the workflows run on, and starts the embedded node if that is the one. */
@@ -108,15 +118,8 @@ export class Worker {
    *
    * Without `server` and CRANE_SERVER it uses the embedded node.
    */
-  async running(): Promise<Running> {
-    const serving = this.#link.serve(true)
-    await serving.ready
-    serving.done.catch((error: Error) => this.#link.log(`the worker has stopped: ${error.message}`))
-    const stop = () => {
-      serving.stop()
-      return serving.done
-    }
-    return { stop, [Symbol.asyncDispose]: stop }
+  running(): Promise<Running> {
+    return this.#link.running()
   }
 
   /**
@@ -138,7 +141,7 @@ export class Worker {
    * Waits for a server that is unreachable. Throws `ApiError` if the server refuses the token or a declaration.
    */
   async serve(): Promise<void> {
-    await this.#link.serve().done
+    if (!isBuilding()) await this.#link.serve().done
   }
 
   /** Takes no more tasks, and releases those that do not end within `graceMs`. A second call releases them now. */
@@ -146,9 +149,11 @@ export class Worker {
     this.#link.stop()
   }
 
-  #checkFree(kind: string, name: string): void {
-    if (this.tools.has(name) || this.#link.workflows.has(name)) {
-      throw new CraneError(`duplicate ${kind} "${name}"; choose another name`)
-    }
+  get #link(): Link {
+    return links.get(this)!
+  }
+
+  #define(defined: Defined): void {
+    links.set(this, this.#link.define(defined))
   }
 }

@@ -21,6 +21,11 @@ export function register(worker: Registered): void {
   registered = [new WeakRef(worker), ...registered.filter((one) => one.deref())]
 }
 
+/** Forgets a worker whose place another one has taken. */
+export function unregister(worker: Registered): void {
+  registered = registered.filter((one) => one.deref() !== worker)
+}
+
 /** All workers, the newest first. */
 export function workers(): Registered[] {
   return registered.flatMap((one) => one.deref() ?? [])

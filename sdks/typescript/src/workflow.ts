@@ -2,6 +2,7 @@
 
 import { z } from 'zod'
 import type { RunRef } from './client.js'
+import { isLaterCopy } from './copies.js'
 import { CraneError, Permanent } from './errors.js'
 import type { Handle } from './link/handle.js'
 import { type Duration, duration, type Priority } from './values.js'
@@ -19,7 +20,7 @@ import { currentScope, outside, preparation } from './workflow/scope.js'
 import { watchTimers } from './workflow/timers.js'
 import { KINDS, type WarningKind } from './workflow/warnings.js'
 
-watchTimers()
+if (!isLaterCopy) watchTimers()
 
 /** When the runs of a workflow start, with the fields that stored plans have. */
 export interface WorkflowSchedule {
@@ -131,7 +132,7 @@ const RUN_OPTIONS = ['key', 'labels', 'priority', 'budget', 'timeout']
 /** Checks the settings of a workflow. */
 export function defineWorkflow(name: string, settings: Settings): Definition {
   if (typeof name !== 'string' || typeof settings?.run !== 'function') {
-    throw new TypeError("invalid arguments of worker.workflow; use a name and options, as in ('hello', { input, run })")
+    throw new TypeError("invalid arguments of workflow; use a name and options, as in ('hello', { input, run })")
   }
   if (!/^[A-Za-z_][\w.-]{0,63}$/.test(name)) {
     throw new TypeError(
@@ -195,7 +196,7 @@ export function defineWorkflow(name: string, settings: Settings): Definition {
 /** Returns the function that stands for a workflow in programs. */
 export function callable(
   definition: Definition,
-  starter: Starter,
+  starter: () => Starter,
   options: RunOptions & CallOptions = {},
 ): Workflow<unknown, unknown> {
   const { name, output, declaration } = definition
@@ -227,14 +228,14 @@ export function callable(
   Object.defineProperty(call, 'name', { value: name })
   return Object.assign(call, {
     declaration,
-    handle: (run: RunRef) => starter.handle(definition, run),
+    handle: (run: RunRef) => starter().handle(definition, run),
     async run(input: unknown = {}) {
       check('run')
-      return starter.run(definition, checked(input), options)
+      return starter().run(definition, checked(input), options)
     },
     async start(input: unknown = {}) {
       check('start')
-      return starter.start(definition, checked(input), options)
+      return starter().start(definition, checked(input), options)
     },
     options(more: RunOptions & CallOptions) {
       checkOptions(more, [...new Set([...RUN_OPTIONS, ...CALL_OPTIONS])], place)

@@ -7,6 +7,7 @@ import { resolve } from 'node:path'
 import { createInterface } from 'node:readline'
 import type { Readable, Writable } from 'node:stream'
 import { CraneError, embeddedUrls } from '../errors.js'
+import { refuseInBuild, refuseOnWindows } from '../hosts.js'
 import { program } from '../program.js'
 
 // How a program that handles SIGINT or SIGTERM itself says that one has ended it.
@@ -82,6 +83,8 @@ export function nextSession(embedded: Embedded): Greeting {
 }
 
 async function keep(directory: string, log: (message: string) => void): Promise<Embedded> {
+  refuseOnWindows('the embedded node')
+  refuseInBuild('the embedded node')
   const [script = 'node', ...args] = process.argv.slice(1)
   const flags = ['--script', resolve(script), ...(directory ? ['--data-dir', directory] : [])]
   const cwd = process.cwd()
@@ -119,7 +122,7 @@ async function greet(child: Child): Promise<Greeting> {
     createInterface(child.stdout).once('line', done)
   })
   child.unref()
-  for (const pipe of [child.stdin, child.stdout]) (pipe as Socket).unref()
+  for (const pipe of [child.stdin, child.stdout]) (pipe as Partial<Socket>).unref?.()
   const greeting = parse(line)
   if (!('error' in greeting)) return greeting
   child.stdin.end()

@@ -1,6 +1,5 @@
 // One start of a worker: the session's thread, the tools' runner, the workflows, and the order in which they stop.
 
-import { Worker as Thread } from 'node:worker_threads'
 import { ApiError } from '../errors.js'
 import { endpoints } from '../http.js'
 import { isReplayWorker, strayTask } from '../replay-worker.js'
@@ -10,6 +9,7 @@ import { Nodes } from './nodes.js'
 import type { Command, Notice, Setup, Task } from './protocol.js'
 import { Runner, type Tools } from './runner.js'
 import { Texts } from './texts.js'
+import { returnThread, takeThread } from './threads.js'
 import { Wakeup } from './wakeup.js'
 
 const CLEANUP_MS = 1_000
@@ -23,12 +23,13 @@ export type Hooks = Pick<Tools, 'call' | 'isIdempotent' | 'errors' | 'logger' | 
 
 /** A started worker. */
 export class Instance {
-  readonly #thread: Thread
+  readonly #thread = takeThread()
   readonly #runner: Runner
   readonly #host: Host | undefined
   readonly #texts: Texts
   readonly #changed = new Wakeup()
   #stops = 0
+  #isRetired = false
   #hasEnded = false
   #error: Error | undefined
 
@@ -36,12 +37,11 @@ export class Instance {
     setup: Setup,
     readonly hooks: Hooks,
   ) {
-    // The program's own flags, such as loaders and --eval, do not suit this thread.
-    this.#thread = new Thread(new URL('./thread.js', import.meta.url), { workerData: setup, execArgv: [] })
     this.#thread.on('message', (notice: Notice) => this.#handle(notice))
     this.#thread.on('error', (error) => this.#end(error))
+    this.#send({ type: 'start', setup })
     const send = (command: Command) => this.#send(command)
-    const onIdle = () => this.#stops && this.#changed.notify()
+    const onIdle = () => (this.#stops || this.#isRetired) && this.#changed.notify()
     // Entries, text and files go out from this thread. The session's thread logs what is unreachable.
     const nodes = new Nodes(endpoints(setup), () => {})
     const texts = (this.#texts = new Texts(nodes, setup.session, hooks.log))
@@ -52,10 +52,11 @@ export class Instance {
 
   /** Runs tasks until `stop`. Running ones then get `graceMs`, or the time until a second `stop`. */
   async serve(graceMs: number): Promise<void> {
-    await this.#until(() => this.#stops > 0)
-    const deadline = performance.now() + graceMs
+    await this.#until(() => this.#stops > 0 || this.#isRetired)
     this.#send({ type: 'drain' })
     this.#host?.drain()
+    await this.#until(() => this.#stops > 0 || this.isIdle)
+    const deadline = performance.now() + graceMs
     // A workflow that only waits leaves within one request.
     if (this.#runner.isIdle) await this.#until(() => this.isIdle || this.#stops > 1, Math.min(graceMs, QUIET_MS))
     if (!this.isIdle && !this.#hasEnded) {
@@ -68,7 +69,7 @@ export class Instance {
     await this.#until(() => this.isIdle, CLEANUP_MS)
     this.#send({ type: 'close', timeoutMs: Math.max(this.#stops > 1 ? 0 : deadline - performance.now(), CLEANUP_MS) })
     await this.#changed.until(() => this.#hasEnded)
-    await this.#thread.terminate()
+    await returnThread(this.#thread, !this.#error)
     if (this.#error) throw this.#error
   }
 
@@ -83,8 +84,15 @@ export class Instance {
     this.#changed.notify()
   }
 
+  /** Takes no more tasks, and stops when the running ones have ended. */
+  retire(): void {
+    this.#isRetired = true
+    this.#changed.notify()
+  }
+
   /** Sets whether it keeps the process alive. */
   hold(isHeld: boolean): void {
+    if (this.#hasEnded) return
     if (isHeld) this.#thread.ref()
     else this.#thread.unref()
   }
@@ -94,7 +102,7 @@ export class Instance {
   }
 
   #send(command: Command): void {
-    this.#thread.postMessage(command)
+    if (!this.#hasEnded) this.#thread.postMessage(command)
   }
 
   #handle(notice: Notice): void {

@@ -97,6 +97,7 @@ export interface Outcome {
 
 /** A message to the session's thread. */
 export type Command =
+  | { type: 'start'; setup: Setup }
   | ({ type: 'finish'; task: string } & Outcome)
   | { type: 'progress'; task: string; item: string }
   | { type: 'leave'; task: string; isReleased: boolean; isWorking?: boolean }

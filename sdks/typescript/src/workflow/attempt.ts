@@ -1,6 +1,7 @@
 // One run of a workflow's function from the top: its calls, their match with the record, and the order of their ends.
 // No network is used here. `Execution` drives an attempt whenever the function is idle.
 
+import type { AroundStep } from '../around.js'
 import { type ErrorClass, CraneError, Permanent } from '../errors.js'
 import { decode } from '../json/decode.js'
 import { encode } from '../json/encode.js'
@@ -37,6 +38,8 @@ export interface Surroundings {
   /** Whether the function runs again from the top after each end, as a test of its code. */
   replays: boolean
   log(message: string): void
+  /** What wraps the steps now. */
+  around(): AroundStep | undefined
   /** Logs the warnings of runs. */
   shown: Shown
   /** Gets what the function of a run has thrown. */

@@ -210,6 +210,6 @@ export function current(): Flow {
   const scope = currentScope()
   if (scope) return Flow.of(scope.attempt)
   throw new CraneError(
-    'current() is called outside of a workflow; call it in the function of worker.workflow, or in one of its steps',
+    'current() is called outside of a workflow; call it in the function of a workflow, or in one of its steps',
   )
 }

@@ -2,12 +2,16 @@
 
 import module from 'node:module'
 import { fileURLToPath } from 'node:url'
+import { isBun } from '../hosts.js'
 
 type Frame = NodeJS.CallSite
 type Owner = 'user' | 'package' | 'sdk' | 'node'
 
 // In a bundle this is the whole file, so that none of the SDK's frames counts as the user's.
 const SDK = import.meta.url?.replace(/workflow\/frames\.\w+$/, '') ?? ''
+// Deno and Bun name a file by its path.
+const SDK_PATH = SDK.startsWith('file:') ? fileURLToPath(SDK) : SDK
+const RUNTIME = /^(node:|ext:|bun:|internal:|native$|\[|$)/
 const PACKAGE = /^.*[\\/]node_modules[\\/](?:@[^\\/]+[\\/])?[^\\/]+/
 
 const applications = new Set<string>()
@@ -17,7 +21,8 @@ export function callers(above: (...args: never[]) => unknown, most: number): Fra
   const { prepareStackTrace, stackTraceLimit } = Error
   const holder: { stack?: unknown } = {}
   try {
-    Error.stackTraceLimit = most
+    // Bun also counts the frames that are left out.
+    Error.stackTraceLimit = isBun ? most + 4 : most
     Error.prepareStackTrace = (_, frames) => frames
     Error.captureStackTrace(holder, above)
     return Array.isArray(holder.stack) ? holder.stack : []
@@ -26,14 +31,25 @@ export function callers(above: (...args: never[]) => unknown, most: number): Fra
   }
 }
 
+/** The caller of a worker's method, or of the function that stands for it with the default worker. */
+export function definingFrame(method: (...args: never[]) => unknown): Frame | undefined {
+  const [first, second] = callers(method, 2)
+  return first && ownerOf(first) === 'sdk' && /[\\/]default\.\w+$/.test(fileOf(first)) ? second : first
+}
+
 export function fileOf(frame: Frame): string {
   return frame.getFileName() ?? ''
 }
 
+/** Whether a file belongs to Node, Deno or Bun, or has no name. */
+export function isRuntime(file: string): boolean {
+  return RUNTIME.test(file)
+}
+
 export function ownerOf(frame: Frame): Owner {
   const file = fileOf(frame)
-  if (!file || file.startsWith('node:')) return 'node'
-  if (file.startsWith(SDK)) return 'sdk'
+  if (isRuntime(file)) return 'node'
+  if (file.startsWith(SDK) || file.startsWith(SDK_PATH)) return 'sdk'
   const installed = PACKAGE.exec(file)?.[0]
   return installed && !applications.has(installed) ? 'package' : 'user'
 }
@@ -52,11 +68,15 @@ export function isForeign(frame: Frame): boolean {
 
 /** The file and the line in the source. */
 export function placeOf(frame: Frame): string {
-  const [file, line] = [fileOf(frame), frame.getLineNumber() ?? 1]
-  const entry = module.findSourceMap?.(file)?.findEntry(line - 1, (frame.getColumnNumber() ?? 1) - 1)
-  const [source, number] =
-    entry && 'originalSource' in entry ? [entry.originalSource, entry.originalLine + 1] : [file, line]
-  return `${source.startsWith('file:') ? fileURLToPath(source) : source}:${number}`
+  const { file, line } = sourceOf(frame) ?? { file: fileOf(frame), line: frame.getLineNumber() ?? 1 }
+  return `${file.startsWith('file:') ? fileURLToPath(file) : file}:${line}`
+}
+
+/** What a source map says of a frame. */
+export function sourceOf(frame: Frame): { file: string; line: number } | undefined {
+  const [line, column] = [frame.getLineNumber() ?? 1, frame.getColumnNumber() ?? 1]
+  const entry = module.findSourceMap?.(fileOf(frame))?.findEntry(line - 1, column - 1)
+  return entry && 'originalSource' in entry ? { file: entry.originalSource, line: entry.originalLine + 1 } : undefined
 }
 
 /** Where the user's code has led to the running code; if a library has lost that trail, where the library is. */

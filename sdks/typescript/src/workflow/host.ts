@@ -29,6 +29,7 @@ export class Host implements Surroundings, Holder {
   readonly logger: Logger
   readonly replays: boolean
   readonly log: Surroundings['log']
+  readonly around: Surroundings['around']
   readonly shown: Shown
   readonly onThrow: Surroundings['onThrow']
   readonly onHeld: Surroundings['onHeld']
@@ -52,6 +53,7 @@ export class Host implements Surroundings, Holder {
     this.logger = workflows.logger
     this.replays = workflows.replays
     this.log = workflows.log
+    this.around = workflows.around
     this.shown = workflows.shown
     this.onThrow = workflows.onThrow
     this.onHeld = workflows.onHeld

@@ -3,6 +3,7 @@
 // A function's *origin* is the hash of its text. The record has origins as values: one for each name, and one for each
 // call that has another. A step that is defined inside a workflow has none, since a replay meets it too late.
 
+import { Definer } from '../reloads.js'
 import type { Call, Request } from './call.js'
 import { usersPlace } from './frames.js'
 import { hash } from './identity.js'
@@ -13,7 +14,7 @@ import { warn } from './warnings.js'
 
 const MOST_NAMES = 10_000
 
-const loaded = new Map<string, Set<string>>()
+const loaded = new Map<string, Map<string, Definer>>()
 
 /** The names of the steps that are defined outside of workflows, unless there are too many to keep. */
 export function stepNames(): string[] | undefined {
@@ -26,13 +27,16 @@ export class Origin {
   readonly place = usersPlace()
   /** The id of the value for its name. */
   readonly key: string
-  /** The origins of all loaded functions of that name. */
-  readonly namesakes: Set<string>
+  /** The origins of all loaded functions of that name, but for those whose modules were executed again. */
+  readonly namesakes: Map<string, Definer>
 
   constructor(name: string, fn: unknown) {
     this.hash = hash(String(fn))
     this.key = `origin:${/^[ -~]{1,79}$/.test(name) ? name : hash(name)}`
-    this.namesakes = (loaded.get(name) ?? new Set<string>()).add(this.hash)
+    this.namesakes = loaded.get(name) ?? new Map<string, Definer>()
+    const definer = new Definer()
+    for (const [origin, earlier] of this.namesakes) if (definer.repeats(earlier)) this.namesakes.delete(origin)
+    this.namesakes.set(this.hash, definer)
     if (loaded.size < MOST_NAMES) loaded.set(name, this.namesakes)
   }
 

@@ -1,6 +1,7 @@
 // Looks at the failed calls of a scope that has ended: whether its code has handled them, and has got their classes.
 
 import { inspect } from 'node:util'
+import { isBun } from '../hosts.js'
 import { type Call, nameOf } from './call.js'
 import { lostClass } from './failures.js'
 import { currentScope, type Scope } from './scope.js'
@@ -46,7 +47,11 @@ export function watchRejections(): void {
   if (isWatching) return
   isWatching = true
   process.on('unhandledRejection', onUnhandled)
-  process.on('rejectionHandled', (promise) => scopes.get(promise)?.unhandled?.delete(promise))
+  process.on('rejectionHandled', (...given: object[]) => {
+    // Deno gives the error first.
+    const promise = given.at(-1)!
+    scopes.get(promise)?.unhandled?.delete(promise)
+  })
 }
 
 function warnOfUnhandled(call: Call): void {
@@ -59,13 +64,14 @@ function warnOfUnhandled(call: Call): void {
  * with it all other workflows, again at each replay. The rejections of other code have their usual effect.
  */
 function onUnhandled(error: unknown, promise: Promise<unknown>): void {
-  const scope = currentScope()
+  const call = calls.get(error as object)
+  // Bun does not call this in the context of the promise.
+  const scope = currentScope() ?? (isBun ? call?.scope : undefined)
   if (!scope) {
     if (process.listenerCount('unhandledRejection') === 1) throw error
     return
   }
   const { attempt } = scope
-  const call = calls.get(error as object)
   if (call) {
     // A step's promise may be handled by the function, after the step has ended.
     const owner = scope.isOver ? attempt.root : scope

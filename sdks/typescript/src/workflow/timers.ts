@@ -4,10 +4,11 @@
 // Outside of a workflow, each hook only calls what it has replaced.
 
 import { AsyncResource } from 'node:async_hooks'
-import { syncBuiltinESMExports } from 'node:module'
+import module from 'node:module'
 import timers, { type TimerOptions } from 'node:timers'
 import promises from 'node:timers/promises'
 import { promisify } from 'node:util'
+import { isBun, isDeno } from '../hosts.js'
 import { type Arrival, Arrivals } from './arrivals.js'
 import { callers, ownerOf, placeOf } from './frames.js'
 import type { Attempt } from './attempt.js'
@@ -144,7 +145,15 @@ export function watchTimers(): void {
     new Timer(setter, plainTimeout, delay, abort).handle.unref()
     return controller.signal
   }
-  syncBuiltinESMExports()
+  if (isBun) for (const name of ['clearTimeout', 'clearInterval'] as const) globalThis[name] = timers[name] = clear
+  // Only Node can change what was imported by name.
+  if (!isDeno) module.syncBuiltinESMExports()
+}
+
+/** Clears a timer, and leaves the trace of that which Node leaves and Bun does not. */
+function clear(handle: Parameters<typeof plainClear>[0]): void {
+  plainClear(handle)
+  if ('_onTimeout' in Object(handle)) Object.assign(handle!, { _onTimeout: null })
 }
 
 function hooked(plain: Schedule, repeats: boolean): Schedule {
@@ -177,7 +186,7 @@ function paused<T>(setter: Setter, delay: number | undefined, value: T, options:
       resolve(value)
     })
     const abort = () => {
-      plainClear(handle)
+      clear(handle)
       // It rejects with Node's own error.
       resolve(plainPause(delay, value, options))
     }

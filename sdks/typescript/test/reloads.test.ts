@@ -1,0 +1,171 @@
+// Modules that are executed again, and copies of the SDK.
+
+import assert from 'node:assert/strict'
+import { EventEmitter, once } from 'node:events'
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { after, test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { fileURLToPath, pathToFileURL } from 'node:url'
+import { runInThisContext } from 'node:vm'
+import * as crane from 'crane-runtime'
+import * as testing from 'crane-runtime/testing'
+import { z } from 'zod'
+
+type Flow = crane.Workflow<object, unknown>
+type Exports = { flow: Flow; worker: crane.Worker; served: crane.Running }
+
+const sdk = fileURLToPath(new URL('..', import.meta.url))
+const scratch = mkdtempSync(join(tmpdir(), 'crane-reloads-'))
+const node = await testing.server()
+const client = node.client()
+const events = new EventEmitter()
+const settings = { server: node.url, log() {} }
+crane.configure(settings)
+Object.assign(globalThis, { crane, events, settings, z })
+after(() => (rmSync(scratch, { recursive: true }), node.close()))
+
+let loads = 0
+
+/** Writes a module into a folder of its own, and executes it as a reloader does. */
+function load(name: string, code: string): Promise<Exports> {
+  mkdirSync(join(scratch, name), { recursive: true })
+  writeFileSync(join(scratch, name, 'app.mjs'), code)
+  return import(`${pathToFileURL(join(scratch, name, 'app.mjs')).href}?${loads++}`)
+}
+
+async function until(condition: () => Promise<boolean>): Promise<void> {
+  for (let tries = 0; !(await condition()); tries++) {
+    assert.ok(tries < 2_000, 'the condition has not come true')
+    await sleep(20)
+  }
+}
+
+/** The workers that the node knows for a workflow. */
+async function workersOf(name: string): Promise<{ code_version: string }[]> {
+  const all = (await (await fetch(`${node.url}/api/v1/workers`)).json()) as Record<string, never>[]
+  return all.filter(({ tools, state }) => [tools].flat().includes(name as never) && state !== 'closing') as never
+}
+
+for (const [name, worker] of [
+  ['shared', 'crane.defaultWorker()'],
+  ['own', 'new crane.Worker(settings)'],
+] as const) {
+  test(`only the newest code answers, with ${worker}`, async () => {
+    const code = (text: string) => `
+      export const worker = ${worker}
+      export const flow = worker.workflow('${name}', { run: () => word({}) })
+      const word = worker.tool('${name}_word', { input: z.object({}), run: () => '${text}' })
+      export const served = await worker.running()`
+    const first = await load(name, code('v1'))
+    assert.equal(await first.flow.run(), 'v1')
+    const [before] = await workersOf(name)
+    const all = [first, await load(name, code('v2')), await load(name, code('v3'))]
+    await until(async () => (await workersOf(name)).length === 1)
+    assert.notEqual((await workersOf(name))[0]!.code_version, before!.code_version)
+    assert.deepEqual(await Promise.all([...all, ...all].map(({ flow }) => flow.run())), Array(6).fill('v3'))
+    await Promise.all(all.map(({ served }) => served.stop()))
+    await until(async () => !(await workersOf(name)).length)
+  })
+}
+
+test('a running step ends in peace, and is not repeated when it was edited', async () => {
+  const code = (text: string) => `
+    const worker = new crane.Worker({ ...settings, graceMs: 0 })
+    const pay = crane.step('pay', async () => {
+      await new Promise((resolve) => events.once('go', resolve).emit('paying'))
+      return 'paid by ${text}'
+    }, { idempotent: false })
+    export const flow = worker.workflow('edited', { run: async () => (await pay()) + ', told by ${text}' })
+    export const served = await worker.running()`
+  const paying = once(events, 'paying')
+  const first = await load('edited', code('v1'))
+  const handle = await first.flow.start()
+  await paying
+  const second = await load('edited', code('v2'))
+  await sleep(500)
+  events.emit('go')
+  await until(async () => !!(await client.get(handle)).completed_at || (await client.waits()).length > 0)
+  assert.match(String((await client.get(handle)).result), /^paid by v1/)
+  await Promise.all([first.served.stop(), second.served.stop()])
+})
+
+test('a waiting run continues with the record of a step that was edited', async () => {
+  const code = (text: string) => `
+    const worker = new crane.Worker(settings)
+    const quote = crane.step('quote', () => '${text}')
+    export const flow = worker.workflow('waits', { run: async (_, ctx) => [await quote(), await ctx.signal('go'), '${text}'] })
+    export const served = await worker.running()`
+  const first = await load('waits', code('v1'))
+  const handle = await first.flow.start()
+  await until(async () => (await client.waits()).length > 0)
+  const second = await load('waits', code('v2'))
+  await until(async () => (await workersOf('waits')).length === 1)
+  await handle.signal('go', 1)
+  await until(async () => !!(await client.get(handle)).completed_at || (await client.waits())[0]?.kind === 'diverged')
+  assert.deepEqual((await client.get(handle)).result, ['v1', 1, 'v2'])
+  await Promise.all([first.served.stop(), second.served.stop()])
+})
+
+test('a declaration that is refused does not end the worker', async () => {
+  const code = (options: string) => `
+    export const worker = new crane.Worker(settings)
+    export const flow = worker.workflow('cron', { ${options} run: () => 1 })`
+  const served = await (await load('cron', code(''))).worker.running()
+  await assert.rejects((await load('cron', code("schedule: { cron: 'never' },"))).flow.run(), /cannot declare "cron"/)
+  assert.equal(await (await load('cron', code(''))).flow.run(), 1)
+  assert.equal((await workersOf('cron')).length, 1)
+  await served.stop()
+})
+
+test('workers of one execution stay apart, and each continues its own', async () => {
+  const code = (text: string) => `
+    export const worker = []
+    for (const number of [1, 2]) {
+      worker.push(new crane.Worker(settings))
+      worker.at(-1).tool('twin', { input: z.object({}), run: () => '${text} ' + number })
+      await new Promise((resolve) => setTimeout(resolve))
+    }`
+  const ask = ({ worker }: Exports) => Promise.all([worker].flat().map(({ tools }) => tools.get('twin')!({} as never)))
+  const first = await load('twins', code('v1'))
+  assert.deepEqual(await ask(first), ['v1 1', 'v1 2'])
+  assert.deepEqual(await ask(await load('twins', code('v2'))), ['v2 1', 'v2 2'])
+  assert.deepEqual(await ask(first), ['v2 1', 'v2 2'])
+})
+
+test('any other definition with a taken name is refused', async () => {
+  const define = "crane.workflow('taken', { run() {} });"
+  await load('taken', define)
+  await assert.rejects(load('other', define), /duplicate workflow "taken"/)
+  await assert.rejects(load('taken', define + define), /duplicate workflow "taken"/)
+  await assert.rejects(load('taken', `${define} await new Promise(setImmediate); ${define}`), /duplicate workflow/)
+})
+
+test('require and the loaders of hosts also execute modules again', async () => {
+  const [file, require] = [join(scratch, 'app.cjs'), createRequire(import.meta.url)]
+  writeFileSync(file, "crane.workflow('required', { run() {} })")
+  require(file)
+  delete require.cache[file]
+  require(file)
+  const evaluate = () => runInThisContext("crane.workflow('evaluated', { run() {} })", join(scratch, 'app.ts'))
+  evaluate()
+  assert.throws(evaluate, /duplicate workflow "evaluated"/)
+  await sleep(0)
+  evaluate()
+})
+
+test('a second copy of the SDK gives all that the first exports', async () => {
+  const copy = join(scratch, 'node_modules/crane-runtime')
+  for (const name of ['dist', 'package.json']) cpSync(join(sdk, name), join(copy, name), { recursive: true })
+  symlinkSync(join(sdk, 'node_modules/zod'), join(scratch, 'node_modules/zod'))
+  const hook = setTimeout
+  const own = (name: string) => import(pathToFileURL(join(sdk, 'dist', name)).href)
+  assert.deepEqual({ ...(await load('copy', "export * from 'crane-runtime'")) }, { ...(await own('index.js')) })
+  const kit = await load('copy', "export * from 'crane-runtime/testing'")
+  assert.deepEqual({ ...kit }, { ...(await own('testing.js')) })
+  assert.equal(setTimeout, hook)
+  const { version } = JSON.parse(readFileSync(join(sdk, 'package.json'), 'utf8'))
+  assert.equal((await own('copies.js')).VERSION, version, 'copy the version of package.json to src/copies.ts')
+})
