@@ -4,6 +4,7 @@ import asyncio
 import copy
 import logging
 import os
+import re
 import subprocess
 import sys
 import threading
@@ -16,7 +17,6 @@ from unittest.mock import Mock
 import pytest
 
 import crane
-from crane import _default
 from crane._service import service_of
 from crane._workers import unregister
 
@@ -37,13 +37,12 @@ def price() -> str:
 def hello(name: str) -> list[str]:
     return ["v1", greet(name), price()]
 """
-EXPLICIT = SHOP.replace("import crane", "import crane; worker = crane.Worker()").replace("crane.w", "worker.w")
-EXPLICIT = EXPLICIT.replace("crane.tool", "worker.tool")
+EXPLICIT = re.sub("crane(?=.workflow|.tool)", "worker", SHOP).replace("crane\n", "crane\nworker = crane.Worker()\n")
 
 
 @pytest.fixture(autouse=True)
 def unused_default_worker() -> Iterator[None]:
-    worker = _default.worker
+    worker = crane.configure()
     before = dict(vars(worker))
     yield
     vars(worker).update(before, tools={}, workflows={})
@@ -185,7 +184,7 @@ def test_serves_on_callers_loop_only_with_async_with(execute: Execute):
             first.stop()
             loops.append(where.start().result())
             second.stop()
-            assert not service_of(_default.worker)
+            assert not service_of(crane.configure())
             with pytest.raises(RuntimeError, match="use crane.running"):
                 crane.serve()
         return [loop == id(asyncio.get_running_loop()) for loop in loops]

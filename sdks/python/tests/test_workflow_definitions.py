@@ -253,3 +253,10 @@ def test_large_exception_fits_the_record():
 def test_record_cannot_name_a_function():
     error = {"kind": "permanent", "message": "x", "type": "builtins.print", "data": {"args": ["hello"]}}
     assert type(_exceptions.rebuilt(error, None)) is crane.CallFailed
+
+
+def test_warns_that_budget_of_step_limits_nothing_inside():
+    with pytest.warns(UserWarning, match="put the budget on a workflow") as caught:
+        step(plain, budget={"usd": 1}).options(name="label")
+        step(plain).options(budget={"usd": 1})
+    assert [one.filename for one in caught] == [__file__] * 2

@@ -89,3 +89,24 @@ async def callers() -> None:
     await crane.Client().cancel(blocking.start())
     await later
     trip.run(1)  # pyright: ignore[reportCallIssue, reportArgumentType]
+
+
+@crane.tool(timeout=5)
+def price(city: str) -> int:
+    return len(city)
+
+
+@crane.workflow(budget={"usd": 1})
+async def without_worker(ctx: crane.Flow, city: str) -> int:
+    return await ctx.call(price, city)
+
+
+async def hosts() -> None:
+    assert_type(crane.configure(slots=4), crane.Worker)
+    with crane.running(), crane.testing.server() as server:
+        server.stub(price, len)
+        assert_type(without_worker.run("Rome"), int)
+    async with crane.running(), crane.testing.server() as server:
+        assert_type(server, crane.testing.Server)
+    crane.configure(slot=4)  # pyright: ignore[reportCallIssue]
+    without_worker.run(1)  # pyright: ignore[reportCallIssue, reportArgumentType]

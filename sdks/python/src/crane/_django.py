@@ -102,10 +102,11 @@ def _is_in_transaction(connection: Any) -> bool:
 
 
 def _release(kept: Collection[Any]) -> None:
+    one: Any
     for one in list(_opened.connections):
         if one not in kept or _is_broken(one):
             _opened.connections.discard(one)
-            vars(one).pop("_named_cursor_idx", None)
+            one._named_cursor_idx = 0
             # The step has had its effect, and must not fail because of its connection.
             with suppress(Exception):
                 one.close()

@@ -13,12 +13,13 @@ from collections.abc import Callable, Generator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ContextDecorator, ExitStack, contextmanager, suppress
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any, TypeVar, cast
 
-from . import _default, sync
+from . import sync
 from ._binary import binary
 from ._client import RunRef
 from ._context import Context
+from ._default import worker as default_worker
 from ._errors import ApiError, Error
 from ._place import Place
 from ._service import Service
@@ -56,11 +57,10 @@ class Server:
         Its calls are still recorded, approved and retried, so a replay does not repeat them. The stub of a step with
         `async` needs none, and so it can be a `Mock`.
         """
-        target: Any = step
         if found := step_of(step):
             holder, member = found.latest().source, "stub"
-        elif isinstance(target, Tool):
-            holder, member = _declared(target), "function"
+        elif isinstance(cast(object, step), Tool):
+            holder, member = _declared(cast(Any, step)), "function"
         else:
             raise TypeError(f"cannot stub {step!r}; pass a function with @crane.step or @crane.tool")
         if inspect.iscoroutinefunction(function) and not holder.is_async:
@@ -214,8 +214,8 @@ def _declared(tool: Tool[..., Any]) -> Tool[..., Any]:
 
 @contextmanager
 def _server(workers: tuple[Worker, ...], config: str, replay: bool) -> Generator[Server, None, None]:
-    if not workers and (_default.worker.tools or _default.worker.workflows):
-        workers = (_default.worker,)
+    if not workers and (default_worker.tools or default_worker.workflows):
+        workers = (default_worker,)
     with ExitStack() as stack:
         node = Server(Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="crane-"))))
         (node.directory / "crane.toml").write_text(config, encoding="utf-8")

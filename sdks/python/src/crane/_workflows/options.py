@@ -44,7 +44,7 @@ class SharedOptions(TypedDict, total=False):
     """The tool that takes the call back if the run fails or is cancelled. It gets the call's arguments of the same
     names, and `output` and `key` if it has such parameters."""
     budget: Mapping[str, float | str]
-    """What the call and all calls inside it may use, such as `{"usd": 1}`."""
+    """What a call of a workflow, a plan or a model may use, such as `{"usd": 1}`. A step's covers no call inside."""
 
 
 class RemoteOptions(SharedOptions, total=False):

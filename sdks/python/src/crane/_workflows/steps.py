@@ -3,6 +3,7 @@
 import asyncio
 import functools
 import inspect
+import warnings
 import weakref
 from collections.abc import Callable, Collection, Mapping
 from types import MethodType
@@ -78,6 +79,7 @@ def step(function: Callable[..., Any] | None = None, /, **settings: Any) -> Any:
     if isinstance(function, str):
         raise TypeError(f'invalid argument "{function}"; to name a step, use @crane.step(name="{function}")')
     check(settings, StepSettings, "@crane.step")
+    _check_budget(settings)
     name, ignore = settings.pop("name", None), _checked_paths(settings.pop("ignore", ()))
 
     def decorate(function: Callable[..., Any]) -> Any:
@@ -107,6 +109,15 @@ def _replace_earlier(new: "LocalStep") -> None:
             del known[index]
             break
     _defined[key] = [*known, (made, weakref.ref(source))]
+
+
+def _check_budget(options: Mapping[str, Any]) -> None:
+    if options.get("budget"):
+        warnings.warn(
+            "the budget of a step does not limit the calls inside it, so it caps no spending; put the budget on a "
+            "workflow, or on ctx.llm or ctx.agent",
+            stacklevel=3,
+        )
 
 
 def _checked_paths(ignore: Any) -> list[str]:
@@ -193,6 +204,7 @@ class LocalStep:
     def options(self, **options: Any) -> Any:
         """Returns the same step with other options. `name` labels its calls."""
         check(options, StepOptions, self.source.what)
+        _check_budget(options)
         return self._with(options).as_function()
 
     def prepare(self, scope: Scope, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Call:
