@@ -65,8 +65,9 @@ class Line {
         : connect({ host, port: Number(port || 80) })
     this.#socket
       .setNoDelay()
-      .setKeepAlive(true, 1_000)
       .on('connect', () => {
+        // Any earlier, a version of Windows without this option would fail to connect.
+        this.#socket.setKeepAlive(true, 1_000)
         this.#isConnected = true
         this.#watch()
       })
