@@ -1,6 +1,6 @@
 // What runs on Windows' Node. app.py does the same on Python.
 import assert from 'node:assert'
-import { appendFileSync } from 'node:fs'
+import { appendFileSync, writeFileSync } from 'node:fs'
 import { configure, File, serve, step, tool, workflow } from 'crane-runtime'
 import { z } from 'zod'
 
@@ -50,5 +50,5 @@ if (process.argv[2] === 'serve') {
   const total = await doubles.run({ count: 20 })
   const loud = await publish.run({ letter: await File.fromPath('letter.txt') })
   await loud.save('loud.txt')
-  console.log(JSON.stringify({ total }))
+  writeFileSync('total', String(total))
 }

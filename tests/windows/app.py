@@ -1,7 +1,6 @@
 """What runs on Windows' Python. app.mjs does the same on Node."""
 
 import asyncio
-import json
 import sys
 from pathlib import Path
 
@@ -53,4 +52,4 @@ if __name__ == "__main__":
     else:
         total = doubles.run(20)
         publish.run(crane.File.from_path("letter.txt")).save("loud.txt")
-        print(json.dumps({"total": total}))
+        Path("total").write_text(str(total))

@@ -1,6 +1,5 @@
 """Both SDKs on Windows' interpreters under Wine, against a node on Linux. .ci/systems/windows sets them up."""
 
-import json
 import os
 import subprocess
 import time
@@ -29,16 +28,19 @@ def server():
 
 @pytest.fixture(params=COMMANDS)
 def start(request, tmp_path):
-    """Starts the application. What it prints goes to the file `said`, since Node cannot use a pipe of Linux."""
+    """Starts the application. What it prints goes to the file `said`."""
 
     def start(action, server=None):
         environment = {name: value for name, value in os.environ.items() if name not in ("CRANE_BIN", "PYTHONPATH")}
         if server:
             environment["CRANE_SERVER"] = server.url
-        with (tmp_path / "said").open("a") as said:
-            command = ["wine", *COMMANDS[request.param], action]
-            options = {"cwd": tmp_path, "env": environment, "stdin": subprocess.DEVNULL, "stdout": said, "stderr": said}
-            process = stack.enter_context(subprocess.Popen(command, **options))
+        said = stack.enter_context((tmp_path / "said").open("a"))
+        if request.param == "python":
+            # Under Wine, Python can write only to a pipe, and Node only to a file.
+            said = stack.enter_context(subprocess.Popen("cat", stdin=subprocess.PIPE, stdout=said)).stdin
+        command = ["wine", *COMMANDS[request.param], action]
+        streams = {"stdin": subprocess.DEVNULL, "stdout": said, "stderr": said}
+        process = stack.enter_context(subprocess.Popen(command, cwd=tmp_path, env=environment, **streams))
         stack.callback(process.kill)
         return process
 
@@ -50,7 +52,7 @@ def start(request, tmp_path):
 
 def test_a_script_runs_steps_and_tools_with_files_and_ends(server, start, tmp_path):
     assert start("run", server).wait() == 0
-    assert json.loads((tmp_path / "said").read_text().splitlines()[-1]) == {"total": 380}
+    assert (tmp_path / "total").read_text() == "380"
     assert (tmp_path / "loud.txt").read_bytes() == b"DEAR ADA,\r\nHELLO\n"
 
 
@@ -70,6 +72,6 @@ def test_a_killed_worker_does_not_repeat_its_step(server, start, tmp_path):
 
 def test_without_a_server_the_error_points_to_wsl(start, tmp_path):
     assert start("run").wait() == 1
-    said = (tmp_path / "said").read_text()
-    assert "WSL" in said
+    while "WSL" not in (said := (tmp_path / "said").read_text()):
+        time.sleep(0.1)
     assert "CRANE_SERVER" in said
