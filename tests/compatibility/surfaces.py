@@ -31,8 +31,9 @@ def of_python(sdks: Path) -> Tree:
 def of_typescript(sdks: Path) -> Tree:
     """Returns the surface of the TypeScript SDK. SURFACE_TS is a copy of its test/surface.ts beside node_modules."""
     package = sdks / "typescript"
-    exports: dict[str, str] = json.loads((package / "package.json").read_text())["exports"]
-    files = [package / "src" / Path(file).with_suffix(".ts").name for file in exports.values() if file.endswith(".js")]
+    exports: dict[str, str | dict[str, str]] = json.loads((package / "package.json").read_text())["exports"]
+    loaded = [entry if isinstance(entry, str) else entry["default"] for entry in exports.values()]
+    files = [package / "src" / Path(file).with_suffix(".ts").name for file in loaded if file.endswith(".js")]
     return json.loads(subprocess.check_output(["tsx", os.environ["SURFACE_TS"], *files]))
 
 

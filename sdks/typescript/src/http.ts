@@ -5,6 +5,8 @@ import http from 'node:http'
 import https from 'node:https'
 import { Readable } from 'node:stream'
 import { ApiError, CraneError, Unreachable } from './errors.js'
+import { isBun } from './hosts.js'
+import { addErrors } from './http/bun.js'
 import { CONNECT_MS, IDLE_MS, Pool } from './http/pool.js'
 import { HttpProxy } from './proxy.js'
 
@@ -156,6 +158,7 @@ export class Endpoint {
       request.on('error', (error) =>
         reject(error instanceof ApiError ? error : new Unreachable(this.#place, error, sent)),
       )
+      if (isBun) addErrors(request, timeoutMs, signal)
       if (typeof body !== 'object' || body instanceof Uint8Array) return void request.end(body)
       const stream = () => {
         const source = Readable.from(body).on('error', (error) => {

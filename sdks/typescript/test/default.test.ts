@@ -44,8 +44,9 @@ describe('the default worker', () => {
     assert.deepEqual([calls, await charge(1), await mail({})], [[[5, 1]], 'real 1 undefined', 'mailed undefined'])
   })
 
-  it('wraps each step and tool, but not the workflow, from the moment that it is configured', async () => {
-    await using _crane = await server()
+  it('wraps each step and tool, but not the workflow, from the moment that it is configured', async (t) => {
+    const crane = await server()
+    t.after(() => crane.close())
     const seen: StepInfo[] = []
     configure({ aroundStep: (run, info) => void (seen.push(info), session.run(info.name, run)) })
     const handle = await order.start({ cents: 5 })
@@ -61,7 +62,7 @@ describe('the default worker', () => {
     await using other = await server({ workers: [] })
     const ask = async (client: Client) => (await client.wait(await client.submit({ workflow: 'late' }))).result
     configure({ server: one.url })
-    await using _first = await running()
+    await using first = await running()
     await (await running()).stop()
     const late = workflow('late', { run: () => 7 })
     assert.equal(await late.run(), 7)
@@ -69,6 +70,7 @@ describe('the default worker', () => {
     configure({ server: other.url })
     await late.start()
     assert.equal(await ask(other.client()), 7)
+    await first.stop()
   })
 
   it('refuses unknown and invalid settings', () => {

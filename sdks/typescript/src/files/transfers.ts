@@ -7,6 +7,7 @@ import { basename } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { isRetryable, Unreachable } from '../errors.js'
+import { isBun } from '../hosts.js'
 import { backoff, type Endpoint, path } from '../http.js'
 import { type FileValue, remember } from './value.js'
 
@@ -53,7 +54,8 @@ export async function upload({ nodes, task }: Way, source: Source, options: Uplo
     const [node, digest] = [nodes.current, createHash('sha256')]
     const headers: Record<string, string> = { 'content-type': type ?? 'application/octet-stream' }
     if (size !== undefined) headers['content-length'] = String(size)
-    if ((size ?? Infinity) > ANNOUNCED_BYTES && !node.proxy) headers.expect = '100-continue'
+    // Bun would wait for the server's answer without having asked.
+    if ((size ?? Infinity) > ANNOUNCED_BYTES && !node.proxy && !isBun) headers.expect = '100-continue'
     const body = pieces(file ?? (source as Exclude<Source, URL | ArrayBuffer>), size, digest)
     try {
       const response = await node.request({ method: 'POST', path: target, headers, body, timeoutMs: SILENCE_MS })

@@ -1,0 +1,7 @@
+// instrumentation.ts
+export async function register() {
+  if (process.env.NEXT_RUNTIME !== 'nodejs') return
+  const { running } = await import('crane-runtime')
+  await import('./workflows')
+  await running()
+}

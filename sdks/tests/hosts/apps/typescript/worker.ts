@@ -1,0 +1,4 @@
+import { serve } from 'crane-runtime'
+import './workflows.ts'
+
+await serve()
