@@ -47,24 +47,26 @@ impl Access {
         if need == Need::Nothing {
             return Ok(None);
         }
-        let caller = match request.extensions().get() {
-            Some(OnBehalfOf(caller)) => caller,
-            None => {
-                let token = admit(&self.tokens, request.headers())
-                    .map_err(|reason| ApiError::new(ErrorType::Unauthorized, reason))?;
-                // A token with two roles acts in the one that the request needs.
-                if token.also_works && roles::needs_work(need, token.caller.role) {
-                    let (role, caller) = (Role::Work, token.caller.clone());
-                    return Ok(Some(Caller { role, ..caller }));
-                }
-                &token.caller
-            }
+        let (caller, also_works) = match request.extensions().get() {
+            Some(OnBehalfOf(caller)) => (caller, false),
+            None => admit(&self.tokens, request.headers())
+                .map(|token| (&token.caller, token.also_works))
+                .map_err(|reason| ApiError::new(ErrorType::Unauthorized, reason))?,
         };
+        // A token with two roles acts in the one that the request needs.
+        if also_works && roles::needs_work(need, caller.role) {
+            let role = Role::Work;
+            return Ok(Some(Caller {
+                role,
+                ..caller.clone()
+            }));
+        }
+        let permit = |needed| roles::permit_token(caller, also_works, needed);
         match need {
             Need::RoleOrWork(_) if caller.role == Role::Work => {}
-            Need::Role(role) | Need::RoleOrWork(role) => roles::permit(caller, role)?,
-            Need::Approver if caller.groups.is_some() => roles::permit(caller, Role::Submit)?,
-            Need::Approver => roles::permit(caller, Role::Operate)?,
+            Need::Role(role) | Need::RoleOrWork(role) => permit(role)?,
+            Need::Approver if caller.groups.is_some() => permit(Role::Submit)?,
+            Need::Approver => permit(Role::Operate)?,
             Need::Nothing | Need::Token => {}
         }
         Ok(Some(caller.clone()))

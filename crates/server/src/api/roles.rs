@@ -155,15 +155,26 @@ fn parts(pattern: &str) -> impl Iterator<Item = Option<&str>> {
 /// # Errors
 /// `forbidden`, with both roles.
 pub(super) fn permit(caller: &Caller, needed: Role) -> Result<(), ApiError> {
+    permit_token(caller, false, needed)
+}
+
+/// The same where it is known whether the token `also_works`, which the error then says.
+pub(super) fn permit_token(
+    caller: &Caller,
+    also_works: bool,
+    needed: Role,
+) -> Result<(), ApiError> {
     if includes(caller.role, needed) {
         return Ok(());
     }
     let (needed, role) = (needed.as_str(), caller.role.as_str());
+    let roles = if also_works { "roles work and" } else { "role" };
     let token = match &caller.name {
         Some(name) => format!("the token \"{name}\""),
         None => "this token".to_owned(),
     };
-    let detail = format!("this request needs the role {needed}, and {token} has the role {role}");
+    let detail =
+        format!("this request needs the role {needed}, and {token} has the {roles} {role}");
     Err(ApiError::new(ErrorType::Forbidden, detail).with(json!({ "needed": needed, "role": role })))
 }
 

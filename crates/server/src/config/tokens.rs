@@ -61,7 +61,10 @@ fn table(reader: &mut Reader) -> Tokens {
             }
         }
         if tools.is_some() && role.is_some_and(|role| !works || role == Role::Admin) {
-            let problem = "has no effect, requires role = \"work\"";
+            let problem = match role {
+                Some(Role::Admin) => "has no effect, since the role admin may serve every tool",
+                _ => "has no effect, requires role = \"work\"",
+            };
             reader.complain(&format!("{place}.tools"), problem);
         }
         if calls.is_some() && tools.is_none() {

@@ -187,6 +187,9 @@ async fn a_token_with_two_roles_may_do_what_either_allows_and_no_more() {
             }
         }
         assert_eq!(forbidden, refused, "{role:?}");
+        let answer = ask(&bench, role, "post", &format!("{BASE}/runs/x/cancel")).await;
+        let names_both = answer.json().to_string().contains("has the roles work and");
+        assert_eq!(names_both, also_works);
     }
 }
 

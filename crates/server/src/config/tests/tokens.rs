@@ -62,7 +62,7 @@ fn a_token_may_have_several_roles() {
         ("[]", "names no role"),
         (r#"["work", "root"]"#, "invalid role \\\"root"),
         (r#"["read", "submit"]"#, "has no effect"),
-        (r#"["work", "admin"]"#, "has no effect"),
+        (r#"["work", "admin"]"#, "admin may serve every tool"),
     ] {
         let error = format!("{:?}", read(&with(roles), &[], &[]).unwrap_err());
         assert!(error.contains(problem), "{error}");
