@@ -25,20 +25,28 @@ const events = new EventEmitter()
 const settings = { server: node.url, log() {} }
 crane.configure(settings)
 Object.assign(globalThis, { crane, events, settings, z })
-after(() => (rmSync(scratch, { recursive: true }), node.close()))
-
+const loaded: Partial<Exports>[] = []
 let loads = 0
 
+after(async () => {
+  // A test that has failed leaves them serving.
+  await Promise.allSettled(loaded.map(({ served }) => served?.stop()))
+  rmSync(scratch, { recursive: true })
+  await node.close()
+})
+
 /** Writes a module into a folder of its own, and executes it as a reloader does. */
-function load(name: string, code: string): Promise<Exports> {
+async function load(name: string, code: string): Promise<Exports> {
   mkdirSync(join(scratch, name), { recursive: true })
   writeFileSync(join(scratch, name, 'app.mjs'), code)
-  return import(`${pathToFileURL(join(scratch, name, 'app.mjs')).href}?${loads++}`)
+  const exports: Exports = await import(`${pathToFileURL(join(scratch, name, 'app.mjs')).href}?${loads++}`)
+  loaded.push(exports)
+  return exports
 }
 
 async function until(condition: () => Promise<boolean>): Promise<void> {
   for (let tries = 0; !(await condition()); tries++) {
-    assert.ok(tries < 2_000, 'the condition has not come true')
+    assert.ok(tries < 1_000, 'the condition has not come true')
     await sleep(20)
   }
 }
@@ -47,6 +55,16 @@ async function until(condition: () => Promise<boolean>): Promise<void> {
 async function workersOf(name: string): Promise<{ code_version: string }[]> {
   const all = (await (await fetch(`${node.url}/api/v1/workers`)).json()) as Record<string, never>[]
   return all.filter(({ tools, state }) => [tools].flat().includes(name as never) && state !== 'closing') as never
+}
+
+/** Waits until a single worker serves a workflow, with another code version than `old`, and returns its version. */
+async function soleVersion(name: string, old?: string): Promise<string> {
+  let versions: string[] = []
+  await until(async () => {
+    versions = (await workersOf(name)).map(({ code_version }) => code_version)
+    return versions.length === 1 && versions[0] !== old
+  })
+  return versions[0]!
 }
 
 for (const [name, worker] of [
@@ -61,10 +79,9 @@ for (const [name, worker] of [
       export const served = await worker.running()`
     const first = await load(name, code('v1'))
     assert.equal(await first.flow.run(), 'v1')
-    const [before] = await workersOf(name)
+    const before = await soleVersion(name)
     const all = [first, await load(name, code('v2')), await load(name, code('v3'))]
-    await until(async () => (await workersOf(name)).length === 1)
-    assert.notEqual((await workersOf(name))[0]!.code_version, before!.code_version)
+    await soleVersion(name, before)
     assert.deepEqual(await Promise.all([...all, ...all].map(({ flow }) => flow.run())), Array(6).fill('v3'))
     await Promise.all(all.map(({ served }) => served.stop()))
     await until(async () => !(await workersOf(name)).length)
@@ -101,8 +118,9 @@ test('a waiting run continues with the record of a step that was edited', async 
   const first = await load('waits', code('v1'))
   const handle = await first.flow.start()
   await until(async () => (await client.waits()).length > 0)
+  const before = await soleVersion('waits')
   const second = await load('waits', code('v2'))
-  await until(async () => (await workersOf('waits')).length === 1)
+  await soleVersion('waits', before)
   await handle.signal('go', 1)
   await until(async () => !!(await client.get(handle)).completed_at || (await client.waits())[0]?.kind === 'diverged')
   assert.deepEqual((await client.get(handle)).result, ['v1', 1, 'v2'])
@@ -114,9 +132,10 @@ test('a declaration that is refused does not end the worker', async () => {
     export const worker = new crane.Worker(settings)
     export const flow = worker.workflow('cron', { ${options} run: () => 1 })`
   const served = await (await load('cron', code(''))).worker.running()
+  loaded.push({ served })
   await assert.rejects((await load('cron', code("schedule: { cron: 'never' },"))).flow.run(), /cannot declare "cron"/)
   assert.equal(await (await load('cron', code(''))).flow.run(), 1)
-  assert.equal((await workersOf('cron')).length, 1)
+  await soleVersion('cron')
   await served.stop()
 })
 
