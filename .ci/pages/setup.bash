@@ -83,8 +83,8 @@ submit() {
 # Sets ID to a run that the command $1 makes sense for.
 new_run() {
     case $1 in
-        *solve.2.1*) submit waiting '{id: solve, tool: agent, input: {prompt: Call calculator echo,
-            tools: [calculator, {name: echo, approve: always}]}}' ;;
+        *support.reply.1.1.1*) submit waiting '{id: support, steps: [{id: reply, for_each: [Hello, Call echo],
+            tool: agent, input: {prompt: "${item}", tools: [{name: echo, approve: always}]}}]}' ;;
         *approve*) submit waiting '{id: approval, steps: [{id: answer, wait: {approval: Pay}}]}' ;;
         *chat.1.person*) submit waiting '{id: chat, until: "true", steps: [{id: person, wait: {ask: When}}]}' ;;
         *signal* | *pause* | *cancel*) submit waiting '{id: a, wait: {signal: paid}}' ;;

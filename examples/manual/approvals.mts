@@ -1,6 +1,6 @@
 // prints: Refund 80 EUR?
 // prints: refunded 80 EUR
-import { client, Rejected, step, workflow } from 'crane-runtime'
+import { CallFailed, client, Rejected, step, workflow } from 'crane-runtime'
 import { z } from 'zod'
 
 const pay = step('pay', (euros: number) => `refunded ${euros} EUR`, { idempotent: false })
@@ -13,6 +13,7 @@ const refund = workflow('refund', {
       await ctx.approve(`Refund ${euros} EUR?`, { timeout: '3d' })
     } catch (error) {
       if (error instanceof Rejected) return 'no refund'
+      if (error instanceof CallFailed && error.kind === 'timeout') return 'nobody has answered'
       throw error
     }
     return pay(euros)

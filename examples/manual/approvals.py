@@ -15,6 +15,10 @@ async def refund(ctx: crane.Flow, euros: int) -> str:
         await ctx.approve(f"Refund {euros} EUR?", timeout="3d")
     except crane.Rejected:
         return "no refund"
+    except crane.CallFailed as error:
+        if error.kind != "timeout":
+            raise
+        return "nobody has answered"
     return await pay(euros)
 
 

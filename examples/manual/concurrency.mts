@@ -12,6 +12,6 @@ const bill = workflow('bill', {
 
 const service = await running()
 const crane = await client()
-await crane.putCap('bank', { on: 'charge', parallel: 20, rate: '100/1s' })
+await crane.putCap('bank', { on: 'charge', parallel: 20, rate: '90/1s', burst: 10 })
 console.log(await Promise.all(['ada', 'ada', 'bob'].map((customer) => bill.run({ customer }))))
 await service.stop()

@@ -16,7 +16,7 @@ async def bill(customer: str) -> str:
 
 async def main() -> None:
     async with crane.running(), crane.Client() as client:
-        await client.put_cap("bank", on=charge, parallel=20, rate="100/1s")
+        await client.put_cap("bank", on=charge, parallel=20, rate="90/1s", burst=10)
         print(await asyncio.gather(*map(bill.run_async, ["ada", "ada", "bob"])))
 
 

@@ -18,6 +18,7 @@ def letter(name: str) -> int:
     return write(f"Thank you, {name}.")
 
 
+crane.running()  # serves the workflow in the background
 handle = letter.options(key="letter-4711", labels={"customer": "ada"}).start("Ada")
 for item in handle.stream():
     if isinstance(item, crane.Delta):  # the other items are events
