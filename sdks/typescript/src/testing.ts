@@ -16,6 +16,7 @@ import type { Brief } from './link/summaries.js'
 import { program } from './program.js'
 import type { StepFunction } from './step.js'
 import { testContext, type Tool, type ToolContext } from './tool.js'
+import type { OpenWait } from './values.js'
 import { links, type Worker } from './worker.js'
 import { targetOf } from './workflow/requests.js'
 import { ReplayWarning, warningsOf } from './workflow/warnings.js'
@@ -23,7 +24,7 @@ import { ReplayWarning, warningsOf } from './workflow/warnings.js'
 export { ReplayWarning }
 
 const START_MS = 60_000
-const SKIP_MS = 10_000
+const PATIENCE_MS = 10_000
 
 /** Calls a tool as a worker does, with checked input and a context. */
 export function call<I, O>(tool: Tool<I, O>, input: I, context: Partial<ToolContext> = {}): Promise<O> {
@@ -129,20 +130,57 @@ export class Server {
 
   /** Ends the run's next timer: a sleep, a wait's timeout or a backoff. It waits for one, and moves no clock. */
   async skip(run: RunRef): Promise<void> {
+    const refused = (error: unknown) =>
+      error instanceof ApiError && error.status === 409 ? false : Promise.reject(error)
+    await this.#until(run, 'timer to skip', (client) => client.skipTimer(run).then(() => true, refused))
+  }
+
+  /** Waits until the run asks for an approval or an answer, or is held, and returns the oldest such wait. */
+  question(run: RunRef): Promise<OpenWait> {
+    const runId = typeof run === 'string' ? run : run.run_id
+    return this.#until(run, 'question', async (client) => {
+      const own = (await client.waits({ limit: 10_000 })).filter(
+        (wait) => wait.run_id === runId && wait.kind !== 'signal',
+      )
+      return own.sort((one, other) => Date.parse(one.since) - Date.parse(other.since))[0]
+    })
+  }
+
+  /** Says yes to the run's next `question`. */
+  async approve(run: RunRef, options: { comment?: string } = {}): Promise<void> {
+    const wait = await this.question(run)
+    await this.client().approve(wait, wait.step, options)
+  }
+
+  /** Says no to the run's next `question`. */
+  async reject(run: RunRef, options: { comment?: string } = {}): Promise<void> {
+    const wait = await this.question(run)
+    await this.client().reject(wait, wait.step, options)
+  }
+
+  /** Answers the run's next `question`. */
+  async answer(run: RunRef, data: unknown): Promise<void> {
+    const wait = await this.question(run)
+    await this.client().answer(wait, wait.step, data)
+  }
+
+  /** Repeats `attempt` until it has a result. Throws if the run ends first, or if that takes too long. */
+  async #until<T>(
+    run: RunRef,
+    wanted: string,
+    attempt: (client: Client) => Promise<T | false | undefined>,
+  ): Promise<T> {
     const client = this.client()
-    const giveUp = performance.now() + SKIP_MS
+    const giveUp = performance.now() + PATIENCE_MS
     for (;;) {
-      try {
-        return await client.skipTimer(run)
-      } catch (error) {
-        if (!(error instanceof ApiError) || error.status !== 409) throw error
-        const { run_id, status, completed_at, waiting_for } = await client.get(run)
-        if (completed_at || performance.now() > giveUp) {
-          const state = waiting_for ? `waits for ${waiting_for.kind}` : `is ${status}`
-          throw new CraneError(`run ${run_id} has no timer to skip; it ${state}`, { cause: error })
-        }
-        await sleep(20)
+      const result = await attempt(client)
+      if (result) return result
+      const { run_id, status, completed_at, waiting_for } = await client.get(run)
+      if (completed_at || performance.now() > giveUp) {
+        const state = waiting_for ? `waits for ${waiting_for.kind}` : `is ${status}`
+        throw new CraneError(`run ${run_id} has no ${wanted}; it ${state}`)
       }
+      await sleep(20)
     }
   }
 

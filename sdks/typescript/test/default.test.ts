@@ -73,6 +73,17 @@ describe('the default worker', () => {
     await first.stop()
   })
 
+  it('has a server that answers the questions of one run', async () => {
+    await using crane = await server()
+    const survey = workflow('survey', { run: (_, ctx) => ctx.ask('How many?', z.int()) })
+    const other = await survey.start()
+    await crane.question(other)
+    const handle = await survey.start()
+    await crane.answer(handle, 3)
+    assert.equal(await handle.result(), 3)
+    await assert.rejects(crane.question(handle), /has no question; it is completed/)
+  })
+
   it('refuses unknown and invalid settings', () => {
     assert.throws(() => configure({ slot: 1 } as never), /unknown option "slot" of configure; use server/)
     assert.throws(() => configure({ aroundStep: 1 as never }), /invalid aroundStep 1/)
@@ -127,6 +138,6 @@ it('has a SKILL.md whose examples compile and pass', async () => {
     promisify(execFile)(process.execPath, args, { cwd: scratch, env, timeout: 200_000 })
   const flags = ['--strict', '--skipLibCheck', '--module', 'nodenext', '--target', 'es2022', '--lib', 'es2023']
   await node(join(sdk, 'node_modules/typescript/bin/tsc'), ...flags, ...files)
-  assert.doesNotMatch((await node('refund.test.mjs')).stderr, /warning/i)
+  assert.doesNotMatch((await node('refund.test.mjs')).stderr, /warning|Ctrl-C/i)
   assert.match((await node('main.mjs')).stdout, /^refunded/)
 })

@@ -59,7 +59,7 @@ export class Instance {
     const deadline = performance.now() + graceMs
     // A workflow that only waits leaves within one request.
     if (this.#runner.isIdle) await this.#until(() => this.isIdle || this.#stops > 1, Math.min(graceMs, QUIET_MS))
-    if (!this.isIdle && !this.#hasEnded) {
+    if (graceMs && !this.isIdle && !this.#hasEnded) {
       this.hooks.log(`waiting up to ${graceMs / 1000}s for running tasks; press Ctrl-C again to stop now`)
     }
     await this.#until(() => this.isIdle || this.#stops > 1, deadline - performance.now())
