@@ -2,21 +2,24 @@
 
 import asyncio
 import copy
+import importlib
 import logging
 import os
 import re
 import subprocess
 import sys
 import threading
+import uuid
 from collections.abc import AsyncGenerator, Callable, Generator, Iterator
-from contextlib import asynccontextmanager, contextmanager
+from contextlib import asynccontextmanager, contextmanager, nullcontext, suppress
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 from unittest.mock import Mock
 
 import pytest
 
 import crane
+from crane import _service
 from crane._service import service_of
 from crane._workers import unregister
 
@@ -78,6 +81,18 @@ def test_configures_after_definitions_and_keeps_other_settings(execute: Execute)
     assert (worker.slots, worker.label) == (3, "shop")
 
 
+def test_checks_settings():
+    invalid: dict[str, list[Any]] = {"grace": ["x", None], "slots": [2.5, "4", None], "name": [3], "server": [3]}
+    for setting, values in invalid.items():
+        for value in values:
+            with pytest.raises(ValueError, match=f"invalid {setting} {value!r}"):
+                crane.configure(**{setting: value})
+    assert crane.configure(grace="10s").grace == 10
+    released: dict[str, Any] = {"name": uuid.uuid4(), "slots": True, "grace": -1}
+    with pytest.warns(UserWarning, match="no time to finish"):
+        crane.Worker(**released)
+
+
 @pytest.mark.parametrize("source", [SHOP, EXPLICIT], ids=["default", "new worker"])
 def test_serves_only_new_code_when_module_is_executed_again(execute: Execute, source: str):
     first = execute(source)
@@ -108,6 +123,44 @@ def test_refuses_other_definitions_with_taken_name(execute: Execute):
     for source, module in [(SHOP + SHOP, "shop"), (SHOP, "other"), (renamed, "shop")]:
         with pytest.raises(ValueError, match='duplicate tool "price"'):
             execute(source, module)
+    with pytest.raises(ValueError, match="price at <string>:8 has this one.*renamed.*restart"):
+        execute(renamed)
+
+
+@pytest.mark.parametrize("source", [SHOP, EXPLICIT], ids=["default", "new worker"])
+def test_drops_what_reloaded_module_no_longer_defines(source: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
+    monkeypatch.setattr(sys, "path", [str(tmp_path), *sys.path])
+    (file := tmp_path / f"shop_{uuid.uuid4().hex}.py").write_text(source)
+    module = importlib.import_module(file.stem)
+    worker = vars(module).get("worker") or crane.configure()
+    # Like a cell, this only adds.
+    exec("@crane.tool\ndef added() -> None: ...", vars(module))
+    assert [*worker.workflows] == ["hello"]
+    with crane.testing.server(worker):
+        file.write_text(source.replace("def hello", "def welcome"))
+        importlib.reload(module)
+        assert [*worker.tools] == ["price"] and "hello" not in worker.workflows
+        assert module.welcome.run("a") == ["v1", "v1 a", "v1"]
+
+
+def test_applies_changes_before_next_session_begins(execute: Execute, monkeypatch: pytest.MonkeyPatch):
+    source = """
+import crane
+
+@crane.workflow
+def order(ctx: crane.sync.Flow) -> str:
+    ctx.approve("Go?")
+    crane.step(lambda: 1, name='one')()
+    return "v1"
+"""
+    order, around = execute(source)["order"], Mock(return_value=nullcontext())
+    with crane.testing.server() as server, server.client() as client:
+        server.question(run := order.start())
+        monkeypatch.setattr(_service, "_SETTLING_SECONDS", 2)
+        execute(source.replace("v1", "v2"))
+        crane.configure(around_step=lambda: around())
+        server.approve(run)
+        assert (client.wait(run).result, around.call_count) == ("v2", 1)
 
 
 def test_keeps_workers_of_one_execution_apart(execute: Execute):
@@ -248,6 +301,46 @@ def test_lets_script_import_itself(tmp_path: Path):
     )
 
 
+def test_prefers_script_to_its_copy_until_that_is_reloaded_or_has_lifespan(tmp_path: Path):
+    source = """
+import asyncio, importlib, crane
+
+@crane.workflow
+def where() -> str:
+    return __name__
+
+async def lifespan():
+    async with crane.running():
+        print(await where.run_async())
+
+if __name__ == "__main__":
+    import app
+    print(where.run())
+    THEN
+"""
+    for then in ("importlib.reload(app); print(where.run())", "asyncio.run(app.lifespan())"):
+        assert script(tmp_path, source.replace("THEN", then)).stdout == "__main__\napp\n"
+
+
+def test_serves_in_spawned_process_only_when_that_asks(tmp_path: Path):
+    source = """
+import multiprocessing, crane
+crane.running()
+
+def serves():
+    print(bool(crane._service.service_of(crane.configure())))
+
+def child():
+    serves()
+    crane.running()
+    serves()
+
+if __name__ == "__main__":
+    multiprocessing.get_context("spawn").Process(target=child).start()
+"""
+    assert script(tmp_path, source).stdout == "False\nTrue\n"
+
+
 @pytest.mark.parametrize(("then", "warnings"), [("", 1), (".result()", 0)])
 def test_warns_once_when_nothing_serves_started_run(tmp_path: Path, then: str, warnings: int):
     # The patience outlasts the script, so that a slow machine cannot cause the warning.
@@ -338,6 +431,26 @@ def test_takes_async_around_step_only_for_async_steps():
             crane.Worker(around_step=one)
 
 
+def test_fails_step_whose_error_around_step_suppresses():
+    @crane.step(retry=1)
+    def blocking() -> None:
+        raise ValueError("lost")
+
+    @crane.step(retry=1)
+    async def awaiting() -> None:
+        raise ValueError("lost")
+
+    @crane.workflow
+    def both(ctx: crane.sync.Flow) -> None:
+        for target in (blocking, awaiting):
+            with pytest.raises(ValueError, match="lost"):
+                ctx.call(cast(Any, target))
+
+    crane.configure(around_step=suppress(ValueError))
+    with crane.testing.server():
+        both.run()
+
+
 def undecorated() -> Iterator[None]:
     """It lacks @contextmanager."""
     yield
@@ -368,7 +481,20 @@ def test_stubs_are_recorded_and_end_with_block():
         assert order.run() == ["stub"] * 4
         with pytest.raises(TypeError, match="cannot stub"):
             server.stub(place, stub)
+        with pytest.raises(TypeError, match="invalid stub 3"):
+            server.stub(mail, cast(Any, 3))
         with pytest.raises(TypeError, match="is async, but"):
             server.stub(mail, asyncio.sleep)
     assert [(*call.args, *call.kwargs.values()) for call in stub.call_args_list] == [(1,), (2,), ("a",), ("b",)]
     assert (asyncio.run(charge(1)), Bank().balance("a"), mail("b")) == ("real",) * 3
+
+
+def test_stubs_apply_only_to_runs_of_their_server(execute: Execute):
+    shop = execute(SHOP)
+    with crane.testing.server():
+        outer = crane.sync.Client()
+        with outer, crane.testing.server() as server:
+            server.stub(shop["greet"], Mock(return_value="stub"))
+            server.stub(shop["price"], Mock(return_value="stub"))
+            assert shop["hello"].run("a") == ["v1", "stub", "stub"]
+            assert outer.wait(outer.submit(workflow="hello", input={"name": "a"})).result == ["v1", "v1 a", "v1"]

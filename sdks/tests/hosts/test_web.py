@@ -30,6 +30,14 @@ def test_flask_survives_reload_and_kill(project: Project):
     assert "Traceback" not in project.log()
 
 
+@pytest.mark.long
+def test_flask_serves_only_in_child_of_its_reloader(project: Project):
+    project.copy("flask")
+    command = "flask run --debug --port {port}"
+    check_life(project, command, lambda _: project.edit("app.py", "v1", "v2"), signal.SIGINT)
+    assert "Traceback" not in project.log()
+
+
 def test_flask_survives_fork_restart_and_kill_when_preloaded(project: Project):
     def restart(master: subprocess.Popen[bytes]) -> subprocess.Popen[bytes]:
         # With --preload, SIGHUP only forks again, now from a process that has served.

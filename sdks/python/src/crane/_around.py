@@ -16,6 +16,19 @@ Around = Callable[[], _Manager] | _Manager
 _ADVICE = "use a function without arguments that returns a context manager, such as one with @contextmanager"
 
 
+class _Raised:
+    """Keeps a body's exception. If the manager around it suppresses that, the step still has no result."""
+
+    error: BaseException
+
+    def __enter__(self) -> None:
+        pass
+
+    def __exit__(self, _: object, error: BaseException | None, __: object) -> None:
+        if error is not None:
+            self.error = error
+
+
 def check(around: Any) -> None:
     """Raises `TypeError` unless it can be entered for each step."""
     if around is None:
@@ -35,11 +48,12 @@ def call(around: Around | None, body: Callable[[], T]) -> T:
     if around is None and not _django.is_loaded():
         return body()
     with _django.request():
-        manager = _manager(around)
+        manager, raised = _manager(around), _Raised()
         if not hasattr(manager, "__enter__"):
             raise Permanent("around_step is async, so it cannot wrap a function without `async`; use @contextmanager")
-        with manager:
+        with manager, raised:
             return body()
+        raise raised.error
 
 
 def call_async(around: Around | None, body: Callable[[], Awaitable[T]]) -> Awaitable[T]:
@@ -49,12 +63,15 @@ def call_async(around: Around | None, body: Callable[[], Awaitable[T]]) -> Await
 
 async def _awaited(around: Around | None, body: Callable[[], Awaitable[T]]) -> T:
     with _django.async_request():
-        manager = _manager(around)
+        manager, raised = _manager(around), _Raised()
         if hasattr(manager, "__aenter__"):
             async with manager:
+                with raised:
+                    return await body()
+        else:
+            with manager, raised:
                 return await body()
-        with manager:
-            return await body()
+        raise raised.error
 
 
 def _manager(around: Any) -> Any:

@@ -1,6 +1,7 @@
 """The process's default worker, which has the functions with `@crane.workflow` and `@crane.tool`."""
 
 import os
+import sys
 from typing import TYPE_CHECKING, Any, TypedDict
 
 from ._around import Around
@@ -23,7 +24,7 @@ class WorkerSettings(TypedDict, total=False):
     token: str | None
     name: str | None
     slots: int
-    grace: float
+    grace: Duration
     proxy: str | None
     workflow_slots: int
     data_dir: str | os.PathLike[str] | None
@@ -49,8 +50,16 @@ class _Default(Worker):
         if (settings := self._settings | changes) != self._settings:
             unregister(checked := Worker(**settings))
             self._settings = settings
-            vars(self).update(vars(checked), tools=self.tools, workflows=self.workflows, _stops=self._stops)
+            kept = {name: vars(self)[name] for name in ("tools", "workflows", "_aside", "_stops")}
+            vars(self).update(vars(checked), **kept)
             renew(self)
+
+    def prefer(self, module: object) -> None:
+        """Serves the definitions of a module in the place of the script's, if it is an imported copy of that."""
+        for copy in list(self._aside.values()):
+            served = self._find(copy)
+            if copy.made.module[0] == module and served and served.made.is_in_script and copy.made.repeats(served.made):
+                self._put(copy)
 
 
 worker = _Default()
@@ -82,4 +91,6 @@ def running() -> Running:
     alone, it serves in a thread until the process ends. A process that is forked does not serve unless it calls it too.
     """
     register(worker)
-    return Running(worker)
+    # With uvicorn.run("app:app"), the lifespan sets up the globals of the script's copy.
+    caller = sys._getframe(1).f_globals.get("__name__")  # pyright: ignore[reportPrivateUsage]
+    return Running(worker, lambda: worker.prefer(caller))

@@ -8,6 +8,11 @@ from typing import Any, cast
 
 # IPython executes each statement of a cell as a module of its own, from this function.
 _CELL = ("IPython.core.interactiveshell", "run_ast_nodes")
+# The second is the script in a process that `multiprocessing` has spawned.
+_SCRIPTS = ("__main__", "__mp_main__")
+
+_latest: dict[object, object] = {}
+"""The latest execution of each imported module."""
 
 
 class Made:
@@ -21,6 +26,11 @@ class Made:
         self._execution = frame and (_cell(frame) or frame)
         name, file = members.get("__name__"), members.get("__file__")
         self._home = os.path.abspath(file) if isinstance(file, str) else name
+        self.module = (name, self._home)
+        self.is_in_script: bool = name in _SCRIPTS
+        # Cells, prompts and `exec` only add to a module.
+        origin = getattr(members.get("__spec__"), "origin", None)
+        self._is_whole = frame is not None and frame.f_code.co_filename == origin
         while isinstance(function, functools.partial):
             function = cast("functools.partial[Any]", function).func
         named: Any = function if hasattr(function, "__qualname__") else type(cast(object, function))
@@ -41,6 +51,13 @@ class Made:
     def reloads(self, earlier: "Made") -> bool:
         """Whether it is a later execution of the same module."""
         return self.identity == earlier.identity and self.repeats(earlier)
+
+    def begins_again(self) -> bool:
+        """Whether a whole module is being executed again. Only the first call in each execution says so."""
+        if not self._is_whole:
+            return False
+        earlier, _latest[self.module] = _latest.get(self.module, self._execution), self._execution
+        return earlier is not self._execution
 
 
 def _cell(statement: FrameType) -> FrameType | None:

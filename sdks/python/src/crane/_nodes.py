@@ -29,6 +29,10 @@ class Nodes:
         self.blocking: Transport = _Following(BlockingChannel, self)
         self.asynchronous: Transport = _Following(AsyncChannel, self)
 
+    def is_for(self, url: str) -> bool:
+        """Whether this is one of the configured servers."""
+        return any(node.url == url for node in self._configured)
+
     def close(self) -> None:
         """Closes the idle connections of the transports."""
         self.blocking.close()

@@ -67,7 +67,7 @@ class Runner:
         ledger: Ledger,
         threads: Threads,
         hosting: Hosting | None,
-        around: Around | None,
+        around: Callable[[], Around | None],
     ) -> None:
         self.ledger = ledger
         self._tools = tools
@@ -278,9 +278,9 @@ class Runner:
 
         invoke = functools.partial(tool.invoke, input, job.context)
         if tool.is_async:
-            value = await _around.call_async(self._around, lambda: await_end(invoke))
+            value = await _around.call_async(self._around(), lambda: await_end(invoke))
         else:
-            returned = await self._threads.run(lambda: _around.call(self._around, lambda: finish(invoke())))
+            returned = await self._threads.run(lambda: _around.call(self._around(), lambda: finish(invoke())))
             value = await await_end(lambda: returned)
         if isinstance(value, Iterator):
             return await self._threads.run(functools.partial(finish, cast(object, value)))

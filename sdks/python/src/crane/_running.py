@@ -3,9 +3,13 @@
 import asyncio
 import atexit
 import concurrent.futures.thread
+import inspect
 import logging
 import os
+import sys
 import threading
+import traceback
+from collections.abc import Callable
 from contextlib import AbstractAsyncContextManager, suppress
 from typing import TYPE_CHECKING, Any
 
@@ -53,16 +57,14 @@ _current: _Background | None = None
 class Running:
     """Serves from its creation until `stop`, the end of its `with` block, or the end of the process."""
 
-    def __init__(self, worker: "Worker") -> None:
-        global _current
+    def __init__(self, worker: "Worker", on_async_with: Callable[[], None]) -> None:
         self._worker = worker
+        self._on_async_with = on_async_with
         self._block: AbstractAsyncContextManager[None] | None = None
-        _stop_at_exit()
-        with _lock:
-            if not _current or _current.service.ended.done():
-                _current = _Background(worker)
-            self._background = background = _current
-            background.holders.add(self)
+        self._background: _Background | None = None
+        if _is_importing_for_spawn():
+            return
+        background = self._hold()
         if running_loop():
             timer = threading.Timer(_CLAIM_SECONDS, background.begin)
             timer.daemon = True
@@ -77,9 +79,10 @@ class Running:
             serving.wait_for_end(service, is_interrupted=False)
 
     def __enter__(self) -> "Running":
-        self._background.begin()
+        background = self._background or self._hold()
+        background.begin()
         try:
-            self._background.service.ready.result()
+            background.service.ready.result()
         except BaseException:
             self.stop()
             raise
@@ -95,6 +98,7 @@ class Running:
         if service := self._let_go():
             service.stop()
             await asyncio.wrap_future(service.ended)
+        self._on_async_with()
         self._block = Service(self._worker, embeds=True).running()
         await self._block.__aenter__()
 
@@ -102,10 +106,21 @@ class Running:
         if self._block:
             await self._block.__aexit__(*error)
 
+    def _hold(self) -> _Background:
+        global _current
+        _add_hooks()
+        with _lock:
+            if not _current or _current.service.ended.done():
+                _current = _Background(self._worker)
+            self._background = _current
+            _current.holders.add(self)
+            return _current
+
     def _let_go(self) -> Service | None:
         """Returns the service if the caller has to stop it."""
         global _current
-        background = self._background
+        if not (background := self._background):
+            return None
         with _lock:
             background.holders.discard(self)
             if background.holders or _current is not background:
@@ -117,17 +132,32 @@ class Running:
         return background.service
 
 
+def _is_importing_for_spawn() -> bool:
+    """Whether `multiprocessing` has spawned this process, and executes its parent's script only to find functions."""
+    process = sys.modules.get("multiprocessing.process")
+    return bool(process and getattr(process.current_process(), "_inheriting", False))
+
+
 _is_registered = False
 
 
-def _stop_at_exit() -> None:
+def _add_hooks() -> None:
     global _is_registered
     if not _is_registered:
         _is_registered = True
+        sys.addaudithook(_stop_in_reloader)
         atexit.register(_stop_all)
         # At `atexit`, running steps can no longer use thread pools. This private hook is the one that closes them.
         with suppress(AttributeError, RuntimeError):
             vars(threading)["_register_atexit"](_stop_if_last)
+
+
+def _stop_in_reloader(event: str, _: object) -> None:
+    """The reloaders of Flask and Django run the program again in a child, while this process keeps the first code."""
+    if event == "subprocess.Popen":
+        callers = traceback.walk_stack(inspect.currentframe())
+        if any(frame.f_code.co_name == "restart_with_reloader" for frame, _ in callers):
+            _stop_all()
 
 
 def _stop_if_last() -> None:

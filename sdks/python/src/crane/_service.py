@@ -20,6 +20,7 @@ from contextlib import asynccontextmanager, closing, suppress
 from typing import TYPE_CHECKING, Any
 
 from . import _replay_worker
+from ._around import Around
 from ._channel import finish
 from ._errors import ApiError, Error
 from ._http import endpoints, path
@@ -335,6 +336,8 @@ class Service:
         log.log(level, "serving %s for %s%s", names, nodes.current.url, terms)
         if on_ready:
             on_ready()
+        for earlier in self._runners:
+            earlier.retire()
         if not tools:
             # Another worker of this program has the workflows, or they are still to be defined.
             return place
@@ -352,20 +355,21 @@ class Service:
             # A task that arrives before the next session has begun gets the new code, too.
             workflows = ChainMap(worker.workflows, self.workflows)
             hosting = Hosting(
-                workflows, worker.workflow_slots, self.replays, self._note, self._shown, stays, worker.around_step
+                workflows, worker.workflow_slots, self.replays, self._note, self._shown, stays, self._around_step
             )
             watch()
         slots = 0 if self._replay_group else worker.slots
         ledger = Ledger(identity, slots, worker.workflow_slots if hosting else None, self.version)
-        runner = Runner(ChainMap(worker.tools, self._tools), nodes, ledger, threads, hosting, worker.around_step)
-        for earlier in self._runners:
-            earlier.retire()
+        runner = Runner(ChainMap(worker.tools, self._tools), nodes, ledger, threads, hosting, self._around_step)
         self._runners[runner] = asyncio.ensure_future(runner.serve(stop, hurry, self.grace, is_quiet=self.is_implicit))
         # A task that is cancelled before its first turn would not close its session.
         await asyncio.sleep(0)
         if not self.is_implicit:
             self._stop_superseded()
         return place
+
+    def _around_step(self) -> Around | None:
+        return self.worker.around_step
 
     def _stop_superseded(self) -> None:
         """Stops the workers of a module's earlier executions. Only those have the very same definitions as this one."""

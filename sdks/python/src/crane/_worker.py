@@ -1,16 +1,18 @@
 """The worker as its users see it: tools, workflows, start and stop."""
 
 import asyncio
+import inspect
 import logging
 import os
 import socket
 import sys
+import warnings
 from collections.abc import AsyncGenerator, Callable, Mapping
 from concurrent.futures import Future
 from contextlib import asynccontextmanager, suppress
 from datetime import timedelta
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypedDict, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypedDict, TypeVar, cast, overload
 
 from . import _around, _child
 from ._around import Around
@@ -19,7 +21,7 @@ from ._place import place_of
 from ._processes import supervise
 from ._service import Service, renew, request_stop, stop_at_signals
 from ._tool import Tool
-from ._values import Duration, duration, seconds
+from ._values import Duration, duration, encode, seconds
 from ._workers import register, workers
 from ._workflows import flow, sync_flow
 from ._workflows.options import check
@@ -64,7 +66,7 @@ class Worker:
     """Serves tools and workflows. `server` and `token` default to CRANE_SERVER and CRANE_TOKEN at the start.
 
     `server` may name several nodes, separated by commas. `name` is a label for people, by default `SCRIPT@HOST:PID`.
-    `slots` is the number of tasks at the same time, and `grace` the seconds that running tasks get when the worker
+    `slots` is the number of tasks at the same time, and `grace` the time that running tasks get when the worker
     stops. `proxy` is the URL of an HTTP proxy, by default CRANE_PROXY; "" means none.
 
     `workflow_slots` is the number of workflows whose functions it keeps in memory. Without a server, a worker with
@@ -90,7 +92,7 @@ class Worker:
         *,
         name: str | None = None,
         slots: int = 64,
-        grace: float = 25,
+        grace: Duration = 25,
         proxy: str | None = None,
         workflow_slots: int = _MAX_SLOTS,
         data_dir: str | os.PathLike[str] | None = None,
@@ -101,12 +103,11 @@ class Worker:
         around_step: Around | None = None,
     ) -> None:
         _around.check(around_step)
-        if not 1 <= workflow_slots <= _MAX_SLOTS:
-            raise ValueError(
-                f"invalid workflow_slots {workflow_slots}; use 1 to {_MAX_SLOTS}, and more processes for more"
-            )
-        if not 1 <= slots <= _MAX_SLOTS:
-            raise ValueError(f"invalid slots {slots}; use 1 to {_MAX_SLOTS}, and more processes for more")
+        if name and not _is_text(name):
+            raise ValueError(f"invalid name {name!r}; use a string")
+        for setting, url in {"server": server, "proxy": proxy}.items():
+            if url and not isinstance(cast(object, url), str):
+                raise ValueError(f'invalid {setting} {url!r}; use a URL in a string, such as "http://127.0.0.1:8080"')
         if not _is_amount(stay_memory):
             raise ValueError(f"invalid stay_memory {stay_memory!r}; use a number of bytes, or 0 for none")
         self.server = server
@@ -114,9 +115,9 @@ class Worker:
         self.proxy = proxy
         self.name = name or Path(*sys.argv[:1]).stem.strip("-_") or "python"
         self._is_named = bool(name)
-        self.slots = slots
-        self.grace = grace
-        self.workflow_slots = workflow_slots
+        self.slots = _checked_slots(slots, "slots")
+        self.grace = _grace_seconds(grace)
+        self.workflow_slots = _checked_slots(workflow_slots, "workflow_slots")
         self.max_stay = _stay_seconds(max_stay)
         self.stay_memory = stay_memory
         self.around_step = around_step
@@ -124,6 +125,8 @@ class Worker:
         self.code_version = CodeVersion(version, new_runs)
         self.tools: dict[str, Tool[..., Any]] = {}
         self.workflows: dict[str, Definition] = {}
+        self._aside: dict[tuple[str, object], Tool[..., Any]] = {}
+        """What is not served, by name and module: of a module's earlier execution, and of a script's imported copy."""
         self._stops = (Future[None](), Future[None]())
         register(self)
 
@@ -268,30 +271,84 @@ class Worker:
             await self.serve()
 
     def _add(self, new: Tool[..., Any]) -> None:
-        earlier = self._find(new.name)
+        others = [one for one in reversed(workers()) if one is not self and one.server == self.server]
+        earlier = self._find(new)
         # The method of an object takes the place of the one that was decorated in its class.
         is_bound = earlier and earlier.kind == new.kind == "tool" and earlier.function is _unbound(new.function)
         if earlier and not (is_bound or new.made.repeats(earlier.made)):
-            raise ValueError(f'duplicate {earlier.kind} "{new.name}"; choose another name with name=')
+            raise ValueError(
+                f'duplicate {earlier.kind} "{new.name}"; choose another name with name=, since {_origin(earlier)} has '
+                "this one. If you have only renamed that function, restart the program or keep the function's name"
+            )
         register(self)
-        others = [one for one in reversed(workers()) if one is not self and one.server == self.server]
+        if new.made.begins_again():
+            for worker in (self, *others):
+                worker._drop(new.made.module)
+        if earlier and not is_bound and earlier.made.is_in_script != new.made.is_in_script:
+            # A script that is also imported keeps its own definitions, until that copy is executed again.
+            copy = earlier if new.made.is_in_script else new
+            if self._aside.setdefault((copy.name, copy.made.module), copy) is new:
+                return
         if not earlier:
             # The module has made a new worker, and the one of its last execution may still serve.
-            candidates = filter(None, (one._find(new.name) for one in others))
+            candidates = filter(None, (one._find(new) for one in others))
             earlier = next((one for one in candidates if new.made.reloads(one.made)), None)
-        for worker in (self, *(one for one in others if earlier and one._find(new.name) is earlier)):
-            if isinstance(new, Definition):
-                worker.workflows[new.name] = new
-                worker.tools.pop(new.name, None)
-            else:
-                worker.tools[new.name] = new
-                worker.workflows.pop(new.name, None)
+        for worker in (self, *(one for one in others if earlier and one._find(new) is earlier)):
             if earlier:
                 worker.code_version.forget()
-            renew(worker)
+            worker._put(new)
 
-    def _find(self, name: str) -> Tool[..., Any] | None:
-        return self.tools.get(name) or self.workflows.get(name)
+    def _find(self, new: Tool[..., Any]) -> Tool[..., Any] | None:
+        """The definition that has its name, or that had it in the same module."""
+        name = new.name
+        return self.tools.get(name) or self.workflows.get(name) or self._aside.get((name, new.made.module))
+
+    def _put(self, new: Tool[..., Any]) -> None:
+        if isinstance(new, Definition):
+            self.workflows[new.name] = new
+            self.tools.pop(new.name, None)
+        else:
+            self.tools[new.name] = new
+            self.workflows.pop(new.name, None)
+        renew(self)
+
+    def _drop(self, module: object) -> None:
+        """Serves no more of a module than its next execution defines, as after a restart."""
+        for served in (self.tools, self.workflows):
+            for name in [name for name, one in served.items() if one.made.module == module]:
+                self._aside[name, module] = served.pop(name)
+                self.code_version.forget()
+                renew(self)
+
+
+def _origin(tool: Tool[..., Any]) -> str:
+    function = inspect.unwrap(tool.function)
+    code = getattr(function, "__code__", None)
+    return f"{function.__name__} at {code.co_filename}:{code.co_firstlineno}" if code else repr(function)
+
+
+def _checked_slots(value: Any, name: str) -> int:
+    if not (hasattr(value, "__float__") and 1 <= value <= _MAX_SLOTS and value == int(value)):
+        raise ValueError(f"invalid {name} {value!r}; use 1 to {_MAX_SLOTS}, and more processes for more")
+    return int(value)
+
+
+def _grace_seconds(value: Any) -> float:
+    if hasattr(value, "__float__") and not isinstance(value, str):
+        # Earlier releases have accepted that.
+        if value < 0:
+            warnings.warn(f"grace is {value}, so running steps get no time to finish; use 0 or more", stacklevel=3)
+        return max(0.0, float(value))
+    with suppress(TypeError, ValueError):
+        return seconds(value)
+    raise ValueError(f'invalid grace {value!r}; use seconds, a timedelta or a string such as "10s"')
+
+
+def _is_text(value: object) -> bool:
+    """Whether it is a string in JSON, as a path or a UUID is."""
+    with suppress(TypeError, ValueError):
+        return encode(value).startswith(b'"')
+    return False
 
 
 def _unbound(function: object) -> object:

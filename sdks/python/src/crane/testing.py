@@ -24,8 +24,11 @@ from ._errors import ApiError, Error
 from ._place import Place
 from ._service import Service
 from ._tool import Tool
+from ._transfers import tool_task
 from ._worker import Worker
 from ._workers import workers as all_workers
+from ._workflows import threads
+from ._workflows.scope import current
 from ._workflows.serving import end_lingering
 from ._workflows.steps import step_of
 from .models import OpenWait
@@ -52,7 +55,7 @@ class Server:
         """Closing it removes all stubs, as the end of the block of `server` does."""
 
     def stub(self, step: Callable[..., Any], function: Callable[..., Any]) -> None:
-        """Has `function` called in the place of a step or a tool, with its arguments, until the server's block ends.
+        """Has `function` called in the place of a step or a tool, with its arguments, in the runs of this server.
 
         Its calls are still recorded, approved and retried, so a replay does not repeat them. The stub of a step with
         `async` needs none, and so it can be a `Mock`.
@@ -63,12 +66,15 @@ class Server:
             holder, member = _declared(cast(Any, step)), "function"
         else:
             raise TypeError(f"cannot stub {step!r}; pass a function with @crane.step or @crane.tool")
+        if not callable(function):
+            raise TypeError(f'invalid stub {function!r} of "{holder.name}"; pass a function, or Mock(return_value=...)')
         if inspect.iscoroutinefunction(function) and not holder.is_async:
             raise TypeError(f'the stub of "{holder.name}" is async, but that function is not; remove `async`')
         skipped = 1 if found and found.is_bound else 0
+        earlier: Callable[..., Any] = getattr(holder, member) or holder.function
 
         def call(*args: Any, **kwargs: Any) -> Any:
-            return function(*args[skipped:], **kwargs)
+            return function(*args[skipped:], **kwargs) if _is_in_run_of(self.url) else earlier(*args, **kwargs)
 
         async def call_async(*args: Any, **kwargs: Any) -> Any:
             result = call(*args, **kwargs)
@@ -204,6 +210,14 @@ def server(*workers: Worker, config: str = "", replay: bool = False) -> Block:
     for a run that the guard holds raises `CallFailed`. Each warning of a run is raised as a `ReplayWarning`.
     """
     return Block(workers, config, replay)
+
+
+def _is_in_run_of(url: str) -> bool:
+    """The process may also serve the runs of another node, such as the embedded one."""
+    job, task = threads.carried.get(), tool_task.get()
+    scope = current.get() or (job and job[0])
+    nodes = scope.attempt.host.nodes if scope else task and task[0]
+    return bool(nodes and nodes.is_for(url))
 
 
 def _declared(tool: Tool[..., Any]) -> Tool[..., Any]:

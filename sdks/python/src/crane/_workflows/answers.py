@@ -58,7 +58,7 @@ def apply(execution: "Execution", entry: Entry, answer: dict[str, Any]) -> None:
 def _read(execution: "Execution", answer: dict[str, Any]) -> None:
     attempt = execution.attempt
     items = answer.get("record", ())
-    may_start_over = attempt.host.replays
+    may_start_over = wants_replay = attempt.host.replays or attempt.is_outdated
     for item in items:
         if "error" in item:
             may_start_over = True
@@ -66,7 +66,7 @@ def _read(execution: "Execution", answer: dict[str, Any]) -> None:
         for item in items:
             attempt.record.update(item)
         execution.begin()
-    elif may_start_over and _starts_over(execution, answer):
+    elif may_start_over and _starts_over(execution, answer, wants_replay):
         execution.restart()
         return
     else:
@@ -90,8 +90,8 @@ def _read(execution: "Execution", answer: dict[str, Any]) -> None:
         attempt.traffic.answered(attempt)
 
 
-def _starts_over(execution: "Execution", answer: dict[str, Any]) -> bool:
-    """Whether the function has an output that does not count, or the testing kit wants a replay."""
+def _starts_over(execution: "Execution", answer: dict[str, Any], wants_replay: bool) -> bool:
+    """Whether the function has an output that does not count, or a replay is wanted and loses nothing."""
     attempt = execution.attempt
     ends = attempt.ends
     for item in answer.get("record", ()):
@@ -100,7 +100,7 @@ def _starts_over(execution: "Execution", answer: dict[str, Any]) -> bool:
                 return True
             ends += not call.scope.id
     # Counting keeps a function whose pure calls differ in each attempt from being replayed for ever.
-    if not attempt.host.replays or ends <= max(attempt.ends, execution.replayed_ends) or attempt.root.is_closed:
+    if not wants_replay or ends <= max(attempt.ends, execution.replayed_ends) or attempt.root.is_closed:
         return False
     if attempt.bodies or attempt.outbox.results or attempt.outbox.values or answer.get("start"):
         return False

@@ -131,6 +131,11 @@ class Attempt:
         return not self.is_live and bool(self.record.unreached or self.ended)
 
     @property
+    def is_outdated(self) -> bool:
+        """Whether the workflow has been defined again since the attempt began."""
+        return self.definition is not self.host.hosting.workflows[self.task["tool"]]
+
+    @property
     def takes_overdue(self) -> bool:
         """Whether entries may name the bodies that go on after their timeouts."""
         return "overdue" in self.task.get("accepts", ())

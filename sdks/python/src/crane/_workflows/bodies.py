@@ -193,7 +193,7 @@ async def _await_body(call: Call, scope: Scope) -> None:
     try:
         assert call.body
         try:
-            value = await _around.call_async(attempt.host.hosting.around_step, call.body)
+            value = await _around.call_async(attempt.host.hosting.around_step(), call.body)
         finally:
             if scope.text and (sent := _unsent_text(scope)):
                 await asyncio.wrap_future(sent)
@@ -228,7 +228,7 @@ def run(call: Call, scope: Scope, is_with_caller: bool) -> None:
     try:
         assert call.body
         try:
-            value = _around.call(scope.attempt.host.hosting.around_step, call.body)
+            value = _around.call(scope.attempt.host.hosting.around_step(), call.body)
         finally:
             if scope.text and (sent := _unsent_text(scope)):
                 sent.result()

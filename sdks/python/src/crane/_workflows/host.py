@@ -60,7 +60,8 @@ class Hosting:
     """Gets the run, the address and the error of a failed function. Returns true if it shows the error to the user."""
     shown: Shown = field(default_factory=Shown)
     stays: Limits = field(default_factory=Limits)
-    around_step: Around | None = None
+    around_step: Callable[[], Around | None] = lambda: None
+    """Returns the worker's present setting."""
 
 
 class Execution:

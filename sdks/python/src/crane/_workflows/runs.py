@@ -204,7 +204,7 @@ class Launch:
     async def _run(self, service: Service, place: Place, transport: Transport, input: bytes, content: str) -> Any:
         name = self.definition.name
         if name not in service.workflows:
-            raise RuntimeError(f'"{name}" has been defined again, and is no longer a workflow')
+            raise RuntimeError(f'"{name}" is no longer a workflow, since its module or cell has been executed again')
         # A web application must not answer a request with the run of one that it had before a restart.
         node = place.node if service.is_implicit and not self.options.get("key") and not current.get() else None
         # A key belongs to one request, so other labels or another budget make another note.
