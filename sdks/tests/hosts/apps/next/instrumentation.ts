@@ -1,7 +1,8 @@
 // instrumentation.ts
 export async function register() {
-  if (process.env.NEXT_RUNTIME !== 'nodejs') return
-  const { running } = await import('crane-runtime')
-  await import('./workflows')
-  await running()
+  if (process.env.NEXT_RUNTIME === 'nodejs') {
+    const { running } = await import('crane-runtime')
+    await import('./workflows')
+    await running()
+  }
 }
