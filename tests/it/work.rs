@@ -39,10 +39,11 @@ pub(crate) fn written_pid(home: &Home) -> String {
 
 /// Waits for the end of a process, for less time than the scripts sleep.
 pub(crate) fn wait_until_gone(pid: &str) {
+    let process = pid.parse().ok().and_then(rustix::process::Pid::from_raw);
+    let process = process.expect("it is the id of a process");
     let begun = tokio::time::Instant::now();
     eventually("the end of the process", || {
         assert!(begun.elapsed().as_secs() < 20, "process {pid} still runs");
-        let process = rustix::process::Pid::from_raw(pid.parse().unwrap()).unwrap();
         rustix::process::test_kill_process(process).is_err()
             || fs::read_to_string(format!("/proc/{pid}/stat"))
                 .is_ok_and(|stat| stat.contains(") Z "))
