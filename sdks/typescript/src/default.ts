@@ -2,6 +2,7 @@
 
 import type { z } from 'zod'
 import type { Client } from './client.js'
+import { checkServing } from './link/settings.js'
 import type { ToolDefinition, WorkerTool } from './tool.js'
 import { links, type NoInput, type Running, Worker, type WorkerOptions } from './worker.js'
 import type { Workflow, WorkflowOptions } from './workflow.js'
@@ -51,7 +52,9 @@ export function tool<S extends z.ZodType, O>(name: string, options: ToolDefiniti
 export function configure(options: WorkerOptions): void {
   checkOptions(options, SETTINGS, 'configure')
   const link = links.get(defaultWorker())!
-  link.configure({ ...link.options, ...options })
+  const settings = { ...link.options, ...options }
+  checkServing(settings)
+  link.configure(settings)
 }
 
 /** Serves until SIGTERM or Ctrl-C. With several `processes`, the program is started again for each. */

@@ -2,12 +2,10 @@
 // It serves there, and starts the runs of workflows.
 
 import { randomUUID } from 'node:crypto'
-import { hostname } from 'node:os'
-import { parse } from 'node:path'
 import { inspect } from 'node:util'
 import { wrapped } from './around.js'
 import { Client, type RunRef } from './client.js'
-import { checkVersion, CodeVersion } from './code-version.js'
+import { CodeVersion } from './code-version.js'
 import { ApiError, CraneError, Permanent, recorded, RunFailed } from './errors.js'
 import { files, withFiles } from './files/value.js'
 import { isBuilding, refuseInBuild } from './hosts.js'
@@ -27,13 +25,14 @@ import {
   submission,
 } from './link/runs.js'
 import { Borrowed, type Offer, Serving } from './link/serving.js'
+import { checkSettings, checkSlots, defaultName, isSameWorker, placeOf, stayLimits } from './link/settings.js'
 import { type Brief, Summaries } from './link/summaries.js'
 import { Unserved } from './link/unserved.js'
 import { isReplayWorker, replayConnection, replayGroup, withoutTriggers } from './replay-worker.js'
 import { clients, privateKey } from './starter.js'
 import { hidden } from './tokens.js'
 import { Transport } from './transport.js'
-import { milliseconds, type Run } from './values.js'
+import type { Run } from './values.js'
 import type { Running, WorkerOptions } from './worker.js'
 import { refuseEarlyRun, role, serveAsChild, stopFamily } from './worker/child.js'
 import { Instance } from './worker/instance.js'
@@ -44,13 +43,9 @@ import { register, unregister, workers } from './workers.js'
 import type { Definition, RunOptions, Starter } from './workflow.js'
 import { type Errand, recording, recordRequest } from './workflow/others.js'
 import { rebuild } from './workflow/outputs.js'
-import { currentScope, inTool, isInTask, outside, serving } from './workflow/scope.js'
-import type { StayLimits } from './workflow/stays.js'
+import { currentScope, inTool, isInTask, outside } from './workflow/scope.js'
 import { Shown, warningsOf } from './workflow/warnings.js'
 
-// Each request names all held tasks, and must have room for a result beside them.
-const MAX_SLOTS = 1_000
-const MAX_WORKFLOW_SLOTS = 4_000
 // A short run ends within the request that starts it.
 const FIRST_WAIT_MS = 250
 const EXIT_MS = 1_000
@@ -75,6 +70,8 @@ interface Manner {
   replays?: boolean
   /** Whether the start is not logged. */
   isQuiet?: boolean
+  /** Whether it waits for definitions, if it has none. */
+  mayBeEmpty?: boolean
   processes?: number
   /** The settings that differ from the worker's. */
   options?: WorkerOptions
@@ -91,8 +88,8 @@ export class Link implements Starter {
   /** Its place among the program's workers, by which the processes that it starts find it. */
   readonly #number = made++
   #server: Promise<Server> | undefined
-  /** The test's server, with the worker that serves there. */
-  #test: { server: Server; serving: Serving } | undefined
+  /** The open servers of tests, with the workers that serve there. The last one gets the runs. */
+  #tests: { server: Server; serving: Serving }[] = []
   /** The worker that the program has started itself. */
   #own: Serving | undefined
   /** How many calls of `serve` and `running` share it, and have not stopped. */
@@ -128,11 +125,17 @@ export class Link implements Starter {
   define(defined: Defined): Link {
     this.#definitions.check(defined)
     const { name, definer } = defined
+    const alike = (workers() as Link[]).filter((other) => isSameWorker(other.options, this.options))
+    for (const one of new Set([this, ...alike])) {
+      if (!one.#definitions.dropBefore(definer)) continue
+      one.#codeVersion.forget()
+      one.#renew()
+    }
     const isOutdated = (other: Link) => {
       const earlier = other.#definitions.all.get(name)
-      return other !== this && earlier && definer.repeats(earlier.definer) && isSameWorker(other.options, this.options)
+      return other !== this && earlier && definer.repeats(earlier.definer)
     }
-    const outdated = (workers() as Link[]).filter(isOutdated).reverse()
+    const outdated = alike.filter(isOutdated).reverse()
     const isNew = !this.#definitions.all.has(name) && !this.#server && !this.isServing
     const link = (isNew && outdated[0]) || this
     if (link !== this) {
@@ -141,7 +144,9 @@ export class Link implements Starter {
       for (const one of this.#definitions.all.values()) link.#set(one)
     }
     // Each of the others may still be continued by another new worker.
-    for (const other of outdated) other.#set({ ...defined, definer: other.#definitions.all.get(name)!.definer })
+    for (const other of outdated) {
+      other.#set({ ...defined, definer: other.#definitions.all.get(name)!.definer, successor: definer })
+    }
     link.#set(defined)
     return link
   }
@@ -154,7 +159,11 @@ export class Link implements Starter {
 
   #renew(): void {
     this.#borrowed?.giveBack()
-    for (const one of [this.#test?.serving, this.#own, this.#borrowed]) one?.renew(this.log)
+    for (const one of [...this.#tests.map(({ serving }) => serving), this.#own, this.#borrowed]) one?.renew(this.log)
+  }
+
+  get #test() {
+    return this.#tests.at(-1)
   }
 
   get isServing(): boolean {
@@ -194,10 +203,10 @@ export class Link implements Starter {
     }
     this.#borrowed?.giveBack()
     const connect = embeds || isReplayWorker() ? () => this.#connect() : async () => this.#at(this.options)
-    const own = this.#serve(connect, { processes, options: this.#isChild ? { onReady: undefined } : {} })
+    const options = this.#isChild ? { onReady: undefined } : {}
+    const own = this.#serve(connect, { processes, options, mayBeEmpty: embeds })
     this.#users = 1
     this.#own = own
-    this.#count(own)
     const clear = () => this.#own === own && (this.#own = undefined)
     own.done.then(clear, clear)
     return own
@@ -207,8 +216,6 @@ export class Link implements Starter {
   async running(): Promise<Running> {
     const own = isBuilding() ? undefined : this.serve(true)
     const isFirst = this.#users === 1
-    await own?.ready
-    if (isFirst) own?.done.catch((error: Error) => this.log(`the worker has stopped: ${error.message}`))
     let hasLeft = false
     const stop = async () => {
       const isShared = own === this.#own && !own?.isStopping && (hasLeft || --this.#users > 0)
@@ -217,6 +224,8 @@ export class Link implements Starter {
       own?.stop()
       await own?.done
     }
+    await own?.ready.catch((error: unknown) => stop().finally(() => Promise.reject(error)))
+    if (isFirst) own?.done.catch((error: Error) => this.log(`the worker has stopped: ${error.message}`))
     return { stop, [Symbol.asyncDispose]: stop }
   }
 
@@ -245,9 +254,8 @@ export class Link implements Starter {
     this.#borrowed?.giveBack()
     const server = { ...this.#at({ server: url, token: this.options.token, proxy: '' }, undefined, true), raise }
     const serving = this.#serve(async () => server, { replays, options: { graceMs: 0, onReady: undefined } })
-    const test = (this.#test = { server, serving })
-    this.#count(serving)
-    const clear = () => this.#test === test && (this.#test = undefined)
+    this.#tests.push({ server, serving })
+    const clear = () => (this.#tests = this.#tests.filter((test) => test.serving !== serving))
     serving.done.then(clear, clear)
     return serving
   }
@@ -388,14 +396,6 @@ export class Link implements Starter {
     return { connection, client, summaries, embedded, isTest, questions: new Questions(place, this.log) }
   }
 
-  /** Steps that need a workflow refuse to run without one for as long as this worker serves. */
-  #count({ done }: Serving): void {
-    if (!this.workflows.size) return
-    serving.count++
-    const end = () => serving.count--
-    done.then(end, end)
-  }
-
   #serve(connect: () => Promise<Server>, how: Manner): Serving {
     return outside(() => new Serving(this.#offers(connect, how)))
   }
@@ -408,7 +408,8 @@ export class Link implements Starter {
       if (!first) return (first = this.#offer(connect, how))
       // Other processes have their own definitions.
       if ((how.processes ?? 1) > 1) return first
-      return this.#offer(connect, { ...how, isQuiet: true, options: { ...how.options, onReady: undefined } })
+      const options = { ...how.options, onReady: undefined }
+      return this.#offer(connect, { ...how, isQuiet: true, mayBeEmpty: true, options })
     }
   }
 
@@ -417,11 +418,11 @@ export class Link implements Starter {
     const options = { ...this.options, ...how.options }
     const { name = defaultName(), slots = 64, workflowSlots = 1_000, graceMs = 25_000 } = options
     const { tools, workflows, log } = this
-    if (!tools.size && !workflows.size) {
+    const definitions = this.#definitions
+    if (!tools.size && !workflows.size && !how.mayBeEmpty) {
       throw new CraneError('missing tools and workflows; define them, or import their module, before the worker starts')
     }
-    checkSlots('slots', slots, MAX_SLOTS)
-    checkSlots('workflowSlots', workflowSlots, MAX_WORKFLOW_SLOTS)
+    checkSlots(options)
     const replaying = isReplayWorker() && { group: replayGroup(), slots: 0, isReplayWorker: true }
     if (replaying && !workers().some((one) => one.workflows.size)) {
       throw new CraneError('missing workflows; a replay worker runs no tools, so start the program that has them')
@@ -436,7 +437,7 @@ export class Link implements Starter {
     )
     const { errors = [], logger = console } = options
     const hasWorkflows = workflows.size > 0
-    const code = hasWorkflows && { workflowSlots, version: this.#codeVersion.read(this.#definitions.frames) }
+    const code = hasWorkflows && { workflowSlots, version: this.#codeVersion.read(definitions.frames) }
     const refusesNewRuns = !replaying && !this.#codeVersion.takesNewRuns()
     const stays = { ...stayLimits(options), ...(refusesNewRuns && { maxStayMs: 0 }) }
     const around = () => this.options.aroundStep
@@ -470,13 +471,13 @@ export class Link implements Starter {
       return new Instance(setup, {
         call(task, context, nodes) {
           const [{ runId, step, attempt }, wrapper] = [context, around()]
-          const body = () => tools.get(task.tool)!(task.input as never, context)
-          const call = wrapper ? () => wrapped(wrapper, { name: task.tool, runId, step, attempt }, body) : body
+          const body = () => definitions.tool(task.tool)!(task.input as never, context)
+          const call = wrapper ? () => wrapped(wrapper, { name: task.tool, runId, step, attempt }, body, log) : body
           // Tracking the context slows all promises down, so it is left out where nothing would use it.
-          const isTracked = hasWorkflows || files.isUsed || clients.areUsed || task.labels
+          const isTracked = hasWorkflows || isTest || files.isUsed || clients.areUsed || task.labels
           return isTracked ? inTool({ nodes, task: task.task, calling: task }, call) : call()
         },
-        isIdempotent: (tool) => tools.get(tool)?.declaration.idempotent !== false,
+        isIdempotent: (tool) => definitions.tool(tool)?.declaration.idempotent !== false,
         errors,
         logger,
         log,
@@ -484,7 +485,7 @@ export class Link implements Starter {
         workflows: {
           ...{ slots: workflowSlots, errors, logger, replays, log, around, shown: this.#shown },
           ...stays,
-          code: (attempt) => workflows.get(attempt.task.tool)!.code(attempt),
+          definition: (name) => definitions.workflow(name)!,
           onHeld: (task) => this.#onHeld(task),
           onThrow: (task, error) => this.#onThrow(task, error),
         },
@@ -492,11 +493,16 @@ export class Link implements Starter {
     }
     const settings = JSON.stringify([placeOf(options), name, slots, graceMs, code, refusesNewRuns, stays])
     const terms = [settings, logger, ...errors, ...declarations.flat()]
-    return { names: new Set(declarations.map(([name]) => name)), terms, graceMs, start }
+    return { names: new Set(declarations.map(([name]) => name)), hasWorkflows, terms, graceMs, start }
   }
 
   /** Makes sure that this process serves while `work` is awaited. */
   async #whileServing<T>({ name }: Definition, work: () => Promise<T>): Promise<T> {
+    if (!this.workflows.has(name)) {
+      throw new CraneError(
+        `"${name}" is no longer a workflow, since its module has been executed again; import it anew`,
+      )
+    }
     const served = this.#test?.serving ?? this.#own
     if (!served) return (this.#isBorrowed ? this.#borrowed! : this.#borrow()).during(work)
     await served.ready
@@ -574,39 +580,4 @@ async function readResult({ output }: Definition, json: unknown): Promise<unknow
 /** Whether Crane has started this process with `--work`. */
 function isWorkProcess(): boolean {
   return process.env.CRANE_WORK === '1'
-}
-
-function checkSettings(options: WorkerOptions): void {
-  checkVersion(options)
-  stayLimits(options)
-  if (options.aroundStep === undefined || typeof options.aroundStep === 'function') return
-  throw new TypeError(`invalid aroundStep ${inspect(options.aroundStep)}; use a function, such as (run) => run()`)
-}
-
-function placeOf({ server, token, proxy, dataDir }: WorkerOptions): string {
-  return JSON.stringify([server, token, proxy, dataDir])
-}
-
-/** A worker that is made for another server, or to keep another version alive, does not take a worker's place. */
-function isSameWorker(one: WorkerOptions, other: WorkerOptions): boolean {
-  return placeOf(one) === placeOf(other) && one.version === other.version
-}
-
-function checkSlots(name: string, slots: number, most: number): void {
-  if (Number.isInteger(slots) && slots >= 1 && slots <= most) return
-  throw new CraneError(`invalid ${name} ${slots}; use 1 to ${most}, and more processes for more`)
-}
-
-/** A worker that takes no new runs is on its way out, so nothing stays there. */
-function stayLimits({ maxStay = '1h', stayMemory = 256 * 2 ** 20 }: WorkerOptions): StayLimits {
-  if (typeof stayMemory !== 'number' || !(stayMemory >= 0)) {
-    throw new TypeError(`invalid stayMemory ${inspect(stayMemory)}; use a number of bytes, such as 512 * 2 ** 20`)
-  }
-  return { maxStayMs: milliseconds(maxStay, 'option maxStay')!, stayMemory }
-}
-
-function defaultName(): string {
-  // A label has at most 128 bytes.
-  const script = Buffer.from(parse(process.argv[1] ?? 'node').name).toString('utf8', 0, 48)
-  return `${script}@${hostname().slice(0, 64)}:${process.pid}`
 }

@@ -4,10 +4,11 @@
 // has another query in its URL, another text, or another entry in the cache of `require`. A loader of the host's own may
 // leave no such trace, and then it has to do that the definition comes later than the earlier one.
 
+import { statSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { fileURLToPath } from 'node:url'
 import { isBun, isNext, reloads } from './hosts.js'
-import { callers, isRuntime, ownerOf, sourceOf } from './workflow/frames.js'
+import { callers, fileOf, isRuntime, ownerOf, sourceOf, usersPlace } from './workflow/frames.js'
 
 const FRAMES = 8
 
@@ -31,6 +32,11 @@ export class Definer {
   readonly #files: Loaded[]
   /** Missing if a bundle hides it. */
   readonly #module: string | undefined
+  /** The source files that have led to the definition, and what stands for their texts. */
+  readonly #sources: string
+  readonly #texts: string
+  /** The file and the line of the definition. */
+  readonly place: string
 
   constructor() {
     const frames = callers(Definer as never, FRAMES).filter((one) => !one.isAsync?.() && !isRuntime(urlOf(one)))
@@ -38,6 +44,16 @@ export class Definer {
     // In a bundle with the SDK, all frames look like its own.
     this.#files = (foreign.length ? foreign : frames).map(loaded)
     this.#module = isNext() ? foreign[0] && sourceOf(foreign[0])?.file : this.#files[0]?.path
+    const own = foreign.filter((frame) => ownerOf(frame) !== 'package')
+    this.#sources = distinct(own.map((frame) => (isNext() ? sourceOf(frame)?.file : pathOf(frame))))
+    this.#texts = distinct(own.map(textOf))
+    this.place = own[0] && !fileOf(own[0]) ? pathOf(own[0]) : usersPlace(frames)
+  }
+
+  /** Whether this is an execution of the other's module with another text, which may define other names. */
+  isEditOf(earlier: Definer): boolean {
+    const isSame = !!this.#module && this.#module === earlier.#module && this.#sources === earlier.#sources
+    return isSame && this.#texts !== earlier.#texts
   }
 
   /** Whether it is certain that this is a later execution of the other's module. */
@@ -70,9 +86,22 @@ function urlOf(frame: NodeJS.CallSite): string {
   return frame.getScriptNameOrSourceURL?.() ?? frame.getFileName() ?? ''
 }
 
-function loaded(frame: NodeJS.CallSite): Loaded {
+function pathOf(frame: NodeJS.CallSite): string {
   const url = urlOf(frame)
-  const path = url.startsWith('file:') ? fileURLToPath(url) : url.replace(/\?.*/, '')
+  return url.startsWith('file:') ? fileURLToPath(url) : url.replace(/\?.*/, '')
+}
+
+/** Bun has no hash of a text, but with `--hot` it executes each file that has changed. */
+function textOf(frame: NodeJS.CallSite): unknown {
+  return isBun ? reloads() && statSync(pathOf(frame), { throwIfNoEntry: false })?.mtimeMs : frame.getScriptHash?.()
+}
+
+function distinct(values: unknown[]): string {
+  return JSON.stringify([...new Set(values)])
+}
+
+function loaded(frame: NodeJS.CallSite): Loaded {
+  const [url, path] = [urlOf(frame), pathOf(frame)]
   // The cache of Bun has all modules, and makes its entries up when it is asked.
   required ??= isBun ? {} : createRequire(process.execPath).cache
   return { path, script: `${url} ${frame.getScriptHash?.()}`, entry: url === path ? required[path] : undefined }

@@ -128,7 +128,7 @@ function define(name: string, fn: AnyFunction, settings: Settings, origin?: Orig
       return canonical(inputOf({ ...sorted, own }, ignore, () => false))
     }
     const watch = Watch.of(sorted, ignore)?.hold(args, attempt.changes, needsApproval ? shown : undefined)
-    const body = () => stubbed(name, fn).apply(self, watch?.given.args ?? args)
+    const body = () => stubbed('step', name, fn).apply(self, watch?.given.args ?? args)
     return {
       kind: 'step',
       target: name,
@@ -148,7 +148,8 @@ function define(name: string, fn: AnyFunction, settings: Settings, origin?: Orig
           const around = attempt.surroundings.around()
           if (!around) return body()
           const start = currentScope()!.start!
-          return wrapped(around, { name, runId: attempt.task.run_id, step: start.step, attempt: start.attempt }, body)
+          const info = { name, runId: attempt.task.run_id, step: start.step, attempt: start.attempt }
+          return wrapped(around, info, body, attempt.surroundings.log)
         },
         write,
         isIdempotent,
@@ -168,7 +169,7 @@ function define(name: string, fn: AnyFunction, settings: Settings, origin?: Orig
           'of a workflow; if a callback has lost it, wrap that in AsyncResource.bind, or call .function on purpose',
       )
     }
-    const value = await stubbed(name, fn).apply(self, args)
+    const value = await stubbed('step', name, fn).apply(self, args)
     return output ? reader(output, place)(decode(await writeOutput(value, output))) : (value ?? null)
   }
 

@@ -65,6 +65,7 @@ export class Server {
   #ended: Promise<unknown> | undefined
   readonly #workers: Serving[] = []
   readonly #stubs: Stub[] = []
+  #isClosed = false
   readonly #raised = new Set<string>()
   /** The token of a worker with workflows, if there is one. */
   #flows: { token?: string } | undefined
@@ -108,7 +109,7 @@ export class Server {
     await serving.ready
   }
 
-  /** Until `close`, runs `fn` in place of the step's function. The call is still recorded, approved and retried. */
+  /** In this server's runs, calls `fn` in place of the steps of that name. It is recorded, approved and retried. */
   stub<A extends unknown[], R, This>(
     step: StepFunction<A, R, This>,
     fn: NoInfer<(this: This, ...args: A) => R | Promise<R>>,
@@ -117,13 +118,14 @@ export class Server {
   stub<I, O>(tool: Tool<I, O>, fn: NoInfer<(input: I, context: ToolContext) => O | Promise<O>>): void
   stub(target: Partial<StepFunction<never, unknown> & Tool<never, unknown>>, fn: Stub['replacement']): void {
     const tool = targetOf(target)
-    const original = tool?.kind === 'tool' ? target.declaration : target?.function
-    if (!original || typeof fn !== 'function') {
+    const kind = tool?.kind === 'tool' ? 'tool' : target?.function && 'step'
+    if (!kind || typeof fn !== 'function') {
       throw new TypeError(
         "invalid arguments of stub; use a step or a tool and a function, as in (charge, () => 'paid')",
       )
     }
-    const stub = { name: (tool ?? (target as { name: string })).name, original, replacement: fn }
+    if (this.#isClosed) throw new CraneError('this server is closed; call stub on the one that gets the runs')
+    const stub: Stub = { kind, name: (tool ?? (target as { name: string })).name, server: this, replacement: fn }
     this.#stubs.push(stub)
     stubs.add(stub)
   }
@@ -192,6 +194,7 @@ export class Server {
 
   /** Stops the workers and the server, and removes the data. */
   async close(): Promise<void> {
+    this.#isClosed = true
     for (const worker of this.#workers) worker.stop()
     await Promise.allSettled(this.#workers.map(({ done }) => done))
     for (const stub of this.#stubs) stubs.delete(stub)

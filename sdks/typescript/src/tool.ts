@@ -124,7 +124,7 @@ export function defineTool<S extends z.ZodType, O>(
   const plain = async (value: z.input<S>, given?: Context) => {
     refuseUnrecorded(`tool "${name}"`)
     const context = given && 'text' in given ? (given as ToolContext) : { ...testContext(), ...given }
-    const result = await stubbed(name, run, tool.declaration)(await checkInput(input, value), context)
+    const result = await stubbed('tool', name, run)(await checkInput(input, value), context)
     return output ? checkOutput(output, result) : result
   }
   const recorded = (value: z.input<S>, options?: CallOptions<z.input<S>>): Promise<O> => {

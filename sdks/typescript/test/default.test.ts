@@ -9,7 +9,17 @@ import { join } from 'node:path'
 import { after, describe, it } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { type Client, configure, current, running, step, type StepInfo, tool, workflow } from 'crane-runtime'
+import {
+  type Client,
+  configure,
+  current,
+  defaultWorker,
+  running,
+  step,
+  type StepInfo,
+  tool,
+  workflow,
+} from 'crane-runtime'
 import { server } from 'crane-runtime/testing'
 import { z } from 'zod'
 
@@ -42,6 +52,39 @@ describe('the default worker', () => {
       assert.deepEqual(await order.run({ cents: 5 }), ['fake', 'unsent', null])
     }
     assert.deepEqual([calls, await charge(1), await mail({})], [[[5, 1]], 'real 1 undefined', 'mailed undefined'])
+  })
+
+  it('keeps stubs from the runs of other servers', async () => {
+    const real = ['real 1 undefined', 'mailed undefined', null]
+    await using shared = await server({ workers: [] })
+    configure({ server: shared.url })
+    await using _ = await running()
+    await using first = await server()
+    first.stub(charge, () => 'fake')
+    first.stub(mail, () => 'unsent')
+    const client = shared.client()
+    assert.deepEqual((await client.wait(await client.submit({ workflow: 'order', input: { cents: 1 } }))).result, real)
+    const second = await server()
+    const result = await order.run({ cents: 1 }).finally(() => second.close())
+    assert.deepEqual([result, await order.run({ cents: 1 })], [real, ['fake', 'unsent', null]])
+    assert.throws(() => second.stub(charge, () => 'late'), /this server is closed/)
+  })
+
+  it('runs a step neither twice nor late for aroundStep', async (t) => {
+    t.after(() => configure({ aroundStep: undefined, log() {} }))
+    const logged: string[] = []
+    let effects = 0
+    const pay = step('pay', () => ++effects, { idempotent: false })
+    const paying = workflow('paying', { run: () => pay() })
+    await using _ = await server()
+    configure({ aroundStep: (run) => run().then(run), log: (line) => logged.push(line) })
+    assert.equal(await paying.run(), 1)
+    assert.match(logged.join(), /aroundStep cannot run "pay" twice/)
+    let late!: () => Promise<unknown>
+    configure({ aroundStep: (run) => void (late = run) })
+    await assert.rejects(paying.run(), /aroundStep has not run "pay"/)
+    await assert.rejects(late(), /cannot run "pay" after its own end/)
+    assert.equal(effects, 1)
   })
 
   it('wraps each step and tool, but not the workflow, from the moment that it is configured', async (t) => {
@@ -87,14 +130,22 @@ describe('the default worker', () => {
   it('refuses unknown and invalid settings', () => {
     assert.throws(() => configure({ slot: 1 } as never), /unknown option "slot" of configure; use server/)
     assert.throws(() => configure({ aroundStep: 1 as never }), /invalid aroundStep 1/)
+    const before = { ...defaultWorker().options }
+    for (const bad of [{ slots: 0 }, { workflowSlots: '4' }, { graceMs: '5s' }, { server: 'nonsense' }]) {
+      assert.throws(() => configure(bad as never), new RegExp(`invalid ${Object.keys(bad)[0]} `))
+    }
+    assert.deepEqual(defaultWorker().options, before)
+    configure({ graceMs: -1, server: '' })
+    configure({ graceMs: undefined })
   })
 })
 
 describe('a script', { concurrency: true }, () => {
-  async function script(code: string, env = {}) {
+  const FLOW = "const flow = crane.workflow('flow', { run() {} })\n"
+
+  async function script(code: string, env = {}, first = FLOW) {
     const cwd = mkdtempSync(join(scratch, 'script-'))
-    const head = "import * as crane from 'crane-runtime'\nconst flow = crane.workflow('flow', { run() {} })\n"
-    writeFileSync(join(cwd, 'app.mjs'), head + code)
+    writeFileSync(join(cwd, 'app.mjs'), `import * as crane from 'crane-runtime'\n${first}${code}`)
     const options = { cwd, env: { ...process.env, CRANE_SERVER: '', ...env }, timeout: 100_000 }
     const { stdout, stderr } = await promisify(execFile)(process.execPath, ['app.mjs'], options)
     return { stdout, stderr, hasNode: existsSync(join(cwd, 'crane-data')) }
@@ -107,6 +158,20 @@ describe('a script', { concurrency: true }, () => {
 
   it('is not warned if it awaits the result', async () => {
     assert.doesNotMatch((await script('await (await flow.start()).result()')).stderr, /warning/)
+  })
+
+  it('may serve before its first definition', async () => {
+    const code = `${FLOW} const { runId } = await flow.start()
+      console.log((await (await crane.client()).wait(runId)).status); await served.stop()`
+    assert.equal((await script(code, {}, 'const served = await crane.running()\n')).stdout, 'completed\n')
+  })
+
+  it('is told to keep the SDK out of its bundle', async () => {
+    const [cwd, esbuild] = [mkdtempSync(join(scratch, 'bundle-')), join(sdk, 'node_modules/.bin/esbuild')]
+    writeFileSync(join(cwd, 'app.mjs'), `import * as crane from 'crane-runtime'\n${FLOW}await flow.run()`)
+    const run = (file: string, ...args: string[]) => promisify(execFile)(file, args, { cwd, timeout: 100_000 })
+    await run(esbuild, 'app.mjs', '--bundle', '--platform=node', '--format=esm', '--outfile=bundle.mjs')
+    await assert.rejects(run(process.execPath, 'bundle.mjs'), /mark crane-runtime as external/)
   })
 
   it('starts and serves nothing in a build', async () => {

@@ -127,6 +127,53 @@ test('a waiting run continues with the record of a step that was edited', async 
   await Promise.all([first.served.stop(), second.served.stop()])
 })
 
+test('a signal right after a reload goes to the new code', async () => {
+  // The earlier instance goes on for as long as the new declarations are refused.
+  const code = (text: string, options = '') => `
+    const worker = new crane.Worker(settings)
+    const tell = crane.step('tell', () => '${text}')
+    export const flow = worker.workflow('signaled', { ${options} run: (_, ctx) => ctx.signal('go').then(() => tell()) })
+    export const served = await worker.running().catch(() => {})`
+  const first = await load('signaled', code('v1'))
+  const handle = await first.flow.start()
+  await until(async () => (await client.waits()).some(({ run_id }) => run_id === handle.runId))
+  await load('signaled', code('v2', "schedule: { cron: 'never' },"))
+  await handle.signal('go', 1)
+  assert.equal((await client.wait(handle)).result, 'v2')
+  await first.served.stop()
+  await until(async () => !(await workersOf('signaled')).length)
+})
+
+for (const worker of ['crane.defaultWorker()', 'new crane.Worker(settings)']) {
+  test(`an old name is no longer served, with ${worker}`, async () => {
+    const id = `renamed${loads}`
+    const code = (name: string) => `
+      const worker = ${worker}
+      export const flow = worker.workflow('${id}_${name}', { run: () => 1 })
+      export const served = await worker.running()`
+    const neighbor = await load(`${id}_neighbor`, code('neighbor'))
+    const first = await load(id, code('old'))
+    await soleVersion(`${id}_old`)
+    const second = await load(id, code('new'))
+    await assert.rejects(first.flow.run(), /is no longer a workflow/)
+    await until(async () => !(await workersOf(`${id}_old`)).length)
+    assert.deepEqual([await second.flow.run(), await neighbor.flow.run()], [1, 1])
+    await Promise.all([first, second, neighbor].map(({ served }) => served.stop()))
+  })
+}
+
+test('a stub outlives the execution of its module', async () => {
+  const code = `
+    export const worker = new crane.Worker({ log() {} })
+    export const pay = crane.step('pay', () => 'real')
+    export const flow = worker.workflow('stubbed', { run: () => pay() })`
+  const { worker, flow, pay } = (await load('stubbed', code)) as Exports & { pay: crane.StepFunction<[], string> }
+  await using own = await testing.server({ workers: [worker] })
+  own.stub(pay, () => 'stub')
+  await load('stubbed', code)
+  assert.equal(await flow.run(), 'stub')
+})
+
 test('a declaration that is refused does not end the worker', async () => {
   const code = (options: string) => `
     export const worker = new crane.Worker(settings)
@@ -157,7 +204,7 @@ test('workers of one execution stay apart, and each continues its own', async ()
 test('any other definition with a taken name is refused', async () => {
   const define = "crane.workflow('taken', { run() {} });"
   await load('taken', define)
-  await assert.rejects(load('other', define), /duplicate workflow "taken"/)
+  await assert.rejects(load('other', define), /duplicate workflow "taken".*taken.app\.mjs:1 .* restart/)
   await assert.rejects(load('taken', define + define), /duplicate workflow "taken"/)
   await assert.rejects(load('taken', `${define} await new Promise(setImmediate); ${define}`), /duplicate workflow/)
 })

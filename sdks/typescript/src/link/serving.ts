@@ -27,6 +27,7 @@ export interface Started {
 export interface Offer {
   /** The tools and workflows. */
   names: Set<string>
+  hasWorkflows: boolean
   /** An instance goes on for as long as these stay the same. */
   terms: unknown[]
   graceMs: number
@@ -51,6 +52,7 @@ export class Serving {
   #failure: { error: unknown } | undefined
   #isStale = false
   #isHeld = true
+  #isCounted = false
   #stops = 0
   #untilSignal: Promise<void> | undefined
 
@@ -118,7 +120,17 @@ export class Serving {
     return (this.#untilSignal = this.done.finally(() => SIGNALS.forEach((signal) => process.off(signal, stop))))
   }
 
+  /** Steps that need a workflow refuse to run without one from now until its end. */
+  #count(): void {
+    if (this.#isCounted || this instanceof Borrowed) return
+    this.#isCounted = true
+    serving.count++
+    const end = () => serving.count--
+    this.done.then(end, end)
+  }
+
   #start(offer: Offer): Promise<void> {
+    if (offer.hasWorkflows) this.#count()
     let instance: Started | undefined
     let onReady!: () => void
     const declared = new Promise<void>((resolve) => (onReady = resolve)).then(() => {

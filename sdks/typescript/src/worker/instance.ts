@@ -9,7 +9,7 @@ import { Nodes } from './nodes.js'
 import type { Command, Notice, Setup, Task } from './protocol.js'
 import { Runner, type Tools } from './runner.js'
 import { Texts } from './texts.js'
-import { returnThread, takeThread } from './threads.js'
+import { explained, returnThread, takeThread } from './threads.js'
 import { Wakeup } from './wakeup.js'
 
 const CLEANUP_MS = 1_000
@@ -38,7 +38,7 @@ export class Instance {
     readonly hooks: Hooks,
   ) {
     this.#thread.on('message', (notice: Notice) => this.#handle(notice))
-    this.#thread.on('error', (error) => this.#end(error))
+    this.#thread.on('error', (error) => this.#end(explained(error)))
     this.#send({ type: 'start', setup })
     const send = (command: Command) => this.#send(command)
     const onIdle = () => (this.#stops || this.#isRetired) && this.#changed.notify()

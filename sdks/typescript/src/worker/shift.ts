@@ -96,10 +96,10 @@ async function serve(setup: Setup, own: Shift): Promise<void> {
   }
   own.declaring = undefined
   const names = setup.declarations.map(([name]) => name).join(', ')
-  const served = setup.isReplayWorker ? `replays of ${names || 'no workflow'}` : names
+  const served = setup.isReplayWorker ? `replays of ${names || 'no workflow'}` : names || 'later definitions'
   const terms = (version ? ` with code version ${version}` : '') + (refusesNewRuns ? ', taking no new runs' : '')
   if (!setup.isQuiet) nodes.log(`serving ${served} for ${nodes.current.url}${terms}`)
   send({ type: 'ready' })
-  // Without any, another worker of this program has the workflows.
+  // Without any, another worker of this program has the workflows, or a later instance will.
   if (tools.length) await session.run()
 }

@@ -1,6 +1,7 @@
 // Where the session of a worker runs: in a thread of its own, so that a blocked event loop loses no lease.
 
 import { MessageChannel, Worker } from 'node:worker_threads'
+import { CraneError } from '../errors.js'
 import { isBun, isWatchedByBun } from '../hosts.js'
 import type { Command, Notice } from './protocol.js'
 import { obey } from './shift.js'
@@ -34,7 +35,19 @@ export async function returnThread(thread: Thread, hasClosed: boolean): Promise<
   else thread.unref()
 }
 
+/** Returns the error of a thread, with advice if its file is missing. */
+export function explained(error: Error): Error {
+  return /(cannot find module|module ?not ?found).*thread\.js/i.test(error.message) ? bundled() : error
+}
+
+function bundled(): Error {
+  return new CraneError(
+    "cannot find the SDK's file thread.js, since the SDK is in a bundle; mark crane-runtime as external in your bundler",
+  )
+}
+
 function newThread(): Thread {
+  if (!import.meta.url) throw bundled()
   // The program's own flags, such as loaders and --eval, do not suit this thread.
   if (!isWatchedByBun()) return new Worker(new URL('./thread.js', import.meta.url), { execArgv: [] })
   // After the start of a thread, Bun overlooks the edits of editors that replace a file.

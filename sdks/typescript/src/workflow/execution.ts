@@ -61,6 +61,10 @@ export class Execution implements Sender, Guest {
   #refusedAt: number | undefined
   #mostPieces = Infinity
   #wantsReplay = false
+  /** The workflow whose code the attempt runs. */
+  #definition: object | undefined
+  /** Whether a call has just ended, after the workflow was defined again. */
+  #isOutdated = false
   /** Set once the node has said that the task is a rehearsal. */
   #rehearsal: NodeJS.Timeout | undefined
 
@@ -172,7 +176,7 @@ export class Execution implements Sender, Guest {
     this.#attempt = new Attempt(this.task, this.host, this.wake, this.#warnings, this.overdue)
     this.#after = 0
     this.#isReading = isRecorded
-    this.#hasBegun = this.#wantsReplay = false
+    this.#hasBegun = this.#wantsReplay = this.#isOutdated = false
     this.#refusedAt = undefined
     this.wake()
   }
@@ -194,9 +198,13 @@ export class Execution implements Sender, Guest {
     if (!this.#hasBegun) {
       this.#hasBegun = true
       attempt.record.claimedAt = performance.now()
-      return attempt.begin(this.host.code(attempt))
+      const definition = (this.#definition = this.host.definition(this.task.tool))
+      return attempt.begin(definition.code(attempt))
     }
-    if (this.#wantsReplay && this.#canReplay()) return this.#restart(true)
+    // The new code gets that end, unless something would be lost.
+    const takesNewCode = this.#isOutdated && !attempt.outbox.length && !attempt.traffic?.isWorking
+    this.#isOutdated = false
+    if ((this.#wantsReplay || takesNewCode) && this.#canReplay()) return this.#restart(true)
     if (this.#entry?.suspends) return
     if (attempt.handOver()) return this.wake()
     if (this.#entry) return
@@ -373,7 +381,9 @@ export class Execution implements Sender, Guest {
       if (calls.size && !entry.isTentative) this.#refusedAt = undefined
     }
     for (const item of record) {
-      if (attempt.update(item, results) && this.host.replays) this.#wantsReplay = true
+      if (!attempt.update(item, results)) continue
+      this.#wantsReplay ||= this.host.replays
+      this.#isOutdated = this.#definition !== this.host.definition(this.task.tool)
     }
     for (const one of start) {
       const call = calls.get(one.id)

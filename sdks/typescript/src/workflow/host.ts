@@ -17,7 +17,8 @@ import type { Shown } from './warnings.js'
 /** What the workflows of a worker are, and how they run. */
 export interface Workflows extends Surroundings, StayLimits {
   slots: number
-  code(attempt: Attempt): Code
+  /** The latest one of this name. */
+  definition(name: string): { code(attempt: Attempt): Code }
 }
 
 const MOST_UNRECORDED = 1_000
@@ -33,7 +34,7 @@ export class Host implements Surroundings, Holder {
   readonly shown: Shown
   readonly onThrow: Surroundings['onThrow']
   readonly onHeld: Surroundings['onHeld']
-  readonly code: Workflows['code']
+  readonly definition: Workflows['definition']
   readonly stays: Stays
   readonly #all = new Map<string, Execution>()
   readonly #slots: number
@@ -57,7 +58,7 @@ export class Host implements Surroundings, Holder {
     this.shown = workflows.shown
     this.onThrow = workflows.onThrow
     this.onHeld = workflows.onHeld
-    this.code = workflows.code
+    this.definition = workflows.definition
     this.stays = new Stays(workflows)
     this.#slots = workflows.slots
     watchRejections()

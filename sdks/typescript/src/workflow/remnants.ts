@@ -1,7 +1,7 @@
 // Looks at the failed calls of a scope that has ended: whether its code has handled them, and has got their classes.
 
 import { inspect } from 'node:util'
-import { isBun } from '../hosts.js'
+import { isBun, isWatchedByBun } from '../hosts.js'
 import { type Call, nameOf } from './call.js'
 import { lostClass } from './failures.js'
 import { currentScope, type Scope } from './scope.js'
@@ -68,8 +68,10 @@ function onUnhandled(error: unknown, promise: Promise<unknown>): void {
   // Bun does not call this in the context of the promise.
   const scope = currentScope() ?? (isBun ? call?.scope : undefined)
   if (!scope) {
-    if (process.listenerCount('unhandledRejection') === 1) throw error
-    return
+    if (process.listenerCount('unhandledRejection') > 1) return
+    // Bun would show it, and wait for the next edit.
+    if (isWatchedByBun()) return console.error(error)
+    throw error
   }
   const { attempt } = scope
   if (call) {

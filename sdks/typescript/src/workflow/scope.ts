@@ -3,6 +3,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { Way } from '../files/transfers.js'
 import { hash } from './identity.js'
+import type { Nodes } from '../worker/nodes.js'
 import type { Task } from '../worker/protocol.js'
 import type { Text } from '../worker/texts.js'
 import type { Arrivals } from './arrivals.js'
@@ -14,7 +15,7 @@ import type { Start } from './protocol.js'
 const storage = new AsyncLocalStorage<Scope | InTool | undefined>()
 
 /** The way of a tool to its node, and its whole task. */
-type InTool = Way & { calling: Task }
+type InTool = Way & { nodes: Nodes; calling: Task }
 
 /** The calls of a scope that have the same content. */
 export interface Equals {
