@@ -58,7 +58,7 @@ describe('the default worker', () => {
     const real = ['real 1 undefined', 'mailed undefined', null]
     await using shared = await server({ workers: [] })
     configure({ server: shared.url })
-    await using _ = await running()
+    await using served = await running()
     await using first = await server()
     first.stub(charge, () => 'fake')
     first.stub(mail, () => 'unsent')
@@ -68,6 +68,7 @@ describe('the default worker', () => {
     const result = await order.run({ cents: 1 }).finally(() => second.close())
     assert.deepEqual([result, await order.run({ cents: 1 })], [real, ['fake', 'unsent', null]])
     assert.throws(() => second.stub(charge, () => 'late'), /this server is closed/)
+    await served.stop()
   })
 
   it('runs a step neither twice nor late for aroundStep', async (t) => {
@@ -76,7 +77,8 @@ describe('the default worker', () => {
     let effects = 0
     const pay = step('pay', () => ++effects, { idempotent: false })
     const paying = workflow('paying', { run: () => pay() })
-    await using _ = await server()
+    const crane = await server()
+    t.after(() => crane.close())
     configure({ aroundStep: (run) => run().then(run), log: (line) => logged.push(line) })
     assert.equal(await paying.run(), 1)
     assert.match(logged.join(), /aroundStep cannot run "pay" twice/)
