@@ -498,3 +498,17 @@ def test_stubs_apply_only_to_runs_of_their_server(execute: Execute):
             server.stub(shop["price"], Mock(return_value="stub"))
             assert shop["hello"].run("a") == ["v1", "stub", "stub"]
             assert outer.wait(outer.submit(workflow="hello", input={"name": "a"})).result == ["v1", "v1 a", "v1"]
+
+
+@pytest.mark.parametrize("source", [SHOP, EXPLICIT], ids=["default", "explicit"])
+def test_stubs_outlast_new_execution_of_module(execute: Execute, source: str):
+    shop = execute(source)
+    with crane.testing.server(shop.get("worker", crane.configure())) as server:
+        for name in ("greet", "price"):
+            server.stub(shop[name], Mock(return_value="stub"))
+        assert execute(source.replace("v1", "v2"))["hello"].run("a") == ["v2", "stub", "stub"]
+
+
+def test_refuses_token_that_is_no_string_without_showing_it():
+    with pytest.raises(ValueError, match=r"^invalid token of type bytes; use a string$"):
+        crane.configure(token=cast(Any, b"secret"))

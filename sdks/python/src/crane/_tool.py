@@ -19,6 +19,7 @@ from ._executions import Made
 from ._inputs import InputSchema, Misnamed, masks, with_accepted_names
 from ._outputs import Output
 from ._shapes import Layout, dotted
+from ._stubs import stubbed
 from ._values import Approvers, Duration, duration, encode, present
 from ._workflows import threads
 from ._workflows.identity import Parameters
@@ -97,7 +98,7 @@ class Tool(Generic[P, R]):
         if (scope := current.get()) and not threads.keeps_tool_out(scope, self.remote.form):
             return self.remote.call(scope, args, kwargs)
         _replay_worker.refuse_unrecorded(self.remote.form.what)
-        return self.function(*args, **kwargs)
+        return stubbed(self)(*args, **kwargs)
 
     def options(self, **options: "Unpack[CallOptions]") -> "Tool[P, R]":
         """Returns the same tool with options for the calls that a workflow makes of it."""
@@ -152,8 +153,7 @@ class Tool(Generic[P, R]):
             arguments[name] = getattr(parsed, field)
         for name in self._contexts:
             arguments[name] = context
-        function: Callable[..., R] = self.function
-        return function(**arguments)
+        return stubbed(self)(**arguments)
 
     def _parse(self, input: object, run_id: str) -> BaseModel:
         try:

@@ -108,6 +108,8 @@ class Worker:
         for setting, url in {"server": server, "proxy": proxy}.items():
             if url and not isinstance(cast(object, url), str):
                 raise ValueError(f'invalid {setting} {url!r}; use a URL in a string, such as "http://127.0.0.1:8080"')
+        if token and not isinstance(cast(object, token), str):
+            raise ValueError(f"invalid token of type {type(token).__name__}; use a string")
         if not _is_amount(stay_memory):
             raise ValueError(f"invalid stay_memory {stay_memory!r}; use a number of bytes, or 0 for none")
         self.server = server

@@ -23,10 +23,10 @@ from ._default import worker as default_worker
 from ._errors import ApiError, Error
 from ._place import Place
 from ._service import Service
+from ._stubs import Stub, key_of, stubs
 from ._tool import Tool
 from ._transfers import tool_task
 from ._worker import Worker
-from ._workers import workers as all_workers
 from ._workflows import threads
 from ._workflows.scope import current
 from ._workflows.serving import end_lingering
@@ -61,9 +61,9 @@ class Server:
         `async` needs none, and so it can be a `Mock`.
         """
         if found := step_of(step):
-            holder, member = found.latest().source, "stub"
+            holder = found.latest().source
         elif isinstance(cast(object, step), Tool):
-            holder, member = _declared(cast(Any, step)), "function"
+            holder = cast("Tool[..., Any]", step)
         else:
             raise TypeError(f"cannot stub {step!r}; pass a function with @crane.step or @crane.tool")
         if not callable(function):
@@ -71,17 +71,12 @@ class Server:
         if inspect.iscoroutinefunction(function) and not holder.is_async:
             raise TypeError(f'the stub of "{holder.name}" is async, but that function is not; remove `async`')
         skipped = 1 if found and found.is_bound else 0
-        earlier: Callable[..., Any] = getattr(holder, member) or holder.function
 
         def call(*args: Any, **kwargs: Any) -> Any:
-            return function(*args[skipped:], **kwargs) if _is_in_run_of(self.url) else earlier(*args, **kwargs)
+            return function(*args[skipped:], **kwargs)
 
-        async def call_async(*args: Any, **kwargs: Any) -> Any:
-            result = call(*args, **kwargs)
-            return await result if inspect.isawaitable(result) else result
-
-        self.stubs.callback(setattr, holder, member, getattr(holder, member))
-        setattr(holder, member, call_async if holder.is_async else call)
+        stubs.append(stub := Stub(key_of(holder), lambda: _is_in_run_of(self.url), call))
+        self.stubs.callback(stubs.remove, stub)
 
     def client(self) -> sync.Client:
         """Returns a synchronous client of this server."""
@@ -218,12 +213,6 @@ def _is_in_run_of(url: str) -> bool:
     scope = current.get() or (job and job[0])
     nodes = scope.attempt.host.nodes if scope else task and task[0]
     return bool(nodes and nodes.is_for(url))
-
-
-def _declared(tool: Tool[..., Any]) -> Tool[..., Any]:
-    """The tool that workers call. The given one may be a copy with options."""
-    served = (one.tools.get(tool.name) for one in all_workers())
-    return next((one for one in served if one and one.made.identity == tool.made.identity), tool)
 
 
 @contextmanager

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Protocol, TypeVar
 from .. import _replay_worker
 from .._callables import Described
 from .._executions import Made
+from .._stubs import stubbed
 from . import calls, results, threads, unawaited
 from .changes import Watch
 from .identity import Parameters, digest
@@ -132,8 +133,6 @@ class _Source:
 
     def __init__(self, function: Callable[..., Any], name: str | None, ignore: Collection[str]) -> None:
         self.function = function
-        self.stub: Callable[..., Any] | None = None
-        """What a test has put in the place of the function."""
         self.successor: LocalStep | None = None
         """The step that a later execution of its module has defined."""
         self._described = described = Described(function)
@@ -215,7 +214,7 @@ class LocalStep:
         parameters, args = source.parameters, self._bound + args
         if form.input_head and not kwargs and (input := parameters.encode_scalars(args)):
             call = Call(scope, form, digest(scope.id, form.stem, input[1]), form.input_head + input[0], source.returns)
-            call.body = functools.partial(source.stub or source.function, *args)
+            call.body = functools.partial(stubbed(source), *args)
             call.is_async, call.origin, call.owner = source.is_async, source.origin, source.owner
         else:
             call = self._prepare_any(scope, args, kwargs)
@@ -228,7 +227,7 @@ class LocalStep:
         plain: Any = MethodType(self.source.function, self._bound[0]) if self._bound else self.source.function
 
         def unrecorded(*args: Any, **kwargs: Any) -> Any:
-            return (self.source.stub or self.source.function)(*self._bound, *args, **kwargs)
+            return stubbed(self.source)(*self._bound, *args, **kwargs)
 
         def call(*args: Any, **kwargs: Any) -> Any:
             if self.source.successor:
@@ -276,7 +275,7 @@ class LocalStep:
         source = self.source
         given = source.parameters.bind(args, kwargs)
         call = calls.prepare(scope, self.form, source.parameters, given, source.returns, _ADVICE)
-        call.body = functools.partial(source.stub or source.function, *args, **kwargs)
+        call.body = functools.partial(stubbed(source), *args, **kwargs)
         call.is_async, call.origin = source.is_async, source.origin
         for value in given.values():
             if type(value) not in LEAVES:
