@@ -2,7 +2,7 @@
 
 import type { z } from 'zod'
 import type { Client } from './client.js'
-import { checkServing } from './link/settings.js'
+import { checkServing, checkTypes } from './link/settings.js'
 import type { ToolDefinition, WorkerTool } from './tool.js'
 import { links, type NoInput, type Running, Worker, type WorkerOptions } from './worker.js'
 import type { Workflow, WorkflowOptions } from './workflow.js'
@@ -51,6 +51,7 @@ export function tool<S extends z.ZodType, O>(name: string, options: ToolDefiniti
 /** Changes these settings of the default worker, before or after the definitions, and keeps the others. */
 export function configure(options: WorkerOptions): void {
   checkOptions(options, SETTINGS, 'configure')
+  checkTypes(options)
   const link = links.get(defaultWorker())!
   const settings = { ...link.options, ...options }
   checkServing(settings)

@@ -62,6 +62,8 @@ interface Server {
   isTest?: boolean
   /** In a test: takes the warnings of each run that has been awaited. */
   raise?: (run: Brief) => void
+  /** In a test: ends the waits for runs when the server is gone for good. */
+  closed?: AbortSignal
 }
 
 /** How a worker serves this time. */
@@ -250,9 +252,9 @@ export class Link implements Starter {
   }
 
   /** Serves for the server of a test, which gets the runs of the workflows meanwhile. */
-  serveTest(url: string, replays: boolean, raise: (run: Brief) => void): Serving {
+  serveTest(url: string, replays: boolean, hooks: Pick<Server, 'raise' | 'closed'>): Serving {
     this.#borrowed?.giveBack()
-    const server = { ...this.#at({ server: url, token: this.options.token, proxy: '' }, undefined, true), raise }
+    const server = { ...this.#at({ server: url, token: this.options.token, proxy: '' }, undefined, true), ...hooks }
     const serving = this.#serve(async () => server, { replays, options: { graceMs: 0, onReady: undefined } })
     this.#tests.push({ server, serving })
     const clear = () => (this.#tests = this.#tests.filter((test) => test.serving !== serving))
@@ -529,15 +531,16 @@ export class Link implements Starter {
     if (run.status === 'completed') run = await server.summaries.end(run, signal)
     else {
       const held = new AbortController()
-      const abort = () => held.abort(signal?.reason)
-      signal?.throwIfAborted()
-      signal?.addEventListener('abort', abort)
+      const signals = [signal, server.closed]
+      const abort = () => held.abort(signals.find((one) => one?.aborted)?.reason)
+      for (const one of signals) one?.throwIfAborted()
+      for (const one of signals) one?.addEventListener('abort', abort)
       const onHeld = (description: string) => server.isTest && held.abort(new CraneError(description))
       const unwatch = shows || server.isTest ? outside(() => server.questions.watch(run, onHeld)) : undefined
       try {
         run = await server.summaries.end(run, held.signal)
       } finally {
-        signal?.removeEventListener('abort', abort)
+        for (const one of signals) one?.removeEventListener('abort', abort)
         unwatch?.()
       }
     }

@@ -1,6 +1,7 @@
 // Helpers for tests: call a tool without a server, or start a real server.
 
 import { type ChildProcess, spawn } from 'node:child_process'
+import { setMaxListeners } from 'node:events'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -66,11 +67,14 @@ export class Server {
   readonly #workers: Serving[] = []
   readonly #stubs: Stub[] = []
   #isClosed = false
+  readonly #closed = new AbortController()
   readonly #raised = new Set<string>()
   /** The token of a worker with workflows, if there is one. */
   #flows: { token?: string } | undefined
 
-  constructor(readonly directory: string) {}
+  constructor(readonly directory: string) {
+    setMaxListeners(0, this.#closed.signal)
+  }
 
   /** Returns a client of this server. */
   client(): Client {
@@ -103,7 +107,7 @@ export class Server {
   /** Serves a worker's tools and workflows for this server, and resolves when runs can name them. */
   async attach(worker: Worker, { replay = false }: { replay?: boolean } = {}): Promise<void> {
     const link = links.get(worker)!
-    const serving = link.serveTest(this.url, replay, (run) => this.#raise(run))
+    const serving = link.serveTest(this.url, replay, { raise: (run) => this.#raise(run), closed: this.#closed.signal })
     if (link.workflows.size) this.#flows ??= { token: link.options.token }
     this.#workers.push(serving)
     await serving.ready
@@ -192,11 +196,12 @@ export class Server {
     await this.#ended
   }
 
-  /** Stops the workers and the server, and removes the data. */
+  /** Stops the workers and the server, and removes the data. A pending `run` or `result` of a workflow rejects. */
   async close(): Promise<void> {
     this.#isClosed = true
     for (const worker of this.#workers) worker.stop()
     await Promise.allSettled(this.#workers.map(({ done }) => done))
+    this.#closed.abort(new CraneError("the test's server was closed before the run had ended; await it before close"))
     for (const stub of this.#stubs) stubs.delete(stub)
     await this.#raiseRest()
     await this.kill()

@@ -136,6 +136,9 @@ describe('the default worker', () => {
     for (const bad of [{ slots: 0 }, { workflowSlots: '4' }, { graceMs: '5s' }, { server: 'nonsense' }]) {
       assert.throws(() => configure(bad as never), new RegExp(`invalid ${Object.keys(bad)[0]} `))
     }
+    for (const name of ['name', 'token', 'dataDir', 'onReady', 'log', 'logger', 'errors']) {
+      assert.throws(() => configure({ [name]: 5 }), new RegExp(`invalid ${name} of type number; use`))
+    }
     assert.deepEqual(defaultWorker().options, before)
     configure({ graceMs: -1, server: '' })
     configure({ graceMs: undefined })
@@ -156,6 +159,19 @@ describe('a script', { concurrency: true }, () => {
   it('is warned once if nothing serves what it starts', async () => {
     const { stderr } = await script('await flow.start(); await flow.start()')
     assert.equal(stderr.match(/warning: no process serves the workflow "flow"/g)?.length, 1)
+  })
+
+  it('ends if it closes its test server while a result is pending', async () => {
+    const code = `const stuck = crane.workflow('stuck', { run: (_, ctx) => ctx.signal('never') })
+      const node = await (await import('crane-runtime/testing')).server()
+      const handle = await stuck.start()
+      handle.result().catch(({ message }) => console.log(message))
+      await node.kill()
+      await node.start()
+      while (!(await handle.get()).waiting_for) await new Promise((done) => setTimeout(done, 20))
+      console.log('closing')
+      await node.close()`
+    assert.match((await script(code)).stdout, /^closing\nthe test's server was closed before the run had ended/)
   })
 
   it('is not warned if it awaits the result', async () => {

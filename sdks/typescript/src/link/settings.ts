@@ -8,11 +8,34 @@ import { CraneError } from '../errors.js'
 import { endpoints } from '../http.js'
 import { milliseconds } from '../values.js'
 import type { WorkerOptions } from '../worker.js'
+import { LEVELS, type Logger } from '../workflow/logger.js'
 import type { StayLimits } from '../workflow/stays.js'
 
 // Each request names all held tasks, and must have room for a result beside them.
 const MAX_SLOTS = 1_000
 const MAX_WORKFLOW_SLOTS = 4_000
+
+const isString = (value: unknown) => typeof value === 'string'
+const isFunction = (value: unknown) => typeof value === 'function'
+
+const TYPES: { [Name in keyof WorkerOptions]: [fits: (value: unknown) => boolean, wanted: string] } = {
+  name: [isString, 'a string'],
+  token: [isString, 'a string'],
+  dataDir: [isString, 'a path as a string'],
+  onReady: [isFunction, 'a function'],
+  log: [isFunction, 'a function'],
+  logger: [(value) => LEVELS.every((level) => isFunction((value as Logger)[level])), 'an object like console'],
+  errors: [(value) => Array.isArray(value) && value.every(isFunction), 'an array of classes'],
+}
+
+/** Throws for a setting of the wrong type. It shows no value, which may be a secret. */
+export function checkTypes(options: WorkerOptions): void {
+  for (const [name, [fits, wanted]] of Object.entries(TYPES)) {
+    const value = options[name as keyof WorkerOptions]
+    if (value === undefined || (value !== null && fits(value))) continue
+    throw new TypeError(`invalid ${name} of type ${value === null ? 'null' : typeof value}; use ${wanted}`)
+  }
+}
 
 /** Throws for a setting that no worker can have. */
 export function checkSettings(options: WorkerOptions): void {

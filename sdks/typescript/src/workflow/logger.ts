@@ -3,7 +3,7 @@
 import { format } from 'node:util'
 import { keep } from '../worker/traces.js'
 
-const LEVELS = ['debug', 'info', 'warn', 'error'] as const
+export const LEVELS = ['debug', 'info', 'warn', 'error'] as const
 
 /** The part of `console` that workflows log to. Most logging libraries fit as well. */
 export type Logger = Record<(typeof LEVELS)[number], (...data: unknown[]) => void>
