@@ -151,7 +151,8 @@ export class Serving {
         }
         throw error
       } finally {
-        this.#instances.delete(instance!)
+        // One whose tool hangs must still count as busy.
+        if (instance?.isIdle) this.#instances.delete(instance)
         // The processes of a worker also stop by themselves.
         if (!--this.#open) {
           this.#stops ||= 1
