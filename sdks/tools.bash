@@ -6,6 +6,7 @@
 #   pyright_directory                       the same for pyright, which is in its node_modules/.bin
 #   copy_sources DIRECTORY PATHSPEC...      copies the files that Git does not ignore, as they are now
 #   use_tools                               puts generators, compilers and formatters on the PATH; sets node_modules
+#   transpile_sdk NODE_MODULES              after use_tools: puts the TypeScript SDK there, without types, and zod
 
 sdks=$(realpath "$(dirname "${BASH_SOURCE[0]}")")
 cache=$HOME/.cache/crane-ci/sdks
@@ -79,4 +80,12 @@ use_tools() {
     wait $!
     node_modules=$node_tools/node_modules
     export PATH=$python_tools/bin:$node_modules/.bin:$PATH
+}
+
+transpile_sdk() {
+    mkdir -p "$1/crane-runtime"
+    cp -r "$node_modules/zod" "$1"
+    cp "$sdks/typescript/package.json" "$1/crane-runtime"
+    find "$sdks/typescript/src" -name '*.ts' -exec esbuild --format=esm --target=es2022 --log-level=warning \
+        --outdir="$1/crane-runtime/dist" {} +
 }
