@@ -1,6 +1,7 @@
 # shellcheck shell=bash
 # Sourced by scripts that generate or check the SDKs. Installs pinned tools under ~/.cache.
 #   python_environment PYTHON PACKAGE...    prints the directory of an environment with these packages
+#   locked_environment NAME REQUIREMENTS    the same for a file that pins every package
 #   conda_environment NAME=VERSION ...      the same for a program of conda-forge; further arguments go to micromamba
 #   node_environment PACKAGE@VERSION...     the same for packages of npm, which are in its node_modules
 #   pyright_directory                       the same for pyright, which is in its node_modules/.bin
@@ -35,6 +36,20 @@ python_environment() {
     local directory
     directory=$cache/python-$({ "$1" --version; echo "${@:2}"; } | sha256sum | cut -c -12)
     install_once "$directory" install_python "$@" && echo "$directory"
+}
+
+# pip needs minutes for so many files.
+install_locked() {
+    local uv
+    uv=$(python_environment python3 uv==0.13.8)/bin/uv &&
+        python3 -m venv --clear --without-pip "$1" &&
+        "$uv" pip install --quiet --no-cache --no-deps --python "$1" --requirements "$2"
+}
+
+locked_environment() {
+    local directory
+    directory=$cache/$1-$({ python3 --version; cat "$2"; } | sha256sum | cut -c -12)
+    install_once "$directory" install_locked "$2" && echo "$directory"
 }
 
 install_conda() {
