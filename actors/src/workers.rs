@@ -25,6 +25,7 @@ pub(crate) mod results;
 pub mod service;
 pub(crate) mod sweeper;
 mod text;
+mod thread;
 pub(crate) mod trial;
 
 pub use crate::tools::tasks::{declaration, messages, relay, workflow};

@@ -18,7 +18,7 @@ use tokio::sync::oneshot;
 use crate::observe::metrics::Rejection;
 use crate::support::error::{Occupied, ReadError, summary};
 pub use crate::tools::plans::ParsedPlan;
-pub use request::{Derived, ForkGuard, NamedPlan, Request, Trigger, UsedPlans, WorkflowRun};
+pub use request::{Derived, ForkGuard, NamedPlan, Request, Terms, Trigger, UsedPlans, WorkflowRun};
 
 /// The answer to an accepted request.
 #[derive(Debug)]

@@ -129,7 +129,7 @@ impl ShardState {
             permit.assign(&hold.share.tenant);
         } else if std::mem::take(&mut hold.wants_slot) {
             // A run that waits for a concurrency key has passed the caps before.
-            let is_new = run.phase == Phase::Pending && !run.is_queued();
+            let is_new = run.phase == Phase::Pending && !run.is_queued() && !run.was_delayed();
             let need = if is_new {
                 Need::of_new(run.id)
             } else {
@@ -207,7 +207,9 @@ impl ShardState {
         inputs.insert(place, Queued::silent(Input::Recovered { alone }));
         if run.phase == Phase::Pending {
             let waited = self.services.clock.now().since(run.created_at);
-            self.services.metrics.queue_wait.record(waited);
+            if !run.was_delayed() {
+                self.services.metrics.queue_wait.record(waited);
+            }
             inputs.insert(place + 1, Queued::silent(Input::Start));
         }
         inputs.append(&mut requests);

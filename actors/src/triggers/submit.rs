@@ -2,6 +2,8 @@
 
 mod checker;
 mod claims;
+mod opening;
 mod workflow;
 
 pub(crate) use checker::{Checker, check};
+pub(crate) use opening::opening;

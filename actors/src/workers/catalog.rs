@@ -8,6 +8,7 @@ mod starting;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crane_core::concurrency::thread::ThreadSpec;
 use crane_core::plan::Finding;
 use crane_core::{Json, ToolName, limits};
 use crane_store::tables::TOOLS;
@@ -312,6 +313,14 @@ fn install(services: &Services, record: ToolRecord) {
     let schemas = record.schemas.iter().filter_map(compile).collect();
     let workflow = record.declaration.workflow.as_ref();
     let plan = workflow.map(|workflow| ParsedPlan::own(workflow.plan(&name)));
+    let thread = workflow.and_then(|workflow| workflow.thread.as_ref());
+    let Ok(thread) = thread
+        .map(|written| ThreadSpec::read(name.as_str(), written))
+        .transpose()
+    else {
+        tracing::warn!(tool = %name, "a declaration is ignored: this version refuses its thread");
+        return;
+    };
     let record = Arc::new(record);
     services.tasks.begin_use();
     // Under one lock, so that queues and registry get changes in the same order.
@@ -348,6 +357,7 @@ fn install(services: &Services, record: ToolRecord) {
         entry,
         schemas,
         plan,
+        thread,
     }));
     queues.wake_sessions();
 }

@@ -32,6 +32,9 @@ pub(super) fn hide_in(secrets: &Secrets, entry: &mut Entry) {
     }
     if let Some(end) = &mut entry.end {
         hide_end(secrets, &mut end.output, &mut end.error);
+        if end.error.is_none() {
+            hide_end(secrets, &mut end.state, &mut end.error);
+        }
     }
 }
 

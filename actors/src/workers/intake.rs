@@ -10,6 +10,7 @@ use crane_core::{Json, Run, StepIndex, StepStatus, limits};
 use serde_json::Value;
 
 use super::sweeper::Sweeper;
+use super::thread;
 use crate::admission::Request;
 use crate::observe::metrics::Refusal;
 use crate::ports::tool::Origin;
@@ -44,12 +45,16 @@ impl Sweeper {
         if services.admission.slots.is_short() || id.attempt.0 > 1 {
             task.due = task.since;
         }
+        if let Some(problem) = thread::refusal(run, start.step, &tool) {
+            services.tasks.lock().insert(task);
+            return self.prepared(id, Err(ToolError::invalid_input(problem)));
+        }
         if let Some(large) = LargeInput::take(services, run, &mut start) {
             services.tasks.lock().insert(task);
             background(self.clone().prepare_large(id, large, content, Some(tool)));
             return;
         }
-        if start.secrets.is_empty() && start.links.is_empty() {
+        if start.secrets.is_empty() && start.links.is_empty() && thread::is_whole(&content) {
             let checked = check(services, &tool, &start.input.to_value(), &mut content);
             task.content = checked.is_ok().then_some(content);
             services.tasks.lock().insert(task);
@@ -94,7 +99,13 @@ impl Sweeper {
     }
 
     /// The input of a task is ready, or cannot be made. A worker that holds the task has it already.
-    fn prepared(&self, id: TaskId, content: Result<TaskContent, ToolError>) {
+    pub(super) fn prepared(&self, id: TaskId, content: Result<TaskContent, ToolError>) {
+        let content = match content {
+            Ok(content) if !thread::is_whole(&content) => {
+                return background(self.clone().read_thread(id, content));
+            }
+            other => other,
+        };
         self.services.tasks.lock().change(id, |task| match content {
             Ok(content) => task.content = Some(content),
             Err(error) if task.is_waiting() => {
@@ -338,6 +349,7 @@ fn content_of(services: &Services, run: &Run, start: &StartStep) -> TaskContent 
                 tenant_label: (services.tenants.label())
                     .filter(|_| !services.tenants.of(&labels).is_default())
                     .map(str::to_owned),
+                thread: thread::given(run, start.step),
             }),
         called_by: run.called_by(start.step),
         labels,

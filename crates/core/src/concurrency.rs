@@ -1,5 +1,7 @@
 //! Concurrency keys: what a plan declares, and the places that a run needs before it starts.
 
+pub mod thread;
+
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -20,13 +22,41 @@ pub struct Concurrency {
 }
 
 /// What happens to a run when its key has no free place.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, strum::EnumString, strum::VariantNames)]
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    Default,
+    PartialEq,
+    Eq,
+    Serialize,
+    Deserialize,
+    strum::EnumString,
+    strum::VariantNames,
+)]
+#[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
 pub(crate) enum Overflow {
     #[default]
     Queue,
     CancelRunning,
     Refuse,
+}
+
+impl Overflow {
+    fn claim(self, key: Arc<str>, limit: usize) -> Claim {
+        Claim {
+            key,
+            of_schedule: false,
+            limit,
+            max_queued: if self == Self::Refuse {
+                0
+            } else {
+                limits::QUEUED_RUNS
+            },
+            cancels: self == Self::CancelRunning,
+        }
+    }
 }
 
 /// A place that a run needs. It is stored as it stands here.
@@ -90,17 +120,7 @@ impl Concurrency {
         if size > most {
             return Err(format!("key too long: {size} bytes, the limit is {most}"));
         }
-        Ok(Claim {
-            key: key.into(),
-            of_schedule: false,
-            limit: self.limit,
-            max_queued: if self.overflow == Overflow::Refuse {
-                0
-            } else {
-                limits::QUEUED_RUNS
-            },
-            cancels: self.overflow == Overflow::CancelRunning,
-        })
+        Ok(self.overflow.claim(key.into(), self.limit))
     }
 }
 

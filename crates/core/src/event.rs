@@ -41,6 +41,7 @@ use strum::{IntoStaticStr, VariantNames};
 
 use crate::approvers::Approvers;
 use crate::budget::{Budget, BudgetKind, OnExhausted};
+use crate::concurrency::thread::Thread;
 use crate::ids::{Address, Attempt, Round, RunId, Seq, StepIndex};
 use crate::json::Json;
 use crate::plan::Delivery;
@@ -509,6 +510,45 @@ pub enum Event {
         /// Its idempotency key.
         key: Arc<str>,
     },
+    /// The run does not start, and takes no place in a line, before this time.
+    ///
+    /// It is stored together with the first event.
+    RunDelayed {
+        /// The time.
+        until: Timestamp,
+    },
+    /// The delay of the run is over.
+    RunDue,
+    /// The run is a message for this thread. In a fork or a replay, its source was.
+    ///
+    /// It is stored together with the first event.
+    RunAddressed(Arc<Thread>),
+    /// The run got its turn in its thread, with this `state`. That is null if the thread has none, and after a retry,
+    /// which keeps the state that it has.
+    TurnAdmitted {
+        /// The state (JSON text).
+        state: Option<Json>,
+    },
+    /// The turn also got these `messages`, which no completed turn has had.
+    TurnInterrupted {
+        /// Their list (JSON text).
+        messages: Json,
+        /// Their runs.
+        #[serde(default, rename = "_runs")]
+        runs: Vec<RunId>,
+    },
+    /// The thread gets this `state` if the turn completes.
+    StateSet {
+        /// The state (JSON text); `None` takes back that of an earlier round.
+        state: Option<Json>,
+    },
+    /// This `turn` of its thread takes the run's message, so the run ends as the turn does.
+    RunJoined {
+        /// The run of that turn.
+        turn: RunId,
+    },
+    /// The turn that the run had joined did not get its message, so the run waits for a turn of its own.
+    RunReleased,
 }
 
 /// Numbers of items or turns, one after the other. Users see a list; the store has the first and how many.

@@ -35,6 +35,7 @@ mod retry;
 mod schema;
 mod starting;
 mod step;
+pub(crate) mod thread;
 mod undo;
 mod wait;
 mod work;

@@ -157,7 +157,7 @@ impl Run {
     /// What users see of the run's progress.
     pub fn status(&self) -> RunStatus {
         match self.phase {
-            _ if self.is_paused() => RunStatus::Waiting,
+            _ if self.is_paused() || self.delayed_until().is_some() => RunStatus::Waiting,
             Phase::Empty | Phase::Pending => RunStatus::Pending,
             Phase::Running if self.is_queued() => RunStatus::Pending,
             Phase::Running

@@ -49,6 +49,8 @@ pub enum WarningKind {
     UnrecordedTools,
     /// The function has ended without calls that it had recorded.
     UnmatchedCalls,
+    /// The state of a thread is near its limit.
+    LargeState,
 }
 
 impl WarningKind {

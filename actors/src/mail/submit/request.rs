@@ -1,7 +1,9 @@
 //! A request for a new run as its sender has made it, before any check.
 
 use std::sync::Arc;
+use std::time::Duration;
 
+use crane_core::concurrency::thread::Thread;
 use crane_core::event::{Labels, ParentOrder};
 use crane_core::run::ChildSource;
 use crane_core::run::RunKind;
@@ -67,6 +69,21 @@ pub struct Request {
     pub id: Option<RunId>,
     /// The first order of its parent, for a child run. It is never sent to another node in this form.
     pub order: Option<Box<ParentOrder>>,
+    /// When the run starts, if not at once, and what it does to a thread. Earlier releases must never get it.
+    pub terms: Option<Box<Terms>>,
+}
+
+/// What few requests have. Sent to other nodes as it stands here.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Terms {
+    /// The run is due this long after it was accepted.
+    pub delay: Option<Duration>,
+    /// Or at this time. One in the past is no delay.
+    pub at: Option<Timestamp>,
+    /// The run is a turn of this thread, and replaces its state with this one.
+    pub state: Option<(Thread, Json)>,
 }
 
 /// A run that a node puts together. Its request has no prompt and no plan, so that earlier versions refuse it.
@@ -235,6 +252,9 @@ impl Request {
             self.derived.as_deref()
         {
             canonical["derived"] = json!(fork);
+        }
+        if let Some(terms) = &self.terms {
+            canonical["terms"] = json!(terms);
         }
         canonical.sort_all_objects();
         Json::from_value(&canonical).fingerprint()

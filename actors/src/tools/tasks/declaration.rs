@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crane_core::breaker::BreakerPolicy;
+use crane_core::concurrency::thread::ThreadSpec;
 use crane_core::tool::{ToolError, ToolSpec};
 use crane_core::workflow::WorkflowSpec;
 use crane_core::{ToolName, limits};
@@ -128,11 +129,21 @@ pub(crate) struct DeclaredTool {
     pub(crate) schemas: Vec<(Arc<str>, Schema)>,
     /// The plan of its runs, if it is a workflow.
     pub(crate) plan: Option<ParsedPlan>,
+    /// Its thread, if it is a workflow that has one.
+    pub(crate) thread: Option<ThreadSpec>,
 }
 
 impl DeclaredTool {
     pub(crate) fn is_workflow(&self) -> bool {
         self.record.declaration.workflow.is_some()
+    }
+
+    /// Why no step can call it, if it has a thread.
+    pub(crate) fn refusal_of_calls(&self) -> Option<String> {
+        let name = &self.thread.as_ref().and(Some(&self.record.name))?;
+        Some(format!(
+            "\"{name}\" has a thread, so nothing may wait for it, or two threads could wait for each other; start it instead"
+        ))
     }
 
     /// The schema with this hash, if it is still kept.

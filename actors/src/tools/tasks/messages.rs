@@ -250,6 +250,39 @@ pub struct GivenFunction {
     /// The name of the label that has the run's tenant, if it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tenant_label: Option<String>,
+    /// The thread of the run, if this is its own function.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub thread: Option<Box<GivenThread>>,
+}
+
+/// What a function gets of its thread.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct GivenThread {
+    /// Its name.
+    pub name: Arc<str>,
+    /// Its key.
+    pub key: Arc<str>,
+    /// Its state when the turn was admitted, if it had one.
+    #[serde(
+        default,
+        deserialize_with = "present",
+        skip_serializing_if = "Option::is_none"
+    )]
+    pub state: Option<Json>,
+    /// The list of messages that no completed turn has had; `None` if it is empty.
+    pub interrupted: Option<Json>,
+}
+
+impl GivenThread {
+    pub(crate) fn values(&self) -> impl Iterator<Item = &Json> {
+        self.state.iter().chain(&self.interrupted)
+    }
+}
+
+/// Reads a member for which `null` is a value.
+fn present<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<Json>, D::Error> {
+    Json::deserialize(deserializer).map(Some)
 }
 
 /// Entries of one worker's functions.

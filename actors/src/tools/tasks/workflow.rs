@@ -28,6 +28,9 @@ pub struct Workflow {
     /// The kinds of warnings that its runs do not get.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub quiet: Vec<String>,
+    /// The thread that its runs are messages for.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub thread: Option<Value>,
 }
 
 impl Workflow {

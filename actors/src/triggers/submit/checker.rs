@@ -153,8 +153,15 @@ impl<'a> Checker<'a> {
         let (plan, wrong) = match compiled {
             Ok(plan) if !self.kind.traits().calls_tools => (Some(plan), Vec::new()),
             Ok(plan) => {
-                let secrets = plan.check_secrets(|name, tool| services.secrets.check(name, tool));
-                (Some(plan), secrets)
+                let mut wrong = plan.check_secrets(|name, tool| services.secrets.check(name, tool));
+                if plan.same_as_workflow().is_none() {
+                    let declared = plan
+                        .workflows()
+                        .filter_map(|name| services.tasks.workflow(name));
+                    let refusals = declared.filter_map(|workflow| workflow.refusal_of_calls());
+                    wrong.extend(refusals.map(|problem| finding("steps", problem)).take(1));
+                }
+                (Some(plan), wrong)
             }
             Err(wrong) => (None, wrong),
         };

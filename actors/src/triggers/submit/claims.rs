@@ -56,19 +56,23 @@ fn declared(
     Some(claim(concurrency, Some(workflow), input, tenant))
 }
 
-/// The key of a workflow sees the parameters as its function will. The run's input stays as it was given.
 fn claim(
     concurrency: &Concurrency,
     workflow: Option<&DeclaredTool>,
     input: &Json,
     tenant: Option<&str>,
 ) -> Result<Claim, String> {
+    concurrency.claim_of(&parameters(workflow, input), tenant)
+}
+
+/// The key of a workflow sees the parameters as its function will. The run's input stays as it was given.
+pub(super) fn parameters(workflow: Option<&DeclaredTool>, input: &Json) -> Json {
     let Some((_, schema)) = workflow.and_then(|tool| tool.record.schemas.first()) else {
-        return concurrency.claim_of(input, tenant);
+        return input.clone();
     };
     let mut parameters = input.to_value();
     add_defaults(&mut parameters, schema, schema, limits::DEFAULT_LEVELS);
-    concurrency.claim_of(&Json::from_value(&parameters), tenant)
+    Json::from_value(&parameters)
 }
 
 /// Adds the defaults of `schema`, which is a part of `root`, to an object and to so many levels of those in it.

@@ -1,5 +1,6 @@
 //! How the runs of a declared workflow start: the check of its settings, and its schedule.
 
+use crane_core::concurrency::thread::ThreadSpec;
 use crane_core::plan::Finding;
 use crane_core::{Json, Plan, ToolName};
 use crane_store::tables::PLANS;
@@ -53,6 +54,21 @@ pub(super) async fn check(
         let problem =
             format!("a stored plan is named \"{name}\", and hooks go by name; rename one of them");
         checker.add("hook", problem);
+    }
+    if let Some(written) = &workflow.thread {
+        let wrong = ThreadSpec::read(name.as_str(), written).err();
+        checker.findings.extend(wrong.into_iter().flatten());
+        if workflow.concurrency.is_some() {
+            checker.add(
+                "thread",
+                "a thread runs one turn at a time by itself; remove \"concurrency\"",
+            );
+        }
+        if !services.store.keeps_large_tables().await? {
+            let problem =
+                "a node of the cluster has a release without threads; upgrade all nodes first";
+            checker.add("thread", problem);
+        }
     }
     match checker.findings.into_iter().next().map(as_setting) {
         Some(Finding { path, message }) => Err(DeclareError::Invalid(finding(

@@ -82,6 +82,14 @@ impl Event {
             | Self::ApproversNamed(_)
             | Self::RunReplayed(_)
             | Self::RunRehearsed { .. }
+            | Self::RunDelayed { .. }
+            | Self::RunDue
+            | Self::RunAddressed(_)
+            | Self::TurnAdmitted { .. }
+            | Self::TurnInterrupted { .. }
+            | Self::StateSet { .. }
+            | Self::RunJoined { .. }
+            | Self::RunReleased
             | Self::StepApproximated
             | Self::CallsReused { .. }
             | Self::WarningsGiven { .. }

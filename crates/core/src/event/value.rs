@@ -16,7 +16,9 @@ macro_rules! value_of {
             | Event::StepKept { input: value, .. }
             | Event::StepCompleted { output: value, .. }
             | Event::RunCompleted { result: value }
+            | Event::TurnInterrupted { messages: value, .. }
             | Event::SignalReceived { data: value, .. } => Some(value),
+            Event::TurnAdmitted { state: value } | Event::StateSet { state: value } => value.into(),
             Event::StepCancelled { late: value, .. } | Event::StepReleased { input: value } => value.into(),
             Event::RunRemembered(step) => Some(& $($mut)? step.output),
             Event::RunReopened { restart: Some(restart), .. } => Some(& $($mut)? restart.input),
@@ -71,6 +73,11 @@ macro_rules! value_of {
             | Event::ApproversNamed(_)
             | Event::RunReplayed(_)
             | Event::RunRehearsed { .. }
+            | Event::RunDelayed { .. }
+            | Event::RunDue
+            | Event::RunAddressed(_)
+            | Event::RunJoined { .. }
+            | Event::RunReleased
             | Event::StepApproximated
             | Event::CallsReused { .. }
             | Event::WarningsGiven { .. }
@@ -149,6 +156,8 @@ impl Event {
             Self::CodeDiverged(divergence) => divergence.content_bytes(),
             Self::RunReplayed(terms) => terms.content_bytes(),
             Self::RunRehearsed { function, key } => function.as_str().len() + key.len(),
+            Self::RunAddressed(thread) => thread.name.len() + thread.key.len(),
+            Self::TurnInterrupted { runs, .. } => size_of_val(runs.as_slice()),
             Self::ReplayDiverged(miss) => miss.text.len(),
             Self::CallsUnmatched { steps, .. } | Self::CallsReused { steps } => {
                 steps.iter().map(|step| step.as_str().len()).sum()
@@ -191,6 +200,12 @@ impl Event {
             | Self::ProxyOpened(_)
             | Self::ProxyClosed
             | Self::SignalPassed { .. }
+            | Self::RunDelayed { .. }
+            | Self::RunDue
+            | Self::TurnAdmitted { .. }
+            | Self::StateSet { .. }
+            | Self::RunJoined { .. }
+            | Self::RunReleased
             | Self::StepApproximated => 0,
         };
         let length = |json: Option<&Json>| json.map_or(0, |json| json.as_str().len());

@@ -31,6 +31,19 @@ impl Plan {
         called.filter(|name| self.name.as_deref() == Some(name.as_str()))
     }
 
+    /// The same if that step gets the whole input, so that a run of the plan is a run of the workflow.
+    pub fn same_as_workflow(&self) -> Option<&ToolName> {
+        let is_whole = |step: &Step| step.written_input == WHOLE_INPUT;
+        self.only_workflow()
+            .filter(|_| self.root.steps.iter().all(is_whole))
+    }
+
+    /// The workflows that its steps carry out.
+    pub fn workflows(&self) -> impl Iterator<Item = &ToolName> {
+        let steps = self.steps().filter(|step| step.is_workflow());
+        steps.filter_map(|step| self.tool(step))
+    }
+
     /// Whether any of its steps carries out a workflow.
     pub fn has_workflow(&self) -> bool {
         self.steps().any(Step::is_workflow)

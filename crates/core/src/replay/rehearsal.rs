@@ -9,6 +9,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::concurrency::thread::{Handover, Thread};
 use crate::event::ShownCall;
 use crate::ids::{Address, RunId, ToolName};
 use crate::json::Json;
@@ -62,6 +63,8 @@ pub struct OpenFunction {
     pub input: Json,
     /// Its idempotency key, which it may have put into the input of a call.
     pub key: String,
+    /// Its thread, and what it has got from that.
+    pub(crate) thread: Option<(std::sync::Arc<Thread>, Handover)>,
 }
 
 /// The verdict on one function, with its grounds.

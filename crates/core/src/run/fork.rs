@@ -21,6 +21,7 @@ mod source;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use crate::concurrency::thread::{Handover, Thread};
 use crate::event::{Event, Remembered, RememberedCall, ReplayTerms};
 use crate::ids::{RunId, Seq, StepIndex};
 use crate::json::Json;
@@ -50,6 +51,8 @@ pub struct Inheritance {
     replay: Option<(ReplayTerms, Option<Miss>)>,
     /// For a replay in a rehearsal: its `run_rehearsed`.
     rehearsed: Option<Event>,
+    /// The thread of the source, and what that has got from it.
+    thread: Option<(Arc<Thread>, Handover)>,
 }
 
 /// A step of the source, with what it has changed in its arguments if it is a local call.
@@ -90,6 +93,10 @@ impl Inheritance {
         decision.note(Event::RunForked {
             source: self.source,
         });
+        if let Some((thread, handover)) = self.thread {
+            decision.note(Event::RunAddressed(thread));
+            decision.hand_over(handover);
+        }
         if let Some((terms, obstacle)) = self.replay {
             decision.note(Event::RunReplayed(Arc::new(terms)));
             decision.events.extend(self.rehearsed.map(Into::into));

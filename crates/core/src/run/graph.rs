@@ -285,6 +285,14 @@ impl Graph {
             | Event::ApproversNamed(_)
             | Event::RunReplayed(_)
             | Event::RunRehearsed { .. }
+            | Event::RunDelayed { .. }
+            | Event::RunDue
+            | Event::RunAddressed(_)
+            | Event::TurnAdmitted { .. }
+            | Event::TurnInterrupted { .. }
+            | Event::StateSet { .. }
+            | Event::RunJoined { .. }
+            | Event::RunReleased
             | Event::StepApproximated
             | Event::CallsReused { .. }
             | Event::WarningsGiven { .. }

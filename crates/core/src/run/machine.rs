@@ -28,6 +28,7 @@ pub mod sequence_check;
 mod skip_timer;
 pub(super) mod spending;
 mod start;
+mod thread;
 mod turn;
 pub(super) mod unknown;
 mod waiting;

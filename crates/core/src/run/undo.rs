@@ -95,6 +95,8 @@ impl Run {
     pub(super) fn reopen_undos(&mut self, round: Round, at: Timestamp) {
         let failure = self.failure.zip(self.error.clone());
         self.facts.undos.work_round = Some(self.open_round(round, at));
+        // Undos neither read nor write the state of a thread, and later turns must not rule them out.
+        self.facts.queuing.needs_turn = false;
         self.begin_undoing(failure, true);
     }
 

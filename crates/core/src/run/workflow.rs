@@ -24,4 +24,5 @@ mod record;
 mod rehearsal;
 mod request;
 mod resolve;
+mod thread_state;
 mod versions;

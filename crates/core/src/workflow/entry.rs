@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Call, is_default};
+use super::{Call, is_default, present};
 use crate::cause::Cause;
 use crate::event::{ErrorDetail, ErrorTrace, TaskLease};
 use crate::ids::{Attempt, Seq, StepIndex};
@@ -165,6 +165,9 @@ pub struct End {
     /// What it has raised.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<RaisedError>,
+    /// The new state of its thread, if it has returned and has set one; `null` is a state.
+    #[serde(deserialize_with = "present", skip_serializing_if = "Option::is_none")]
+    pub state: Option<Json>,
 }
 
 /// An exception of a function or of a local call.

@@ -12,6 +12,7 @@ mod forks;
 mod proxy;
 mod replays;
 mod tenants;
+mod threads;
 mod warnings;
 mod workflows;
 
@@ -207,6 +208,7 @@ fn events() -> Vec<(String, Fact)> {
         .chain([of(tenants::approvers())])
         .chain(replays::events().map(of))
         .chain(warnings::events().map(of))
+        .chain(threads::events().into_iter().map(of))
         .collect();
     let names: Vec<&str> = facts.iter().map(|fact| fact.event.name()).collect();
     assert_eq!(names, Event::NAMES, "a sample for each event, in order");

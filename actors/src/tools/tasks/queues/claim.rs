@@ -165,7 +165,9 @@ impl TaskQueues {
                 .get_or_insert_with(|| seal.token(task.id, &task.tool));
             unrecorded.extend((task.is_held_once() && !task.is_recorded).then_some(task.id));
             if let Some(given) = task.given(now) {
-                bytes += given.input.as_ref().map_or(0, |input| input.size());
+                let thread = given.function.iter().filter_map(|it| it.thread.as_deref());
+                let values = given.input.iter().chain(thread.flat_map(|it| it.values()));
+                bytes += values.map(crane_core::Json::size).sum::<usize>();
                 taken.functions += usize::from(task.is_function);
                 taken.tools += usize::from(!task.is_function);
                 claimed.tasks.push(given);

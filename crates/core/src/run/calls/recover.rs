@@ -25,7 +25,13 @@ use crate::time::Timestamp;
 pub fn resume(run: &Run) -> Vec<Effect> {
     let owed = match run.phase {
         Phase::Empty => None,
-        Phase::Pending => run.plan_owed(),
+        Phase::Pending => {
+            return run
+                .plan_owed()
+                .into_iter()
+                .chain(run.timer_owed())
+                .collect();
+        }
         Phase::Running | Phase::Failing | Phase::Cancelling => run.timer_owed(),
         Phase::Completed | Phase::Failed | Phase::Cancelled => Some(Effect::Close),
     };
@@ -84,7 +90,7 @@ impl Run {
     }
 
     /// The question to the planner that an open run without a plan is waiting for.
-    fn plan_owed(&self) -> Option<Effect> {
+    pub(in crate::run) fn plan_owed(&self) -> Option<Effect> {
         if self.plan.is_some() {
             return None;
         }

@@ -118,6 +118,8 @@ impl Run {
             ));
             missing.extend(self.take_missing());
         }
+        let thread = self.thread_record();
+        missing.extend(self.take_missing());
         let hash = |value: &Json| value.reference().map(|payload| payload.hash);
         missing.sort_unstable_by_key(hash);
         missing.dedup();
@@ -129,6 +131,7 @@ impl Run {
                 records,
                 replay: None,
                 rehearsed: None,
+                thread,
                 unknown_outcomes: Vec::from_iter(
                     self.unknown_calls().map(|step| self.name_of(step)),
                 ),

@@ -132,9 +132,21 @@ impl Run {
             | Event::RunReplayed(_) => self.phase == Phase::Pending && self.facts.memory.is_some(),
             Event::RunRehearsed { .. } => self.phase == Phase::Pending && self.is_replay(),
             Event::ReplayDiverged(_) => self.is_replay() && (open || self.phase == Phase::Pending),
-            Event::RunAdmitted { .. } => self.is_queued(),
+            Event::RunAdmitted { .. } => self.queued_for().is_some(),
+            Event::RunDelayed { .. } => self.phase == Phase::Pending && !self.was_delayed(),
+            Event::RunDue => self.delayed_until().is_some(),
+            Event::RunAddressed(_) => self.phase == Phase::Pending && !self.has_thread_record(),
+            Event::TurnAdmitted { .. } => {
+                self.queued_for_thread().is_some()
+                    || self.has_thread_record() && self.thread().is_none()
+            }
+            Event::TurnInterrupted { .. } | Event::StateSet { .. } => {
+                self.has_thread_record() && (open || self.phase == Phase::Pending)
+            }
+            Event::RunJoined { .. } => self.queued_for_thread().is_some(),
+            Event::RunReleased => self.phase == Phase::Pending && self.joined().is_some(),
             Event::RunStarted => {
-                !self.is_queued() && self.phase == Phase::Pending && self.plan.is_some()
+                !self.is_kept_back() && self.phase == Phase::Pending && self.plan.is_some()
             }
             Event::RunCancelRequested => open || self.phase == Phase::Pending,
             Event::RunReopened { round, .. } => {
@@ -149,6 +161,7 @@ impl Run {
             }
             Event::RunCompleted { .. } => {
                 self.phase == Phase::Running && self.part(PartIndex(0)).open == 0
+                    || self.phase == Phase::Pending && self.joined().is_some()
             }
             Event::RunFailed { .. } | Event::RunUndoing { .. } => {
                 quiet && (open || matches!(self.phase, Phase::Pending | Phase::Cancelling))
@@ -322,6 +335,14 @@ impl Run {
             | Event::CallRemembered(_)
             | Event::RunReplayed(_)
             | Event::RunRehearsed { .. }
+            | Event::RunDelayed { .. }
+            | Event::RunDue
+            | Event::RunAddressed(_)
+            | Event::TurnAdmitted { .. }
+            | Event::TurnInterrupted { .. }
+            | Event::StateSet { .. }
+            | Event::RunJoined { .. }
+            | Event::RunReleased
             | Event::ChangesRemembered { .. }
             | Event::ReplayDiverged(_) => false,
         }

@@ -29,6 +29,9 @@ impl Run {
         limits: &Limits,
         decision: &mut Decision,
     ) -> Result<(), Rejected> {
+        if matches!(input, Input::Cancel | Input::Retry(_) | Input::Control(_)) {
+            self.check_not_joined()?;
+        }
         match (self.phase, input) {
             (Empty, Input::Submit(submission)) => submit(*submission, decision),
             (_, Input::Submit(_)) => return self.refuse("submit"),
@@ -37,6 +40,16 @@ impl Run {
             (_, Input::Planned(_)) => return self.refuse("plan"),
 
             (_, Input::Admit(line, round)) => self.admitted(line, round, limits, decision),
+            (Pending, Input::Open(opening)) => decision.open(*opening),
+            (_, Input::Open(_)) => return self.refuse("submit"),
+            (_, Input::AdmitTurn(round, handover)) => {
+                self.admit_turn(round, *handover, limits, decision)
+            }
+            (_, Input::Join(turn)) => self.join(turn, decision),
+            (_, Input::JoinEnded(turn, end)) => self.end_join(turn, end, decision),
+            (Pending, Input::SkipTimer | Input::TryAllNow) if self.was_never_due() => {
+                self.end_delay(limits, decision)
+            }
             (Pending, Input::Start) => self.start_unless_queued(limits, decision),
             (_, Input::Start) => return self.refuse("start"),
 
@@ -144,7 +157,7 @@ impl Run {
                 decision.note(Event::RunPlanned {
                     plan: plan.source.clone(),
                 });
-                if self.live.slot {
+                if self.live.slot && !self.is_kept_back() {
                     self.start(Some(&plan), limits, decision);
                 }
             }

@@ -19,6 +19,7 @@ use crate::ids::{PartIndex, RunId};
 use crate::json::Json;
 use crate::plan::Plan;
 use crate::run::graph::Graph;
+use crate::run::state::queuing::Delay;
 use crate::run::state::workflows::Changes;
 use crate::run::{Phase, Run};
 use crate::time::Timestamp;
@@ -131,11 +132,22 @@ impl Run {
             Event::FormAdded { form } => self.adopt_form(form),
             Event::RunPlanned { plan } => self.adopt_plan(plan),
             Event::RunAdmitted { .. } => {
-                self.facts.open_claims -= 1;
-                if self.phase == Phase::Running {
-                    self.started_at = self.started_at.or(Some(at));
-                }
+                self.facts.queuing.open_claims -= 1;
+                self.note_place(at);
             }
+            Event::RunDelayed { until } => self.facts.queuing.delay = Some(Delay::until(*until)),
+            Event::RunDue => self.facts.queuing.end_delay(),
+            Event::RunAddressed(thread) => self.address_to(thread),
+            Event::TurnAdmitted { state } => self.begin_turn(state.as_ref(), at),
+            Event::TurnInterrupted { messages, runs } => self.change_turn(|turn| {
+                (turn.handover.interrupted, turn.handover.seen) =
+                    (Some(messages.clone()), runs.clone());
+            }),
+            Event::StateSet { state } => self.set_state(state.as_ref()),
+            Event::RunJoined { turn: holder } => {
+                self.change_turn(|turn| turn.joined = Some(*holder))
+            }
+            Event::RunReleased => self.change_turn(|turn| turn.joined = None),
             Event::RunStarted => {
                 self.phase = Phase::Running;
                 self.started_at = self.started_at.or(Some(at));

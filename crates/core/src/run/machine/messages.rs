@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::approvers::Sender;
 use crate::budget::Budget;
+use crate::concurrency::thread::{Handover, JoinEnd, Opening};
 use crate::event::{
     Accepted, ErrorDetail, ErrorTrace, Fact, ParentOrder, Record, Reservation, Settlement,
     TaskLease, WaitKind,
@@ -47,6 +48,14 @@ pub enum Input {
     Start,
     /// The run got a place in this line, for this round.
     Admit(crate::RunId, Round),
+    /// What the run has beside its request. It follows [`Input::Submit`] in the same turn, before [`Input::Start`].
+    Open(Box<Opening>),
+    /// The run got its turn in its thread, for this round.
+    AdmitTurn(Round, Box<Handover>),
+    /// This turn of its thread wants its message. That is never refused: [`Run::joined`](crate::Run::joined) has the outcome.
+    Join(crate::RunId),
+    /// That turn has ended.
+    JoinEnded(crate::RunId, JoinEnd),
     /// An attempt ended.
     StepReported {
         /// The step.

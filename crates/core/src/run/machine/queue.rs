@@ -1,4 +1,4 @@
-//! A run that is queued for a place of a concurrency key: it is pending, and nothing of it starts.
+//! A run that is delayed, or queued for a place of a concurrency key: it is pending, and nothing of it starts.
 //!
 //! The runtime decides which run gets a place. The run keeps it until its round ends.
 
@@ -8,6 +8,7 @@ use crate::event::Event;
 use crate::ids::{Round, RunId};
 use crate::limits::Limits;
 use crate::run::{Phase, Run};
+use crate::time::Timestamp;
 
 impl Run {
     /// The places that it needs in a round. A retry is not a tick, so `overlap` does not apply to it.
@@ -16,15 +17,11 @@ impl Run {
         claims.filter(move |claim| round == Round(1) || !claim.of_schedule)
     }
 
-    /// Whether it waits for a place.
-    pub fn is_queued(&self) -> bool {
-        self.facts.open_claims > 0 && matches!(self.phase, Phase::Pending | Phase::Running)
-    }
-
     /// The place that it waits for.
     pub fn queued_for(&self) -> Option<&Claim> {
         let accepted = self.accepted.as_ref().filter(|_| self.is_queued())?;
-        accepted.claims.iter().nth_back(self.facts.open_claims - 1)
+        let later = self.facts.queuing.open_claims.checked_sub(1)?;
+        accepted.claims.iter().nth_back(later)
     }
 
     /// Its tick in the zone of its plan's schedule; its start, if it was started by hand. `None` without a schedule, and
@@ -37,12 +34,37 @@ impl Run {
 
     /// A round begins without any place.
     pub(super) fn begin_queuing(&mut self) {
-        self.facts.open_claims = self.claims(self.round).count();
+        self.facts.queuing.open_claims = self.claims(self.round).count();
+        self.facts.queuing.needs_turn = self.thread().is_some();
+        self.facts.queuing.end_delay();
+    }
+
+    /// The fold of getting a place. A run that is retried has no `run_started`.
+    pub(in crate::run) fn note_place(&mut self, at: Timestamp) {
+        if self.phase == Phase::Running {
+            self.started_at = self.started_at.or(Some(at));
+        }
+    }
+
+    /// Ends the delay, and starts the run if it needs no place.
+    pub(in crate::run) fn end_delay(&self, limits: &Limits, decision: &mut Decision) {
+        decision.note(Event::RunDue);
+        decision.effects.extend(self.plan_owed());
+        if self.facts.queuing.open_claims == 0 && !self.facts.queuing.needs_turn {
+            self.start_with_slot(limits, decision);
+        }
+    }
+
+    /// Nothing keeps the run back any more.
+    pub(super) fn start_with_slot(&self, limits: &Limits, decision: &mut Decision) {
+        if self.phase == Phase::Pending && self.live.slot {
+            self.start(self.plan.as_deref(), limits, decision);
+        }
     }
 
     /// The run has got a slot.
     pub(super) fn start_unless_queued(&self, limits: &Limits, decision: &mut Decision) {
-        if !self.is_queued() {
+        if !self.is_kept_back() {
             self.start(self.plan.as_deref(), limits, decision);
         }
     }
@@ -64,8 +86,8 @@ impl Run {
         decision.note(Event::RunAdmitted {
             key: claim.key.clone(),
         });
-        if self.facts.open_claims == 1 && self.phase == Phase::Pending && self.live.slot {
-            self.start(self.plan.as_deref(), limits, decision);
+        if self.facts.queuing.open_claims == 1 && !self.facts.queuing.needs_turn {
+            self.start_with_slot(limits, decision);
         }
     }
 }

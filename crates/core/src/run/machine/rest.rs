@@ -31,6 +31,7 @@ impl Run {
         let asleep = || self.wake_at().map_or(Rest::UntilTold, Rest::Until);
         match self.phase {
             _ if self.is_queued() => Rest::UntilTold,
+            Phase::Pending if self.was_never_due() => asleep(),
             Phase::Running if self.live.requests.need_actor() || self.live.rehearsal.is_some() => {
                 Rest::Busy
             }
@@ -61,6 +62,7 @@ impl Run {
         retry
             .into_iter()
             .chain(self.next_deadline())
+            .chain(self.delayed_until())
             .chain(self.live.check_children_at)
             .chain(self.live.requests.due)
             .min()
@@ -68,7 +70,7 @@ impl Run {
 
     /// When the time of a step or of a budget is over next.
     pub(super) fn next_deadline(&self) -> Option<Timestamp> {
-        if self.is_queued() {
+        if self.is_kept_back() {
             return None;
         }
         let of_step = self.first_deadline().map(|(at, _)| at);

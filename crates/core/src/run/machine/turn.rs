@@ -65,6 +65,11 @@ impl Run {
         for input in inputs {
             answers.push(self.take(input, now, limits, &mut decision, &mut turn));
         }
+        if self.delayed_until().is_some_and(|until| until <= now) {
+            self.end_delay(limits, &mut decision);
+            self.commit(&mut decision, now, limits, &mut turn);
+            self.settle(now, limits, &mut decision, &mut turn);
+        }
         loop {
             self.end_overdue(now, limits, &mut decision, &mut turn);
             if !self.live.requests.waiting.is_empty() {
@@ -197,6 +202,10 @@ impl Run {
             Input::Abort => aside.is_abort = true,
             Input::Submit(_)
             | Input::Admit(..)
+            | Input::Open(_)
+            | Input::AdmitTurn(..)
+            | Input::Join(_)
+            | Input::JoinEnded(..)
             | Input::Planned(Err(_))
             | Input::StepReported { .. }
             | Input::StepTaken { .. }
@@ -230,7 +239,9 @@ impl Run {
     /// twice or answered, a timer that is not the next one any more. The next one is set when it was
     /// not before, or when an input found the one that was set gone.
     fn revise(&self, before: Option<Timestamp>, now: Timestamp, turn: &mut Turn) {
-        let mut answered = self.plan.is_some() || self.phase != Phase::Pending;
+        // A delayed run asks when it is due.
+        let mut answered =
+            self.plan.is_some() || self.phase != Phase::Pending || self.was_never_due();
         let mut gone = false;
         turn.effects.retain(|effect| match effect {
             Effect::MakePlan { .. } => !std::mem::replace(&mut answered, true),
@@ -267,6 +278,7 @@ impl Run {
             .into_iter();
         next.map(|(at, _)| *at)
             .chain(self.next_deadline())
+            .chain(self.delayed_until())
             .chain(self.live.check_children_at)
             .chain(self.live.requests.due)
             .min()

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use super::children::Children;
 use super::ledger::Ledger;
 use super::part::{Group, Progress};
+use super::queuing::Queuing;
 use super::replay::Replay;
 use super::storage::Sparse;
 use super::undos::Undos;
@@ -37,8 +38,7 @@ pub(in crate::run) struct RunFacts {
     pub(in crate::run) bytes: usize,
     pub(in crate::run) payloads: NamedPayloads,
     pub(in crate::run) ledger: Ledger,
-    /// How many of the run's claims have no place yet in this round.
-    pub(in crate::run) open_claims: usize,
+    pub(in crate::run) queuing: Queuing,
     /// When the last retry began.
     pub(in crate::run) reopened_at: Option<Timestamp>,
     /// Since when the run is paused.

@@ -14,6 +14,7 @@ mod rehearsals;
 mod replays;
 mod rounds;
 mod signals;
+mod threads;
 mod traces;
 mod views;
 mod warnings;

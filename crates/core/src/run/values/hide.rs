@@ -199,6 +199,14 @@ fn event(event: &Event) -> Cow<'_, Event> {
         | Event::ApproversNamed(_)
         | Event::RunReplayed(_)
         | Event::RunRehearsed { .. }
+        | Event::RunDelayed { .. }
+        | Event::RunDue
+        | Event::RunAddressed(_)
+        | Event::TurnAdmitted { .. }
+        | Event::TurnInterrupted { .. }
+        | Event::StateSet { .. }
+        | Event::RunJoined { .. }
+        | Event::RunReleased
         | Event::StepApproximated
         | Event::CallsReused { .. }
         | Event::WarningsGiven { .. }

@@ -308,10 +308,12 @@ pub fn waiting_for(run: &Run, step: StepIndex) -> Option<Waiting<'_>> {
 
 /// What the run waits for: the question that was asked first, else what ends first.
 pub fn run_waits_for(run: &Run, status: RunStatus) -> Option<Waiting<'_>> {
-    if let Some(claim) = run.queued_for().filter(|_| !run.is_paused()) {
+    let key = run.queued_for().map(|claim| &claim.key);
+    let key = key.or_else(|| Some(&run.queued_for_thread()?.key));
+    if let Some(key) = key.filter(|_| !run.is_paused()) {
         let since = run.facts.reopened_at.unwrap_or(run.created_at);
         return Some(Waiting {
-            text: Some(Cow::from(&*claim.key)),
+            text: Some(Cow::from(&**key)),
             ..Waiting::of_run(WaitKind::Concurrency, since)
         });
     }
@@ -320,6 +322,12 @@ pub fn run_waits_for(run: &Run, status: RunStatus) -> Option<Waiting<'_>> {
     }
     if let Some(since) = run.facts.paused_at {
         return Some(Waiting::of_run(WaitKind::Paused, since));
+    }
+    if let until @ Some(_) = run.delayed_until() {
+        return Some(Waiting {
+            until,
+            ..Waiting::of_run(WaitKind::Time, run.created_at)
+        });
     }
     let waiting = run.steps_that_are(StepStatus::Waiting);
     let waiting = waiting.filter(|(_, state)| state.wait_kind().is_some());

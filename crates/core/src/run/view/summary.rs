@@ -65,9 +65,22 @@ pub(super) struct Footer<'a> {
     scheduled_at: Option<String>,
     #[serde(skip_serializing_if = "Priority::is_normal")]
     priority: Priority,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    thread: Option<ThreadName<'a>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    joined: Option<RunId>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    delayed_until: Option<Timestamp>,
     created_at: Timestamp,
     started_at: Option<Timestamp>,
     completed_at: Option<Timestamp>,
+}
+
+/// The thread of a run, within its tenant.
+#[derive(Debug, Serialize)]
+struct ThreadName<'a> {
+    name: &'a str,
+    key: &'a str,
 }
 
 impl<'a> Footer<'a> {
@@ -83,6 +96,12 @@ impl<'a> Footer<'a> {
             node,
             scheduled_at: run.scheduled_at(),
             priority: run.priority(),
+            thread: run.thread().map(|thread| ThreadName {
+                name: &thread.name,
+                key: &thread.key,
+            }),
+            joined: run.joined(),
+            delayed_until: run.facts.queuing.delay.map(|delay| delay.until),
             created_at: run.created_at,
             started_at: run.started_at,
             completed_at: run.completed_at,

@@ -362,6 +362,9 @@ impl Deciding<'_> {
             }
         }
         self.serving().warn_of_unused(&None);
+        if error.is_none() {
+            self.take_state(end.state.as_ref())?;
+        }
         self.report(code, outcome(end.output.as_ref(), end.error.as_ref()))
     }
 }

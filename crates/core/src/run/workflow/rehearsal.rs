@@ -355,7 +355,11 @@ impl Run {
             .rehearsal
             .as_ref()
             .map(|new| Box::new(Rehearsing::clone(new)));
-        self.facts.open_claims = 0;
+        (
+            self.facts.queuing.open_claims,
+            self.facts.queuing.needs_turn,
+        ) = (0, false);
+        self.facts.queuing.end_delay();
         let mut facts = Vec::from_iter(self.is_paused().then(|| Event::RunResumed.into()));
         // An attempt that runs goes on, so that its local calls do not end without an outcome.
         let mut attempt = self.last_attempt(code);

@@ -32,6 +32,7 @@ impl Inheritance {
             unknown_outcomes: Vec::new(),
             replay: Some((terms, None)),
             rehearsed: None,
+            thread: None,
         }
     }
 
@@ -46,6 +47,7 @@ impl Inheritance {
                 function: function.step.clone(),
                 key: function.key.as_str().into(),
             }),
+            thread: function.thread.clone(),
             ..Self::of_new_child(source, source, options)
         }
     }

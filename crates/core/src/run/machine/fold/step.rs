@@ -234,6 +234,14 @@ impl Run {
             | Event::CallRemembered(_)
             | Event::RunReplayed(_)
             | Event::RunRehearsed { .. }
+            | Event::RunDelayed { .. }
+            | Event::RunDue
+            | Event::RunAddressed(_)
+            | Event::TurnAdmitted { .. }
+            | Event::TurnInterrupted { .. }
+            | Event::StateSet { .. }
+            | Event::RunJoined { .. }
+            | Event::RunReleased
             | Event::ChangesRemembered { .. }
             | Event::ReplayDiverged(_) => {}
         }

@@ -59,6 +59,11 @@ pub enum Rejected {
     /// No step sleeps, waits with a timeout, or is between two attempts.
     #[error("the run has no timer to skip")]
     NoTimer,
+    /// The run's message belongs to this turn of its thread.
+    #[error(
+        "the run has joined turn {0}, and ends as that does; cancel, pause or retry that run instead"
+    )]
+    Joined(crate::RunId),
     /// Nothing starts in a paused run.
     #[error("the run is paused; resume it first")]
     Paused,

@@ -71,6 +71,7 @@ impl Run {
             .unwrap_or_else(unbegun);
         let round = code.and_then(|code| self.step(code)?.key_round);
         Some(OpenFunction {
+            thread: self.thread_record().filter(|_| workflow == StepIndex(0)),
             key: step.idempotency_key(self.id, None, round.unwrap_or(self.round)),
             step,
             workflow: self.tool(workflow)?.clone(),

@@ -1,0 +1,96 @@
+//! A run as a message for a thread. The line decides whose turn it is; the run's own journal decides between being
+//! joined and being cancelled.
+//!
+//! ```text
+//!   queued ── AdmitTurn ──> a turn like any run, whose function may set a state
+//!     │  ^
+//!    Join └── Released ──┐
+//!     └────> joined ─────┴── JoinEnded ──> ends as its turn has
+//! ```
+
+use std::sync::Arc;
+
+use super::messages::{Decision, Rejected};
+use crate::concurrency::thread::{Handover, JoinEnd, Opening};
+use crate::event::{Event, FailureReason};
+use crate::ids::{Round, RunId};
+use crate::limits::Limits;
+use crate::run::{Phase, Run};
+
+impl Decision {
+    /// Adds the events of an admission.
+    pub(in crate::run) fn hand_over(&mut self, handover: Handover) {
+        self.note(Event::TurnAdmitted {
+            state: handover.state,
+        });
+        if let Some(messages) = handover.interrupted {
+            let runs = handover.seen;
+            self.note(Event::TurnInterrupted { messages, runs });
+        }
+    }
+
+    /// Adds what a new run has beside its request.
+    pub(super) fn open(&mut self, opening: Opening) {
+        if let Some(until) = opening.at {
+            self.note(Event::RunDelayed { until });
+        }
+        if let Some(thread) = opening.thread {
+            self.note(Event::RunAddressed(Arc::new(thread)));
+            if let state @ Some(_) = opening.state {
+                self.note(Event::StateSet { state });
+            }
+        }
+    }
+}
+
+impl Run {
+    /// The run has got its turn. A repeated or late message changes nothing.
+    pub(super) fn admit_turn(
+        &self,
+        round: Round,
+        handover: Handover,
+        limits: &Limits,
+        decision: &mut Decision,
+    ) {
+        if round != self.round || self.queued_for_thread().is_none() {
+            return;
+        }
+        // The order of a turn that has ended may arrive late.
+        if self.joined().is_some() {
+            decision.note(Event::RunReleased);
+        }
+        decision.hand_over(match self.was_admitted() || self.replaces_state() {
+            true => Handover::default(),
+            false => handover,
+        });
+        self.start_with_slot(limits, decision);
+    }
+
+    /// A turn wants the run's message.
+    pub(super) fn join(&self, turn: RunId, decision: &mut Decision) {
+        let is_plain = self.round == Round(1) && !self.was_delayed() && !self.replaces_state();
+        let is_free = self.joined().is_none() && !self.is_paused();
+        if is_plain && is_free && self.queued_for_thread().is_some() {
+            decision.note(Event::RunJoined { turn });
+        }
+    }
+
+    /// The turn that the run has joined has ended.
+    pub(super) fn end_join(&self, turn: RunId, end: JoinEnd, decision: &mut Decision) {
+        if self.phase != Phase::Pending || self.joined() != Some(turn) {
+            return;
+        }
+        decision.note(match end {
+            JoinEnd::Released => Event::RunReleased,
+            JoinEnd::Completed(result) => Event::RunCompleted { result },
+            JoinEnd::Failed(error) => Event::run_failed(FailureReason::Step, error),
+            JoinEnd::Cancelled => Event::RunCancelRequested,
+        });
+    }
+
+    /// Refuses an order that is for the turn which the run has joined.
+    pub(super) fn check_not_joined(&self) -> Result<(), Rejected> {
+        self.joined()
+            .map_or(Ok(()), |turn| Err(Rejected::Joined(turn)))
+    }
+}

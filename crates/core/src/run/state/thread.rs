@@ -1,0 +1,131 @@
+//! What a run knows of its thread, and the fold of that.
+
+use std::sync::Arc;
+
+use crate::concurrency::thread::{Handover, Thread};
+use crate::ids::{RunId, StepIndex};
+use crate::json::Json;
+use crate::run::{Phase, Run};
+use crate::time::Timestamp;
+
+/// The facts of a run that is a message for a thread, or a fork of one.
+#[derive(Clone, Debug, PartialEq)]
+pub(in crate::run) struct TurnFacts {
+    pub(in crate::run) thread: Arc<Thread>,
+    /// Whether it has been admitted in any round.
+    pub(in crate::run) is_admitted: bool,
+    /// What it got then. Its values may be references.
+    pub(in crate::run) handover: Handover,
+    pub(in crate::run) new_state: Option<Json>,
+    /// Whether it only replaces the state.
+    pub(in crate::run) replaces_state: bool,
+    /// The turn that takes its message.
+    pub(in crate::run) joined: Option<RunId>,
+}
+
+impl Run {
+    pub(in crate::run) fn turn_facts(&self) -> Option<&TurnFacts> {
+        self.facts.queuing.turn.as_deref()
+    }
+
+    /// The thread whose line it uses; `None` for a fork or a replay.
+    pub fn thread(&self) -> Option<&Thread> {
+        let turn = self.turn_facts().filter(|_| self.facts.memory.is_none());
+        turn.map(|turn| &*turn.thread)
+    }
+
+    /// Whether it is a message for a thread, or a fork or a replay of one.
+    pub fn has_thread_record(&self) -> bool {
+        self.turn_facts().is_some()
+    }
+
+    /// The thread in which it waits for its turn, also while it is joined.
+    pub fn queued_for_thread(&self) -> Option<&Thread> {
+        let is_next = self.is_queued() && self.facts.queuing.open_claims == 0;
+        self.thread().filter(|_| is_next)
+    }
+
+    /// Whether it has had its turn in any round.
+    pub fn was_admitted(&self) -> bool {
+        self.turn_facts().is_some_and(|turn| turn.is_admitted)
+    }
+
+    /// The turn that takes its message.
+    pub fn joined(&self) -> Option<RunId> {
+        self.turn_facts()?.joined
+    }
+
+    /// Whether it is a turn that only replaces the state. It gets no messages, and says nothing about `keep`.
+    pub fn replaces_state(&self) -> bool {
+        self.turn_facts().is_some_and(|turn| turn.replaces_state)
+    }
+
+    /// The runs whose messages it has got as interrupted ones.
+    pub fn seen_messages(&self) -> &[RunId] {
+        self.turn_facts().map_or(&[], |turn| &turn.handover.seen)
+    }
+
+    /// The state that it has set, once it has completed. That may be a reference.
+    pub fn new_state(&self) -> Option<&Json> {
+        let turn = self.turn_facts().filter(|_| self.phase == Phase::Completed);
+        turn?.new_state.as_ref()
+    }
+
+    /// The thread as the function with this step sees it; `None` for the function of a workflow that another one calls.
+    /// The values may be references.
+    pub fn thread_of_function(&self, code: StepIndex) -> Option<(&Thread, &Handover)> {
+        let turn = self.turn_facts()?;
+        (self.parent_of(code) == Some(StepIndex(0))).then_some((&turn.thread, &turn.handover))
+    }
+
+    /// What a fork or a replay takes over of its thread, with whole values.
+    pub(in crate::run) fn thread_record(&self) -> Option<(Arc<Thread>, Handover)> {
+        let turn = self.turn_facts()?;
+        let whole = |value: &Option<Json>| self.payload(value.as_ref()?).cloned();
+        let handover = Handover {
+            state: whole(&turn.handover.state),
+            interrupted: whole(&turn.handover.interrupted),
+            seen: Vec::new(),
+        };
+        Some((turn.thread.clone(), handover))
+    }
+
+    pub(in crate::run) fn change_turn(&mut self, change: impl FnOnce(&mut TurnFacts)) {
+        if let Some(turn) = &mut self.facts.queuing.turn {
+            change(turn);
+        }
+    }
+
+    /// The fold of `run_addressed`.
+    pub(in crate::run) fn address_to(&mut self, thread: &Arc<Thread>) {
+        self.facts.queuing.turn = Some(Box::new(TurnFacts {
+            thread: thread.clone(),
+            is_admitted: false,
+            handover: Handover::default(),
+            new_state: None,
+            replaces_state: false,
+            joined: None,
+        }));
+        self.facts.queuing.needs_turn = self.thread().is_some();
+    }
+
+    /// The fold of `turn_admitted`.
+    pub(in crate::run) fn begin_turn(&mut self, state: Option<&Json>, at: Timestamp) {
+        self.change_turn(|turn| {
+            if !std::mem::replace(&mut turn.is_admitted, true) {
+                turn.handover.state = state.cloned();
+            }
+        });
+        self.facts.queuing.needs_turn = false;
+        self.note_place(at);
+    }
+
+    /// The fold of `state_set`.
+    pub(in crate::run) fn set_state(&mut self, state: Option<&Json>) {
+        let is_of_request = self.phase == Phase::Pending;
+        self.change_turn(|turn| {
+            turn.new_state = state.cloned();
+            turn.replaces_state |= is_of_request;
+        });
+    }
+}

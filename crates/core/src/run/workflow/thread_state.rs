@@ -1,0 +1,55 @@
+//! The state that a function sets for its thread. It is stored together with the function's end.
+
+use super::entry::{Deciding, Dropped};
+use super::request::check_depth;
+use crate::event::Event;
+use crate::json::Json;
+use crate::limits::{THREAD_STATE_BYTES, THREAD_STATE_WARNING_BYTES};
+use crate::tool::ToolError;
+use crate::warning::WarningKind;
+
+impl Deciding<'_> {
+    /// Records the state with which a function has returned, or fails the function.
+    pub(super) fn take_state(&mut self, state: Option<&Json>) -> Result<(), Dropped> {
+        let code = self.reply.code;
+        let has_thread = self.run.thread_of_function(code).is_some();
+        let Some(state) = state else {
+            let earlier = self
+                .run
+                .turn_facts()
+                .and_then(|turn| turn.new_state.as_ref());
+            return match has_thread && earlier.is_some() {
+                true => self.apply(Event::StateSet { state: None }),
+                false => Ok(()),
+            };
+        };
+        let checked = check(state, has_thread).map_err(ToolError::invalid_output);
+        if let Err(error) = checked.and_then(|()| self.run.check_value("state", state, self.limits))
+        {
+            return self.fail(error);
+        }
+        if state.size() > THREAD_STATE_WARNING_BYTES {
+            let (large, most) = (THREAD_STATE_WARNING_BYTES >> 20, THREAD_STATE_BYTES >> 20);
+            let message = format!(
+                "the state of the thread is larger than {large} MiB, and its limit is {most} MiB; trim it"
+            );
+            let warning = self.run.warning(code, WarningKind::LargeState, &message);
+            self.decision.events.extend(warning);
+        }
+        let state = Some(state.clone());
+        self.apply(Event::StateSet { state })
+    }
+}
+
+fn check(state: &Json, has_thread: bool) -> Result<(), String> {
+    let size = state.size();
+    if !has_thread {
+        Err("the function has set a state, but this run has no thread; declare `thread` for its workflow".to_owned())
+    } else if size > THREAD_STATE_BYTES {
+        Err(format!(
+            "the state has {size} bytes, more than the limit of {THREAD_STATE_BYTES} bytes; trim it"
+        ))
+    } else {
+        check_depth("state", state)
+    }
+}
