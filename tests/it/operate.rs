@@ -35,7 +35,16 @@ fn mixed_load(node: &Node) {
     let slow = json!({ "plan": { "steps": [
         { "id": "a", "tool": "sleep", "input": { "milliseconds": 600_000 }, "timeout": "1h" }
     ] } });
+    let sleeps = |calls: f64| {
+        node.until("/metrics", |answer| {
+            let found = value(&answer.body, "crane_tool_inflight", &[("tool", "sleep")]);
+            (found - calls).abs() < 1e-9
+        });
+    };
+    sleeps(0.0);
     let run = node.send("POST", "/api/v1/runs", &slow).json();
+    // A call that is cancelled before it has begun is no call of its tool.
+    sleeps(1.0);
     let path = format!("/api/v1/runs/{}", run["run_id"].as_str().unwrap());
     assert_eq!(node.ask("DELETE", &path, &[], "").code, 202);
     node.until(&path, |answer| answer.json()["status"] == "cancelled");

@@ -3,13 +3,14 @@
 use std::collections::BTreeSet;
 use std::io::Write;
 use std::process::Stdio;
+use std::time::Instant;
 
 use serde_json::json;
 
 use super::mixed_load;
 use super::node::{Node, program};
 use super::scrape::{samples, strangers, value};
-use crate::program::{Home, repository};
+use crate::program::{Home, PATIENCE, repository};
 
 /// Every name of the contract that can exist without a cluster.
 const NAMES: &str = "
@@ -195,14 +196,22 @@ fn metrics_count_what_was_done() {
     let home = Home::new();
     let node = Node::start(&home);
     mixed_load(&node);
-    let text = node.scrape();
+    // An actor stops, and its supervisor learns of that, after the response to its caller.
+    let begun = Instant::now();
+    let text = loop {
+        let text = node.scrape();
+        let count = |name: &str, labels| value(&text, &format!("crane_{name}"), labels);
+        let wrong: Vec<_> = LOADED
+            .iter()
+            .map(|(name, labels, expected)| (name, labels, expected, count(name, labels)))
+            .filter(|(_, _, expected, found)| (*expected - found).abs() > 1e-9)
+            .collect();
+        if wrong.is_empty() {
+            break text;
+        }
+        assert!(begun.elapsed() < PATIENCE, "{wrong:?}");
+    };
     let count = |name: &str, labels| value(&text, &format!("crane_{name}"), labels);
-    let wrong: Vec<_> = LOADED
-        .iter()
-        .map(|(name, labels, expected)| (name, labels, expected, count(name, labels)))
-        .filter(|(_, _, expected, found)| (*expected - found).abs() > 1e-9)
-        .collect();
-    assert!(wrong.is_empty(), "{wrong:?}");
     assert!(count("journal_bytes_total", &[]) > 0.0);
     assert!(count("journal_batch_records_sum", &[]) >= 8.0, "8 runs");
     assert!(count("storage_bytes", &[("class", "journal")]) > 0.0);
