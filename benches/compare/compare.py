@@ -19,6 +19,8 @@ from quick import scaled
 HERE = Path(__file__).resolve().parent
 OTHERS = ["restate", "crane_postgres", "crane.plan", "crane_typescript", "restate_typescript"]
 OTHERS += ["temporal", "temporal.tuned", "dbos", "langgraph"]
+# These keep a state for each of 100 keys, and are measured only on request.
+KEYED = ["crane.threads", "restate.objects"]
 # The systems take turns, so that a machine whose speed changes treats them alike.
 ROUNDS_A_TURN = 3
 CAVEAT = """\
@@ -97,7 +99,8 @@ def main():
     parser = argparse.ArgumentParser(prog="benches/compare/run", description=__doc__)
     parser.add_argument("program", type=Path, help="a release build of crane")
     parser.add_argument("--write", action="store_true", help="put the table into docs/comparison.md")
-    parser.add_argument("--against", nargs="*", choices=OTHERS, default=OTHERS, help="other systems (all)")
+    parser.add_argument("--first", choices=OTHERS + KEYED, default="crane", help="the first row (crane)")
+    parser.add_argument("--against", nargs="*", choices=OTHERS + KEYED, default=OTHERS, help="other systems")
     parser.add_argument("--rounds", type=int, default=scaled(9), help="for each workload (9)")
     parser.add_argument("--seconds", type=float, default=scaled(1.5), help="of a round; half for latencies (1.5)")
     parser.add_argument("--clients", type=int, default=scaled(32), help="runs at a time, for throughput (32)")
@@ -106,7 +109,7 @@ def main():
 
     rows, busy = {}, 0
     for left in range(options.rounds, 0, -ROUNDS_A_TURN):
-        for system in ["crane", *options.against]:
+        for system in [options.first, *options.against]:
             busy, began = max(busy, busy_cores()), time.monotonic()
             figures = measure(system, min(left, ROUNDS_A_TURN), options)
             for key in ("chain", "fan", "rate"):

@@ -31,7 +31,8 @@ KEPT = """
     error-of-worker file-of-worker model error-of-model agent chat result-of-step change-of-step error-of-step
     error-of-workflow warning child-of-workflow proxy started-by-workflow started-with-labels started-by-step
     started-by-scorer input-of-fork label-of-fork input-of-replay scored hook label-of-hook notified subscription
-    schedule bulk task unknown-outcome comment-of-check
+    schedule bulk task unknown-outcome comment-of-check key-of-thread state file-of-state result-of-turn error-of-turn
+    turn-completed turn-interrupted turn-running turn-joined turn-waiting turn-delayed
 """.split()
 
 
@@ -83,6 +84,7 @@ class Customer:
         self.talk_to_people()
         self.call_models()
         self.run_workflows()
+        self.use_threads()
         self.fork_and_replay()
         self.evaluate()
         self.send_hooks()
@@ -140,6 +142,19 @@ class Customer:
         for started in order["result"]:
             self.node.until(started, "completed")
         self.crashed = self.workflow("crash", "failed")["run_id"]
+
+    def use_threads(self) -> None:
+        def send(text: str, status: str, **more: str) -> None:
+            input = {"marker": self.marker, "text": self.at(f"turn-{text}")}
+            submit(self.node, "/runs", {"workflow": "talk", "input": input, "labels": self.labels, **more}, status)
+
+        send("completed", "completed")
+        send("interrupted", "failed")
+        send("running", "waiting")
+        send("joined", "pending")
+        send("waiting", "pending")
+        send("delayed", "waiting", delay="3d")
+        self.routes.threads.add(f"key={self.at('key-of-thread')}&tenant={self.name}")
 
     def fork_and_replay(self) -> None:
         edits = {"input": {"text": self.at("input-of-fork")}, "labels": {"note": self.at("label-of-fork")}}

@@ -25,6 +25,7 @@ TABLES = {
     "crane.tenant-costs.1": "Customer.call_models",
     "crane.tenant-label.1": "has only the name of the label",
     "crane.tenants.1": "Customer.use_everything",
+    "crane.threads.1": "Customer.use_threads",
     "crane.tools": "shop.py",
     "crane.trials": "has only the ids of runs, after crashes",
     "crane:erased": "Customer.run_plans, with a score",

@@ -94,6 +94,8 @@ class Routes:
         # No route lists these, so a test adds them.
         self.links: set[str] = set()
         self.tasks: set[str] = set()
+        # The queries that name the threads of the workflow `talk`.
+        self.threads: set[str] = set()
         self.feed_id = self.read_feed(node, None)[0]
 
     def note(self, route: str, path: str, response: str) -> None:
@@ -125,6 +127,9 @@ class Routes:
                     for path in set(self.paths(route)) - called:
                         called.add(path)
                         body = get(connection, path, token or node.token)
+                        if '"turns":0' in body.decode(errors="replace") and route == f"{API}/threads/{{name}}":
+                            # An empty thread repeats the key of the request.
+                            body = re.sub(rb'"key":"[^"]*"', b"", body)
                         findings.read(f"GET {route.removeprefix(API)}", body)
                         self.note(route, path, body.decode(errors="replace"))
         if not only or FEED in only:
@@ -139,6 +144,8 @@ class Routes:
         )
 
     def paths(self, route: str) -> list[str]:
+        if route.startswith(f"{API}/threads/"):
+            return [f"{route.format(name='talk')}?{query}" for query in self.threads]
         queries = ["", *self.queries.get(route, [])]
         if route == f"{API}/runs":
             # These lists have the runs that the others leave out. No list has scorers, but their evaluations name them.

@@ -73,6 +73,18 @@ def crash(ctx: crane.sync.Flow, marker: str) -> None:
         raise ValueError(f"{marker}-error-of-workflow") from error
 
 
+@worker.workflow(thread={"key": "${input.marker}-key-of-thread"})
+def talk(ctx: crane.sync.Flow, marker: str, text: str) -> str:
+    if text.endswith("interrupted"):
+        pack(text, [])
+        raise crane.Permanent(f"{marker}-error-of-turn")
+    if text.endswith("running"):
+        ctx.inbox(within="1h", limit=1)
+        ctx.ask("Which day?")
+    ctx.set_state([f"{marker}-state", crane.File.from_bytes(f"{marker}-file-of-state".encode(), "state.txt")])
+    return f"{marker}-result-of-turn"
+
+
 @worker.workflow
 def judge(input: dict) -> dict[str, float]:
     follow_up.start(f"{input['marker']}-started-by-scorer")

@@ -46,7 +46,7 @@ def erase_one_of_two(nodes: list[Node], model: Service) -> tuple[Routes, Finding
         if statuses != {409}:
             # The job was faster, so these runs are rightly those of a new tenant of that name.
             erase_tenant(nodes[-1], "acme")
-        assert result["stopped"] >= 5 and result["files"] == 3, result
+        assert result["stopped"] >= 5 and result["files"] == 4, result
         if len(nodes) > 1:
             let_forget(nodes, routes)
         found = Findings(GONE, STAYS)

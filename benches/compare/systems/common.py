@@ -18,6 +18,22 @@ STEPS = 10
 Run = Callable[[str], Awaitable[int]]
 
 
+def with_keys(run: Callable[[str, str], Awaitable[int]]) -> Run:
+    """Gives each run one of 100 keys that no other run has at the moment."""
+    free: asyncio.Queue[str] = asyncio.Queue()
+    for key in range(100):
+        free.put_nowait(str(key))
+
+    async def keyed(shape: str) -> int:
+        key = await free.get()
+        try:
+            return await run(shape, key)
+        finally:
+            free.put_nowait(key)
+
+    return keyed
+
+
 def typescript(name: str) -> list[str]:
     """Returns the command of a program in typescript/, which ../run has compiled."""
     return ["node", f"{os.environ['COMPILED']}/benches/compare/systems/typescript/{name}.js", str(STEPS)]

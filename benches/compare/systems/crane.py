@@ -10,7 +10,7 @@ from types import SimpleNamespace
 
 import crane
 
-from .common import STEPS, Run, http_client, spawn, version_of, when_ready
+from .common import STEPS, Run, http_client, spawn, version_of, when_ready, with_keys
 
 worker = crane.Worker("http://127.0.0.1:8080")
 
@@ -35,6 +35,12 @@ async def chain(n: int) -> int:
 @worker.workflow
 async def fan(n: int) -> int:
     return sum(await asyncio.gather(*(step(n) for _ in range(STEPS))))
+
+
+@worker.workflow(thread={"key": "${input.key}"})
+async def turn(ctx: crane.Flow, key: str, shape: str) -> int:
+    ctx.set_state(ctx.state(0) + 1)
+    return await (chain if shape == "chain" else fan).function(0)
 
 
 WORKFLOWS = {shape: {"workflow": shape, "input": {"n": 0}} for shape in ("chain", "fan")}
@@ -76,6 +82,20 @@ plan = SimpleNamespace(
     version=version,
     start=partial(start, requests={shape: {"plan": plan} for shape, plan in PLANS.items()}),
 )
+
+
+async def start_threads(stack: AsyncExitStack) -> Run:
+    await start(stack)
+    post = await http_client(stack)
+
+    async def run(shape: str, key: str) -> int:
+        request = {"workflow": "turn", "input": {"key": key, "shape": shape}}
+        return (await post("http://127.0.0.1:8080/api/v1/runs?wait=60s&view=summary", request))["result"]
+
+    return with_keys(run)
+
+
+threads = SimpleNamespace(setup=lambda: "100 threads that count their turns", version=version, start=start_threads)
 
 if __name__ == "__main__":
     worker.run()

@@ -2,12 +2,14 @@
 
 from collections.abc import Sequence
 from contextlib import AsyncExitStack
+from types import SimpleNamespace
 
 import restate
 
-from .common import STEPS, Run, http_client, spawn, version_of, when_ready
+from .common import STEPS, Run, http_client, spawn, version_of, when_ready, with_keys
 
 service = restate.Service("bench")
+counter = restate.VirtualObject("counter")
 
 
 async def add(n: int) -> int:
@@ -27,7 +29,19 @@ async def fan(ctx: restate.Context, n: int) -> int:
     return sum([await step for step in steps])
 
 
-app = restate.app([service])
+@counter.handler()
+async def turn(ctx: restate.ObjectContext, shape: str) -> int:
+    ctx.set("turns", (await ctx.get("turns") or 0) + 1)
+    if shape == "fan":
+        steps = await restate.gather(*(ctx.run_typed("add", add, n=0) for _ in range(STEPS)))
+        return sum([await step for step in steps])
+    n = 0
+    for _ in range(STEPS):
+        n = await ctx.run_typed("add", add, n=n)
+    return n
+
+
+app = restate.app([service, counter])
 GRANIAN = ("granian", "--interface", "asginl", "--http", "2", "--port", "9080", f"{__name__}:app")
 
 
@@ -50,3 +64,12 @@ async def start(stack: AsyncExitStack, command: Sequence[str] = GRANIAN) -> Run:
 
     await when_ready(lambda: run("chain"))
     return run
+
+
+async def start_objects(stack: AsyncExitStack) -> Run:
+    await start(stack)
+    post = await http_client(stack)
+    return with_keys(lambda shape, key: post(f"http://127.0.0.1:8080/counter/{key}/turn", shape))
+
+
+objects = SimpleNamespace(setup=lambda: "100 virtual objects that count their calls", version=version, start=start_objects)
