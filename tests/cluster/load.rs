@@ -276,7 +276,7 @@ fn wait_for_ends(fleet: &Fleet, patience: Duration) {
 }
 
 /// All runs, page by page.
-fn list(fleet: &Fleet) -> Vec<Value> {
+pub(crate) fn list(fleet: &Fleet) -> Vec<Value> {
     let mut runs = Vec::new();
     loop {
         let path = format!("/api/v1/runs?limit=100&offset={}", runs.len());

@@ -60,6 +60,7 @@ mod starting;
 mod starts;
 mod strangers;
 mod system;
+mod threads;
 mod watching;
 mod wire;
 mod workflows;

@@ -8,6 +8,7 @@ use crate::load::{Kind, Load, Observed};
 use crate::nemesis::{Act, Nemesis};
 use crate::starting::Starters;
 use crate::system::{self, Random};
+use crate::threads::Threads;
 use crate::workflows::Workflows;
 use crate::{checker, copies, strangers};
 
@@ -27,6 +28,7 @@ fn soak(fleet: &mut Fleet, acts: &[Act], kind: Kind) -> (Vec<String>, Observed) 
     let mut starters = has_starters.then(|| Starters::start(fleet, ticks));
     let mut families = (!fleet.shape.unfenced).then(|| Families::start(&load));
     let mut workflows = (!fleet.shape.unfenced).then(|| Workflows::start(&load));
+    let mut threads = (!fleet.shape.unfenced).then(|| Threads::start(fleet, &mut random));
     let mut nemesis = Nemesis::new(random);
     for act in acts {
         let at = begun.elapsed().as_secs_f64();
@@ -50,9 +52,15 @@ fn soak(fleet: &mut Fleet, acts: &[Act], kind: Kind) -> (Vec<String>, Observed) 
     if let Some(workflows) = &mut workflows {
         workflows.stop();
     }
+    if let Some(threads) = &mut threads {
+        threads.stop();
+    }
     println!("{:6.1} s: stopping the load", begun.elapsed().as_secs_f64());
     let mut seen = load.finish(fleet);
     println!("{:6.1} s: checking", begun.elapsed().as_secs_f64());
+    if let Some(threads) = threads {
+        threads.check(&mut seen);
+    }
     if let Some(families) = families {
         families.check(fleet, &mut seen);
     }

@@ -1,7 +1,8 @@
 //! Runs of a workflow beside the load of a soak, and what must hold for their calls.
 
+pub(crate) mod attempt;
 mod function;
-mod worker;
+pub(crate) mod worker;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -32,7 +33,7 @@ impl Workflows {
     pub(crate) fn start(load: &Load) -> Self {
         let shared = Arc::new(Shared::of(load.shared.nodes.clone()));
         let clients = EndOfClients(shared.clone());
-        let worker = Worker::start(shared.clone());
+        let worker = Worker::start(shared.clone(), NAME, &json!({}), function::run);
         let url = load.effects.url(60);
         let submitter = Submitter {
             shared,

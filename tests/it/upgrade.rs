@@ -10,6 +10,7 @@ mod customers;
 mod evaluations;
 pub(crate) mod format1;
 mod release_40949179;
+mod threads;
 mod values;
 mod versions;
 mod warnings;

@@ -1,4 +1,4 @@
-//! A worker without an SDK: it polls any node for the tasks of the workflow, and gives each a thread.
+//! A worker without an SDK: it polls any node for the tasks of one workflow, and gives each a thread.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -8,17 +8,22 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::function::{self, NAME};
+use super::attempt::Attempt;
 use crate::clients::Shared;
 use crate::wire;
 
-pub(super) const SESSION: &str = "workflows";
 /// Pause before the next try.
 pub(super) const PAUSE: Duration = Duration::from_millis(50);
 /// Polls in a row that go to one node.
 const STAY: usize = 10;
 
-pub(super) struct Worker {
+/// The function of a workflow.
+type Function = fn(&mut Attempt<'_>) -> Option<()>;
+
+pub(crate) struct Worker {
+    /// Of its workflow, and of its session.
+    pub(super) name: &'static str,
+    function: Function,
     pub(super) shared: Arc<Shared>,
     /// The key of each execution of a local step.
     pub(super) executions: Mutex<Vec<String>>,
@@ -32,8 +37,15 @@ pub(super) struct Worker {
 
 impl Worker {
     /// Declares the workflow, and serves it for as long as there are clients.
-    pub(super) fn start(shared: Arc<Shared>) -> Arc<Self> {
+    pub(crate) fn start(
+        shared: Arc<Shared>,
+        name: &'static str,
+        settings: &Value,
+        function: Function,
+    ) -> Arc<Self> {
         let worker = Arc::new(Self {
+            name,
+            function,
             shared,
             executions: Mutex::default(),
             held: Mutex::default(),
@@ -41,8 +53,8 @@ impl Worker {
             polls: AtomicUsize::new(0),
         });
         // The lease outlasts a request to a node that is paused.
-        let declaration = json!({ "workflow": {}, "lease": "20s" });
-        let declared = worker.ask("PUT", &format!("tools/{NAME}"), &declaration);
+        let declaration = json!({ "workflow": settings, "lease": "20s" });
+        let declared = worker.ask("PUT", &format!("tools/{name}"), &declaration);
         assert!(declared.is_some());
         let polling = worker.clone();
         thread::spawn(move || while polling.poll().is_some() {});
@@ -77,7 +89,7 @@ impl Worker {
     fn poll(self: &Arc<Self>) -> Option<()> {
         let holding = Vec::from_iter(self.held.lock().unwrap().keys().cloned());
         let poll = json!({
-            "session": SESSION, "tools": [NAME], "slots": 0, "workflow_slots": 100, "wait": "1s", "holding": holding,
+            "session": self.name, "tools": [self.name], "slots": 0, "workflow_slots": 100, "wait": "1s", "holding": holding,
         });
         let response = self.ask("POST", "work", &poll)?;
         let list = |name: &str| response[name].as_array().into_iter().flatten();
@@ -95,7 +107,9 @@ impl Worker {
             }
             let worker = self.clone();
             thread::spawn(move || {
-                function::run(&worker, &task, &has_news);
+                if let Some(mut attempt) = Attempt::begin(&worker, &task, &has_news) {
+                    (worker.function)(&mut attempt);
+                }
                 worker.held.lock().unwrap().remove(&name);
             });
         }

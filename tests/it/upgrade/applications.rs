@@ -34,7 +34,7 @@ fn result(node: &Serving, id: &str) -> Value {
     node.get(&format!("/runs/{id}/result")).json()
 }
 
-fn created_at(node: &Serving, id: &str) -> Timestamp {
+pub(super) fn created_at(node: &Serving, id: &str) -> Timestamp {
     let mut run = node.get(&format!("/runs/{id}")).json();
     serde_json::from_value(run["created_at"].take()).unwrap()
 }
