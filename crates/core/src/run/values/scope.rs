@@ -242,11 +242,11 @@ impl Run {
             return Some(output);
         }
         let group = self.facts.groups.get(&step)?;
-        Some(group.output.get_or_init(|| self.joined(step)))
+        Some(group.output.get_or_init(|| self.joined_outputs(step)))
     }
 
     /// The results of the parts of a step: a list for a `for_each`, that of its function for a workflow, else that of the last.
-    fn joined(&self, step: StepIndex) -> Json {
+    fn joined_outputs(&self, step: StepIndex) -> Json {
         if let Some(code) = self.code_of(step) {
             return self.output(code).cloned().unwrap_or_else(Json::null);
         }

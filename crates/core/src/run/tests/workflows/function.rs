@@ -408,6 +408,7 @@ impl Function {
             self.entry.end = Some(End {
                 output: None,
                 error: Some(error),
+                state: None,
             });
         } else if !self.has_raised && self.branches.iter().all(|branch| branch.ops.is_empty()) {
             if self.rules.models.is_some() {
@@ -416,6 +417,7 @@ impl Function {
             self.entry.end = Some(End {
                 output: Some(Json::from_value(&json!(self.ended))),
                 error: None,
+                state: None,
             });
         }
     }
