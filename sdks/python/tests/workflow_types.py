@@ -101,6 +101,22 @@ async def without_worker(ctx: crane.Flow, city: str) -> int:
     return await ctx.call(price, city)
 
 
+@crane.workflow(thread={"key": "${input.guest}", "keep": "90d"})
+async def stay(ctx: crane.Flow, guest: str) -> str:
+    assert_type(ctx.state([]), list[Any])
+    assert_type(ctx.state(0), int)
+    assert_type(ctx.state(Room(0)), Room)
+    assert_type(ctx.state(None, Room), Room | None)
+    assert_type(ctx.state([], list[Room]), list[Room])
+    assert_type(await ctx.inbox(quiet=2, within="10s"), list[dict[str, Any]])
+    assert_type(crane.sync.current().inbox(limit=1), list[dict[str, Any]])
+    assert_type(ctx.interrupted[0].steps[0].undone, bool)
+    assert_type(await stay.thread_async(guest).get(), crane.Thread)
+    assert_type(stay.thread(guest).turns(), list[crane.Turn])
+    assert_type(stay.options(delay="3d").start(guest).run_id, str)
+    return await ctx.agent("reply", prompt=guest, continue_=ctx.thread, steer=True)
+
+
 async def hosts() -> None:
     assert_type(crane.configure(slots=4), crane.Worker)
     with crane.running(), crane.testing.server() as server:

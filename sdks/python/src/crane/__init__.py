@@ -17,8 +17,10 @@ from ._values import Approvers, Priority
 from ._worker import Worker
 from ._workflows.flow import Flow, current
 from ._workflows.handles import RunHandle
+from ._workflows.state import Interrupted
 from ._workflows.steps import StepFunction, step
 from ._workflows.stores import recorded
+from ._workflows.thread_handles import ThreadHandle
 from ._workflows.waits import Approval
 from ._workflows.warnings import ReplayWarning
 from ._workflows.workflow import Hook, Workflow
@@ -46,6 +48,7 @@ __all__ = [
     "Flow",
     "FollowLink",
     "Hook",
+    "Interrupted",
     "Message",
     "OpenWait",
     "OutcomeUnknown",
@@ -64,6 +67,7 @@ __all__ = [
     "StepFunction",
     "Subscription",
     "Tenant",
+    "ThreadHandle",
     "Tool",
     "Transient",
     "Unreachable",

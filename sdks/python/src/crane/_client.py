@@ -14,7 +14,7 @@ from urllib.parse import urlencode
 
 from pydantic import BaseModel
 
-from . import _starter, _transfers
+from . import _starter, _transfers, models
 from ._administration import Administration
 from ._channel import AsyncChannel, Channel
 from ._errors import ApiError
@@ -27,8 +27,9 @@ from ._plans import YAML, Plan, YamlPlan, document, read_yaml
 from ._streams import Progress, stream
 from ._text import Delta, Message
 from ._transport import Transport
-from ._values import Duration, Priority, duration, encode, present
+from ._values import Duration, Priority, duration, encode, present, start_time
 from ._workers import declarations_for
+from ._workflows.thread_handles import ThreadHandle
 from .models import BulkPreview, Event, FollowLink, ForkPreview, OpenWait, Run, RunSummary, Schedule, Score
 
 
@@ -99,16 +100,20 @@ class Client(Administration):
         key: str | None = None,
         wait: Duration | None = None,
         priority: Priority | None = None,
+        delay: Duration | None = None,
+        at: datetime | None = None,
     ) -> Run:
         """Starts a run of a list of steps, a whole plan, a stored plan, a prompt or a workflow, and saves it.
 
         The same `key` again returns the same run. With `wait` (up to 60 s) the call returns when the run has
         ended or that time is over. A plan may also be YAML, as a string or a `Path`, but then without `input` and
-        `labels`: for those, use `put_plan` and `plan_name`. `budget` and `timeout` are for a workflow.
+        `labels`: for those, use `put_plan` and `plan_name`. `budget` and `timeout` are for a workflow. With `delay`
+        or `at`, the run starts later.
         """
         target = "/runs" + _query(None, wait=duration(wait) if wait else None)
         others = present(plan_name=plan_name, prompt=prompt, input=input, labels=labels, priority=priority)
         others |= present(workflow=workflow, budget=budget, timeout=None if timeout is None else duration(timeout))
+        others |= start_time(delay, at)
         if not isinstance(plan, str | os.PathLike):
             return await self._start(target, present(plan=document(plan), **others), key)
         body = read_yaml(plan)
@@ -438,11 +443,34 @@ class Client(Administration):
         labels: Mapping[str, str] | None = None,
         key: str | None = None,
         priority: Priority | None = None,
+        delay: Duration | None = None,
+        at: datetime | None = None,
     ) -> Run:
-        """Runs a stored plan now. Raises `ApiError` (409) if the `overlap` of its schedule refuses that."""
-        return await self._start(
-            path("plans", name, "run"), present(input=input, labels=labels, priority=priority), key
-        )
+        """Runs a stored plan, now or later. Raises `ApiError` (409) if the `overlap` of its schedule refuses that."""
+        members = present(input=input, labels=labels, priority=priority, **start_time(delay, at))
+        return await self._start(path("plans", name, "run"), members, key)
+
+    def thread(self, name: str, key: str | int, *, tenant: str | None = None) -> ThreadHandle:
+        """Returns the handle of a thread. Its `name` is that of its workflow, unless that has chosen another."""
+
+        async def connect() -> Transport:
+            return self._transport
+
+        return ThreadHandle(connect, name, key, tenant, blocks=self._channel is not AsyncChannel)
+
+    async def threads(
+        self, name: str | None = None, *, tenant: str | None = None, limit: int = 100
+    ) -> "builtins.list[models.ThreadSummary]":
+        """Returns up to `limit` threads, without their states."""
+        threads: builtins.list[Any] = []
+        after = None
+        while len(threads) < limit:
+            query = _query(None, name=name, tenant=tenant, after=after, limit=min(limit - len(threads), 100))
+            page = await self._json("GET", "/threads" + query)
+            threads += page["threads"]
+            if not (after := page.get("next")):
+                break
+        return [models.ThreadSummary.model_validate(thread) for thread in threads]
 
     async def schedules(self) -> builtins.list[Schedule]:
         """Returns all schedules, by name."""

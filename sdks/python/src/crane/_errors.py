@@ -1,11 +1,16 @@
 """The errors that the SDK raises, and those that tools raise."""
 
 import json
+import re
 from typing import Any
 
 from ._values import Duration, duration
 
 _EMBEDDED_ADVICE = "the embedded node is started again, and attach/node.log in its data folder says why it has ended"
+
+_WITHOUT_THREADS = re.compile(
+    r'unknown field (`thread`, expected one of `strict`|"(delay|at)" \(known are prompt)|there is no /api/v1/threads\b'
+)
 
 embedded_urls: set[str] = set()
 """The nodes that this process keeps running itself."""
@@ -94,6 +99,8 @@ class ApiError(Error):
     def __str__(self) -> str:
         more = [error for error in self.details.get("errors", []) if error["message"] not in self.detail]
         lines = [f"  {error['path']}: {error['message']}" for error in more]
+        if _WITHOUT_THREADS.search(self.detail):
+            lines.append("  this node is too old for threads and delayed runs; upgrade it")
         return "\n".join([f"{self.detail} ({self.status} {self.error_type})", *lines])
 
 

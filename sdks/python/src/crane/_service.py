@@ -117,6 +117,8 @@ class Service:
         self.replays = False
         self.raised_warnings: set[tuple[str, str, str]] | None = None
         """In the testing kit: the runs, kinds and messages of the warnings that it has raised."""
+        self.burst: Future[None] | None = None
+        """In the testing kit: no turn of a thread begins before this is done."""
         self._shown = Shown()
         self.is_implicit = is_implicit
         self.stops = stops or (Future[None](), Future[None]())
@@ -354,9 +356,8 @@ class Service:
             stays = Limits(worker.max_stay if takes_new_runs else 0, worker.stay_memory)
             # A task that arrives before the next session has begun gets the new code, too.
             workflows = ChainMap(worker.workflows, self.workflows)
-            hosting = Hosting(
-                workflows, worker.workflow_slots, self.replays, self._note, self._shown, stays, self._around_step
-            )
+            settings = (self.replays, self._note, self._shown, stays, self._around_step, lambda: self.burst)
+            hosting = Hosting(workflows, worker.workflow_slots, *settings)
             watch()
         slots = 0 if self._replay_group else worker.slots
         ledger = Ledger(identity, slots, worker.workflow_slots if hosting else None, self.version)

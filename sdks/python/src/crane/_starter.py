@@ -49,6 +49,11 @@ async def start(
     return await send(earlier)
 
 
+def running_task() -> dict[str, Any] | None:
+    """The task of the workflow, step or tool that the calling code belongs to."""
+    return _starter()[0]
+
+
 def _starter() -> tuple[dict[str, Any] | None, bool]:
     """The task of the calling code, and whether a worker of an earlier release may have run that code."""
     if scope := current.get():

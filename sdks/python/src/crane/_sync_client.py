@@ -10,6 +10,7 @@ from ._client import RunRef
 from ._files import File
 from ._streams import Progress
 from ._text import Delta
+from ._workflows.thread_handles import SyncThreadHandle
 from .models import Event
 
 _P = ParamSpec("_P")
@@ -73,6 +74,7 @@ class Client:
     upload = _blocking(_AsyncClient.upload)
     put_plan = _blocking(_AsyncClient.put_plan)
     run_plan = _blocking(_AsyncClient.run_plan)
+    threads = _blocking(_AsyncClient.threads)
     schedules = _blocking(_AsyncClient.schedules)
     pause_schedule = _blocking(_AsyncClient.pause_schedule)
     resume_schedule = _blocking(_AsyncClient.resume_schedule)
@@ -95,6 +97,10 @@ class Client:
     delete_subscription = _blocking(_AsyncClient.delete_subscription)
     try_hook = _blocking(_AsyncClient.try_hook)
     refused_hooks = _blocking(_AsyncClient.refused_hooks)
+
+    def thread(self, name: str, key: str | int, *, tenant: str | None = None) -> SyncThreadHandle:
+        """Returns the handle of a thread. Its `name` is that of its workflow, unless that has chosen another."""
+        return SyncThreadHandle(self._client.thread(name, key, tenant=tenant))
 
     def events(
         self,

@@ -6,7 +6,7 @@ import math
 import re
 from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
-from datetime import timedelta
+from datetime import datetime, timedelta
 from pathlib import PurePath
 from typing import Any, Literal, TypedDict, cast
 
@@ -59,6 +59,16 @@ def seconds(value: Duration) -> float:
     if not re.fullmatch(f"(?:{_PART})+", value):
         raise ValueError(f'invalid duration "{value}"; use 500ms, 5s, 1m30s, 2h or 3d, or a number of seconds')
     return sum(float(number) * _UNITS[unit] for number, unit in re.findall(_PART, value))
+
+
+def start_time(delay: Duration | None, at: datetime | None) -> dict[str, object]:
+    """The members of a request that make a run start later."""
+    if delay is not None and at is not None:
+        raise ValueError("a run has both delay and at; remove one of the two options")
+    if at is not None and not (isinstance(cast(object, at), datetime) and at.utcoffset() is not None):
+        raise ValueError(f"invalid at {at!r}; use a datetime with a time zone, or delay= for a duration")
+    # A time that has passed gives a run without a delay, so a negative duration does, too.
+    return present(delay=duration(delay) if delay is not None and seconds(delay) else None, at=at and at.isoformat())
 
 
 def encode(value: object, serializer: Any = None) -> bytes:

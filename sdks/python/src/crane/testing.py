@@ -10,7 +10,7 @@ import tempfile
 import threading
 import time
 from collections.abc import Callable, Generator
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ContextDecorator, ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Any, TypeVar, cast
@@ -53,6 +53,21 @@ class Server:
         self._process: subprocess.Popen[str] | None = None
         self.stubs = ExitStack()
         """Closing it removes all stubs, as the end of the block of `server` does."""
+        self.services: list[Service] = []
+        """What serves the workers of that block."""
+
+    @contextmanager
+    def burst(self) -> Generator[None, None, None]:
+        """Lets no turn of a thread begin in a `with` block, so the first finds the other messages in its inbox."""
+        burst = Future[None]()
+        for service in self.services:
+            service.burst = burst
+        try:
+            yield
+        finally:
+            for service in self.services:
+                service.burst = None
+            burst.set_result(None)
 
     def stub(self, step: Callable[..., Any], function: Callable[..., Any]) -> None:
         """Has `function` called in the place of a step or a tool, with its arguments, in the runs of this server.
@@ -83,9 +98,9 @@ class Server:
         return sync.Client(self.url, proxy="")
 
     def skip(self, run: RunRef, *, timeout: float = 10) -> None:
-        """Ends the run's next timer: a sleep, the timeout of a wait, or the pause before an attempt. No clock moves.
+        """Ends the run's next timer: its delay, a sleep, the timeout of a wait, or the pause before an attempt.
 
-        Waits up to `timeout` seconds for the run to have a timer, and then raises `TimeoutError`.
+        No clock moves. Waits up to `timeout` seconds for the run to have a timer, and then raises `TimeoutError`.
         """
 
         def attempt(client: sync.Client, run_id: str) -> bool:
@@ -230,9 +245,9 @@ def _server(workers: tuple[Worker, ...], config: str, replay: bool) -> Generator
             stack.callback(_set_variable, name, os.environ.get(name))
             _set_variable(name, value)
         raised: set[tuple[str, str, str]] = set()
-        services = [stack.enter_context(_serving(worker, node.url, replay, raised)) for worker in workers]
+        node.services = [stack.enter_context(_serving(worker, node.url, replay, raised)) for worker in workers]
         yield node
-        if with_workflows := [service for service in services if service.workflows]:
+        if with_workflows := [service for service in node.services if service.workflows]:
             _raise_warnings(node, with_workflows[0])
 
 

@@ -6,6 +6,7 @@ What users touch:
     workflow    what `@crane.workflow` returns; `runs` starts its runs, and `handles` refer to them
     outcomes    awaits a run, while `serving` serves the worker and `prompts` shows what the run waits for
     flow        `ctx`, with `sync_flow` for code without asyncio and `context` for what both have
+    state       what a turn of a thread gets and hands on; `thread_handles` refer to threads
 
 How a call travels:
 

@@ -22,6 +22,7 @@ from .order import Arrival, Order, value_id
 from .outbox import Entry, Outbox, Result
 from .record import RULES, Item, Record
 from .scope import Abandoned, Call, Scope
+from .state import State
 from .traffic import Traffic
 
 if TYPE_CHECKING:
@@ -67,11 +68,13 @@ class Attempt:
         "result_bytes",
         "root",
         "started_at",
+        "state",
         "stirred",
         "task",
         "timers",
         "traffic",
         "unawaited",
+        "unread",
         "unrecorded",
     )
 
@@ -81,6 +84,9 @@ class Attempt:
         self.definition = host.hosting.workflows[task["tool"]]
         self.has_rules: bool = "rules" in task["workflow"]
         """Whether the node takes warnings and changes."""
+        self.state = State(thread) if (thread := task["workflow"].get("thread")) else None
+        self.unread: dict[Call, None] = {}
+        """The calls of the inbox whose messages the function has not got."""
         self.started_at = time.time()
         self.traffic: Traffic | None = None
         self.unrecorded: set[str] = set()
@@ -260,7 +266,11 @@ class Attempt:
         self._woken.wait()
 
     def withdraw(self, call: Call) -> None:
-        """Ends a call that nothing awaits any more, unless it has started."""
+        """Ends a call that nothing awaits any more, unless it has started. The inbox gets its messages back."""
+        if call in self.unread:
+            del self.unread[call]
+            if call.seq is not None:
+                self.outbox.cancels[call.id] = None
         if call.is_settled:
             return
         call.output = call.error = None
@@ -385,6 +395,7 @@ class Attempt:
             arrivals.close(self, order)
         # These would keep the attempt alive until the collector looks for cycles.
         self.calls.clear()
+        self.unread.clear()
         self.fresh.clear()
         self.ended.clear()
         self.timers.clear()
@@ -514,6 +525,9 @@ class Attempt:
         scope.is_closed = True
         if scope.order:
             arrivals.close(self, scope.order)
+        for call in list(self.unread) if self.unread else ():
+            if call.scope is scope and call.seq is not None:
+                self.withdraw(call)
         for call in list(scope.open) if scope.open else ():
             if call.seq is None or scope.call:
                 self.withdraw(call)

@@ -36,6 +36,8 @@ def begin(attempt: Attempt) -> None:
     host = attempt.host
     if "input" not in attempt.task:
         host.pool.submit(_fetch_input, attempt)
+    elif attempt.state and (burst := host.hosting.burst()):
+        burst.add_done_callback(lambda _: host.pool.submit(host.batch, begin, attempt))
     elif attempt.definition.is_async:
         host.defer(_start_function, attempt)
     else:
@@ -120,7 +122,8 @@ def _conclude(attempt: Attempt, value: object, error: BaseException | None) -> N
         definition = attempt.definition
         try:
             refuse_coroutine(value, "it", TypeError)
-            end = b'{"output":%b}' % _output(attempt, value)
+            output = _output(attempt, value)
+            end = b'{"output":%b%b}' % (output, attempt.state.last_member(attempt.root) if attempt.state else b"")
         except Exception as unwritable:
             error = TypeError(f'cannot record the output of workflow "{definition.name}": {unwritable}')
     if error is not None:

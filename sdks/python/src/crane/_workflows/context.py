@@ -1,10 +1,10 @@
-"""The part of `ctx` that is the same with and without `async`: facts about the run, and recorded values."""
+"""The part of `ctx` that is the same with and without `async`: facts about the run, its state, and recorded values."""
 
 import logging
 import random
 from collections.abc import Mapping
 from datetime import datetime, timezone
-from typing import Any, cast
+from typing import Any, TypeVar, cast, overload
 from uuid import UUID, uuid4
 
 from pydantic import BaseModel
@@ -15,7 +15,10 @@ from .attempt import Attempt
 from .identity import Unlisted, digest
 from .remote import named
 from .scope import Call, Scope, current
+from .state import Interrupted, ThreadName, state_of
 from .steps import step_of
+
+T = TypeVar("T")
 
 _random = random.SystemRandom()
 
@@ -78,6 +81,41 @@ class Basics(Unlisted):
     def logger(self) -> "logging.LoggerAdapter[logging.Logger]":
         """A logger with the fields `run_id`, `step` and `attempt`. Outside of steps, it is silent in a replay."""
         return _Logger(self._scope)
+
+    @property
+    def thread(self) -> ThreadName:
+        """The `name` and the `key` of the thread. As `continue_` of an agent, it keeps the conversation there."""
+        return state_of(self._attempt, "ctx.thread").thread
+
+    @property
+    def interrupted(self) -> list[Interrupted]:
+        """The messages since the thread's last completed turn, oldest first, with what their turns have done."""
+        return state_of(self._attempt, "ctx.interrupted").interrupted()
+
+    @overload
+    def state(self, default: None = None) -> Any: ...
+    @overload
+    def state(self, default: list[Any]) -> list[Any]: ...
+    @overload
+    def state(self, default: dict[str, Any]) -> dict[str, Any]: ...
+    @overload
+    def state(self, default: T) -> T: ...
+    @overload
+    def state(self, default: None, type: type[T]) -> T | None: ...
+    @overload
+    def state(self, default: T, type: type[T]) -> T: ...
+    @overload
+    def state(self, default: Any, type: Any) -> Any: ...
+    def state(self, default: Any = None, type: Any = None) -> Any:
+        """A copy of the thread's state as a value of `type`, or `default` if there is none.
+
+        Without a `type` it is plain JSON, unless `default` is something else, such as a dataclass.
+        """
+        return state_of(self._attempt, "ctx.state").read(default, type)
+
+    def set_state(self, value: object, type: Any = None) -> None:
+        """Gives the next turn this state, if this one completes. By default its `type` is that of `ctx.state`."""
+        state_of(self._attempt, "ctx.set_state").write(self._scope, value, type)
 
     def text(self, piece: str) -> None:
         """Streams text to the run's followers, as a model does. The pieces arrive in order, before the step ends."""

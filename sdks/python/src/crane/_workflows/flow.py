@@ -156,6 +156,15 @@ class Flow(Basics):
         """
         return perform(waits.answer(self._scope, "signal", name, type, default, {"timeout": timeout}))
 
+    def inbox(
+        self, *, quiet: Duration | None = None, within: Duration | None = None, limit: int | None = None
+    ) -> Later[list[dict[str, Any]]]:
+        """Takes up to `limit` messages that wait for this thread, and returns their inputs. They end as this turn does.
+
+        With `within` it gathers messages for that long, or until none has come for the time `quiet`.
+        """
+        return perform(waits.inbox(self._scope, quiet, within, limit))
+
 
 def current() -> Flow:
     """Returns `ctx` of the running workflow, from any depth. Raises `RuntimeError` outside of one."""

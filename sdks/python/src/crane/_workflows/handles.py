@@ -51,9 +51,10 @@ class RunHandle(Generic[R]):
         Raises `TimeoutError` after `timeout` seconds; the run continues.
         """
         launch = self._launch
+        launch.refuse_waiting()
         if scope := others.recording():
             request = functools.partial(self.result, timeout=timeout)
-            return await others.wait(scope, "result", {"run": self.run_id}, request, _result_type(launch))
+            return await others.wait(scope, "result_run", {"run": self.run_id}, request, _result_type(launch))
         place = await launch.place_async()
         try:
             async with _served_async(launch, place) as service:
@@ -65,6 +66,7 @@ class RunHandle(Generic[R]):
     async def stream(self) -> "AsyncGenerator[crane.Event | Delta, None]":
         """Yields the run's events from the first, and the text of models as they write it, until the run ends."""
         launch = self._launch
+        launch.refuse_waiting()
         place = await launch.place_async()
         async with _served_async(launch, place), aclosing(stream(place.asynchronous, self.run_id)) as items:
             async for item in items:
@@ -73,14 +75,16 @@ class RunHandle(Generic[R]):
     async def get(self) -> "crane.Run":
         """Returns the run as it is now. In a workflow's own code, it has only the summary and the result."""
         if scope := others.recording():
-            return await others.wait(scope, "get", {"run": self.run_id}, self.get, _SUMMARY)
+            return await others.wait(scope, "get_run", {"run": self.run_id}, self.get, _SUMMARY)
         return await _get((await self._launch.place_async()).asynchronous, self.run_id)
 
     async def signal(self, name: str, data: object = None, *, key: str | None = None) -> None:
         """Sends a signal, with `{}` unless `data` is given. Signals with the same `key` count once."""
         if scope := others.recording():
             input, sent = present(run=self.run_id, name=name, data=data, key=key), from_json(encode(data))
-            return await others.wait(scope, "signal", input, lambda: self.signal(name, sent, key=key or _step_key()))
+            return await others.wait(
+                scope, "signal_run", input, lambda: self.signal(name, sent, key=key or _step_key())
+            )
         await _signal((await self._launch.place_async()).asynchronous, self.run_id, name, data, key)
 
     async def follow_link(
@@ -92,7 +96,7 @@ class RunHandle(Generic[R]):
     async def cancel(self) -> None:
         """Cancels the run. Raises `ApiError` (409) if it has ended."""
         if scope := others.recording():
-            return await others.wait(scope, "cancel", {"run": self.run_id}, lambda: _once_more(self.cancel()))
+            return await others.wait(scope, "cancel_run", {"run": self.run_id}, lambda: _once_more(self.cancel()))
         await (await self._launch.place_async()).asynchronous.request("DELETE", path("runs", self.run_id))
 
 
@@ -109,9 +113,10 @@ class SyncRunHandle(Generic[R]):
     def result(self, *, timeout: float | None = None) -> R:
         """Waits for the end of the run, and returns its result or raises its error."""
         launch = self._launch
+        launch.refuse_waiting()
         if scope := others.recording():
             request = functools.partial(self.result, timeout=timeout)
-            return others.block(scope, "result", {"run": self.run_id}, request, _result_type(launch))
+            return others.block(scope, "result_run", {"run": self.run_id}, request, _result_type(launch))
         place = launch.place()
         try:
             with _served(launch, place) as service:
@@ -122,6 +127,7 @@ class SyncRunHandle(Generic[R]):
 
     def stream(self) -> "Generator[crane.Event | Delta, None, None]":
         """Yields the run's events from the first, and the text of models as they write it, until the run ends."""
+        self._launch.refuse_waiting()
         place = self._launch.place()
         with _served(self._launch, place):
             yield from iterate(stream(place.blocking, self.run_id))
@@ -129,14 +135,14 @@ class SyncRunHandle(Generic[R]):
     def get(self) -> "crane.Run":
         """Returns the run as it is now. In a workflow's own code, it has only the summary and the result."""
         if scope := others.recording():
-            return others.block(scope, "get", {"run": self.run_id}, self.get, _SUMMARY)
+            return others.block(scope, "get_run", {"run": self.run_id}, self.get, _SUMMARY)
         return finish(_get(self._launch.place().blocking, self.run_id))
 
     def signal(self, name: str, data: object = None, *, key: str | None = None) -> None:
         """Sends a signal, with `{}` unless `data` is given. Signals with the same `key` count once."""
         if scope := others.recording():
             input, sent = present(run=self.run_id, name=name, data=data, key=key), from_json(encode(data))
-            return others.block(scope, "signal", input, lambda: self.signal(name, sent, key=key or _step_key()))
+            return others.block(scope, "signal_run", input, lambda: self.signal(name, sent, key=key or _step_key()))
         finish(_signal(self._launch.place().blocking, self.run_id, name, data, key))
 
     def follow_link(
@@ -149,7 +155,7 @@ class SyncRunHandle(Generic[R]):
         """Cancels the run. Raises `ApiError` (409) if it has ended."""
         cancel = functools.partial(self._launch.place().blocking.request, "DELETE", path("runs", self.run_id))
         if scope := others.recording():
-            return others.block(scope, "cancel", {"run": self.run_id}, lambda: finish(_once_more(cancel())))
+            return others.block(scope, "cancel_run", {"run": self.run_id}, lambda: finish(_once_more(cancel())))
         finish(cancel())
 
 

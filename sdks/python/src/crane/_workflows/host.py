@@ -62,6 +62,8 @@ class Hosting:
     stays: Limits = field(default_factory=Limits)
     around_step: Callable[[], Around | None] = lambda: None
     """Returns the worker's present setting."""
+    burst: Callable[[], Future[None] | None] = lambda: None
+    """In tests, returns what the turns of threads have to wait for before they begin."""
 
 
 class Execution:

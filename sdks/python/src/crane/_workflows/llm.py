@@ -8,9 +8,10 @@ from pydantic_core import from_json
 from .._tool import Tool
 from .._values import present
 from .options import RemoteOptions, check, with_durations
-from .remote import named
+from .remote import named, only_started
 from .returns import Returns, output_of
 from .scope import Call, Scope
+from .state import ThreadName, state_of
 
 if TYPE_CHECKING:
     from .._files import File
@@ -49,8 +50,10 @@ class AgentInput(LlmInput, total=False):
 
     tools: Sequence[AgentTool]
     max_turns: int
-    continue_: Mapping[str, str] | str | None
-    """The conversation to continue: `{"run": ID, "step": ADDRESS}`."""
+    continue_: ThreadName | Mapping[str, str] | str | None
+    """The conversation to continue: that in the state of `ctx.thread`, or `{"run": ID, "step": ADDRESS}`."""
+    steer: bool
+    """Whether it takes the thread's waiting messages before each further request to the model."""
 
 
 class AgentOptions(AgentInput, RemoteOptions, total=False):
@@ -68,7 +71,12 @@ def model_call(scope: Scope, tool: str, name: str, output: Any, given: Mapping[s
     if given.get("prompt") is None and not given.get("messages"):
         raise TypeError(f'ctx.{tool} has no prompt; its first argument names the call: ctx.{tool}("NAME", prompt=...)')
     options = {key: value for key, value in given.items() if key not in AgentInput.__annotations__}
-    call = named(scope, "tool", tool, model_input(given, output), output, options | {"name": name})
+    input = model_input(given, output)
+    if "steer" in input:
+        state_of(scope.attempt, "steer=True")
+    if input.get("continue") == "thread":
+        state_of(scope.attempt, "continue_=ctx.thread").leave_to_agent(scope)
+    call = named(scope, "tool", tool, input, output, options | {"name": name})
     if output is str:
         call.returns = _Text(call.form.what, None)
     return call
@@ -77,6 +85,10 @@ def model_call(scope: Scope, tool: str, name: str, output: Any, given: Mapping[s
 def model_input(given: Mapping[str, Any], output: Any) -> dict[str, object]:
     """The input of `llm` or `agent`, from keywords that may also have options."""
     input = present(**{key.rstrip("_"): value for key, value in given.items() if key in AgentInput.__annotations__})
+    if isinstance(input.get("continue"), ThreadName):
+        input["continue"] = "thread"
+    if not input.get("steer", True):
+        del input["steer"]
     if "tools" in input:
         input["tools"] = [_entry(one) for one in given["tools"]]
     if output is not str:
@@ -91,6 +103,8 @@ def _entry(tool: object) -> object:
         entry = with_durations(cast(Mapping[str, Any], tool), "timeout", "approve_timeout")
         return entry | {"name": entry["name"].name} if isinstance(entry.get("name"), Tool) else entry
     if not isinstance(tool, Tool):
+        if (remote := getattr(tool, "remote", None)) and remote.has_thread:
+            raise only_started(remote.form.target)
         name = getattr(tool, "__name__", tool)
         raise TypeError(f'invalid tool "{name}" of an agent; decorate it with @worker.tool, since the node calls it')
     options = tool.remote.options

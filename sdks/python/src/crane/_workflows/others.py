@@ -1,4 +1,4 @@
-"""What a workflow's own code does with other runs, as calls. Inside a step, these stay plain requests."""
+"""What a workflow's own code does with other runs and threads, as calls. Inside a step, these stay plain requests."""
 
 from collections.abc import Awaitable, Callable
 from typing import Any, Literal, get_args
@@ -10,12 +10,14 @@ from .options import Form
 from .returns import Returns
 from .scope import Call, Scope, current
 
-Verb = Literal["start", "signal", "cancel", "get", "result"]
+_Read = Literal["get_run", "result_run", "get_thread", "list_turns"]
+_Write = Literal["start_run", "signal_run", "cancel_run", "stop_thread", "erase_thread", "set_thread_state"]
+Name = _Read | _Write
 
 # The request has its own repeats, and the caller may count on its error.
-_FORMS = {
-    verb: Form("step", f"{verb}_run", {"retry": 1, "pure": verb in ("get", "result") or None})
-    for verb in get_args(Verb)
+FORMS: dict[Name, Form] = {
+    name: Form("step", name, {"retry": 1, "pure": name in get_args(_Read) or None})
+    for name in (*get_args(_Read), *get_args(_Write))
 }
 _ANY = Returns("a request about a run", None)
 
@@ -28,22 +30,22 @@ def recording() -> Scope | None:
     return scope
 
 
-def block(scope: Scope, verb: Verb, input: dict[str, Any], request: Callable[[], Any], returns: Returns = _ANY) -> Any:
+def block(scope: Scope, name: Name, input: dict[str, Any], request: Callable[[], Any], returns: Returns = _ANY) -> Any:
     """Makes a blocking request once for the run."""
-    return calls.block(_call(scope, verb, input, request, returns))
+    return calls.block(_call(scope, name, input, request, returns))
 
 
 async def wait(
-    scope: Scope, verb: Verb, input: dict[str, Any], request: Callable[[], Awaitable[Any]], returns: Returns = _ANY
+    scope: Scope, name: Name, input: dict[str, Any], request: Callable[[], Awaitable[Any]], returns: Returns = _ANY
 ) -> Any:
     """Like `block`, for a request that is awaited."""
-    call = _call(scope, verb, input, request, returns)
+    call = _call(scope, name, input, request, returns)
     call.is_async = True
     return await calls.wait(call)
 
 
-def _call(scope: Scope, verb: Verb, input: dict[str, Any], request: Callable[[], Any], returns: Returns) -> Call:
-    form = _FORMS[verb]
+def _call(scope: Scope, name: Name, input: dict[str, Any], request: Callable[[], Any], returns: Returns) -> Call:
+    form = FORMS[name]
     members = form.members(b"input", encode(input), {})
     call = Call(scope, form, digest(scope.id, b"run/" + form.stem, canonical(input)), members, returns)
     call.body = request

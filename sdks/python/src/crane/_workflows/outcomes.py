@@ -135,7 +135,7 @@ class Outcome:
             if time.monotonic() >= self._deadline:
                 raise TimeoutError(f"run {run_id} has not ended in time; it continues, so wait again or cancel it")
             if prompts:
-                pause = _FIRST_LOOK_SECONDS if await prompts.look() else min(2 * pause, _LOOK_SECONDS)
+                pause = _FIRST_LOOK_SECONDS if await prompts.look(run) else min(2 * pause, _LOOK_SECONDS)
 
     async def _error(self, run: dict[str, Any], failure: dict[str, Any] | None) -> BaseException:
         run_id, address = run["run_id"], self._definition.name.replace(".", "__")

@@ -31,13 +31,13 @@ _PROMPTS = {"approval": "y or n, and a comment if you like: ", "ask": "answer: "
 
 
 class Prompts:
-    """Follows the waits of one run and of its children."""
+    """Follows the waits of one run, of its children, and of the turns of its thread that it waits for."""
 
     _asking: "Prompts | None" = None
     """The terminal has one question at a time."""
 
     def __init__(self, run: dict[str, Any], service: Service, place: Place, transport: Transport) -> None:
-        self._run = run
+        self._labels: dict[str, str] = run["labels"]
         self._service = service
         self._place = place
         self._transport = transport
@@ -61,8 +61,12 @@ class Prompts:
         self._may_wait |= is_child or is_wait or b"diverged" in event
         return is_wait or b"diverged" in event
 
-    async def look(self) -> bool:
+    async def look(self, run: dict[str, Any]) -> bool:
         """Shows new waits, and takes a line that was typed. Returns whether a question is open on the terminal."""
+        waiting: _Wait = run.get("waiting_for") or {}
+        if turn := run.get("joined") or waiting.get("turn"):
+            self._family[turn] = self._may_wait = True
+            self._labels = {}
         waits: list[_Wait] = []
         try:
             waits = await self._waits() if self._may_wait else []
@@ -120,7 +124,7 @@ class Prompts:
                 say(f"crane: {_harmless(str(error))}\n")
 
     async def _waits(self) -> list[_Wait]:
-        query = [("limit", "100"), *(("label", f"{name}={value}") for name, value in self._run["labels"].items())]
+        query = [("limit", "100"), *(("label", f"{name}={value}") for name, value in self._labels.items())]
         waits: list[_Wait] = []
         before: list[tuple[str, str]] = []
         for _ in range(_PAGES):

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any
 from pydantic_core import from_json
 
 from .._context import Context
+from .._exceptions import without_retry
 from .._values import encode
 from . import calls
 from .identity import Unlisted, canonical, digest
@@ -27,6 +28,7 @@ class Remote:
     def __init__(self, kind: Kind, tool: "Tool[..., Any]", options: Mapping[str, Any]) -> None:
         self.form = Form(kind, tool.name, options)
         self.options = options
+        self.has_thread = kind == "workflow" and "thread" in tool.declaration["workflow"]
         self._kind: Kind = kind
         self._tool = tool
         self._returns = Lenient(self.form.what, tool.output)
@@ -37,6 +39,8 @@ class Remote:
 
     def prepare(self, scope: Scope, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Call:
         """A call with these arguments. The callee gets a context of its own, so one among them is dropped."""
+        if self.has_thread:
+            raise only_started(self._tool.name)
         args = tuple(one for one in args if not isinstance(one, Unlisted | Context))
         kwargs = {name: one for name, one in kwargs.items() if not isinstance(one, Unlisted | Context)}
         parameters = self._tool.parameters
@@ -46,6 +50,13 @@ class Remote:
         """Calls it as its own kind of function: one with `async` returns a coroutine."""
         call = self.prepare(scope, args, kwargs)
         return calls.wait(call) if self._tool.is_async else calls.block(call)
+
+
+def only_started(workflow: str) -> RuntimeError:
+    """The error for a run that would wait for a turn of a thread."""
+    problem = f'workflow "{workflow}" is a thread\'s, so a workflow can only start it'
+    advice = f"or two threads could wait for each other; use {workflow}.start(...)"
+    return misused(without_retry(RuntimeError(f"{problem}, {advice}")))
 
 
 def named(scope: Scope, kind: Kind, target: str, input: object, output: Any, options: Mapping[str, Any]) -> Call:

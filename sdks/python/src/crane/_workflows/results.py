@@ -51,7 +51,7 @@ class Lenient(Returns):
         for other in itertools.islice(numbers.unquoted(data), _MOST_NUMBERS):
             with suppress(Exception):
                 if place := _difference(value, self.read(other), _ROOT):
-                    problem = f"has digits at {_general(place)} that may have been an integer above 64 bits"
+                    problem = f"has digits at {general(place)} that may have been an integer above 64 bits"
                     return _warn(call, f"{problem}, and come back as a string; declare that place as int or str")
 
 
@@ -84,7 +84,7 @@ class OfStep(Lenient):
         try:
             data = self.write(value)
         except Unwritable:
-            if self._output.layout.has_secrets or not (data := _framework_form(call, value) or _json_form(value)):
+            if self._output.layout.has_secrets or not (data := _framework_form(call, value) or json_form(value)):
                 raise
             return data
         try:
@@ -101,7 +101,7 @@ class OfStep(Lenient):
             return packed
         if _difference(value, back, _ROOT, has_zones=False) is None and (packed := _packed(call, value)):
             return packed
-        _warn(call, f"comes back changed at {_general(place)}; declare a type that describes it exactly, or none")
+        _warn(call, f"comes back changed at {general(place)}; declare a type that describes it exactly, or none")
         return data
 
     def take(self, call: Call, data: bytes) -> Any:
@@ -121,9 +121,9 @@ class OfStep(Lenient):
             return data
         if data := _packed(call, value):
             return data
-        if not (found and (data := _json_form(value))):
+        if not (found and (data := json_form(value))):
             return self.write(value)
-        _warn(call, f"has a {found[1]} at {_general(found[0])}, which comes back as JSON; return plain data there")
+        _warn(call, f"has a {found[1]} at {general(found[0])}, which comes back as JSON; return plain data there")
         return data
 
 
@@ -159,7 +159,7 @@ def _has_framework_value(value: object, depth: int) -> bool:
     return depth > 0 and any(_has_framework_value(part, depth - 1) for _, part in parts(value))
 
 
-def _json_form(value: object) -> bytes | None:
+def json_form(value: object) -> bytes | None:
     """A secret has none, and neither has an iterator."""
     with suppress(Exception):
         canonical(value)
@@ -167,9 +167,15 @@ def _json_form(value: object) -> bytes | None:
     return None
 
 
-def _general(path: Path) -> str:
+def general(path: Path) -> str:
     """The same for all items, so that a loop gives one warning."""
     return dotted(tuple(0 if isinstance(part, int) else part for part in path[:6])).replace("[0]", "[]")
+
+
+def changed_place(value: object, back: object, root: Path) -> str | None:
+    """Where a value has come back from its JSON as another one."""
+    place = None if _is_same_plain(value, back) else _difference(value, back, root)
+    return general(place) if place else None
 
 
 def _is_same_plain(value: object, back: object) -> bool:

@@ -7,7 +7,7 @@ import threading
 import uuid
 from collections.abc import Mapping
 from contextlib import suppress
-from datetime import datetime
+from datetime import datetime, timezone
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from pydantic import TypeAdapter
@@ -21,13 +21,14 @@ from .._place import Place, place_of
 from .._service import Service, service_of, stop_at_signals
 from .._transfers import by_content
 from .._transport import Transport
-from .._values import duration, encode, present
+from .._values import duration, encode, present, start_time
 from . import others, unserved
 from .handles import RunHandle, SyncRunHandle
 from .identity import digest
 from .options import with_durations
 from .outcomes import Outcome
 from .prompts import mention_open_runs, say
+from .remote import only_started
 from .scope import Abandoned, current, running_loop
 from .serving import serving, serving_async
 
@@ -37,6 +38,7 @@ if TYPE_CHECKING:
 
 _Arguments = tuple[Any, ...]
 _ADVICE = "pass plain data, a model or a dataclass, since the input of a run is stored"
+_OPTIONS = ("key", "labels", "priority", "budget", "timeout", "delay", "at")
 
 
 class Launch:
@@ -57,18 +59,20 @@ class Launch:
         input = self._input(args, kwargs, waits=True)
         if self._only_serves():
             self._serve_and_exit()
+        asked = datetime.now(timezone.utc)
         with serving(self.worker) as service:
             place = service.ready.result()
-            return finish(self._run(service, place, place.blocking, *input))
+            return finish(self._run(service, place, place.blocking, *input, asked))
 
     async def run_async(self, args: _Arguments, kwargs: dict[str, Any]) -> Any:
         """Like `run`."""
         input = self._input(args, kwargs, waits=True)
         if self._only_serves():
             await self._serve_and_exit_async()
+        asked = datetime.now(timezone.utc)
         async with serving_async(self.worker) as service:
             place = await _ready(service)
-            return await self._run(service, place, place.asynchronous, *input)
+            return await self._run(service, place, place.asynchronous, *input, asked)
 
     def start(self, args: _Arguments, kwargs: dict[str, Any]) -> SyncRunHandle[Any]:
         """Returns the handle of a new run."""
@@ -79,7 +83,9 @@ class Launch:
         if not (scope := others.recording()):
             return SyncRunHandle(self, finish(self._start(place, place.blocking, input[0], key)))
         shown = self._shown(input[0])
-        run_id = others.block(scope, "start", shown, lambda: finish(self._start(place, place.blocking, input[0], key)))
+        run_id = others.block(
+            scope, "start_run", shown, lambda: finish(self._start(place, place.blocking, input[0], key))
+        )
         return SyncRunHandle(self, run_id)
 
     async def start_async(self, args: _Arguments, kwargs: dict[str, Any]) -> RunHandle[Any]:
@@ -92,7 +98,9 @@ class Launch:
         if not (scope := others.recording()):
             return RunHandle(self, await self._start(place, place.asynchronous, input[0], key))
         shown = self._shown(input[0])
-        run_id = await others.wait(scope, "start", shown, lambda: self._start(place, place.asynchronous, input[0], key))
+        run_id = await others.wait(
+            scope, "start_run", shown, lambda: self._start(place, place.asynchronous, input[0], key)
+        )
         return RunHandle(self, run_id)
 
     def place(self) -> Place:
@@ -105,9 +113,16 @@ class Launch:
         service = service_of(self.worker)
         return await _ready(service) if service else await asyncio.to_thread(self.place)
 
+    def refuse_waiting(self) -> None:
+        """Raises if a run is about to wait for a turn of a thread."""
+        if self.definition.has_thread and _starter.running_task():
+            raise only_started(self.definition.name)
+
     def _input(self, args: _Arguments, kwargs: dict[str, Any], waits: bool) -> tuple[bytes, str]:
         name = self.definition.name
         _child.refuse_run(name)
+        if waits:
+            self.refuse_waiting()
         if waits and (scope := current.get()) and not scope.call:
             raise RuntimeError(f"a workflow cannot wait for a run; call {name}(...) like a function, which records it")
         if _replay_worker.is_active() and (scope := current.get()) and not others.recording():
@@ -115,8 +130,8 @@ class Launch:
             with scope.attempt.host.lock:
                 scope.attempt.fail(Error(problem))
             raise Abandoned
-        if unused := self.options.keys() - {"key", "labels", "priority", "budget", "timeout"}:
-            raise TypeError(f'"{min(unused)}" is not an option of a run; use key, labels, priority, budget or timeout')
+        if unused := self.options.keys() - set(_OPTIONS):
+            raise TypeError(f'"{min(unused)}" is not an option of a run; use {", ".join(_OPTIONS[:-1])} or at')
         parameters = self.definition.parameters
         input, hashed = parameters.encode(parameters.bind(args, kwargs), _ADVICE)
         return input, digest("", name.encode(), by_content(hashed))
@@ -133,7 +148,9 @@ class Launch:
             priority=self.options.get("priority"),
             budget=budget and with_durations(budget, "time"),
             timeout=timeout and duration(timeout),
-            worker_group=group,
+            # A turn may have to wait for one that another script has left open.
+            worker_group=None if self.definition.has_thread else group,
+            **start_time(self.options.get("delay"), self.options.get("at")),
         )
         return b'%b,"input":%b}' % (encode(members)[:-1], input)
 
@@ -201,7 +218,9 @@ class Launch:
         await transport.request("PUT", path("tools", self.definition.name), declaration, repeat="always")
         return True
 
-    async def _run(self, service: Service, place: Place, transport: Transport, input: bytes, content: str) -> Any:
+    async def _run(
+        self, service: Service, place: Place, transport: Transport, input: bytes, content: str, asked: datetime
+    ) -> Any:
         name = self.definition.name
         if name not in service.workflows:
             raise RuntimeError(f'"{name}" is no longer a workflow, since its module or cell has been executed again')
@@ -212,15 +231,16 @@ class Launch:
         key = node.note(name, noted) if node else self._key(content)
         with Outcome(self.definition, service, place, transport) as outcome:
             # A run that is joined says so before its steps write anything.
-            may_join, outcome.is_noted = node is not None and node.is_resumed, node is not None
+            may_join = node is not None and node.is_resumed
+            outcome.is_noted = node is not None and not self.definition.has_thread
             query = "" if may_join else "?wait=200ms" if outcome.is_attended else "?wait=10s"
             try:
                 run = await self._submit(transport, query, input, place.group, key, is_noted=node is not None)
-                while node and may_join and await _is_given_up(transport, run):
+                while node and may_join and await self._is_past(transport, run, asked):
                     run = await self._submit(
                         transport, query, input, place.group, node.note(name, noted), is_noted=True
                     )
-                if node and may_join and TypeAdapter(datetime).validate_python(run["created_at"]) < node.since:
+                if node and may_join and _time(run["created_at"]) < node.since:
                     state = "has ended" if run["status"] in Outcome.ENDS else "continues"
                     say(f"crane: joining run {run['run_id']} of {name} from an interrupted start; it {state}\n")
                     node.mentioned.add(run["run_id"])
@@ -231,6 +251,13 @@ class Launch:
                 advice = "; start the program again to continue it" if node else ""
                 say(f"\ncrane: the run of {name} stays open{advice}\n")
                 raise
+
+    async def _is_past(self, transport: Transport, run: dict[str, Any], asked: datetime) -> bool:
+        """Whether a call of `run` at this time makes a new run in place of a noted one."""
+        if self.definition.has_thread:
+            # The same words may be a new message. But the worker of this call may have ended an open turn by now.
+            return run["status"] in Outcome.ENDS and _time(run["completed_at"]) < asked
+        return await _is_given_up(transport, run)
 
     def _only_serves(self) -> bool:
         """Whether Crane has started this program as a worker. A replay worker starts no run at any level."""
@@ -255,6 +282,10 @@ class Launch:
         async with serving_async(self.worker) as service:
             await asyncio.wrap_future(service.ended)
         _exit(service.error)
+
+
+def _time(text: str) -> datetime:
+    return TypeAdapter(datetime).validate_python(text)
 
 
 async def _is_given_up(transport: Transport, run: dict[str, Any]) -> bool:

@@ -78,7 +78,7 @@ class Flow(Basics):
     if not TYPE_CHECKING:
         call, llm, agent = flow.Flow.call, flow.Flow.llm, flow.Flow.agent
         plan, workflow, sleep = flow.Flow.plan, flow.Flow.workflow, flow.Flow.sleep
-        approve, ask, signal = flow.Flow.approve, flow.Flow.ask, flow.Flow.signal
+        approve, ask, signal, inbox = flow.Flow.approve, flow.Flow.ask, flow.Flow.signal, flow.Flow.inbox
     else:
 
         @overload
@@ -178,6 +178,12 @@ class Flow(Basics):
         def signal(self, name: str, type: Any = ..., *, timeout: Duration | None = None, default: Any = ...) -> Any: ...
         def signal(self, name: str, type: Any = ..., **options: Any) -> Any:
             """Waits for a signal, and returns its data. One that has arrived earlier counts."""
+
+        def inbox(
+            self, *, quiet: Duration | None = None, within: Duration | None = None, limit: int | None = None
+        ) -> list[dict[str, Any]]:
+            """Takes up to `limit` messages that wait for this thread, and returns their inputs."""
+            ...
 
 
 def current() -> Flow:

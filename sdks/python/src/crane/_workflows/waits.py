@@ -1,4 +1,4 @@
-"""Timers, approvals, questions and signals as calls. Only the time, the text or the name identifies one."""
+"""Timers, approvals, questions, signals and the inbox as calls. Only the time, the text or the name identifies one."""
 
 from collections.abc import Iterable, Mapping
 from datetime import date, datetime
@@ -7,11 +7,12 @@ from typing import Any, cast
 from pydantic import BaseModel
 from pydantic_core import from_json
 
-from .._values import Approvers, Duration, encode, present, seconds
+from .._values import Approvers, Duration, duration, encode, present, seconds
 from .identity import canonical, digest
 from .options import Form, checked_approvers
 from .returns import Returns, output_of, typed
 from .scope import Call, Scope
+from .state import state_of
 
 NO_DEFAULT: Any = ...
 
@@ -38,6 +39,13 @@ class _WithDefault(Returns):
 
     def read(self, data: bytes) -> Any:
         return self._default if from_json(data) == from_json(encode(self._default)) else self._answer.read(data)
+
+
+class _Messages(Returns):
+    def take(self, call: Call, data: bytes) -> Any:
+        with call.scope.attempt.host.lock:
+            call.scope.attempt.unread.pop(call, None)
+        return [message["input"] for message in from_json(data)]
 
 
 def sleep(scope: Scope, time: Duration | datetime, name: str | None) -> Call:
@@ -80,6 +88,20 @@ def answer(scope: Scope, kind: str, text: str, hint: Any, default: object, optio
     if default is not NO_DEFAULT:
         wait["default"], returns = default, _WithDefault(returns, default)
     return _call(scope, kind if kind == "ask" else f"signal:{text}", wait, text, returns, options)
+
+
+def inbox(scope: Scope, quiet: Duration | None, within: Duration | None, limit: int | None) -> Call:
+    """A call that takes waiting messages. It is the same call after an edit of its options."""
+    state_of(scope.attempt, "ctx.inbox")
+    if quiet is not None and within is None:
+        raise ValueError("ctx.inbox has quiet but no within, so steady messages would keep it waiting; add within=")
+    if limit is not None and (type(limit) is not int or limit < 1):
+        raise ValueError(f"invalid limit {limit!r} of ctx.inbox; use a whole number from 1")
+    times = {name: duration(time) for name, time in {"quiet": quiet, "within": within}.items() if time is not None}
+    call = _call(scope, "inbox", {"inbox": present(**times, limit=limit)}, None, _Messages("the inbox", None), {})
+    with scope.attempt.host.lock:
+        scope.attempt.unread[call] = None
+    return call
 
 
 def _check(text: object, kind: str, timeout: object, has_default: bool) -> None:

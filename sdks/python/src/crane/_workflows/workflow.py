@@ -3,6 +3,7 @@
 import functools
 import inspect
 from collections.abc import Callable, Coroutine, Mapping, Sequence
+from datetime import datetime
 from typing import (
     TYPE_CHECKING,
     Any,
@@ -19,7 +20,7 @@ from typing import (
 
 from .._exceptions import hide_frames
 from .._tool import Tool
-from .._values import Duration, Priority, present
+from .._values import Duration, Priority, present, start_time
 from . import flow, frames, sync_flow
 from .attempt import Attempt
 from .handles import RunHandle, SyncRunHandle
@@ -28,11 +29,13 @@ from .remote import Remote
 from .returns import Returns
 from .runs import Launch
 from .scope import current
+from .thread_handles import SyncThreadHandle, ThreadHandle
 from .warnings import Kind
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
+    from .._transport import Transport
     from .._worker import Worker
 
 P = ParamSpec("P")
@@ -42,7 +45,7 @@ T = TypeVar("T")
 
 _Async = Coroutine[Any, Any, T]
 _FLOWS = (flow.Flow, sync_flow.Flow)
-_ONLY_FOR_RUNS = {"key", "labels", "priority"}
+_ONLY_FOR_RUNS = {"key", "labels", "priority", "delay", "at"}
 
 
 class _HookChecks(TypedDict):
@@ -62,6 +65,24 @@ class Hook(_HookChecks, total=False):
     input: Mapping[str, Any] | str
     """The workflow's arguments. Default: the body."""
     labels: Mapping[str, str]
+
+
+class _ThreadKey(TypedDict):
+    key: str
+    """Which thread a run belongs to, as in "${input.customer}"."""
+
+
+class ThreadSettings(_ThreadKey, total=False):
+    """Makes each run a turn of a thread. Turns run one after the other, and hand on a state."""
+
+    name: str
+    """Workflows with the same name here share their threads. Default: the workflow's name."""
+    keep: Duration
+    """How long a thread stays after its last turn. Default: 30 days."""
+    overflow: Literal["queue", "cancel_running", "refuse"]
+    """What a message does while a turn runs. Default: it queues."""
+    confirm: Sequence[str]
+    """The steps and tools whose approvals the thread's own user may decide."""
 
 
 class WorkflowSettings(TypedDict, total=False):
@@ -84,6 +105,8 @@ class WorkflowSettings(TypedDict, total=False):
     """Lets a signed webhook start runs: `{"verify": "stripe", "secrets": ["STRIPE"]}`."""
     concurrency: Mapping[str, Any]
     """How many runs with one key may be active, as in plans: `{"key": "${input.customer}", "limit": 1}`."""
+    thread: ThreadSettings
+    """Makes its runs the turns of threads: `{"key": "${input.customer}"}`. It excludes `concurrency`."""
     budget: Mapping[str, float | str]
     """What a run may use, such as `{"usd": 1}`."""
     timeout: Duration
@@ -93,12 +116,16 @@ class WorkflowSettings(TypedDict, total=False):
 
 
 class RunOptions(CallOptions, total=False):
-    """`key`, `labels` and `priority` are for runs, `budget` and `timeout` for runs and calls, the others for calls."""
+    """The options here are for runs, `budget` and `timeout` for runs and calls, and the others for calls."""
 
     key: str
     """An idempotency key: the same key gives the same run."""
     labels: Mapping[str, str]
     priority: Priority
+    delay: Duration
+    """How long the run waits before it starts."""
+    at: datetime
+    """When it starts, with a time zone."""
 
 
 class Definition(Tool[..., Any]):
@@ -119,7 +146,11 @@ class Definition(Tool[..., Any]):
             own["schedule"] = with_durations(schedule, "every", "jitter", "catch_up_window")
         if "budget" in own:
             own["budget"] = with_durations(own["budget"], "time")
+        if "thread" in own:
+            own["thread"] = _checked_thread(own["thread"])
         super().__init__(function, name, outer | {"workflow": own})
+        self.has_thread = "thread" in own
+        self.thread_name: str = own.get("thread", {}).get("name", self.name)
         self.returns = Returns(f'workflow "{self.name}"', self.output)
         frames.adopt(function)
         self.takes_context = bool(self._contexts)
@@ -145,6 +176,13 @@ class Definition(Tool[..., Any]):
 
     def _problems(self) -> list[str]:
         return [] if self.is_unbound_method else super()._problems()
+
+
+def _checked_thread(thread: Any) -> dict[str, Any]:
+    if not hasattr(thread, "keys") or "key" not in thread:
+        raise TypeError(f'invalid thread {thread!r} of a workflow; use {{"key": "${{input.NAME}}"}}')
+    check(thread, ThreadSettings, "the thread of a workflow")
+    return with_durations(present(**thread), "keep")
 
 
 def _checked_kinds(kinds: Sequence[str]) -> Sequence[str]:
@@ -178,6 +216,7 @@ class Workflow(Generic[P, R]):
         """Returns the same workflow with options for its runs or its calls."""
         check(options, RunOptions, f'workflow "{self.name}"')
         launch = self._launch
+        start_time(options.get("delay"), options.get("at"))
         remote = self.remote.with_options({key: one for key, one in options.items() if key not in _ONLY_FOR_RUNS})
         return Workflow(launch.worker, remote, launch.definition, {**launch.options, **options})
 
@@ -239,6 +278,27 @@ class Workflow(Generic[P, R]):
     def handle_async(self, run_id: str) -> RunHandle[Any]:
         """Like `handle`, with methods to await."""
         return RunHandle(self._launch, run_id)
+
+    def thread(self, key: str | int, *, tenant: str | None = None) -> SyncThreadHandle:
+        """Returns the handle of this workflow's thread with a key."""
+
+        async def connect() -> "Transport":
+            return self._launch.place().blocking
+
+        return SyncThreadHandle(ThreadHandle(connect, self._thread_name(), key, tenant, blocks=True))
+
+    def thread_async(self, key: str | int, *, tenant: str | None = None) -> ThreadHandle:
+        """Like `thread`, with methods to await."""
+
+        async def connect() -> "Transport":
+            return (await self._launch.place_async()).asynchronous
+
+        return ThreadHandle(connect, self._thread_name(), key, tenant, blocks=False)
+
+    def _thread_name(self) -> str:
+        if not (definition := self._launch.definition).has_thread:
+            raise TypeError(f'workflow "{self.name}" has no threads; declare it with thread={{"key": ...}}')
+        return definition.thread_name
 
 
 class Decorator(Protocol):

@@ -1,0 +1,463 @@
+"""The SDK's side of threads: the state, the inbox, handles, what a workflow may do with a thread, and the kit."""
+
+import asyncio
+import json
+import os
+import signal
+import subprocess
+import sys
+import uuid
+import warnings
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from dataclasses import dataclass, field
+from datetime import date, datetime, timedelta, timezone
+from pathlib import Path
+from typing import Any
+
+import pytest
+from pydantic import BaseModel, SecretStr
+from scripted_model import Model
+
+import crane
+from crane.testing import Server
+
+worker = crane.Worker()
+programs: dict[str, Callable[..., Any]] = {}
+effects: list[object] = []
+THREAD: Any = {"key": "${input.key}", "name": "desk", "keep": timedelta(days=2)}
+
+
+@worker.workflow(thread=THREAD)
+async def awaiting(ctx: crane.Flow, key: str, text: str) -> Any:
+    return await programs[key](ctx, text)
+
+
+@worker.workflow(thread=THREAD)
+def blocking(ctx: crane.sync.Flow, key: str, text: str) -> Any:
+    return programs[key](ctx, text)
+
+
+@worker.workflow
+async def outsider(ctx: crane.Flow, key: str) -> Any:
+    return await programs[key](ctx, "")
+
+
+@crane.step
+async def pause() -> None:
+    """A call after which a replay begins."""
+
+
+@crane.step(idempotent=False)
+def pay(cents: int) -> str:
+    effects.append(cents)
+    return f"paid {cents}"
+
+
+@worker.tool
+def look() -> str:
+    awaiting.start(str(effects[0]), "also this")
+    return "found"
+
+
+@dataclass
+class Cart:
+    items: list[str] = field(default_factory=list[str])
+    due: date | None = None
+
+
+class Login(BaseModel):
+    password: SecretStr
+
+
+@pytest.fixture(scope="module", params=["undisturbed", "replayed"])
+def server(request: pytest.FixtureRequest, model: Model) -> Iterator[Server]:
+    config = f'{model.config}[tenants]\nlabel = "customer"\n'
+    with crane.testing.server(worker, config=config, replay=request.param == "replayed") as server:
+        yield server
+        # Each test has read the warnings of its runs.
+        warnings.simplefilter("ignore", crane.ReplayWarning)
+
+
+pytestmark = [pytest.mark.usefixtures("server"), pytest.mark.filterwarnings("ignore::crane.ReplayWarning")]
+once = pytest.mark.parametrize("server", ["undisturbed"], indirect=True)
+
+
+def new(program: Callable[..., Any]) -> str:
+    """Returns the key of a new thread whose turns run a program."""
+    effects.clear()
+    programs[key := f"a/{uuid.uuid4().hex} &ü"] = program
+    return key
+
+
+def warned(handle: crane.sync.RunHandle[Any]) -> dict[str, str]:
+    with suppress(Exception):
+        handle.result()
+    return {one["kind"]: one["message"] for one in handle.get().model_dump().get("warnings") or ()}
+
+
+def texts(messages: list[dict[str, Any]]) -> list[str]:
+    return [message["text"] for message in messages]
+
+
+async def append(ctx: crane.Flow, text: str) -> list[str]:
+    seen = [*ctx.state([]), *(one.input["text"] for one in ctx.interrupted), text]
+    await pause()
+    ctx.set_state(seen)
+    return seen
+
+
+def test_hands_state_on_between_workflows_with_and_without_async():
+    def add(ctx: crane.sync.Flow, text: str) -> list[object]:
+        cart = ctx.state(Cart())
+        cart.items.append(text)
+        cart.due = date(2030, 1, 2)
+        ctx.set_state(cart)
+        pay(1)
+        return [ctx.thread.name, ctx.thread.key, ctx.state(Cart()) == cart]
+
+    async def read(ctx: crane.Flow, _: str) -> bool:
+        return ctx.state(None, Cart) == Cart(["tea", "cup"], date(2030, 1, 2))
+
+    thread = blocking.thread(key := new(add))
+    assert (thread.get().state, thread.turns()) == (None, [])
+    assert blocking.run(key, "tea") == ["desk", key, True]
+    assert not warned(blocking.start(key, "cup"))
+    programs[key] = read
+    assert awaiting.run(key, "") is True
+    assert thread.get().state == {"items": ["tea", "cup"], "due": "2030-01-02"}
+    turns = thread.turns()
+    assert [turn.workflow for turn in turns] == ["blocking", "blocking", "awaiting"]
+    assert thread.turns(before=turns[-1].number, limit=1) == turns[1:2]
+
+
+@once
+def test_seeds_and_resets_state():
+    thread = awaiting.thread(key := new(append))
+    assert thread.set_state(["seed"]).status == "completed"
+    assert awaiting.run(key, "a") == ["seed", "a"]
+    thread.set_state(None)
+    assert awaiting.run(key, "b") == ["b"]
+
+
+def test_next_turn_learns_what_a_failed_one_has_done(server: Server):
+    def program(ctx: crane.sync.Flow, text: str) -> list[object]:
+        if text == "fail":
+            ctx.set_state("lost")
+            ctx.inbox()
+            pay(5)
+            raise LookupError("a bug")
+        first, second = ctx.interrupted
+        assert first.created_at <= second.created_at and second.joined == first.run_id
+        (paid,) = (one for one in first.steps if one.step.endswith("pay.1"))
+        return [ctx.state(), first.status, "a bug" in str(first.error), paid.input, paid.output, second.input["text"]]
+
+    with server.burst():
+        _, joined = blocking.start(key := new(program), "fail"), blocking.start(key, "more")
+    with pytest.raises(Exception, match="a bug"):
+        joined.result()
+    assert blocking.run(key, "next") == [None, "failed", True, {"cents": 5}, "paid 5", "more"]
+    assert effects == [5]
+
+
+@pytest.mark.parametrize("way", ["awaiting", "blocking", "step"])
+def test_inbox_gives_each_message_once(server: Server, way: str):
+    async def take(ctx: crane.Flow, text: str) -> list[object]:
+        first = await ctx.inbox(limit=1)
+        await pause()
+        return [text, texts(first), texts(await ctx.inbox(quiet=0.01, within="1m")), await ctx.inbox()]
+
+    def take_blocking(ctx: crane.sync.Flow, text: str) -> list[object]:
+        return [
+            text,
+            texts(ctx.start(ctx.inbox, limit=1).result()),
+            texts(ctx.inbox(within="1h", limit=2)),
+            ctx.inbox(),
+        ]
+
+    flow: Any = blocking if way == "blocking" else awaiting
+    key = new({"awaiting": take, "blocking": take_blocking, "step": crane.step(take)}[way])
+    with server.burst():
+        turn, *others = [flow.start(key, text) for text in "abcd"]
+    assert [one.result() for one in (turn, *others)] == [["a", ["b"], ["c", "d"], []]] * 4
+    assert {one.get().joined for one in others} == {turn.run_id}
+
+
+@pytest.mark.parametrize("cancels", [True, False])
+def test_messages_that_the_function_never_got_are_not_lost(server: Server, cancels: bool):
+    def program(ctx: crane.sync.Flow, text: str) -> list[str]:
+        if text == "a":
+            unread = ctx.first([ctx.start(ctx.inbox)])
+            if cancels:
+                unread.cancel()
+        ctx.set_state(seen := [*ctx.state([]), *(one.input["text"] for one in ctx.interrupted), text])
+        return seen
+
+    with server.burst():
+        handles = [blocking.start(key := new(program), "a"), blocking.start(key, "b")]
+    handles[1].result()
+    assert blocking.run(key, "c") == ["a", "b", "c"]
+
+
+def test_cancelling_an_inbox_that_was_read_changes_nothing(server: Server):
+    def program(ctx: crane.sync.Flow, text: str) -> list[str]:
+        taken = (handle := ctx.start(ctx.inbox)).result()
+        handle.cancel()
+        return [*(one.input["text"] for one in ctx.interrupted), text, *texts(taken)]
+
+    with server.burst():
+        turn, _ = blocking.start(key := new(program), "a"), blocking.start(key, "b")
+    assert (turn.result(), blocking.run(key, "c")) == (["a", "b"], ["c"])
+
+
+def test_agent_continues_the_thread_and_is_steered(model: Model):
+    async def program(ctx: crane.Flow, text: str) -> str:
+        return await ctx.agent("reply", prompt=text, tools=[look] * (text == "one"), continue_=ctx.thread, steer=True)
+
+    effects.append(key := new(program))
+    model.requests.clear()
+    awaiting.run(key, "one")
+    assert awaiting.run(key, "two") == "said two"
+    said = [one["content"] for one in model.requests[-1]["messages"] if one["role"] == "user"]
+    assert said == ["one", "also this", "two"]
+    assert awaiting.thread(key).get().state[-1]["content"] == "said two"
+
+
+@crane.step
+async def set_in_step() -> None:
+    effects.append("step")
+    crane.current().set_state(1)
+
+
+async def set_then_continue(ctx: crane.Flow, text: str) -> None:
+    ctx.set_state([])
+    await ctx.agent("reply", prompt=text, continue_=ctx.thread)
+
+
+async def continue_then_set(ctx: crane.Flow, text: str) -> None:
+    await ctx.agent("reply", prompt=text, continue_=ctx.thread)
+    ctx.set_state([])
+
+
+async def set_unfit(ctx: crane.Flow, _: str) -> None:
+    ctx.state(0, int)
+    ctx.set_state("many")
+
+
+async def set_secret(ctx: crane.Flow, _: str) -> None:
+    ctx.set_state(Login(password=SecretStr("s3cret")))
+
+
+MISTAKES: dict[str, tuple[Callable[..., Any], str]] = {
+    "in a step": (lambda *_: set_in_step(), 'cannot set the state inside step "set_in_step"'),
+    "before continue": (set_then_continue, "beside continue_=ctx.thread"),
+    "after continue": (continue_then_set, "beside continue_=ctx.thread"),
+    "too large": (lambda *_: crane.current().set_state("x" * 2**24), "has 16777218 bytes"),
+    "no JSON": (lambda *_: crane.current().set_state({"a": object()}), "has a object at state.a"),
+    "unfit": (set_unfit, "does not fit its declared type"),
+    "secret": (set_secret, "cannot be kept"),
+    "unfit for reading": (lambda *_: crane.current().state(Cart()), "does not fit its declared type: state"),
+    "quiet alone": (lambda *_: crane.current().inbox(quiet=1), "add within="),
+    "limit": (lambda *_: crane.current().inbox(limit=0), "invalid limit 0"),
+}
+
+
+@once
+@pytest.mark.parametrize("mistake", MISTAKES)
+def test_mistake_fails_the_turn_and_leaves_the_state(mistake: str):
+    program, message = MISTAKES[mistake]
+    thread = awaiting.thread(key := new(program))
+    thread.set_state(state := 7 if "unfit" in mistake else [])
+    with pytest.raises(Exception, match=message):
+        awaiting.run(key, "hello")
+    assert thread.get().state == state and len(effects) <= 1
+
+
+@once
+@pytest.mark.parametrize(
+    ("way", "kind"),
+    [("never set", "unrecorded_change"), ("set before", "unrecorded_change"), ("untyped", "changed_value"), ("", "")],
+)
+def test_warns_of_a_state_that_the_next_turn_will_not_get(way: str, kind: str):
+    def program(ctx: crane.sync.Flow, _: str) -> None:
+        state = ctx.state([])
+        if way == "set before":
+            ctx.set_state(state)
+        state.append(Cart() if way == "untyped" else 1)
+        if way in ("untyped", ""):
+            ctx.set_state(state)
+
+    assert list(warned(blocking.start(new(program), ""))) == kind.split()
+
+
+@once
+def test_keeps_a_state_above_the_size_of_a_request():
+    def program(ctx: crane.sync.Flow, text: str) -> int:
+        ctx.set_state(ctx.state("") + text * 1_500_000)
+        return len(ctx.state(""))
+
+    assert [blocking.run(key, "x") for key in [new(program)] * 2] == [1_500_000, 3_000_000]
+
+
+@crane.step
+async def run_in_step(key: str) -> None:
+    effects.append("step")
+    await awaiting.run_async(key, "")
+
+
+async def await_result(key: str) -> None:
+    await (await awaiting.start_async(key, "")).result()
+
+
+WAITS: dict[str, Callable[[str], Any]] = {
+    "call": lambda key: awaiting(key, ""),
+    "ctx.call": lambda key: crane.current().call(blocking, key, ""),
+    "child": lambda key: awaiting.options(child=True)(key, ""),
+    "by name": lambda key: crane.current().workflow("awaiting", {"key": key, "text": ""}),
+    "tool": lambda _: crane.current().agent("a", prompt="x", tools=[awaiting]),  # pyright: ignore[reportArgumentType]
+    "run": lambda key: awaiting.run_async(key, ""),
+    "run in a step": run_in_step,
+    "result": await_result,
+}
+
+
+@once
+@pytest.mark.parametrize("way", WAITS)
+def test_workflow_cannot_wait_for_a_turn(way: str):
+    key = new(append)
+    with pytest.raises(Exception, match="start"):
+        outsider.run(new(lambda *_: WAITS[way](key)))
+    assert len(awaiting.thread(key).turns()) == (way == "result") and len(effects) <= 1
+
+
+@once
+@pytest.mark.parametrize("member", ["state", "inbox", "thread", "interrupted"])
+def test_workflow_without_thread_has_no_state(member: str):
+    with pytest.raises(RuntimeError, match=f'ctx.{member} needs a thread, which workflow "outsider" does not have'):
+        outsider.run(new(lambda *_: getattr(crane.current(), member)()))
+
+
+@pytest.mark.parametrize("blocks", [False, True])
+def test_requests_of_a_workflow_happen_once_and_within_its_tenant(server: Server, blocks: bool):
+    async def wait(ctx: crane.Flow, _: str) -> None:
+        await ctx.signal("never")
+
+    async def call(method: str, *args: object) -> Any:
+        if blocks:
+            return await asyncio.to_thread(getattr(awaiting.thread(key), method), *args)
+        return await getattr(awaiting.thread_async(key), method)(*args)
+
+    async def program(ctx: crane.Flow, _: str) -> list[object]:
+        await call("set_state", "seed")
+        first, _second = await awaiting.start_async(key, "a"), await awaiting.start_async(key, "a")
+        await ctx.signal("go")
+        thread, turns, stopped = await call("get"), await call("turns"), await call("stop")
+        await pause()
+        return [thread.state, len(thread.waiting), len(turns), stopped == [first.run_id]]
+
+    thread = awaiting.thread(key := new(wait), tenant="acme")
+    run = outsider.options(labels={"customer": "acme"}).start(new(program))
+    while not ((view := thread.get()).waiting and view.running and view.running.workflow):
+        assert run.get().status != "failed"
+    run.signal("go")
+    assert (run.result(), warned(run)) == (["seed", 1, 3, True], {})
+    assert [turn.status == "cancelled" for turn in thread.turns()] == [False, True, False]
+    assert awaiting.thread(key).turns() == []
+    thread.stop(all=True)
+
+
+@once
+def test_delays_a_run_until_it_is_skipped_or_stopped(server: Server):
+    thread = awaiting.thread(key := new(append))
+    at = datetime.now(timezone.utc).replace(microsecond=0) + timedelta(days=9)
+    soon, late = awaiting.options(delay="3d").start(key, "soon"), awaiting.options(at=at).start(key, "late")
+    assert awaiting.options(delay=0).run(key, "now") == ["now"]
+    assert (late.get().delayed_until, len(thread.get().delayed)) == (at, 2)
+    server.skip(soon)
+    assert soon.result() == ["now", "soon"]
+    assert thread.stop(all=True) == [late.run_id]
+
+
+@once
+def test_clients_reach_threads(server: Server):
+    key, labels = new(append), {"customer": "globex"}
+
+    async def erase() -> None:
+        async with crane.Client() as client:
+            assert (await client.thread("desk", key, tenant="globex").get()).state == ["a"]
+            await client.wait(await client.thread("desk", key, tenant="globex").erase())
+            assert await client.threads(tenant="globex") == []
+
+    with server.client() as client:
+        server.skip(run := client.submit(workflow="awaiting", input={"key": key, "text": "a"}, labels=labels, delay=99))
+        assert client.wait(run).result == ["a"]
+        assert [(one.key, one.turns) for one in client.threads("desk", tenant="globex")] == [(key, 1)]
+        asyncio.run(erase())
+        assert client.thread("desk", key, tenant="globex").get().state is None
+
+
+@once
+def test_refuses_invalid_settings():
+    def plain() -> None: ...
+
+    for settings, message in (("${input.a}", "invalid thread"), ({"key": "a", "limit": 2}, 'unknown option "limit"')):
+        with pytest.raises(TypeError, match=message):
+            crane.Worker().workflow(plain, thread=settings)  # pyright: ignore[reportCallIssue, reportArgumentType]
+    with pytest.raises(ValueError, match="with a time zone"):
+        awaiting.options(at=datetime(2030, 1, 2))
+    with pytest.raises(ValueError, match="both delay and at"):
+        awaiting.options(delay=1).options(at=datetime.now(timezone.utc)).start("a", "")
+    with pytest.raises(TypeError, match='workflow "outsider" has no threads'):
+        outsider.thread("a")
+    with pytest.raises(TypeError, match='"delay" is an option of a run'):
+        outsider.run(new(lambda *_: outsider.options(delay=1)("a")))
+
+
+SCRIPT = """
+import json, os
+import crane
+
+@crane.workflow(thread={"key": "chat"})
+def chat(ctx: crane.sync.Flow, text: str) -> list[str]:
+    if text == "wait":
+        ctx.approve("Go on?")
+    ctx.set_state(ctx.state([]) + [text])
+    return ctx.state([])
+
+for text in os.environ["TEXTS"].split():
+    said = chat.run(text)
+print(json.dumps(said))
+"""
+
+
+@once
+@pytest.mark.parametrize(
+    ("script", "again", "said"),
+    [("a.py", "wait yes", "yes wait yes"), ("a.py", "yes", "yes wait yes"), ("b.py", "no", "yes wait no")],
+)
+def test_script_joins_only_an_open_turn_and_serves_those_of_others(tmp_path: Path, script: str, again: str, said: str):
+    variables = {name: value for name, value in os.environ.items() if name != "CRANE_SERVER"}
+
+    def run(*words: str, interrupts: bool) -> str:
+        (tmp_path / words[0]).write_text(SCRIPT)
+        with subprocess.Popen(
+            [sys.executable, words[0]],
+            cwd=tmp_path,
+            env=variables | {"TEXTS": " ".join(words[1:])},
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
+            text=True,
+            # A shell starts its background jobs with Ctrl-C ignored.
+            preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),
+        ) as process:
+            assert process.stderr
+            command = next(line for line in process.stderr if "to answer:" in line).partition("#")[0].split()[3:]
+            if interrupts:
+                process.send_signal(signal.SIGINT)
+            else:
+                subprocess.run([crane.testing.binary(), *command], cwd=tmp_path, env=variables, check=True)
+            return process.communicate()[0]
+
+    run("a.py", "yes", "wait", interrupts=True)
+    assert json.loads(run(script, *again.split(), interrupts=False)) == said.split()
