@@ -243,6 +243,20 @@ async def program(ctx: crane.Flow, code: str, text: str = "") -> Any:
     return await run(body, Scope("p", "start", text))
 
 
+async def turn(ctx: crane.Flow, code: str, text: str) -> Any:
+    """Runs a program beside two calls of the inbox, one of which may lose a race. The state lists all messages."""
+
+    async def take() -> list[dict[str, Any]]:
+        late = asyncio.create_task(ctx.inbox(within="40ms", limit=1))
+        await asyncio.wait([late, asyncio.create_task(ctx.sleep("30ms"))], return_when=asyncio.FIRST_COMPLETED)
+        return await ctx.inbox(limit=1) if late.cancel() else late.result()
+
+    result, taken = await asyncio.gather(program(ctx, code, text), take())
+    messages = [*(one.input for one in ctx.interrupted), {"code": code}, *taken]
+    ctx.set_state(ctx.state([]) + [message["code"] for message in messages])
+    return result
+
+
 async def tick() -> str:
     return await TARGETS["mail"]("tick")
 
@@ -251,6 +265,8 @@ worker.workflow(name=flow, lease=lease)(program)
 worker.workflow(name=f"{flow}_strict", lease=lease, strict=True)(program)
 worker.workflow(name=f"{flow}_limited", budget={"tool_calls": 1}, concurrency={"key": "${input.text}"})(program)
 worker.workflow(name=f"{flow}_hurried", timeout="100ms")(program)
+if "threads" in world.settings:
+    worker.workflow(name=f"{flow}_turn", lease=lease, thread={"key": "${input.text}"})(turn)
 if "schedule" in world.settings:
     worker.workflow(name=f"{flow}_scheduled", schedule=world.settings["schedule"])(tick)
 world.serve()

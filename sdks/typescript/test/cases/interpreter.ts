@@ -233,6 +233,29 @@ worker.workflow(flow, { ...program, lease })
 worker.workflow(`${flow}_strict`, { ...program, lease, strict: true })
 worker.workflow(`${flow}_limited`, { ...program, budget: { tool_calls: 1 }, concurrency: { key: '${input.text}' } })
 worker.workflow(`${flow}_hurried`, { ...program, timeout: '100ms' })
+if (settings.threads) {
+  worker.workflow(`${flow}_turn`, {
+    ...program,
+    lease,
+    thread: { key: '${input.text}' },
+    async run(input, ctx) {
+      async function take() {
+        const losers = new AbortController()
+        const { signal } = losers
+        const early = await Promise.race([
+          ctx.inbox({ within: '40ms', limit: 1, signal }),
+          ctx.sleep('30ms', { signal }),
+        ])
+        losers.abort()
+        return early ?? (await ctx.inbox({ limit: 1 }))
+      }
+      const [result, taken] = await Promise.all([program.run(input), take()])
+      const messages: Program[] = [...ctx.interrupted.map((one) => one.input), input, ...taken]
+      ctx.setState([...ctx.state<string[]>([]), ...messages.map((message) => message.code)])
+      return result
+    },
+  })
+}
 if (settings.schedule) {
   worker.workflow(`${flow}_scheduled`, { schedule: settings.schedule, run: () => targets.mail({ text: 'tick' }) })
 }
