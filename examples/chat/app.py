@@ -13,21 +13,15 @@ orders, refund = crane.tool(shop.orders), crane.tool(idempotent=False)(shop.refu
 Customer = Annotated[str, Depends(shop.signed_in)]
 
 
-@crane.step
-async def last_turn(customer: str, before: str) -> dict[str, str] | None:
-    """Passes over messages that were cancelled in the queue, which have no conversation."""
-    while runs := await client.list(labels={"customer": customer}, before=before, limit=1):
-        before = runs[0].run_id
-        if runs[0].status != "cancelled" or runs[0].spent.model_calls:
-            return {"run": before, "step": "chat.reply.1"}
-
-
-@crane.workflow(concurrency={"key": "${input.customer}"}, budget={"usd": 0.50})
+@crane.workflow(thread={"key": "${input.customer}"}, budget={"usd": 0.50})
 async def chat(ctx: crane.Flow, customer: str, text: str) -> str:
     own = {"customer": customer}  # The model neither sees this argument nor can set it.
     tools = [orders.for_agent(input=own), refund.for_agent(input=own, approve="always", approve_timeout="1h")]
-    earlier = await last_turn(customer, ctx.run_id)
-    return await ctx.agent("reply", instructions="Help with orders.", prompt=text, tools=tools, continue_=earlier)
+    # A turn that has failed or was stopped has left nothing in the conversation, although it may have refunded.
+    notes = [f"Unanswered: {one.input['text']} Done: {one.steps} Unsure: {one.unknown}" for one in ctx.interrupted]
+    return await ctx.agent(
+        "reply", instructions="Help with orders.", messages=notes, prompt=text, tools=tools, continue_=ctx.thread
+    )
 
 
 @app.post("/messages")

@@ -1,4 +1,4 @@
-"""The chats of examples/chat and docs/agents.md keep their history. These tests start no browser."""
+"""The chats of examples/chat and docs/threads.md keep their history. These tests start no browser."""
 
 import asyncio
 import runpy
@@ -12,25 +12,28 @@ from programs import ROOT, serving
 EXAMPLE = ROOT / "examples/chat"
 SOURCES = {
     "example": (EXAMPLE / "app.py").read_text(),
-    "page": (ROOT / "examples/manual/agents_chat.py").read_text(),
+    "page": (ROOT / "examples/manual/threads.py").read_text(),
 }
 
 
 async def converse(app: dict[str, Any]) -> crane.Run:
     """Cancels two queued messages between the first and the last, and returns the last turn."""
-    async with crane.running(), app["client"] as client:
+    chat = app["chat"]
 
-        async def send(customer: str, text: str) -> crane.Run:
-            await app["send"](customer, text)
-            return (await client.list(labels={"customer": customer}, limit=1))[0]
+    async def send(customer: str, text: str) -> crane.Turn:
+        await app.get("send", chat.start_async)(customer, text)
+        return (await chat.thread_async(customer).turns())[-1]
 
-        await client.wait(await send("ada", "Hello"), timeout=60)
-        await client.wait(await send("ben", "Good day"), timeout=60)
-        holder = await client.submit({"concurrency": {"key": "ada"}, "steps": [{"id": "hold", "wait": "1h"}]})
-        *queued, last = [await send("ada", text) for text in ("Oops", "Oh no", "What did I say first?")]
-        for run in [*queued, holder]:
-            await client.cancel(run)
-        return await client.wait(last, timeout=60)
+    async with crane.Client() as client:
+        async with crane.running():
+            await client.wait(await send("ada", "Hello"), timeout=60)
+            await client.wait(await send("ben", "Good day"), timeout=60)
+        # Without a worker, the first of these holds the line.
+        *queued, last = [await send("ada", text) for text in ("Hold", "Oops", "Oh no", "What did I say first?")]
+        for turn in reversed(queued):
+            await client.cancel(turn)
+        async with crane.running():
+            return await client.wait(last, timeout=60)
 
 
 @pytest.mark.parametrize("source", SOURCES)
