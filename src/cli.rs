@@ -16,6 +16,7 @@
 
 mod attach;
 mod bench;
+mod blocking;
 mod caps;
 mod check;
 mod cluster;
@@ -51,6 +52,7 @@ mod subscriptions;
 mod supervised;
 mod target;
 mod tenants;
+mod thread_name;
 mod threads;
 mod tools;
 mod top;
@@ -67,9 +69,9 @@ use clap::{Parser, Subcommand};
 
 use crate::telemetry::DEFAULT_FILTER;
 use crate::{commit, output, process, telemetry};
+use blocking::{block_on, block_on_one_thread};
 use failure::Failure;
 use place::LOG_VARIABLE;
-use threads::{block_on, block_on_one_thread};
 
 /// Version and commit.
 static VERSION: LazyLock<String> =
@@ -100,6 +102,9 @@ enum Command {
     /// List, show and change runs
     #[command(subcommand)]
     Runs(runs::Command),
+    /// List and read threads, stop their turns, replace their state
+    #[command(subcommand)]
+    Threads(threads::Command),
     /// Replay recorded runs with a new plan, model or code, and see what gets better
     #[command(subcommand)]
     Eval(eval::Command),
@@ -218,6 +223,7 @@ fn carry_out(cli: Cli) -> Result<u8, Failure> {
         Command::Serve(arguments) => block_on(serve::run(arguments, cli.log)),
         Command::Run(arguments) => block_on(run::run(arguments)),
         Command::Runs(command) => block_on(runs::run(command)),
+        Command::Threads(command) => block_on(threads::run(command)),
         Command::Eval(command) => block_on(eval::run(command)),
         Command::Top(arguments) => block_on(top::run(arguments)),
         Command::Stats(arguments) => block_on(stats::run(arguments)),

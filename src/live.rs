@@ -25,7 +25,7 @@ use crane_core::{Address, Record, Run, RunId, StepIndex};
 use crate::output::{self, Paint};
 use bars::Bars;
 use loops::{Shown, Standing};
-pub(crate) use sentence::callee;
+pub(crate) use sentence::{callee, thread_of};
 use text::StepText;
 pub use text::harmless;
 use workflows::Calls;

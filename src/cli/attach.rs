@@ -27,11 +27,11 @@ use serde_json::json;
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
+use super::blocking::{block_on, block_on_one_thread};
 use super::endpoint::Contact;
 use super::failure::Failure;
 use super::folder::Folder;
 use super::place::{ConfigFile, Data};
-use super::threads::{block_on, block_on_one_thread};
 use crate::output;
 use keeper::Keeper;
 use note::{Note, Script};

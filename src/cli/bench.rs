@@ -7,11 +7,11 @@ use std::time::Duration;
 use clap::Args;
 use crane_core::plan::parse_duration;
 
+use super::blocking::{block_on, block_on_one_thread};
 use super::failure::{FAILED, Failure};
 use super::place::{ConfigFile, Data};
 use super::remote::{ServerOptions, attend};
 use super::session::{self, Access};
-use super::threads::{block_on, block_on_one_thread};
 use crate::bench::{self, Amount, Measured, Shape, Source, probe};
 use crate::output::{self, Table};
 

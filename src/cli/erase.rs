@@ -1,4 +1,4 @@
-//! `crane runs erase` and `crane tenants erase`: start the job, follow it, and print what it has done.
+//! The command `erase` of runs, threads and tenants: starts the job, follows it, and prints what it has done.
 
 use clap::Args;
 use crane_client::Client;
@@ -44,6 +44,20 @@ pub(super) struct EraseTenant {
 }
 
 #[derive(Debug, Args)]
+#[command(
+    after_help = "This cannot be taken back. The state, the turns and their runs go, and so do the files that only \
+    they name. Running, waiting and delayed turns are stopped without undos.\n\n\
+    Example:\n  crane threads erase support c-7 --server http://127.0.0.1:8080"
+)]
+pub(super) struct EraseThread {
+    #[command(flatten)]
+    thread: super::thread_name::ThreadName,
+
+    #[command(flatten)]
+    job: Job,
+}
+
+#[derive(Debug, Args)]
 struct Job {
     /// How to print the result
     #[arg(short, long, value_enum, value_name = "FORMAT", default_value_t)]
@@ -66,6 +80,13 @@ impl EraseRun {
 impl EraseTenant {
     pub(super) async fn run(self) -> Result<u8, Failure> {
         let start = async |client: &Client| Ok(client.erase_tenant(&self.name).await?.run_id);
+        self.job.follow(start).await
+    }
+}
+
+impl EraseThread {
+    pub(super) async fn run(self) -> Result<u8, Failure> {
+        let start = async |client: &Client| Ok(self.thread.at(client).erase().await?.run_id);
         self.job.follow(start).await
     }
 }

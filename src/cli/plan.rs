@@ -11,11 +11,11 @@ use crane_core::Plan;
 use crane_core::plan::{PlanResolver, graph, with_plans};
 use serde_json::json;
 
+use super::blocking::block_on;
 use super::failure::{Failure, USAGE};
 use super::format::Shape;
 use super::supervised::WorkOptions;
 use super::target::Place;
-use super::threads::block_on;
 use super::{plans, request};
 use crate::config::Config;
 use crate::output::{self, counted};

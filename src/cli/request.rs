@@ -65,6 +65,11 @@ pub(super) fn time(text: &str) -> Result<Timestamp, &'static str> {
         .map_err(|_| "write the time as 2026-01-31T08:00:00Z")
 }
 
+/// The value of `--delay`.
+pub(super) fn duration(text: &str) -> Result<String, String> {
+    crane_core::plan::parse_duration(text).map(|_| text.to_owned())
+}
+
 /// `NAME=AMOUNT` of `--budget`.
 pub(super) fn budget(text: &str) -> Result<Budget, String> {
     let (name, amount) = label(text)?;

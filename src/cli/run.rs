@@ -67,7 +67,7 @@ pub(super) struct Arguments {
     /// Resume the unfinished runs of the data directory, or only this one (an id, its first
     /// characters, or `last`). With `-o json` it prints an array of runs
     #[arg(long, value_name = "ID", num_args = 0..=1,
-        conflicts_with_all = ["plan", "inputs", "input_file", "files", "labels", "key", "priority"])]
+        conflicts_with_all = ["plan", "inputs", "input_file", "files", "labels", "key", "priority", "delay", "at"])]
     resume: Option<Option<Reference>>,
 
     #[command(flatten)]
@@ -108,6 +108,14 @@ struct StartOptions {
     #[arg(long, value_name = "PRIORITY")]
     priority: Option<crane_core::tenant::Priority>,
 
+    /// Start the run this much later, such as 10m or 3d
+    #[arg(long, value_name = "TIME", value_parser = request::duration)]
+    delay: Option<String>,
+
+    /// Start the run at this time, such as 2027-01-31T09:00:00Z; at once if that is over
+    #[arg(long, value_name = "TIME", value_parser = request::time, conflicts_with = "delay")]
+    at: Option<crane_core::Timestamp>,
+
     /// An idempotency key of your choice. The same command with the same key follows the run that
     /// exists, and starts no second one; with another plan, input or label it fails. A stored plan counts
     /// by its name, so you get the old run even if the plan was replaced
@@ -141,6 +149,8 @@ impl StartOptions {
             input: request::input(self.input_file.as_deref(), &self.inputs, &target.limits()?)?,
             labels: request::labels(&self.labels)?,
             priority: self.priority,
+            delay: self.delay.clone(),
+            at: self.at,
             ..NewRun::default()
         };
         Ok((target, request))

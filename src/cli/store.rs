@@ -7,9 +7,9 @@ mod scrub;
 use clap::Subcommand;
 use crane_store::embedded;
 
+use super::blocking::block_on;
 use super::failure::Failure;
 use super::place::Data;
-use super::threads::block_on;
 use crate::config::Config;
 
 /// Back up, restore, recover and scrub the store

@@ -119,6 +119,9 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
 
 /// What a run waits for: the kind, with the question, key or tool if it has one.
 pub(super) fn reason(wait: &Waiting) -> String {
+    if let Some(turn) = wait.turn {
+        return format!("turn {turn}");
+    }
     let model = wait.model.as_ref().map(|model| format!("model {model}"));
     let host = wait.origin.as_deref().map(host_of);
     let callee = model.as_deref().or(host).or(wait.tool.as_deref());

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crane_core::concurrency::thread::Thread;
 use crane_core::event::{Divergence, Event, WaitKind};
 use crane_core::plan::WaitFor;
 use crane_core::run::view::without_credentials;
@@ -100,6 +101,20 @@ fn of_run(run: &Run, record: &Record, paint: Paint) -> Option<String> {
         Event::RunPlanned { .. } => {
             format!("run {id} planned: {}", counted(run.steps.len(), "step"))
         }
+        Event::RunDelayed { until } => format!("run {id} is delayed until {until}"),
+        Event::RunDue => format!("run {id} is due"),
+        Event::RunAddressed(_) => {
+            format!(
+                "run {id} is a message for the thread {}",
+                thread_of(run.thread()?)
+            )
+        }
+        Event::TurnAdmitted { .. } if run.thread().is_some() => format!("run {id} has its turn"),
+        Event::TurnInterrupted { .. } => format!("run {id} gets the messages of interrupted turns"),
+        Event::RunJoined { turn } => {
+            format!("run {id} has joined turn {turn}, and ends as that does")
+        }
+        Event::RunReleased => format!("run {id} waits for a turn of its own"),
         Event::RunCancelRequested => format!("run {id} is being cancelled"),
         Event::RunForked { source } => format!("run {id} is a fork of {source}"),
         Event::RunPaused => format!("run {id} is paused"),
@@ -189,6 +204,11 @@ fn attempt_failed(
                      {error}"
         )
     }
+}
+
+/// The name and the key of a thread.
+pub(crate) fn thread_of(thread: &Thread) -> String {
+    one_line(&format!("{} {:?}", thread.name, thread.key), usize::MAX)
 }
 
 /// The model or the tool that a step calls.

@@ -21,6 +21,7 @@ mod refusals;
 mod secrets;
 mod showing;
 mod stalls;
+mod threads;
 mod waits;
 mod workflows;
 

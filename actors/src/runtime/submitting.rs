@@ -52,6 +52,19 @@ impl Runtime {
         self.services.plans.keep_parsed(written, plan)
     }
 
+    /// Refuses a request with terms while a node of an earlier release could take its run over.
+    ///
+    /// # Errors
+    /// [`SubmitError::Invalid`] in that case; or when the store fails.
+    pub async fn check_upgraded(&self) -> Result<(), SubmitError> {
+        if self.services.store.keeps_large_tables().await? {
+            return Ok(());
+        }
+        let problem = "a node of an earlier release is in the cluster, and knows neither delays nor threads; finish the upgrade first";
+        let found = crate::support::error::finding("", problem.to_owned());
+        Err(self.refuse(SubmitError::Invalid(vec![found])))
+    }
+
     /// Counts that a submission is refused.
     pub fn refuse(&self, error: SubmitError) -> SubmitError {
         if let Some(why) = error.rejection() {

@@ -195,7 +195,8 @@ pub struct WorkflowCall {
     /// A stored plan.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plan: Option<String>,
-    /// One of `for`, `until`, `signal`, `approval` and `ask`, with optional `schema` and `default`.
+    /// One of `for`, `until`, `signal`, `approval` and `ask`, with optional `schema` and `default`. Or `inbox`, with
+    /// optional `quiet`, `within` and `limit` in it, whose output is a list of `{run_id, input, created_at}`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<BTreeMap<String, Value>>)]
     pub wait: Option<Json>,
@@ -217,6 +218,10 @@ pub struct WorkflowEnd {
     /// What it has raised.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<CallError>,
+    /// The new state of its thread, of at most 16 MiB. Leave it out to keep the state; null is a state.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Value>)]
+    pub state: Option<Json>,
 }
 
 /// The answers to the entries of a request.
@@ -285,7 +290,7 @@ pub struct RecordItem {
     /// The local call that it was made in.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parent: Option<String>,
-    /// What it calls: a name, or `sleep`, `signal:NAME`, `approval` or `ask`.
+    /// What it calls: a name, or `sleep`, `signal:NAME`, `approval`, `ask` or `inbox`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<String>,
     /// Its label.

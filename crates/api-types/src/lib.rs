@@ -92,6 +92,10 @@ pub use operate::{Draining, LogLevel};
 pub use plan::{StoredPlan, StoredPlanSummary};
 pub use proxy::{ProxyOpening, ProxyProvider, ProxyProviders};
 pub use replication::{ChangedMember, NewMember, Replica, Replication};
+pub use run::thread::{
+    InterruptedMessage, InterruptedStep, NewState, RunThread, StopTurns, StoppedTurns, TaskThread,
+    Thread, ThreadPage, ThreadSummary, Turn, TurnPage,
+};
 pub use run::{
     ExecutedStep, NewRun, PartCounts, PlannedStep, Run, RunPlan, RunPreview, RunSummary, StepCounts,
 };

@@ -1,6 +1,7 @@
 //! Runs: what is submitted, and what the server returns.
 
 mod plan;
+pub(crate) mod thread;
 
 use std::collections::BTreeMap;
 
@@ -48,6 +49,12 @@ pub struct NewRun {
     /// The priority of the run, in place of that of its plan.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub priority: Option<crane_core::tenant::Priority>,
+    /// The run starts this much later, such as `3d`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub delay: Option<String>,
+    /// The run starts at this time, or at once if that is over. It excludes `delay`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub at: Option<Timestamp>,
 }
 
 impl NewRun {
@@ -171,6 +178,17 @@ pub struct Run {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<crate::names::PriorityName>)]
     pub priority: Option<crane_core::tenant::Priority>,
+    /// The thread that it is a message for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub thread: Option<Box<crate::RunThread>>,
+    /// The turn of that thread which has taken its message. It ends as that run does.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, format = "uuid")]
+    pub joined: Option<RunId>,
+    /// When it is or was due, if it was delayed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, format = DateTime)]
+    pub delayed_until: Option<Timestamp>,
     /// When it was accepted.
     #[schema(value_type = String, format = DateTime)]
     pub created_at: Timestamp,
@@ -253,6 +271,17 @@ pub struct RunSummary {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<crate::names::PriorityName>)]
     pub priority: Option<crane_core::tenant::Priority>,
+    /// The thread that it is a message for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub thread: Option<Box<crate::RunThread>>,
+    /// The turn of that thread which has taken its message. It ends as that run does.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, format = "uuid")]
+    pub joined: Option<RunId>,
+    /// When it is or was due, if it was delayed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, format = DateTime)]
+    pub delayed_until: Option<Timestamp>,
     /// When it was accepted.
     #[schema(value_type = String, format = DateTime)]
     pub created_at: Timestamp,

@@ -65,4 +65,11 @@ pub struct PlanRun {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<crate::names::PriorityName>)]
     pub priority: Option<crane_core::tenant::Priority>,
+    /// The run starts this much later, such as `3d`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub delay: Option<String>,
+    /// The run starts at this time, or at once if that is over. It excludes `delay`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, format = DateTime)]
+    pub at: Option<crane_core::Timestamp>,
 }

@@ -73,6 +73,17 @@ pub struct RunSteps {
     /// Its tick in the zone of the schedule, or its start if it was started by hand; only if its plan has a schedule.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scheduled_at: Option<String>,
+    /// The thread that it is a message for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub thread: Option<Box<crate::RunThread>>,
+    /// The turn of that thread which has taken its message. It ends as that run does.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, format = "uuid")]
+    pub joined: Option<RunId>,
+    /// When it is or was due, if it was delayed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, format = DateTime)]
+    pub delayed_until: Option<Timestamp>,
     /// When it was accepted.
     #[schema(value_type = String, format = DateTime)]
     pub created_at: Timestamp,

@@ -23,7 +23,7 @@ pub struct Waiting {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = String, format = DateTime)]
     pub gives_up_at: Option<Timestamp>,
-    /// The question, the name of the signal, or why no worker or slot is there for the call.
+    /// The question, the name of the signal, the key of a line, or why no worker or slot is there for the call.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = String)]
     pub text: Option<String>,
@@ -46,6 +46,14 @@ pub struct Waiting {
     /// Who may decide an approval, unless every token with the role `operate` may.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub approvers: Option<crate::Approvers>,
+    /// For a message that waits in its thread, the run that holds the line. Only reads of a run have it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = String, format = "uuid")]
+    pub turn: Option<crane_core::RunId>,
+    /// What that run waits for, while it waits.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(no_recursion)]
+    pub turn_waits_for: Option<Box<Waiting>>,
 }
 
 /// What goes with a person's yes or no.

@@ -36,6 +36,11 @@ pub struct WorkflowSettings {
     /// The kinds of warnings that its runs do not get, such as `unrecorded_io`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub quiet: Vec<String>,
+    /// Makes its runs the turns of threads: `key`, and optionally `name`, `keep`, `overflow` and `confirm`. It excludes
+    /// `concurrency`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<BTreeMap<String, Value>>)]
+    pub thread: Option<Value>,
 }
 
 /// What the task of a workflow's function has in addition.
@@ -55,6 +60,9 @@ pub struct WorkflowTask {
     /// The name of the label that has the run's tenant, if the run has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tenant_label: Option<String>,
+    /// The thread of the run, if this is the function of a turn.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub thread: Option<Box<crate::TaskThread>>,
 }
 
 /// Why a workflow is held: its code does not make the calls that it has recorded.

@@ -11,7 +11,8 @@ impl Client {
     /// # Errors
     /// `run_not_found`; `conflict` if the run or its parent has not ended; or no response.
     pub async fn erase_run(&self, id: RunId) -> Result<Run, Error> {
-        self.erase(&["runs", &id.to_string(), "erase"]).await
+        self.erase(self.route(&["runs", &id.to_string(), "erase"]))
+            .await
     }
 
     /// Starts the run that erases a tenant, or returns the one that is doing so.
@@ -19,12 +20,11 @@ impl Client {
     /// # Errors
     /// `conflict` if the node has no tenants; or no response.
     pub async fn erase_tenant(&self, name: &str) -> Result<Run, Error> {
-        self.erase(&["tenants", name, "erase"]).await
+        self.erase(self.route(&["tenants", name, "erase"])).await
     }
 
-    async fn erase(&self, route: &[&str]) -> Result<Run, Error> {
-        let mut url = self.route(route);
-        url.set_query(Some("wait=1ms"));
+    pub(crate) async fn erase(&self, mut url: reqwest::Url) -> Result<Run, Error> {
+        url.query_pairs_mut().append_pair("wait", "1ms");
         self.read(&self.repeat(self.0.http.post(url)).await?.body)
     }
 }

@@ -83,6 +83,7 @@ pub use crane_api_types::{
     WorkflowSettings,
 };
 pub use crane_api_types::{Figures, NewScore, RunSelection, Score, Selection};
+pub use crane_api_types::{Thread, ThreadPage, ThreadSummary, Turn, TurnPage};
 pub use crane_core::Json;
 pub use crane_core::delta::StepDelta;
 pub use error::{Error, Refusal};
@@ -90,6 +91,7 @@ pub use events::Events;
 pub use files::{Download, NewFile};
 pub use follow::Follower;
 pub use reqwest::StatusCode;
+pub use runs::threads::{ThreadHandle, ThreadQuery};
 pub use runs::{Page, RunQuery};
 pub use signals::{Asker, Resolution};
 pub use steps::{StepFilter, StepPage};

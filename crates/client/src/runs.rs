@@ -1,5 +1,7 @@
 //! Runs of a server: submit, list, read, change.
 
+pub(crate) mod threads;
+
 use std::time::Duration;
 
 use crane_api_types::{NewOutcomeCheck, RunSelection};

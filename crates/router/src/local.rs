@@ -94,11 +94,25 @@ impl Local {
     {
         let shown = async {
             match self.runtime.load(run).await? {
-                Some(run) => show(run).await,
+                Some(mut run) => {
+                    self.show_holder(&mut run).await;
+                    show(run).await
+                }
                 None => Ok(Response::NotFound),
             }
         };
         Box::pin(shown).await.or_else(|error| self.of_read(error))
+    }
+
+    /// Names the turn behind which a message waits in its thread. The run is shown without it if it cannot be read.
+    async fn show_holder(&self, run: &mut Run) {
+        if let Some(thread) = run.queued_for_thread()
+            && let Ok(Some(holder)) = Box::pin(self.runtime.thread_holder(thread)).await
+            && holder != run.id
+            && let Ok(Some(holder)) = Box::pin(self.runtime.load(holder)).await
+        {
+            run.show_holder(&holder);
+        }
     }
 
     async fn shown(

@@ -163,6 +163,9 @@ impl Router {
             // The owner checks it too, unless it is of a version that ignores the guard.
             Box::pin(self.runtime.check_fork_guard(&submission)).await?;
         }
+        if submission.terms.is_some() && !self.is_alone {
+            Box::pin(self.runtime.check_upgraded()).await?;
+        }
         let until = wait.as_ref().map(|wait| Instant::now() + wait.at_most);
         let first = wait.clone().map(|wait| Wait {
             at_most: wait.at_most.min(FIRST_WAIT),

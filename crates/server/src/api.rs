@@ -63,6 +63,7 @@ mod supervision;
 mod tenants;
 #[cfg(test)]
 mod tests;
+mod threads;
 mod time_limit;
 mod tools;
 mod trace;
@@ -92,6 +93,7 @@ pub fn router(api: Api) -> Router {
         .merge(operate::routes())
         .merge(identity::routes())
         .merge(runs::routes())
+        .merge(threads::routes())
         .merge(erasure::routes())
         .merge(evaluations::routes())
         .merge(events::routes())

@@ -58,6 +58,7 @@ fn workflow(declared: &Workflow) -> WorkflowSettings {
         budget: declared.budget.clone(),
         timeout: timeout.map(str::to_owned),
         quiet: declared.quiet.clone(),
+        thread: declared.thread.clone(),
     }
 }
 

@@ -9,12 +9,12 @@ use crane_core::workflow::WorkflowSpec;
 use futures_util::future::BoxFuture;
 use serde_json::Value;
 
+use super::super::blocking::block_on;
 use super::super::failure::Failure;
 use super::super::request;
 use super::super::session::Access;
 use super::super::supervised::WorkOptions;
 use super::super::target::Place;
-use super::super::threads::block_on;
 use crate::config::Config;
 use crate::output;
 use crate::plan_file::Document;

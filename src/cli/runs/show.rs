@@ -19,6 +19,7 @@ use serde_json::Value;
 
 use super::waiting;
 use crate::cli::{waits, watch};
+use crate::live::thread_of;
 use crate::output::{COLORS, Table, caveats, duration, fitted, one_line, seconds, spending};
 
 pub(super) use events::{EventPrinter, print_events};
@@ -188,6 +189,8 @@ pub(super) fn run(
     line("status", format!("{status}{}", watch::state_details(run)));
     if let Some(claim) = run.queued_for() {
         line("queued", format!("behind other runs of {:?}", claim.key));
+    } else if run.queued_for_thread().is_some() && run.joined().is_none() {
+        line("queued", "behind other turns of its thread".to_owned());
     }
     let undone = watch::steps(run).filter(|step| run.is_undone(*step));
     line("undone", watch::names(run, undone).unwrap_or_default());
@@ -263,6 +266,7 @@ fn settings(run: &Run) -> impl Iterator<Item = (&'static str, String)> {
     let priority = run.priority();
     [
         run.scheduled_at().map(|at| ("scheduled", at)),
+        (run.delayed_until()).map(|at| ("delayed", format!("until {at}"))),
         (!priority.is_normal()).then(|| ("priority", priority.to_string())),
         (run.code_version()).map(|version| ("version", one_line(version, usize::MAX))),
     ]
@@ -276,6 +280,8 @@ fn relatives(run: &Run) -> impl Iterator<Item = (&'static str, String)> {
         .filter_map(|step| run.child(StepIndex::from_position(step)))
         .count();
     [
+        run.thread().map(|thread| ("thread", thread_of(thread))),
+        (run.joined()).map(|turn| ("joined", format!("turn {turn}, and ends as that does"))),
         run.forked_from()
             .map(|source| ("fork of", source.to_string())),
         run.parent()

@@ -15,7 +15,7 @@ use crane_core::run::view::http_origin;
 use crane_core::{Address, Run, RunId, RunStatus, StepIndex, StepStatus};
 
 use crate::cli::tools::reset::pause_hint;
-use crate::cli::{models, watch};
+use crate::cli::{models, waits, watch};
 use crate::live::callee;
 use crate::output::{self, divergence, one_line};
 
@@ -318,7 +318,9 @@ pub(super) async fn hints(run: &Run, client: &Client, option: &str) -> Vec<Strin
     if watch::steps(run).any(|step| run.cap_text(step).is_some()) {
         hints.push(format!("hint: to list the caps: crane caps list{option}"));
     }
-    if run.is_queued() {
+    if run.queued_for_thread().is_some() {
+        hints.extend(Box::pin(turn_ahead(run, client, option)).await);
+    } else if run.queued_for().is_some() {
         hints.push(match holder(run, client).await {
             Some(id) => format!("hint: run {id} holds the key: crane runs show {id}{option}"),
             None => format!(
@@ -327,6 +329,17 @@ pub(super) async fn hints(run: &Run, client: &Client, option: &str) -> Vec<Strin
         });
     }
     hints
+}
+
+/// The turn that holds the line of the run's thread, and what that waits for.
+async fn turn_ahead(run: &Run, client: &Client, option: &str) -> Option<String> {
+    let wait = client.summary(run.id).await.ok()?.waiting_for?;
+    let (turn, why) = (wait.turn?, wait.turn_waits_for.as_deref());
+    let why = why.map(|why| one_line(&waits::reason(why), waits::REASON_CHARS));
+    let why = why.map_or_else(String::new, |why| format!(", and waits ({why})"));
+    Some(format!(
+        "hint: run {turn} has the turn in this thread{why}: crane runs show {turn}{option}"
+    ))
 }
 
 /// A run that holds the key which `run` waits for. Lists do not have keys, so the events of a few runs are read.

@@ -104,6 +104,7 @@ fn settings(workflow: &WorkflowSettings) -> impl Iterator<Item = String> {
         ("schedule", workflow.schedule.clone()),
         ("hook", workflow.hook.clone()),
         ("concurrency", workflow.concurrency.clone()),
+        ("thread", workflow.thread.clone()),
         ("budget", workflow.budget.clone()),
         ("strict", strict),
         ("quiet", quiet.map(|kinds| kinds.as_slice().into())),

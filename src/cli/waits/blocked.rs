@@ -1,5 +1,5 @@
 //! The runs that stand still because of a listed wait: the parents of its run, and the runs that are queued for a
-//! concurrency key which one of these holds.
+//! concurrency key or in a thread which one of these holds.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -20,16 +20,21 @@ fn key_of(claim: &Claim) -> Key {
     (claim.key.to_string(), claim.of_schedule)
 }
 
-/// The key of each queued run among the newest pending ones, and whether there are more pending runs.
-async fn queued(client: &Client) -> Option<(Vec<Key>, bool)> {
+/// Among the newest pending runs: the key of each queued one, and the turn ahead of each message of a thread. Also
+/// whether there are more pending runs.
+async fn queued(client: &Client) -> Option<(Vec<Key>, Vec<RunId>, bool)> {
     let query = RunQuery {
         statuses: vec![RunStatus::Pending],
         limit: PAGE_RUNS,
         ..RunQuery::default()
     };
     let page = client.summaries(&query).await.ok()?;
-    let mut keys = Vec::new();
+    let (mut keys, mut turns) = (Vec::new(), Vec::new());
     for run in page.runs {
+        if let Some(turn) = run.waiting_for.as_ref().and_then(|wait| wait.turn) {
+            turns.extend(run.joined.is_none().then_some(turn));
+            continue;
+        }
         let wait = run.waiting_for.filter(|wait| wait.kind == "concurrency");
         let Some(key) = wait.and_then(|wait| wait.text) else {
             continue;
@@ -41,7 +46,7 @@ async fn queued(client: &Client) -> Option<(Vec<Key>, bool)> {
             keys.extend(run.queued_for().map(key_of));
         }
     }
-    Some((keys, page.total > PAGE_RUNS))
+    Some((keys, turns, page.total > PAGE_RUNS))
 }
 
 /// Lines for people about the runs that these waits block. `option` names the place for other commands.
@@ -51,8 +56,8 @@ pub(super) async fn notes(waits: &[OpenWait], client: &Client, option: &str) -> 
         return lines;
     }
     let reading = Box::pin(async {
-        let (keys, has_more) = queued(client).await.unwrap_or_default();
-        has_pending = has_more || !keys.is_empty();
+        let (keys, turns, has_more) = queued(client).await.unwrap_or_default();
+        has_pending = has_more || !keys.is_empty() || !turns.is_empty();
         let mut seen = BTreeSet::new();
         for wait in waits {
             let mut next = Some(wait.run_id);
@@ -60,6 +65,9 @@ pub(super) async fn notes(waits: &[OpenWait], client: &Client, option: &str) -> 
                 && let Ok(run) = Box::pin(client.folded(id)).await
             {
                 lines.extend(queued_behind(id, run.claims(run.round), &keys, has_more));
+                if turns.contains(&id) {
+                    lines.push(format!("run {id} blocks the later messages of its thread"));
+                }
                 next = run.parent().map(|order| order.parent);
                 lines.extend(next.map(|parent| format!("run {id} blocks its parent {parent}")));
             }

@@ -73,6 +73,11 @@ fn input_line(run: &Run, step: StepIndex) -> Option<String> {
 
 /// The command that suits the cause of the failure.
 fn next_command(run: &Run, option: &str) -> String {
+    if let Some(turn) = run.joined() {
+        return format!(
+            "The run has ended as the turn that it had joined: crane runs show {turn}{option}"
+        );
+    }
     let retry = format!("crane runs retry {}{option}", run.id);
     if run.failure_cause() == Some(Cause::DailyBudget) {
         return format!("Completed steps are saved. When the daily budget has room again: {retry}");

@@ -25,12 +25,13 @@ pub(crate) fn opening(
         let at = terms.at.or(terms.delay.map(|delay| now.after(delay)));
         opening.at = at.filter(|at| *at > now);
         if let Some((thread, state)) = &terms.state {
+            let state = services.secrets.mask_json(state.clone(), &[]);
             let (size, most) = (state.size(), limits::THREAD_STATE_BYTES);
             if size > most {
                 let problem = format!("state too large: {size} bytes, the limit is {most}");
                 return Err(invalid("state", problem));
             }
-            (opening.thread, opening.state) = (Some(thread.clone()), Some(state.clone()));
+            (opening.thread, opening.state) = (Some(thread.clone()), Some(state));
         }
     }
     Ok((opening.thread.is_some() || opening.at.is_some()).then_some(opening))

@@ -205,6 +205,9 @@ impl From<Rejected> for RouteError {
                 step, approvers, ..
             } => Self::new(ErrorKind::Forbidden, message)
                 .with(json!({ "step": step, "approvers": approvers })),
+            Rejected::Joined(turn) => {
+                Self::new(ErrorKind::Conflict, message).with(json!({ "turn": turn }))
+            }
             Rejected::TooManySignals => Self::new(ErrorKind::Conflict, message),
             Rejected::Stale { .. } | Rejected::NotLoaded | Rejected::Plan { .. } => {
                 Self::new(ErrorKind::Conflict, message)

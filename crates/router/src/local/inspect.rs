@@ -22,6 +22,7 @@ impl Local {
             return Ok(Response::NotFound);
         };
         run.show_approval_times(&records);
+        self.show_holder(&mut run).await;
         let (payloads, mut budget) = (self.runtime.payloads(), ValueBudget::default());
         let text = match view {
             Inspection::Outline => to_vec(&outline_view(&run, node.as_str())),

@@ -1,8 +1,9 @@
-//! Starts the job that erases a run or a tenant.
+//! Starts the job that erases a run, a thread or a tenant.
 
 use crane_actors::erasure::Subject;
 use crane_actors::submit::{self, Derived};
 use crane_core::RunId;
+use crane_core::concurrency::thread::Thread;
 use crane_core::run::view::ValueBudget;
 use serde_json::json;
 
@@ -52,6 +53,23 @@ impl Router {
         };
         let summary = self.runtime.summary(parent).await?;
         Ok(summary.filter(|of| !of.status.is_ended()).map(|_| parent))
+    }
+
+    /// Submits the job that erases a thread. `wait` as in [`Router::route_submit`].
+    ///
+    /// # Errors
+    /// No node accepts the job.
+    pub async fn erase_thread(
+        &self,
+        thread: &Thread,
+        by: By,
+        wait: Option<Wait>,
+    ) -> Result<Accepted, RouteError> {
+        if !self.is_alone {
+            Box::pin(self.runtime.check_upgraded()).await?;
+        }
+        let subject = Subject::Thread(thread.line());
+        self.start_erasure(subject, None, by, wait).await
     }
 
     /// Submits the job that erases a tenant, or returns the one that is doing so. `wait` as in

@@ -40,6 +40,8 @@ pub(super) struct SubmitBody<'a> {
     pub(super) worker_group: Option<std::sync::Arc<str>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) priority: Option<crane_core::tenant::Priority>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) terms: Option<Box<submit::Terms>>,
     #[serde(default)]
     pub(super) view: View,
 }
@@ -63,6 +65,8 @@ pub(super) enum OrderBody<'a> {
     TryNow(Address, By),
     ToChild(Cow<'a, ChildOrder>),
     ToParent(Address),
+    /// Earlier versions refuse it. No thread exists while one of them is in the cluster.
+    Join(crane_core::RunId),
 }
 
 #[derive(Serialize, Deserialize)]

@@ -41,15 +41,20 @@ mod kind {
     pub(super) const NEWS: u16 = WAITS | EVENTS;
     /// A submission that waits for the run's end.
     pub(super) const SUBMIT_AND_WAIT: u16 = WAITS | SUBMIT;
+    /// A submission with terms. Earlier versions would ignore those in the body, and start the run at once.
+    pub(super) const SUBMIT_ON_TERMS: u16 = 35;
+    pub(super) const SUBMIT_ON_TERMS_AND_WAIT: u16 = WAITS | SUBMIT_ON_TERMS;
 }
 
 /// A question about `run`; deadline, epoch and hops are the caller's to add.
 pub(crate) fn encode(run: RunId, request: &Request) -> envelope::Request {
     let (kind, body) = match request {
         Request::Submit(new) => {
-            let kind = match new.wait {
-                None => kind::SUBMIT,
-                Some(_) => kind::SUBMIT_AND_WAIT,
+            let kind = match (&new.submission.terms, &new.wait) {
+                (None, None) => kind::SUBMIT,
+                (None, Some(_)) => kind::SUBMIT_AND_WAIT,
+                (Some(_), None) => kind::SUBMIT_ON_TERMS,
+                (Some(_), Some(_)) => kind::SUBMIT_ON_TERMS_AND_WAIT,
             };
             (kind, submit(new))
         }
@@ -63,6 +68,7 @@ pub(crate) fn encode(run: RunId, request: &Request) -> envelope::Request {
             let body = match message {
                 FamilyMessage::ToChild(order) => OrderBody::ToChild(Cow::Borrowed(order)),
                 FamilyMessage::ToParent(step) => OrderBody::ToParent(step.clone()),
+                FamilyMessage::Join(turn) => OrderBody::Join(*turn),
             };
             (kind::ORDER, json(&body))
         }
@@ -183,6 +189,7 @@ fn submit(new: &NewRun) -> Vec<u8> {
         workflow: submission.workflow.clone(),
         worker_group: submission.worker_group.clone(),
         priority: submission.priority,
+        terms: submission.terms.clone(),
         view: new.view,
     })
 }
@@ -190,7 +197,10 @@ fn submit(new: &NewRun) -> Vec<u8> {
 /// The run that a request of another node is about, and the request.
 pub(crate) fn decode(message: &envelope::Request) -> Result<(RunId, Request), NotUnderstood> {
     match message.kind {
-        kind::SUBMIT | kind::SUBMIT_AND_WAIT => about_run(message, Request::submitted(message)),
+        kind::SUBMIT
+        | kind::SUBMIT_AND_WAIT
+        | kind::SUBMIT_ON_TERMS
+        | kind::SUBMIT_ON_TERMS_AND_WAIT => about_run(message, Request::submitted(message)),
         kind::LOAD if message.body == [VERSION] => about_run(message, Ok(Request::load())),
         kind::LOAD => about_run(message, parse(&message.body).map(Request::Load)),
         kind::SUMMARIZE if parse(&message.body) == Ok(View::Outcome) => {
@@ -265,6 +275,7 @@ impl Request {
                 Self::Family(FamilyMessage::ToChild(Box::new(order.into_owned())))
             }
             OrderBody::ToParent(step) => Self::Family(FamilyMessage::ToParent(step)),
+            OrderBody::Join(turn) => Self::Family(FamilyMessage::Join(turn)),
         }
     }
 
@@ -313,6 +324,7 @@ impl Request {
                     .map(|Trace { trace, span, .. }| TraceContext { trace, span }),
                 id: message.run,
                 order: None,
+                terms: body.terms,
             },
             // The node that waits for this response has its own limit of time.
             wait: (body.wait_ms > 0).then(|| {

@@ -34,6 +34,29 @@ fn sent(request: &Request) -> Request {
     }
 }
 
+fn terms() -> Box<submit::Terms> {
+    let mut terms = submit::Terms::default();
+    terms.delay = Some(Duration::from_millis(1_500));
+    terms.at = Some(crane_core::Timestamp(1_750_000_000_000_001));
+    let thread = crane_core::concurrency::thread::Thread::named("chat", "a/ü", Some("acme"));
+    terms.state = Some((thread, Json::from_trusted("null")));
+    Box::new(terms)
+}
+
+#[test]
+fn only_a_submission_without_terms_has_the_kind_that_earlier_versions_accept() {
+    for wait in [None, Some(Wait::new(Duration::MAX, std::future::pending()))] {
+        let kind = |terms| {
+            let mut new = crate::protocol::NewRun::from(submit::Request::default());
+            (new.submission.terms, new.wait) = (terms, wait.clone());
+            let request = Request::submit(run(), new);
+            assert!(matches!(sent(&request), Request::Submit(_)));
+            encode(run(), &request).kind & !crane_cluster::gateway::envelope::WAITS
+        };
+        assert_eq!([kind(None), kind(Some(terms()))], [16, 35]);
+    }
+}
+
 #[test]
 fn a_submission_arrives_as_it_was_sent() {
     let submission = submit::Request {
@@ -41,6 +64,7 @@ fn a_submission_arrives_as_it_was_sent() {
         worker_group: Some("red".into()),
         priority: Some(crane_core::tenant::Priority::High),
         order: None,
+        terms: Some(terms()),
         derived: None,
         parsed_plan: None,
         fork_guard: Some(Box::new(submit::ForkGuard {
@@ -281,6 +305,18 @@ fn a_command_of_a_later_version_is_not_understood() {
     (message.kind, message.body) = (51, b"\x01{\"command\":\"rewind\"}".to_vec());
     let error = decode(&message).unwrap_err().to_string();
     assert!(error.contains("unknown variant `rewind`"), "{error}");
+}
+
+#[test]
+fn an_order_to_join_a_turn_keeps_its_message() {
+    let request = Request::Family(FamilyMessage::Join(run()));
+    let message = encode(run(), &request);
+    assert_eq!(message.kind, 44);
+    assert_eq!(
+        message.body,
+        format!("\x01{{\"join\":\"{}\"}}", run()).as_bytes()
+    );
+    assert_eq!(format!("{:?}", sent(&request)), format!("{request:?}"));
 }
 
 #[test]

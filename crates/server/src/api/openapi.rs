@@ -71,6 +71,7 @@ pub(super) fn under_base<S>(
     )),
     tags(
         (name = "runs", description = "Submit, read and change runs"),
+        (name = "threads", description = "Lines of runs that hand on a state, such as conversations"),
         (name = "files", description = "Files that inputs and outputs name"),
         (name = "plans", description = "Plans that are stored under a name, to start runs with them"),
         (name = "subscriptions", description = "Be notified when runs end or ask a person"),
@@ -160,6 +161,7 @@ fn complete(path: &str, operation: &mut Value, need: Option<Need>) {
     }
     if [
         "/runs",
+        "/threads",
         "/waits",
         "/files",
         "/plans",

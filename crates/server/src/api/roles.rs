@@ -68,6 +68,8 @@ const TABLE: &[(&str, &str, Need)] = &[
     ("POST", "/runs/{id}/steps/{address}/approve", Need::Approver),
     ("POST", "/runs/{id}/steps/{address}/reject", Need::Approver),
     ("POST", "/runs/bulk", OPERATE),
+    ("POST", "/threads/{name}/stop", OPERATE),
+    ("PUT", "/threads/{name}/state", OPERATE),
     ("POST", "/evals", OPERATE),
     // It has all values of the run, also those that no view shows.
     ("GET", "/runs/{id}/case", OPERATE),
@@ -91,6 +93,7 @@ const TABLE: &[(&str, &str, Need)] = &[
     ("PUT", "/work/{task}/output", WORK),
     ("PUT", "/tools/{name}", WORK),
     ("POST", "/runs/{id}/erase", ADMIN),
+    ("POST", "/threads/{name}/erase", ADMIN),
     ("POST", "/tenants/{name}/erase", ADMIN),
     ("DELETE", "/tools/{name}", ADMIN),
     ("PUT", "/caps/{name}", ADMIN),

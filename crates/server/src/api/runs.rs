@@ -7,7 +7,7 @@ mod document;
 mod feed;
 mod fork;
 mod list;
-mod message;
+pub(super) mod message;
 mod read;
 mod scores;
 pub(super) mod selection;

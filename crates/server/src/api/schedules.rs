@@ -14,6 +14,7 @@ use super::audit::Auditor;
 use super::error::ApiError;
 use super::openapi::under_base;
 use super::plans::{Named, failed, not_found, page, page_query, refuse_late};
+use super::runs::message::delayed;
 use super::runs::submit::{accept, wait};
 use super::state::Api;
 use super::{answer, body, key, trace};
@@ -92,7 +93,10 @@ async fn post_plan_run(
         input,
         labels,
         priority,
+        delay,
+        at,
     } = body::read_options(request, api.limits.request_bytes).await?;
+    let terms = delayed(delay.as_deref(), at).map_err(|found| ApiError::invalid(&[found]))?;
     let runtime = api.node.runtime();
     let named = runtime.named_plan(&name).await.map_err(failed)?;
     if named.plan.is_err() {
@@ -103,6 +107,7 @@ async fn post_plan_run(
         input,
         labels: labels.unwrap_or_default(),
         priority,
+        terms,
         key,
         trace,
         by: caller.name,

@@ -6,6 +6,7 @@ mod activity;
 mod bulk;
 mod changing;
 mod cluster;
+mod delays;
 mod documents;
 mod downloads;
 mod figures;

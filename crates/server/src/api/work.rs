@@ -13,9 +13,12 @@ use axum::Extension;
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::response::Response;
-use crane_actors::workers::messages::{Dismissal, GivenTask, StopReason, TaskEnd, parts_of};
+use crane_actors::workers::messages::{
+    Dismissal, GivenTask, GivenThread, StopReason, TaskEnd, parts_of,
+};
 use crane_api_types::{
-    ErrorType, Role, Task, TaskNotice, WorkRequest, WorkResponse, WorkerSession, WorkflowTask,
+    ErrorType, Role, Task, TaskNotice, TaskThread, WorkRequest, WorkResponse, WorkerSession,
+    WorkflowTask,
 };
 use crane_core::{Json, ToolName, limits};
 use crane_router::Worked;
@@ -278,6 +281,7 @@ fn task(given: GivenTask) -> Task {
             replay_of: function.replay_of,
             rules: function.rules,
             tenant_label: function.tenant_label,
+            thread: function.thread.map(|given| Box::new(thread(*given))),
         }),
         called_by: given.called_by.map(|workflow| workflow.to_string()),
         labels: given.labels,
@@ -293,6 +297,14 @@ fn task(given: GivenTask) -> Task {
         .map(|(name, _)| name.to_owned())
         .collect(),
     }
+}
+
+fn thread(given: GivenThread) -> TaskThread {
+    let mut thread = TaskThread::default();
+    (thread.name, thread.key) = (given.name.to_string(), given.key.to_string());
+    thread.state = given.state;
+    thread.interrupted = given.interrupted.or_else(|| Some(Json::from_trusted("[]")));
+    thread
 }
 
 fn milliseconds(duration: Duration) -> u64 {

@@ -19,6 +19,8 @@ pub(in crate::run) struct Readers {
     caps: BTreeMap<StepIndex, Arc<str>>,
     /// For tasks that none of the workers of their tool may take, the sentence that says why.
     unserved: BTreeMap<StepIndex, Arc<str>>,
+    /// For a message that waits in its thread, the turn that holds the line, and what that waits for.
+    pub(in crate::run) holder: Option<Box<(crate::RunId, Option<crate::Json>)>>,
 }
 
 impl Run {

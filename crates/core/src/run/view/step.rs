@@ -112,6 +112,19 @@ pub struct Waiting<'a> {
     next_call_at: Option<Timestamp>,
     #[serde(skip_serializing_if = "Option::is_none")]
     approvers: Option<&'a Approvers>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    turn: Option<RunId>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    turn_waits_for: Option<&'a Json>,
+}
+
+impl Run {
+    /// Shows that it waits in its thread behind this turn. Only for readers.
+    pub fn show_holder(&mut self, turn: &Self) {
+        let wait = run_waits_for(turn, turn.status()).map(Waiting::brief);
+        let wait = wait.and_then(|wait| serde_json::to_string(&wait).ok());
+        self.readers.holder = Some(Box::new((turn.id, wait.map(Json::from_string))));
+    }
 }
 
 impl Waiting<'_> {
@@ -128,6 +141,8 @@ impl Waiting<'_> {
             origin: None,
             next_call_at: None,
             approvers: None,
+            turn: None,
+            turn_waits_for: None,
         }
     }
 
@@ -303,6 +318,8 @@ pub fn waiting_for(run: &Run, step: StepIndex) -> Option<Waiting<'_>> {
         origin: http_origin(run, step),
         next_call_at: run.next_call_at(step),
         approvers: run.approvers(step),
+        turn: None,
+        turn_waits_for: None,
     })
 }
 
@@ -312,8 +329,11 @@ pub fn run_waits_for(run: &Run, status: RunStatus) -> Option<Waiting<'_>> {
     let key = key.or_else(|| Some(&run.queued_for_thread()?.key));
     if let Some(key) = key.filter(|_| !run.is_paused()) {
         let since = run.facts.reopened_at.unwrap_or(run.created_at);
+        let holder = run.readers.holder.as_deref();
         return Some(Waiting {
             text: Some(Cow::from(&**key)),
+            turn: holder.map(|(turn, _)| *turn),
+            turn_waits_for: holder.and_then(|(_, wait)| wait.as_ref()),
             ..Waiting::of_run(WaitKind::Concurrency, since)
         });
     }

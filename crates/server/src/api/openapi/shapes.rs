@@ -135,6 +135,16 @@ fn message(description: &str, given: &str, schema: Value) -> Value {
                 "type": ["object", "null"],
             },
             "labels": labels(),
+            "delay": {
+                "description": "The run starts this much later, at most 365d.",
+                "type": ["string", "null"],
+                "examples": ["3d"],
+            },
+            "at": {
+                "description": "The run starts at this time, or at once if that is over. It excludes `delay`.",
+                "type": ["string", "null"],
+                "format": "date-time",
+            },
             "priority": {
                 "description": "The turns of the run while others of its tenant wait too; by default as in its plan.",
                 "enum": ["high", "normal", "low", null],

@@ -3,10 +3,11 @@
 
 use bytes::Bytes;
 use crane_actors::Runtime;
-use crane_actors::submit::{NamedPlan, Request, WorkflowRun};
+use crane_actors::submit::{NamedPlan, Request, Terms, WorkflowRun};
+use crane_core::Timestamp;
 use crane_core::event::Labels;
 use crane_core::json::kind;
-use crane_core::plan::Finding;
+use crane_core::plan::{Finding, parse_duration};
 use crane_core::tenant::Priority;
 use crane_router::RouteError;
 use serde_json::{Map, Value};
@@ -15,7 +16,7 @@ use super::document;
 use crate::api::error::{ApiError, shorten};
 
 /// The fields of a run message.
-const FIELDS: [&str; 8] = [
+const FIELDS: [&str; 10] = [
     "prompt",
     "plan",
     "plan_name",
@@ -24,6 +25,8 @@ const FIELDS: [&str; 8] = [
     "workflow",
     "worker_group",
     "priority",
+    "delay",
+    "at",
 ];
 
 /// A run of a plan that was sent without anything else.
@@ -62,6 +65,7 @@ pub(super) async fn read(
         workflow: take_workflow(&mut fields, &mut findings),
         worker_group: take_text(&mut fields, "worker_group", &mut findings).map(Into::into),
         priority: take_priority(&mut fields, &mut findings),
+        terms: take_delay(&mut fields, &mut findings),
         ..Request::default()
     };
     let completed = runtime.complete(&mut request).await;
@@ -106,6 +110,45 @@ fn take_priority(fields: &mut Map<String, Value>, findings: &mut Vec<Finding>) -
         findings.push(finding("priority", message));
     }
     priority
+}
+
+fn take_delay(fields: &mut Map<String, Value>, findings: &mut Vec<Finding>) -> Option<Box<Terms>> {
+    let delay = take(fields, "delay").and_then(|given| {
+        if !given.is_string() {
+            findings.push(must_be("delay", "a duration such as \"3d\"", &given));
+        }
+        given.as_str().map(str::to_owned)
+    });
+    let at = take(fields, "at").and_then(|given| {
+        let at = given.as_str().and_then(|text| text.parse().ok());
+        if at.is_none() {
+            let message = "must be a time with its zone, such as \"2027-01-31T09:00:00Z\"";
+            findings.push(finding("at", message.to_owned()));
+        }
+        at
+    });
+    let terms = delayed(delay.as_deref(), at);
+    terms.map_err(|found| findings.push(found)).ok()?
+}
+
+/// The terms of a run with this `delay` or `at`, if it has one of them.
+pub(in crate::api) fn delayed(
+    delay: Option<&str>,
+    at: Option<Timestamp>,
+) -> Result<Option<Box<Terms>>, Finding> {
+    let mut terms = Terms::default();
+    match (delay, at) {
+        (None, None) => return Ok(None),
+        (Some(_), Some(_)) => {
+            let message = "cannot be combined with \"delay\"; leave one of them out";
+            return Err(finding("at", message.to_owned()));
+        }
+        (Some(text), None) => {
+            terms.delay = Some(parse_duration(text).map_err(|problem| finding("delay", problem))?);
+        }
+        (None, at) => terms.at = at,
+    }
+    Ok(Some(Box::new(terms)))
 }
 
 /// A workflow with its settings. A plan has its own, so for any other run these fields stay unknown.

@@ -57,7 +57,7 @@ const SHORTEST_WAIT: Duration = Duration::from_millis(1);
             headers(("location" = String, description = "URL path of the run"))),
         (status = OK, body = models::RunOrPlan, description = "The run that an earlier request with this key created; with `view=summary` the summary, also of a new run; with `plan=only` the plan",
             headers(("location" = String, description = "URL path of the run"))),
-        (status = CONFLICT, body = crane_api_types::ApiError, description = "The key was used with another body, or the concurrency key of the plan refuses the run"),
+        (status = CONFLICT, body = crane_api_types::ApiError, description = "The key was used with another body, or a concurrency key or a thread refuses the run"),
         (status = GONE, body = crane_api_types::ApiError, description = "The run that this key has created was erased"),
         (status = TOO_MANY_REQUESTS, body = crane_api_types::ApiError, description = "Too many runs are waiting (`limits.pending_runs`)",
             headers(("retry-after" = u64, description = "Seconds to wait before the next attempt"))),

@@ -9,6 +9,7 @@ mod long_runs;
 mod memory;
 mod spreading;
 mod tasks;
+mod threads;
 mod waiting;
 mod warnings;
 mod workflows;

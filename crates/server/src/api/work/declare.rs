@@ -8,7 +8,7 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use crane_actors::workers::declaration::Declaration;
 use crane_actors::workers::workflow::Workflow;
-use crane_api_types::{BreakerSettings, Tool, ToolDeclaration, WorkflowSettings};
+use crane_api_types::{BreakerSettings, ErrorType, Role, Tool, ToolDeclaration, WorkflowSettings};
 use crane_core::breaker::BreakerPolicy;
 use crane_core::warning::WarningKind;
 use crane_core::{ToolName, limits};
@@ -59,6 +59,7 @@ async fn put_tool(
     let new_runs = query::flag("new_runs", new_runs)?;
     let sent = body::read_options(request, api.limits.request_bytes).await?;
     let (declaration, schema) = read(name.as_str(), sent)?;
+    permit_thread(&caller, &declaration)?;
     if new_runs == Some(false) {
         let frontend = api.node.router().frontend();
         let hash = frontend.declare_older(&name, &declaration, &schema).await?;
@@ -95,6 +96,22 @@ async fn put_tool(
         auditor.record("put_hook", &subject, "its worker has changed the hook");
     }
     respond(&api, &name, hash.as_deref())
+}
+
+/// Workflows with the same name of their thread read and write one state, so the token must be valid for that name.
+fn permit_thread(caller: &Caller, declaration: &Declaration) -> Result<(), ApiError> {
+    let workflow = declaration.workflow.as_ref();
+    match workflow.and_then(|workflow| workflow.thread.as_ref()?["name"].as_str()) {
+        Some(name) if !caller.may_serve(&ToolName::new(name)) => {
+            let name = shorten(name);
+            let detail = format!(
+                "this token is not valid for the thread \"{name}\"; add that name to the token's tools"
+            );
+            let details = json!({ "needed": Role::Work, "tool": name });
+            Err(ApiError::new(ErrorType::Forbidden, detail).with(details))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// The tool, with the hash of the schema that the request has declared.
@@ -217,6 +234,7 @@ fn workflow(sent: WorkflowSettings, check: &mut FieldCheck) -> Workflow {
         budget: sent.budget,
         timeout: sent.timeout.map(Value::from),
         quiet,
+        thread: sent.thread,
     }
 }
 

@@ -1,0 +1,29 @@
+//! Runs a command to its end on the threads of the operating system that it needs.
+
+use super::failure::Failure;
+
+/// Runs a command that needs a node.
+pub(super) fn block_on<T>(command: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+    run_on(&mut tokio::runtime::Builder::new_multi_thread(), command)
+}
+
+/// Runs a command on this thread alone.
+pub(super) fn block_on_one_thread<T>(
+    command: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, Failure> {
+    run_on(&mut tokio::runtime::Builder::new_current_thread(), command)
+}
+
+fn run_on<T>(
+    threads: &mut tokio::runtime::Builder,
+    command: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, Failure> {
+    let runtime = threads
+        .enable_all()
+        .build()
+        .map_err(|error| Failure::failed(format!("cannot start threads: {error}")))?;
+    let outcome = runtime.block_on(command);
+    // A tool that is stuck in a blocking call must not keep the process from ending.
+    runtime.shutdown_background();
+    outcome
+}
