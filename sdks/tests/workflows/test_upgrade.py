@@ -74,3 +74,13 @@ def test_continues_runs_without_repeated_step_or_hold(
             ]
             assert not [step for step in case.steps() if step.startswith(("start_run", "square"))]
         assert len(site.api("GET", "/runs")) == len(cases) + ("other_run" in cases)
+
+
+@pytest.mark.older
+def test_says_that_earlier_node_has_no_threads(earlier: Path, monkeypatch: pytest.MonkeyPatch):
+    monkeypatch.setenv("CRANE_BIN", str(earlier / "crane"))
+    chat = crane.Worker().workflow(lambda: None, name="chat", thread={"key": "a"})
+    with crane.testing.server() as server, server.client() as client:
+        for request in (chat.run, chat.thread("a").get, lambda: client.submit(prompt="calculate 1 + 1", delay="1s")):
+            with pytest.raises(crane.ApiError, match="too old for threads"):
+                request()
