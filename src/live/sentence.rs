@@ -78,6 +78,7 @@ pub(super) fn of(run: &Run, record: &Record, paint: Paint) -> Option<String> {
         Event::SignalReceived { name, data, .. } => received(run, record, name, data),
         Event::BudgetSet { budget, .. } => format!("the budget is {}", spending::limits(budget)),
         Event::ChildRequested { child_run, .. } => format!("waits for the child run {child_run}"),
+        Event::MessagesTaken { runs, .. } => format!("takes {}", counted(runs.len(), "message")),
         Event::StepSkipped => paint.step(StepStatus::Skipped),
         Event::StepRetryRequested if run.has_skipped_wait(step) => "its wait is skipped".to_owned(),
         Event::StepRetryRequested => "the next attempt is due now".to_owned(),

@@ -43,19 +43,13 @@ def by_continuing_a_refused_turn(crane: Node, reader: str | None, marker: str) -
     return turn(crane, reader, "once more", by_continue(crane, reader, marker))
 
 
-def by_the_messages_of_a_refused_turn(
-    crane: Node, reader: str | None, marker: str
-) -> Any:
-    return crane.get(
-        f"/runs/{by_continue(crane, reader, marker)['run_id']}/steps/a/messages"
-    ).json()
+def by_the_messages_of_a_refused_turn(crane: Node, reader: str | None, marker: str) -> Any:
+    return crane.get(f"/runs/{by_continue(crane, reader, marker)['run_id']}/steps/a/messages").json()
 
 
 def by_fork(crane: Node, reader: str | None, marker: str) -> Any:
     source = crane.finish("a", step("echo", text=marker))["run_id"]
-    return crane.post(
-        f"/runs/{source}/fork?wait=30s", json={"labels": {"customer": reader or ""}}
-    ).json()
+    return crane.post(f"/runs/{source}/fork?wait=30s", json={"labels": {"customer": reader or ""}}).json()
 
 
 def by_key(crane: Node, reader: str | None, marker: str) -> Any:
@@ -75,34 +69,22 @@ def by_todos(crane: Node, reader: str | None, marker: str) -> Any:
 
 
 def upload(crane: Node, marker: str) -> Any:
-    return crane.post(
-        "/files", params={"name": "note.txt", **within(crane, "a")}, content=marker
-    ).json()
+    return crane.post("/files", params={"name": "note.txt", **within(crane, "a")}, content=marker).json()
 
 
 def task_of(crane: Node, tenant: str | None, **given: Any) -> Any:
     tool = f"t{uuid.uuid4().hex}"
     assert crane.put(f"/tools/{tool}", json={"description": "works"}).is_success
     crane.start(tenant, step(tool, **given))
-    return until(
-        lambda: crane.post("/work", json={"tools": [tool], "wait": "5s"}).json()[
-            "tasks"
-        ]
-    )[0]
+    return until(lambda: crane.post("/work", json={"tools": [tool], "wait": "5s"}).json()["tasks"])[0]
 
 
 def by_a_file_for_a_model(crane: Node, reader: str | None, marker: str) -> Any:
-    return crane.finish(
-        reader, step("llm", prompt="read it", files=[upload(crane, marker)])
-    )
+    return crane.finish(reader, step("llm", prompt="read it", files=[upload(crane, marker)]))
 
 
-def by_a_file_that_a_worker_has_made(
-    crane: Node, reader: str | None, marker: str
-) -> Any:
-    file = crane.post(
-        "/files", params={"task": task_of(crane, "a")["task"]}, content=marker
-    ).json()
+def by_a_file_that_a_worker_has_made(crane: Node, reader: str | None, marker: str) -> Any:
+    file = crane.post("/files", params={"task": task_of(crane, "a")["task"]}, content=marker).json()
     task = task_of(crane, reader, file=file)["task"]
     return crane.get(f"/files/{file['$file']['id']}", params={"task": task}).text
 
@@ -115,52 +97,31 @@ def by_a_file_behind_a_link(crane: Node, reader: str | None, marker: str) -> Any
         {"id": "mail", "tool": tool, "input": {"link": "${signals.q.url}"}},
     ]
     crane.start(reader, {"steps": steps}, input={"file": file})
-    [task] = until(
-        lambda: crane.post("/work", json={"tools": [tool], "wait": "5s"}).json()[
-            "tasks"
-        ]
-    )
+    [task] = until(lambda: crane.post("/work", json={"tools": [tool], "wait": "5s"}).json()["tasks"])
     return crane.get(task["input"]["link"], params={"file": file["$file"]["id"]}).text
 
 
 def thread_with(crane: Node, marker: str) -> str:
     """The name of a new workflow whose thread with the key `k` has the marker as the state of the tenant `a`."""
     name, tenant = f"t{uuid.uuid4().hex}", within(crane, "a")
-    assert crane.put(
-        f"/tools/{name}", json={"workflow": {"thread": {"key": "k"}}}
-    ).is_success
-    run = crane.put(
-        f"/threads/{name}/state",
-        params={"key": "k", "wait": "30s", **tenant},
-        json={"state": marker},
-    )
+    assert crane.put(f"/tools/{name}", json={"workflow": {"thread": {"key": "k"}}}).is_success
+    run = crane.put(f"/threads/{name}/state", params={"key": "k", "wait": "30s", **tenant}, json={"state": marker})
     assert run.json()["status"] == "completed"
     return name
 
 
 def within(crane: Node, tenant: str | None) -> dict[str, str]:
-    return (
-        {"tenant": tenant}
-        if tenant and "tenant_label" in crane.get("/me").json()
-        else {}
-    )
+    return {"tenant": tenant} if tenant and "tenant_label" in crane.get("/me").json() else {}
 
 
 def by_a_message_for_a_thread(crane: Node, reader: str | None, marker: str) -> Any:
     name = thread_with(crane, marker)
     crane.start(reader, None, workflow=name)
-    return until(
-        lambda: crane.post(
-            "/work", json={"tools": [name], "workflow_slots": 1, "wait": "5s"}
-        ).json()["tasks"]
-    )
+    return until(lambda: crane.post("/work", json={"tools": [name], "workflow_slots": 1, "wait": "5s"}).json()["tasks"])
 
 
 def by_reading_a_thread(crane: Node, reader: str | None, marker: str) -> Any:
-    return crane.get(
-        f"/threads/{thread_with(crane, marker)}",
-        params={"key": "k", **within(crane, reader)},
-    ).json()
+    return crane.get(f"/threads/{thread_with(crane, marker)}", params={"key": "k", **within(crane, reader)}).json()
 
 
 WAYS: list[Way] = [
@@ -179,9 +140,7 @@ WAYS: list[Way] = [
 
 
 @pytest.mark.parametrize("way", WAYS)
-def test_a_marker_stays_with_its_tenant(
-    separated: Node, shared: Node, way: Way
-) -> None:
+def test_a_marker_stays_with_its_tenant(separated: Node, shared: Node, way: Way) -> None:
     def finds(crane: Node, reader: str | None) -> bool:
         marker = f"marker-{uuid.uuid4().hex}"
         return marker in json.dumps(way(crane, reader, marker))
@@ -192,21 +151,13 @@ def test_a_marker_stays_with_its_tenant(
     assert not finds(separated, None)
 
 
-def test_a_refused_call_does_not_quote_the_error_that_has_opened_the_breaker(
-    separated: Node, shared: Node
-) -> None:
+def test_a_refused_call_does_not_quote_the_error_that_has_opened_the_breaker(separated: Node, shared: Node) -> None:
     def error_of_b(crane: Node) -> str:
         def call(path: str) -> Any:
-            return {
-                "id": "a",
-                "tool": "http",
-                "input": {"url": f"{crane.model_url}/{path}"},
-            }
+            return {"id": "a", "tool": "http", "input": {"url": f"{crane.model_url}/{path}"}}
 
         crane.finish("a", {"steps": [{**call("marker"), "retry": {"max_attempts": 1}}]})
-        return crane.finish("b", {"steps": [{**call("other"), "start_within": "1ms"}]})[
-            "error"
-        ]
+        return crane.finish("b", {"steps": [{**call("other"), "start_within": "1ms"}]})["error"]
 
     assert "marker" in error_of_b(shared)
     assert "marker" not in error_of_b(separated)
@@ -214,55 +165,30 @@ def test_a_refused_call_does_not_quote_the_error_that_has_opened_the_breaker(
 
 def test_a_refusal_says_why(separated: Node) -> None:
     assert "belongs to another tenant" in by_continue(separated, "b", "hello")["error"]
-    assert "labels.customer: a fork cannot have another tenant" in json.dumps(
-        by_fork(separated, "b", "hello")
-    )
-    assert (
-        "for the tenant of this run"
-        in by_a_file_for_a_model(separated, "b", "hello")["error"]
-    )
+    assert "labels.customer: a fork cannot have another tenant" in json.dumps(by_fork(separated, "b", "hello"))
+    assert "for the tenant of this run" in by_a_file_for_a_model(separated, "b", "hello")["error"]
 
 
-def test_a_thread_is_listed_stopped_and_erased_within_its_tenant(
-    separated: Node,
-) -> None:
+def test_a_thread_is_listed_stopped_and_erased_within_its_tenant(separated: Node) -> None:
     name = thread_with(separated, "kept")
-    runs = {
-        tenant: separated.start(tenant, None, workflow=name) for tenant in ("a", "b")
-    }
+    runs = {tenant: separated.start(tenant, None, workflow=name) for tenant in ("a", "b")}
 
     def tenants(**only: str) -> list[str]:
         return sorted(
-            one["tenant"]
-            for one in separated.get("/threads", params={"name": name, **only}).json()[
-                "threads"
-            ]
+            one["tenant"] for one in separated.get("/threads", params={"name": name, **only}).json()["threads"]
         )
 
     assert (tenants(), tenants(tenant="b")) == (["a", "b"], ["b"])
     stop = f"/threads/{name}/stop"
     assert separated.post(stop, params={"key": "k"}).json() == {"stopped": []}
-    assert separated.post(stop, params={"key": "k", "tenant": "b"}).json() == {
-        "stopped": [runs["b"]]
-    }
-    separated.post(
-        f"/threads/{name}/erase", params={"key": "k", "tenant": "b", "wait": "30s"}
-    )
-    thread = separated.get(
-        f"/threads/{name}", params={"key": "k", "tenant": "a"}
-    ).json()
-    assert (tenants(), thread["state"], thread["running"]["run_id"]) == (
-        ["a"],
-        "kept",
-        runs["a"],
-    )
+    assert separated.post(stop, params={"key": "k", "tenant": "b"}).json() == {"stopped": [runs["b"]]}
+    separated.post(f"/threads/{name}/erase", params={"key": "k", "tenant": "b", "wait": "30s"})
+    thread = separated.get(f"/threads/{name}", params={"key": "k", "tenant": "a"}).json()
+    assert (tenants(), thread["state"], thread["running"]["run_id"]) == (["a"], "kept", runs["a"])
 
 
 def holding(overflow: str, key: str) -> Any:
-    return {
-        "concurrency": {"key": key, "overflow": overflow},
-        "steps": [{"id": "a", "wait": {"signal": "go"}}],
-    }
+    return {"concurrency": {"key": key, "overflow": overflow}, "steps": [{"id": "a", "wait": {"signal": "go"}}]}
 
 
 def test_a_conflict_names_only_a_holder_of_the_same_tenant(separated: Node) -> None:
@@ -276,14 +202,9 @@ def test_a_conflict_names_only_a_holder_of_the_same_tenant(separated: Node) -> N
 
 def test_the_tenant_in_a_key_separates_it(separated: Node, shared: Node) -> None:
     plan = holding("refuse", "${run.tenant}/desk")
-    statuses = [
-        separated.send_run(tenant, plan).status_code
-        for tenant in ("a", "b", None, "a", None)
-    ]
+    statuses = [separated.send_run(tenant, plan).status_code for tenant in ("a", "b", None, "a", None)]
     assert statuses == [201, 201, 201, 409, 409]
-    assert separated.finish("a", step("echo", text="${run.tenant}"))["result"] == {
-        "text": "a"
-    }
+    assert separated.finish("a", step("echo", text="${run.tenant}"))["result"] == {"text": "a"}
     assert "the node has no [tenants] label" in shared.send_run("a", plan).text
 
 
@@ -301,36 +222,24 @@ def test_a_run_cancels_only_those_of_its_tenant(separated: Node, shared: Node) -
     separated.when(newer, "waiting")
 
 
-def test_a_key_counts_within_its_tenant_also_from_before_there_were_tenants(
-    tmp_path: Path,
-) -> None:
+def test_a_key_counts_within_its_tenant_also_from_before_there_were_tenants(tmp_path: Path) -> None:
     plan = step("echo")
     with node(tmp_path, "") as crane:
         old = crane.start("a", plan, "order-1")
     with node(tmp_path, TENANTS) as crane:
-        first, second = (
-            [crane.start(tenant, plan, "order-1") for tenant in ("a", "b", None)]
-            for _ in range(2)
-        )
+        first, second = ([crane.start(tenant, plan, "order-1") for tenant in ("a", "b", None)] for _ in range(2))
         assert first == second
         assert (first[0], len(set(first))) == (old, 3)
-        forks = [
-            crane.post(f"/runs/{run}/fork", headers={"idempotency-key": "again"})
-            for run in first * 2
-        ]
+        forks = [crane.post(f"/runs/{run}/fork", headers={"idempotency-key": "again"}) for run in first * 2]
         assert [fork.status_code for fork in forks] == [201, 201, 201, 200, 200, 200]
 
 
-@pytest.mark.parametrize(
-    ("settings", "named"), [("", "none"), ('tenants.label = "team"\n', "team")]
-)
+@pytest.mark.parametrize(("settings", "named"), [("", "none"), ('tenants.label = "team"\n', "team")])
 def test_a_store_keeps_its_label(tmp_path: Path, settings: str, named: str) -> None:
     with node(tmp_path, TENANTS):
         pass
     with (
-        pytest.raises(
-            AssertionError, match=rf"label \W+customer\W+ and this node has \W*{named}"
-        ),
+        pytest.raises(AssertionError, match=rf"label \W+customer\W+ and this node has \W*{named}"),
         node(tmp_path, settings),
     ):
         pass
