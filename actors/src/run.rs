@@ -27,6 +27,7 @@ mod driver;
 mod effects;
 mod functions;
 mod in_place;
+mod inbox;
 mod loading;
 mod memory;
 mod proxy;
@@ -187,7 +188,7 @@ struct OpenWork {
     has_tasks: bool,
     /// When a worker or a child run has last completed a step, or a function has sent an entry.
     worked_at: Option<tokio::time::Instant>,
-    /// Orders for child runs that have no response yet.
+    /// Orders for child runs, and looks for messages, that have no response yet.
     open_orders: usize,
     /// Only a run that has got requests of the model proxy has these.
     proxy: Option<Box<ProxyCalls>>,
@@ -360,7 +361,7 @@ impl Actor for RunActor {
                 kept.ending = state.finish();
                 return Ok(());
             }
-            RunMsg::ChildResponded(report) => state.child_responded(report),
+            RunMsg::Responded(report) => state.responded(report),
             RunMsg::Drain | RunMsg::Proceed => {}
             RunMsg::Lingered => state.lingering = None,
             RunMsg::Room(references) => {

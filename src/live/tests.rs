@@ -70,6 +70,7 @@ fn lines(mut live: Live, plan: &Value, mut tool: impl FnMut(&StartStep) -> Outco
                 | Effect::AbortStep { .. }
                 | Effect::Load(_)
                 | Effect::OrderChild(..)
+                | Effect::Gather(_)
                 | Effect::Recall(..)
                 | Effect::Close => {}
             }

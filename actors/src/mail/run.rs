@@ -25,8 +25,8 @@ pub(crate) enum RunMsg {
     StepWaits(ActorId),
     /// This step actor reports on the call that it is about to make.
     StepInput(ActorId, Queued),
-    /// The response to an order for a child run.
-    ChildResponded(Input),
+    /// The response to an order for a child run, or to a look for messages.
+    Responded(Input),
     /// Stop if there is nothing to do until the next timer.
     Passivate,
     /// The shard is closing: start no step, stop when none is running.

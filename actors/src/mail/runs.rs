@@ -81,6 +81,11 @@ pub trait Runs: fmt::Debug + Send + Sync + 'static {
     /// Gives a run the hint that the child of one of its steps has ended.
     fn notify_parent(&self, parent: RunId, step: Address) -> BoxFuture<'_, Result<(), Unreached>>;
 
+    /// Asks a run that waits in a thread to join this turn. Returns whether it has, now or earlier.
+    fn join(&self, _id: RunId, _turn: RunId) -> BoxFuture<'_, Result<bool, Unreached>> {
+        Box::pin(async { Ok(false) })
+    }
+
     /// Waits some seconds for the end of a run, and tells how it stands then.
     fn standing(&self, id: RunId) -> BoxFuture<'_, Result<Standing, Unreached>>;
 

@@ -20,13 +20,11 @@ impl RunState {
             let report = send(&services, order)
                 .await
                 .unwrap_or(ChildReport::Unreached);
-            me.send(RunMsg::ChildResponded(Input::ChildReported(
-                step, seq, report,
-            )));
+            me.send(RunMsg::Responded(Input::ChildReported(step, seq, report)));
         });
     }
 
-    pub(super) fn child_responded(&mut self, report: Input) {
+    pub(super) fn responded(&mut self, report: Input) {
         self.work.open_orders -= 1;
         if matches!(report, Input::ChildReported(.., ChildReport::Ended(_))) {
             self.work.worked_at = Some(Instant::now());

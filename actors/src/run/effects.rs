@@ -53,6 +53,7 @@ impl RunState {
                 Effect::Load(references) => Box::pin(self.load(&references)).await?,
                 Effect::Recall(agent, earlier) => Box::pin(self.recall(agent, &earlier)).await,
                 Effect::OrderChild(step, order) => self.order_child(step, order),
+                Effect::Gather(gathering) => self.gather(gathering),
                 Effect::Close => self.close(),
             }
         }

@@ -1,4 +1,4 @@
-//! Messages between parents and children, at the node of their receiver.
+//! Messages between parents and children, and from turns to the runs that they take, at the node of their receiver.
 
 use crane_core::run::{ChildOrder, ChildReport, Input, NewChild};
 use crane_core::{Address, RunId};
@@ -39,6 +39,15 @@ impl Runtime {
             self.resume(id);
         }
         Ok(report)
+    }
+
+    /// Lets a run that waits in a thread join this turn. Returns whether it has, now or earlier.
+    ///
+    /// # Errors
+    /// When the run is not here, or the store fails. The order can be repeated.
+    pub async fn join(&self, id: RunId, turn: RunId) -> Result<bool, ChangeError> {
+        let run = self.change(id, Input::Join(turn), None).await?;
+        Ok(run.joined() == Some(turn) && !run.status().is_ended())
     }
 
     /// Lets a run ask for the child of this step now.

@@ -61,7 +61,7 @@ pub use proxy::{ProxySession, RequestMatch, RequestTerms, Stamp};
 pub use replay::{ReplayTerms, SourceCall};
 pub use trace::ErrorTrace;
 pub use wait::WaitKind;
-pub(crate) use workflow::{APPROVAL, ASK, SLEEP};
+pub(crate) use workflow::{APPROVAL, ASK, INBOX, SLEEP};
 pub use workflow::{
     CallKind, CallSite, Divergence, ErrorDetail, Guard, RecordedCall, RememberedCall, Resolution,
     ShownCall, Unmet,
@@ -549,6 +549,15 @@ pub enum Event {
     },
     /// The turn that the run had joined did not get its message, so the run waits for a turn of its own.
     RunReleased,
+    /// The inbox call completes with the messages of these `runs`, which have joined the turn.
+    MessagesTaken {
+        /// The runs.
+        runs: Vec<RunId>,
+        /// When the latest of them was accepted.
+        latest: Timestamp,
+    },
+    /// The function did not get the messages of this inbox call, so a later call or turn gets them.
+    MessagesReturned,
 }
 
 /// Numbers of items or turns, one after the other. Users see a list; the store has the first and how many.

@@ -12,6 +12,7 @@ pub(crate) mod grant;
 pub(crate) mod media;
 pub(crate) mod part;
 mod specs;
+pub(crate) mod state;
 pub(crate) mod task;
 
 use std::collections::BTreeMap;

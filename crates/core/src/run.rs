@@ -58,6 +58,7 @@ pub use machine::check::FoldError;
 pub use machine::messages::child::{
     ChildOrder, ChildOutcome, ChildReport, ChildRetry, ChildSource, NewChild,
 };
+pub use machine::messages::inbox::{Gathered, Gathering, InboxMessage};
 pub use machine::messages::{
     Control, Decision, Effect, Input, Outcome, PlannerCall, Rejected, RetryOptions, Signal,
     SignalKind, SignalTo, StartStep, Submission, Turn,

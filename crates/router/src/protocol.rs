@@ -82,13 +82,15 @@ impl View {
     }
 }
 
-/// A message between a parent run and its child.
+/// A message between a parent run and its child, or from a turn to a run that it takes.
 #[derive(Clone, Debug)]
 pub(crate) enum FamilyMessage {
     /// From its parent.
     ToChild(Box<ChildOrder>),
     /// From the child of this step.
     ToParent(Address),
+    /// From this turn of its thread.
+    Join(RunId),
 }
 
 /// A link that was opened, or an answer through it.

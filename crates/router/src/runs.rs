@@ -67,6 +67,11 @@ impl Runs for Routing {
         Box::pin(async move { Ok(done(parent, self.send(parent, &request).await?)?) })
     }
 
+    fn join(&self, id: RunId, turn: RunId) -> BoxFuture<'_, Result<bool, Unreached>> {
+        let request = Request::Family(FamilyMessage::Join(turn));
+        Box::pin(async move { Ok(parsed(id, self.send(id, &request).await?)?) })
+    }
+
     fn standing(&self, id: RunId) -> BoxFuture<'_, Result<Standing, Unreached>> {
         Box::pin(async move {
             let until = tokio::time::Instant::now() + limits::POLL_WAIT;

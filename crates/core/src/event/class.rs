@@ -96,6 +96,8 @@ impl Event {
             | Self::ChangesRecorded { .. }
             | Self::ChangesRemembered { .. }
             | Self::SignalPassed { .. }
+            | Self::MessagesTaken { .. }
+            | Self::MessagesReturned
             | Self::ReplayDiverged(_) => Class::Other,
         }
     }

@@ -26,6 +26,25 @@ pub struct AgentCall {
 /// A call that the driver of a dynamic step has asked for.
 pub type AddedCall = AgentCall;
 
+/// No plan can have this name, and only the plans that an agent was given are called as plans.
+const INBOX_PLAN: &str = ":inbox";
+
+impl AgentCall {
+    /// The call with which a driver takes messages from its thread. No model can ask for it.
+    pub(crate) fn inbox() -> Self {
+        Self {
+            name: ToolName::new(INBOX_PLAN),
+            is_plan: true,
+            timeout_ms: None,
+        }
+    }
+
+    /// Whether it is that call.
+    pub(crate) fn is_inbox(&self) -> bool {
+        self.is_plan && self.name.as_str() == INBOX_PLAN
+    }
+}
+
 /// What a model is called for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

@@ -82,6 +82,8 @@ macro_rules! value_of {
             | Event::CallsReused { .. }
             | Event::WarningsGiven { .. }
             | Event::SignalPassed { .. }
+            | Event::MessagesTaken { .. }
+            | Event::MessagesReturned
             | Event::ReplayDiverged(_) => None,
         }
     };
@@ -157,7 +159,9 @@ impl Event {
             Self::RunReplayed(terms) => terms.content_bytes(),
             Self::RunRehearsed { function, key } => function.as_str().len() + key.len(),
             Self::RunAddressed(thread) => thread.name.len() + thread.key.len(),
-            Self::TurnInterrupted { runs, .. } => size_of_val(runs.as_slice()),
+            Self::TurnInterrupted { runs, .. } | Self::MessagesTaken { runs, .. } => {
+                size_of_val(runs.as_slice())
+            }
             Self::ReplayDiverged(miss) => miss.text.len(),
             Self::CallsUnmatched { steps, .. } | Self::CallsReused { steps } => {
                 steps.iter().map(|step| step.as_str().len()).sum()
@@ -200,6 +204,7 @@ impl Event {
             | Self::ProxyOpened(_)
             | Self::ProxyClosed
             | Self::SignalPassed { .. }
+            | Self::MessagesReturned
             | Self::RunDelayed { .. }
             | Self::RunDue
             | Self::TurnAdmitted { .. }

@@ -18,7 +18,7 @@ pub struct RecordedCall {
     pub parent: Option<Arc<str>>,
     /// What kind of thing it calls.
     pub kind: CallKind,
-    /// The name of that thing; of a wait `sleep`, `signal:NAME`, `approval` or `ask`.
+    /// The name of that thing; of a wait `sleep`, `signal:NAME`, `approval`, `ask` or `inbox`.
     pub target: ToolName,
     /// Its label.
     pub name: Option<Arc<str>>,
@@ -208,6 +208,8 @@ pub(crate) const SLEEP: &str = "sleep";
 pub(crate) const APPROVAL: &str = "approval";
 /// The target of a wait for a person's answer.
 pub(crate) const ASK: &str = "ask";
+/// The target of a wait for the messages of a thread.
+pub(crate) const INBOX: &str = "inbox";
 
 impl CallKind {
     /// Whether a call of this kind and target is a wait for a person.

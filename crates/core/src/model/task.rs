@@ -17,6 +17,9 @@ use crate::plan::nearest;
 /// What is wrong with an input that has no question.
 pub(crate) const NO_PROMPT: &str = "missing prompt: add \"prompt\" or \"messages\"";
 
+/// The `continue` of an agent whose conversation is the state of its thread.
+pub(crate) const THREAD: &str = "thread";
+
 /// The fields of an input that make its messages.
 pub(crate) const MESSAGE_FIELDS: [&str; 3] = ["messages", "prompt", "files"];
 
@@ -47,6 +50,8 @@ pub(crate) struct ModelTask {
     pub(crate) tools: Vec<Grant>,
     pub(crate) max_turns: u32,
     pub(crate) earlier: Option<EarlierStep>,
+    /// Whether it continues the conversation of its thread instead.
+    pub(crate) continues_thread: bool,
 }
 
 #[derive(Default, Deserialize)]
@@ -95,6 +100,8 @@ impl ModelTask {
         if opening.is_empty() {
             return Err(NO_PROMPT.to_owned());
         }
+        let continues_thread = written.r#continue.as_ref().is_some_and(|it| it == THREAD);
+        let earlier = written.r#continue.filter(|_| !continues_thread);
         Ok(Self {
             model: written.model,
             instructions: Some(instructions.join("\n\n")).filter(|text| !text.is_empty()),
@@ -105,7 +112,8 @@ impl ModelTask {
             reasoning: written.reasoning,
             tools: written.tools,
             max_turns: written.max_turns.unwrap_or(limits::AGENT_TURNS),
-            earlier: written.r#continue.as_ref().map(earlier_step).transpose()?,
+            earlier: earlier.as_ref().map(earlier_step).transpose()?,
+            continues_thread,
         })
     }
 

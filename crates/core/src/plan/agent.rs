@@ -17,9 +17,12 @@ use super::ids::Ids;
 use super::inputs::holds_template;
 use super::step::Reader;
 use super::work::{Reading, find_plan};
-use super::{Action, AgentBodies, Body, BodyKind, Driver, Finding, NamedPlan, OnError, Plan, Step};
+use super::{
+    Action, AgentBodies, Body, BodyKind, Driver, Finding, NamedPlan, OnError, Plan, Step, Wait,
+    WaitFor,
+};
 use crate::budget::{Budget, BudgetKind};
-use crate::expr::{Compiler, Uses};
+use crate::expr::{Compiler, Template, Uses};
 use crate::ids::{BodyIndex, ToolName};
 use crate::limits::{self, Limits};
 use crate::model::grant::Grantable;
@@ -52,6 +55,8 @@ impl Reader<'_> {
         }
         let tool = ToolName::new(AGENT);
         let tool_call = reading.lists.add(call(Action::Call(tool.clone())));
+        let is_steered = step.written_input["steer"] == true;
+        let inbox = is_steered.then(|| reading.lists.add(call(inbox())));
         // What is wrong with it was found with the whole input.
         let compile = |written: &Value| {
             let (mut uses, mut findings) = (Uses::default(), Findings::default());
@@ -71,6 +76,7 @@ impl Reader<'_> {
             tool,
             tool_call,
             plans,
+            inbox,
         }));
         let model_call =
             reading
@@ -81,6 +87,16 @@ impl Reader<'_> {
             ..step
         }
     }
+}
+
+/// The action of an inbox call. The run tells it from a sleep by how it was added.
+fn inbox() -> Action {
+    Action::Wait(Box::new(Wait {
+        on: WaitFor::Duration(Template::nothing()),
+        schema: None,
+        default: None,
+        approvers: None,
+    }))
 }
 
 /// The entries of `tools` in the input of an agent.

@@ -75,6 +75,8 @@ pub struct AgentBodies {
     pub(crate) tool_call: BodyIndex,
     /// For a call of a plan, by name.
     pub(crate) plans: BTreeMap<Box<str>, BodyIndex>,
+    /// For taking the messages of its thread, if they steer it.
+    pub(crate) inbox: Option<BodyIndex>,
     /// Its `continue` alone, which may have a value when the rest of its input has none.
     pub(crate) continued: Option<Template>,
     /// Likewise the fields that make its messages.

@@ -151,6 +151,7 @@ impl Body {
         if let BodyKind::Agent(agent) = &mut self.kind {
             shift(&mut agent.tool_call);
             agent.plans.values_mut().for_each(shift);
+            agent.inbox.iter_mut().for_each(shift);
         }
         for step in &mut self.steps {
             step.undo.iter_mut().for_each(shift);

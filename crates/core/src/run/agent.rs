@@ -14,6 +14,7 @@ mod context;
 pub(super) mod driver;
 mod request;
 pub(super) mod state;
+mod thread;
 mod transcript;
 
 use std::sync::Arc;
@@ -33,6 +34,7 @@ use crate::run::graph::dynamic::Next;
 use crate::run::machine::advance::not_done;
 use crate::run::{Run, StepStatus};
 use crate::tool::{ErrorKind, ToolCatalog, ToolError};
+use thread::STEERING;
 
 impl Run {
     /// Whether the step is an agent.
@@ -89,7 +91,7 @@ impl Run {
             return Ok(input);
         };
         let mut input = input.to_value();
-        self.check_task(AGENT, &input)?;
+        self.check_task(AGENT, &self.without_thread(step, &input)?)?;
         let catalog = self.catalog()?;
         let wrong = |problem: String| ToolError::invalid_input(format!("tools: {problem}"));
         let grantable = Grantable {
@@ -154,7 +156,11 @@ impl Run {
             if !is_finishing && !is_replay {
                 self.check_progress(&self.parts_of_round(agent))?;
             }
-            return add(turn + 1, Vec::new());
+            let has_results = last.is_some_and(|part| (1..STEERING).contains(&part.call));
+            return match has_results && !is_finishing && self.is_steered(agent) {
+                true => add(turn, vec![AddedCall::inbox()]),
+                false => add(turn + 1, Vec::new()),
+            };
         };
         let reply = self.reply(answer.first).unwrap_or_default();
         if reply.calls.is_empty() {
@@ -191,7 +197,8 @@ impl Run {
                 .as_ref()
                 .filter(|error| error.kind != ErrorKind::Rejected)
         };
-        let calls: Vec<Part> = parts.iter().copied().filter(|part| part.call > 0).collect();
+        let is_call = |part: &Part| (1..STEERING).contains(&part.call);
+        let calls: Vec<Part> = parts.iter().copied().filter(is_call).collect();
         let turns = calls.chunk_by(|a, b| a.number == b.number).rev();
         let useless = turns
             .take_while(|calls| calls.iter().all(|call| error(call).is_some()))

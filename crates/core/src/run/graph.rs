@@ -299,6 +299,8 @@ impl Graph {
             | Event::ChangesRecorded { .. }
             | Event::ChangesRemembered { .. }
             | Event::SignalPassed { .. }
+            | Event::MessagesTaken { .. }
+            | Event::MessagesReturned
             | Event::ReplayDiverged(_) => {}
         }
     }

@@ -3,6 +3,7 @@
 pub(super) mod children;
 mod decisions;
 pub(super) mod facts;
+pub(super) mod inbox;
 pub(super) mod kind;
 pub(super) mod ledger;
 pub(super) mod live;

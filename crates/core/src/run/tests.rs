@@ -250,6 +250,7 @@ impl Bench {
                 | Effect::MakePlan { .. }
                 | Effect::Load(_)
                 | Effect::OrderChild(..)
+                | Effect::Gather(_)
                 | Effect::Recall(..)
                 | Effect::Close => {}
             }

@@ -345,6 +345,12 @@ impl<'a> AddedSteps<'a> {
         };
         let steps = match calls {
             [] => steps.iter().map(planned).collect(),
+            [call] if call.is_inbox() => vec![AddedStep {
+                id: crate::event::INBOX.into(),
+                kind: StepKind::Wait,
+                tool_name: None,
+                depends_on: Vec::new(),
+            }],
             calls => calls.iter().zip(1..).map(called).collect(),
         };
         Self {

@@ -19,6 +19,7 @@ mod entry;
 mod fold;
 mod form;
 mod guard;
+mod inbox;
 mod proxy;
 mod record;
 mod rehearsal;

@@ -14,6 +14,10 @@ impl Local {
                 Ok(report) => Ok(for_program(&report)),
                 Err(error) => self.of_change(error),
             },
+            FamilyMessage::Join(turn) => match self.runtime.join(run, *turn).await {
+                Ok(has_joined) => Ok(for_program(&has_joined)),
+                Err(error) => self.of_change(error),
+            },
             FamilyMessage::ToParent(step) => {
                 self.runtime.notify_parent(run, step.clone());
                 Ok(for_program(&()))

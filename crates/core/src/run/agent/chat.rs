@@ -129,7 +129,11 @@ impl Run {
             stubs_before: 0,
             result_bytes: limits::RESULT_BYTES,
         };
-        let mut messages = self.transcript(step, task, extent);
+        let is_summed_up = !is_whole && self.last_summary(step).is_some();
+        let of_thread = (task.continues_thread && !is_summed_up).then(|| self.thread_before(step));
+        let mut messages = of_thread.and_then(Result::ok).unwrap_or_default();
+        let own = messages.len();
+        messages.extend(self.transcript(step, task, extent));
         if is_whole {
             // Users are shown the names of the files.
             for file in messages.iter_mut().flat_map(Message::files_mut) {
@@ -137,13 +141,12 @@ impl Run {
                     *data = "".into();
                 }
             }
-        } else if messages.len() == task.opening.len() {
+        } else if messages.len() == own + task.opening.len() {
             // No model has answered, perhaps because of one of these files. It would fail every later turn, too.
-            messages.iter_mut().for_each(leave_out_files);
+            messages[own..].iter_mut().for_each(leave_out_files);
         } else {
             limit_files(&mut messages);
         }
-        let is_summed_up = !is_whole && self.last_summary(step).is_some();
         Conversation {
             instructions: task.instructions.clone(),
             earlier: task.earlier.clone().filter(|_| !is_summed_up),

@@ -60,8 +60,9 @@ impl Run {
 
     /// Whether the request of a model step has messages that a summary can replace.
     pub(super) fn has_history(&self, step: StepIndex, task: &ModelTask) -> bool {
+        let continues = task.earlier.is_some() || task.continues_thread;
         self.turn_before(step)
-            .map_or(task.earlier.is_some(), |before| !self.is_summary(before))
+            .map_or(continues, |before| !self.is_summary(before))
     }
 }
 

@@ -3,7 +3,8 @@
 
 use serde_json::{Value, json};
 
-use crate::event::AddedCall;
+use super::thread::STEERING;
+use crate::event::{AddedCall, INBOX};
 use crate::ids::{StepId, StepIndex};
 use crate::json::Json;
 use crate::limits::Limits;
@@ -43,6 +44,15 @@ impl Drive for AgentDriver {
                 call: None,
             }];
         }
+        if let ([call], Some(body)) = (calls, agent.inbox)
+            && call.is_inbox()
+        {
+            return vec![NewStep {
+                name: format!("{turn}.{INBOX}").into(),
+                body,
+                call: Some((STEERING, call.clone())),
+            }];
+        }
         let new = |(call, position): (&AddedCall, u32)| {
             let of_plan = agent.plans.get(call.name.as_str()).filter(|_| call.is_plan);
             NewStep {
@@ -71,6 +81,8 @@ impl Drive for AgentDriver {
     fn asked_input(&self, run: &Run, added: StepIndex) -> Option<Json> {
         if run.begins_turn(added) {
             return Some(run.input_of_turn(added));
+        } else if run.is_inbox(added) {
+            return Some(Json::null());
         }
         let call = run.asked_call(run.added_by(added)?, added)?;
         // With the fixed arguments, or a fork for another customer would keep the results of this one.

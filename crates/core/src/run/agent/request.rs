@@ -111,6 +111,10 @@ impl Run {
         let agent = self
             .agent_of(step)
             .filter(|agent| self.last_summary(*agent).is_none());
+        if let Some(agent) = agent.filter(|_| task.continues_thread) {
+            let (messages, is_lost) = (self.thread_before(agent)?, false);
+            return Ok(Some(Arc::new(History { messages, is_lost })));
+        }
         let Some((agent, earlier)) = agent.zip(task.earlier.clone()) else {
             return Ok(Some(Arc::default()));
         };

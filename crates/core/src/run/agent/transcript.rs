@@ -104,6 +104,7 @@ impl Run {
             let results: Vec<Message> = results.collect();
             messages.push(Message::Assistant(reply));
             messages.extend(results);
+            messages.extend(self.steering(step, turn.number));
         }
         messages
     }

@@ -176,9 +176,11 @@ impl Run {
             return Some((input, event));
         };
         let memory = self.facts.memory.as_ref()?;
+        let name = self.name_of(step);
+        let (_, call) = name.rsplit_once('.')?;
         let event = *memory
             .by_address
-            .get(&*format!("{}.{}", turn.source_step, part.call))?;
+            .get(&*format!("{}.{call}", turn.source_step))?;
         Some((
             memory.steps.get(&event)?.edited.clone().unwrap_or(input),
             event,

@@ -66,7 +66,14 @@ impl Run {
             (Action::Wait(wait), _) => self.answered(step, wait, state, decision),
             (Action::Dynamic(_), _) if self.inherit_next(step, decision) => {}
             (Action::Dynamic(driver), _) => {
-                decision.note(match self.advance_dynamic(step, *driver, now, limits) {
+                let next = self.advance_dynamic(step, *driver, now, limits);
+                let next = next.and_then(|event| {
+                    if step == StepIndex(0) && matches!(event, Event::StepCompleted { .. }) {
+                        decision.events.extend(self.keep_conversation(limits)?);
+                    }
+                    Ok(event)
+                });
+                decision.note(match next {
                     Ok(event) => event.of(step, state.attempt),
                     Err(error) => failed(step, state.attempt, error),
                 })
@@ -100,6 +107,7 @@ impl Run {
         }
         let attempt = state.attempt.next();
         let event = match &definition.action {
+            Action::Wait(_) if self.is_inbox(step) => return self.begin_inbox(step, now, decision),
             Action::Wait(_) if self.is_replay() && self.replay_wait(step, decision) => {
                 return Ok(());
             }

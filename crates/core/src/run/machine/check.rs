@@ -214,6 +214,8 @@ impl Run {
             | Event::WarningsGiven { .. }
             | Event::ChangesRecorded { .. }
             | Event::SignalPassed { .. }
+            | Event::MessagesTaken { .. }
+            | Event::MessagesReturned
             | Event::CallsReused { .. } => false,
         }
     }
@@ -305,6 +307,8 @@ impl Run {
             Event::WarningsGiven { .. } => self.takes_warnings(),
             Event::ChangesRecorded { .. } => open && executor().shares_arguments(),
             Event::SignalPassed { .. } => (open || self.phase == Phase::Cancelling) && step.waiting,
+            Event::MessagesTaken { .. } => open && step.waiting && self.is_inbox(step.index),
+            Event::MessagesReturned => open && self.is_inbox(step.index),
             Event::ApproversNamed(_) => open || self.phase == Phase::Cancelling,
             Event::CodeSuspended { .. }
             | Event::CodeDiverged(_)

@@ -91,6 +91,8 @@ impl Run {
             }
             // Their parts depend on each other, so the turn decides and applies them one by one.
             (_, Input::Entry(_) | Input::Proxy(_)) => {}
+            // The turn has decided it, since it also moves a timer that no event has.
+            (_, Input::Gathered(..)) => {}
             (_, Input::Warn(code, warnings)) => self.warn(code, &warnings, decision),
             (_, Input::Signal(signal)) => {
                 self.check_answer(&signal)?;

@@ -113,6 +113,8 @@ impl Run {
             | Event::ChangesRecorded { .. }
             | Event::ChangesRemembered { .. }
             | Event::SignalPassed { .. }
+            | Event::MessagesTaken { .. }
+            | Event::MessagesReturned
             | Event::ReplayDiverged(_) => Eager,
         }
     }

@@ -236,6 +236,8 @@ impl Run {
             | Event::WarningsGiven { .. }
             | Event::ChangesRecorded { .. }
             | Event::SignalPassed { .. }
+            | Event::MessagesTaken { .. }
+            | Event::MessagesReturned
             | Event::CallsReused { .. } => {}
         }
     }

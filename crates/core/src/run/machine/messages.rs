@@ -3,6 +3,7 @@
 //! Data only; which input leads to what is in [`super::decide`].
 
 pub(in crate::run) mod child;
+pub(in crate::run) mod inbox;
 mod rejected;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,6 +33,7 @@ use crate::tool::ToolError;
 use crate::trace::Span;
 use crate::workflow::{Answer, EntryInput};
 use child::{ChildOrder, ChildReport, ChildRetry};
+use inbox::{Gathered, Gathering};
 pub use rejected::Rejected;
 pub(in crate::run) use rejected::first_finding;
 
@@ -147,6 +149,8 @@ pub enum Input {
     ChildReported(StepIndex, Seq, ChildReport),
     /// The child of this step seems to have ended. It is only a hint: the run asks for itself.
     ChildChanged(Address),
+    /// The response to an [`Effect::Gather`] for this attempt of an inbox call. It is never refused.
+    Gathered(StepIndex, Attempt, Gathered),
     /// Somebody wants the ended run to continue.
     Retry(Box<RetryOptions>),
     /// The run was loaded from the store after its process or actor died.
@@ -336,6 +340,8 @@ pub enum Effect {
     Recall(StepIndex, EarlierStep),
     /// Send this to the child of a step once all events so far are durable, and bring [`Input::ChildReported`].
     OrderChild(StepIndex, Box<ChildOrder>),
+    /// Look for messages in the line of the run's thread, and bring [`Input::Gathered`].
+    Gather(Box<Gathering>),
     /// The run has ended: its actor may go.
     Close,
 }

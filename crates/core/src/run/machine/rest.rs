@@ -65,6 +65,7 @@ impl Run {
             .chain(self.delayed_until())
             .chain(self.live.check_children_at)
             .chain(self.live.requests.due)
+            .chain(self.next_looks())
             .min()
     }
 

@@ -30,15 +30,16 @@ impl Run {
             .deadlines
             .iter()
             .find(|(due, step)| *due > now && self.waits_for_time(*step));
-        let next @ (_, step) = backoff
-            .into_iter()
-            .chain(wait)
+        let gathering = self.facts.workflows.inbox.gathering.iter();
+        let gathering = gathering.filter_map(|step| Some((self.step(*step)?.until?, *step)));
+        let next @ (_, step) = (backoff.into_iter().chain(wait).copied())
+            .chain(gathering)
             .min()
             .ok_or(Rejected::NoTimer)?;
         // It makes an attempt due. Of a wait it only records the order, since the end of one looks as it would on time.
-        decision.note(self.about(*step, Event::StepRetryRequested));
-        if Some(next) != backoff {
-            self.time_is_over(*step, now, limits, decision);
+        decision.note(self.about(step, Event::StepRetryRequested));
+        if Some(&next) == wait {
+            self.time_is_over(step, now, limits, decision);
         }
         Ok(())
     }

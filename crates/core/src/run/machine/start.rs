@@ -60,7 +60,7 @@ impl Run {
     }
 
     /// Whether the run as a whole lets steps begin.
-    fn may_begin_work(&self) -> bool {
+    pub(super) fn may_begin_work(&self) -> bool {
         self.phase == Phase::Running && !self.is_paused() && !self.is_queued()
     }
 

@@ -96,6 +96,9 @@ impl Run {
                 break;
             }
         }
+        if self.facts.workflows.is_used() && limits.parallel_steps > 0 && self.may_begin_work() {
+            self.look_for_messages(now, limits, &mut decision, &mut turn);
+        }
         self.order_children(now, &mut turn);
         // The next turn continues when this one is on disk, so that no batch grows without end.
         turn.eager |= turn.is_full();
@@ -133,7 +136,7 @@ impl Run {
     }
 
     /// Whether what follows from the run's state must wait for the next turn.
-    pub(super) fn must_pause(&self, turn: &Turn) -> bool {
+    pub(in crate::run) fn must_pause(&self, turn: &Turn) -> bool {
         turn.is_full() || self.live.payloads.is_loading()
     }
 
@@ -161,6 +164,9 @@ impl Run {
                 self.rehearse_request(request, now, limits, turn)
             }
             Input::Proxy(request) => self.take_proxied(request, now, limits, decision, turn),
+            Input::Gathered(step, attempt, found) => {
+                self.gathered((*step, *attempt), found, now, limits, decision)
+            }
             Input::Recovered { .. } => self.raise_all_news(),
             _ => self.note_child_input(&input, now),
         }
@@ -229,6 +235,7 @@ impl Run {
             | Input::Order(..)
             | Input::ChildReported(..)
             | Input::ChildChanged(_)
+            | Input::Gathered(..)
             | Input::Recovered { .. }
             | Input::Poison(_) => {}
         }
@@ -252,6 +259,7 @@ impl Run {
             Effect::Load(_)
             | Effect::Recall(..)
             | Effect::OrderChild(..)
+            | Effect::Gather(_)
             | Effect::StartStep(_)
             | Effect::AbortStep { .. }
             | Effect::Close => true,
@@ -281,6 +289,7 @@ impl Run {
             .chain(self.delayed_until())
             .chain(self.live.check_children_at)
             .chain(self.live.requests.due)
+            .chain(self.next_looks().filter(|at| *at > now))
             .min()
     }
 

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
+use super::inbox::{Inbox, NextLook};
 use super::proxy::Proxy;
 use super::storage::Unused;
 use super::versions::Versions;
@@ -21,6 +22,7 @@ pub(in crate::run) struct Workflows {
     pub(in crate::run) running: usize,
     /// The tools and models that functions use without a step.
     pub(in crate::run) unrecorded: BTreeSet<Arc<str>>,
+    pub(in crate::run) inbox: Inbox,
 }
 
 impl Unused for Workflows {
@@ -30,6 +32,7 @@ impl Unused for Workflows {
             details: BTreeMap::new(),
             running: 0,
             unrecorded: BTreeSet::new(),
+            inbox: Inbox::EMPTY,
         };
         &UNUSED
     }
@@ -241,6 +244,8 @@ pub(in crate::run) struct Functions {
     pub(in crate::run) entries: BTreeMap<StepIndex, (Attempt, u64)>,
     /// The entries of this turn.
     pub(in crate::run) unanswered: Vec<Unanswered>,
+    /// Of the inbox calls that have looked into the line.
+    pub(in crate::run) looks: BTreeMap<StepIndex, NextLook>,
 }
 
 /// An entry that was decided. It is answered at the end of the turn, when all that follows from it is known.

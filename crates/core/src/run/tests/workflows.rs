@@ -7,6 +7,7 @@ mod changes;
 mod client;
 mod faults;
 mod function;
+mod inbox;
 mod proxy;
 mod questions;
 mod random;

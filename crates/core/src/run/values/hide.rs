@@ -213,6 +213,8 @@ fn event(event: &Event) -> Cow<'_, Event> {
         | Event::ChangesRecorded { .. }
         | Event::ChangesRemembered { .. }
         | Event::SignalPassed { .. }
+        | Event::MessagesTaken { .. }
+        | Event::MessagesReturned
         | Event::ReplayDiverged(_) => None,
     };
     hidden.map_or(Cow::Borrowed(event), Cow::Owned)

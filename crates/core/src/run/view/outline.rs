@@ -150,7 +150,7 @@ pub(super) fn called_plan(run: &Run, step: StepIndex) -> Option<&ToolName> {
     run.facts
         .graph
         .call(step)
-        .filter(|call| call.is_plan)
+        .filter(|call| call.is_plan && !call.is_inbox())
         .map(|call| &call.name)
         .or_else(|| {
             Some(

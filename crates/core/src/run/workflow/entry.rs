@@ -146,6 +146,7 @@ impl Deciding<'_> {
             if let Some(step) = self.open_call(id, Run::has_not_started) {
                 self.apply(cancelled(step, self.run.last_attempt(step)))?;
             }
+            self.return_cancelled(id)?;
         }
         // Only these entries list what the function has not reached.
         if (entry.end.is_some() || !entry.calls.is_empty())
@@ -363,6 +364,7 @@ impl Deciding<'_> {
         }
         self.serving().warn_of_unused(&None);
         if error.is_none() {
+            self.return_unread(entry)?;
             self.take_state(end.state.as_ref())?;
         }
         self.report(code, outcome(end.output.as_ref(), end.error.as_ref()))

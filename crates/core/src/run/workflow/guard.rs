@@ -52,7 +52,7 @@ impl<'r> Unreached<'r> {
                 .by_site
                 .insert((scope, call.target.as_str(), call.name.as_deref(), *step));
             unreached.all.entry(scope).or_default().insert(*step);
-            if call.guard == Guard::AtMostOnce {
+            if run.guard_of(*step) == Guard::AtMostOnce {
                 unreached
                     .at_most_once
                     .entry(scope)
@@ -86,9 +86,7 @@ impl<'r> Unreached<'r> {
 impl Run {
     /// Whether a call has had an effect or will have one, of a kind that the guard cares about.
     fn may_have_effect(&self, step: StepIndex, state: &CallState) -> bool {
-        let guard = self
-            .recorded_call(step)
-            .map_or(Guard::Ignored, |call| call.guard);
+        let guard = self.guard_of(step);
         let has_started = self.last_attempt(step).0 > 0;
         match state.stage {
             _ if guard == Guard::Ignored => false,
@@ -325,10 +323,7 @@ impl Run {
                 .verdict
                 .as_ref()
                 .is_some_and(|verdict| verdict.is_lifted || !verdict.passes.is_empty());
-            let is_once = || {
-                self.recorded_call(*step)
-                    .is_some_and(|call| call.guard == Guard::AtMostOnce)
-            };
+            let is_once = || self.guard_of(*step) == Guard::AtMostOnce;
             // The error may well follow from the answer to the question that was asked instead.
             let is_left =
                 |question: &Question| question.is_dismissed || question.successor.is_some();

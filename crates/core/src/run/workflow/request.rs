@@ -7,13 +7,15 @@ use serde_json::{Map, Value, json};
 
 use super::form::{PURE, form, local, word};
 use crate::approvers::Approvers;
-use crate::event::{APPROVAL, ASK, CallKind, CallSite, Guard, SLEEP};
+use crate::event::{APPROVAL, ASK, CallKind, CallSite, Guard, INBOX, SLEEP};
 use crate::expr::depth;
 use crate::ids::ToolName;
 use crate::json::Json;
 use crate::limits::{self, Limits};
+use crate::model::task::THREAD;
 use crate::model::{AGENT, LLM};
 use crate::plan::{check_workflow, parse_duration, unknown_tool};
+use crate::run::state::inbox::InboxTerms;
 use crate::run::values::payloads::over_payload;
 use crate::time::Timestamp;
 use crate::tool::{ToolCatalog, ToolError, ToolSpec};
@@ -77,7 +79,7 @@ impl Request {
     /// Whether it may do something that a person could have forbidden: it is not pure, a wait or a call of a model.
     pub(super) fn has_effect(&self) -> bool {
         let is_model = self.kind == CallKind::Tool && self.site.target.as_str() == LLM;
-        self.guard != Guard::Ignored && !is_model
+        self.guard != Guard::Ignored && self.kind != CallKind::Wait && !is_model
     }
 
     /// The word for it in its address.
@@ -163,6 +165,9 @@ impl Reader<'_> {
                 (request.kind, request.guard) = (CallKind::Plan, Guard::AtMostOnce);
                 step.insert("plan".into(), json!(name));
             }
+            (None, None, None, None, Some(wait)) if wait.to_value().get(INBOX).is_some() => {
+                inbox(wait, &options, request, &mut step)?
+            }
             (None, None, None, None, Some(wait)) => self.wait(wait, request, &mut step)?,
             _ => {
                 return Err(
@@ -227,8 +232,17 @@ impl Reader<'_> {
         };
         step.insert("tool".into(), json!(tool));
         let plans = Vec::from_iter(call.used_plans().map(|name| json!({ "plan": name })));
-        if !plans.is_empty() {
-            step.insert("input".into(), json!({ "tools": plans }));
+        let mut input = Map::new();
+        input.extend((!plans.is_empty()).then(|| ("tools".to_owned(), json!(plans))));
+        if tool == AGENT {
+            // The form has what decides which steps an agent may add, and what becomes of its conversation.
+            let given = request.input.to_value();
+            let of_thread = [("steer", json!(true)), ("continue", json!(THREAD))].into_iter();
+            let of_thread = of_thread.filter(|(name, value)| given[*name] == *value);
+            input.extend(of_thread.map(|(name, value)| (name.to_owned(), value)));
+        }
+        if !input.is_empty() {
+            step.insert("input".into(), input.into());
         }
         Ok(())
     }
@@ -351,6 +365,25 @@ impl Reader<'_> {
         step.insert("undo".into(), json!({ "tool": undo.tool }));
         Ok(())
     }
+}
+
+/// Reads a wait for the messages of a thread. Its form is that of a sleep, so no plan can have such a step.
+fn inbox(
+    wait: &Json,
+    options: &Options,
+    request: &mut Request,
+    step: &mut Map<String, Value>,
+) -> Result<(), String> {
+    // It may stand for a recorded inbox call that has had messages, and for no other call.
+    (request.kind, request.guard) = (CallKind::Wait, Guard::Repeatable);
+    request.site.target = ToolName::new(INBOX);
+    InboxTerms::read(wait).map_err(|problem| format!("inbox: {problem}"))?;
+    let has_options = options.of_plans().iter().any(|(_, value)| value.is_some());
+    if has_options || request.needs_approval || options.undo.is_some() {
+        return Err("options: an inbox call has none; limit its time with within".to_owned());
+    }
+    step.insert("wait".into(), json!("0s"));
+    Ok(())
 }
 
 /// The input of a wait with its timeout in it. In the form, each computed timeout would use up one of the run's forms.

@@ -4,6 +4,7 @@ mod caps;
 mod children;
 mod declaring;
 mod details;
+mod inbox;
 mod leases;
 mod long_runs;
 mod memory;

@@ -23,5 +23,10 @@ pub(super) fn events() -> Vec<Event> {
         Event::StateSet { state },
         Event::RunJoined { turn: run },
         Event::RunReleased,
+        Event::MessagesTaken {
+            runs: vec![run],
+            latest: Timestamp(300_000),
+        },
+        Event::MessagesReturned,
     ]
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use crate::budget::BudgetKind;
-use crate::event::WaitKind;
+use crate::event::{INBOX, WaitKind};
 use crate::ids::{PartIndex, StepIndex};
 use crate::json::Json;
 use crate::limits::{REPLAY_ID_BYTES, REPLAY_ID_MEMBERS, REPLAY_SHOWN_BYTES, SORTED_INPUT_BYTES};
@@ -169,6 +169,14 @@ impl Run {
 
     /// With the items around it, or a new item could take the approval of another one that asks in the same words.
     pub(super) fn asked_by_wait(&self, step: StepIndex) -> Option<Asked> {
+        if self.is_inbox(step) {
+            let steer = self.recorded_call(step).is_none();
+            return Some(Asked {
+                tool: INBOX.into(),
+                kind: CallKind::Wait,
+                input: Json::from_value(&json!({ "steer": steer })),
+            });
+        }
         let wait = self
             .wait(step)
             .filter(|wait| wait.kind() != WaitKind::Time)?;

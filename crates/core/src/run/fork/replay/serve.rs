@@ -95,6 +95,15 @@ impl Run {
         true
     }
 
+    /// The same for an inbox call, which gets what the next one of the source has got. Returns false if none is left.
+    pub(in crate::run) fn replay_inbox(&self, step: StepIndex, decision: &mut Decision) -> bool {
+        let asked = self.asked_by_wait(step);
+        let source = asked.and_then(|asked| self.find_equal(step, &asked, None));
+        source
+            .inspect(|source| self.serve(step, Json::null(), *source, decision))
+            .is_some()
+    }
+
     /// Whether the step lies where the source has left calls without an outcome.
     pub(in crate::run) fn is_cut_short(&self, step: StepIndex) -> bool {
         let mut around = self.outward_steps(step);

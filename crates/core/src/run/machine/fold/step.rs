@@ -140,6 +140,8 @@ impl Run {
                 self.set_changes(step, Changes::of(paths, changes))
             }
             Event::SignalPassed { signal } => self.pass_signal(step, *signal),
+            Event::MessagesTaken { runs, latest } => self.take_messages(step, runs, *latest),
+            Event::MessagesReturned => _ = self.facts.workflows.inbox.held.remove(&step),
             // Only views read it.
             Event::ErrorTraced(_) => {}
             Event::ApproversNamed(approvers) => self.name_approvers(step, approvers.clone()),
@@ -199,6 +201,7 @@ impl Run {
                 self.release_version(step);
                 match self.is_resting_code(step) {
                     true => self.move_step(step, at, |run| run.resume_code(step)),
+                    false if self.is_inbox(step) => self.hurry_inbox(step),
                     false => self.make_due(step, at),
                 }
             }
@@ -275,6 +278,7 @@ impl Run {
         self.keep_time(step, took_time, at);
         self.account(step, was_active, at);
         if self.facts.workflows.is_used() {
+            self.track_inbox(step);
             self.track(step, at);
         }
     }

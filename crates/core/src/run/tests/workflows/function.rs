@@ -28,6 +28,10 @@ const KINDS: usize = 9;
 const MODEL: usize = KINDS;
 /// An approval, which only the second version of a program has. Its branch ends if it is rejected.
 const ASK: usize = KINDS + 1;
+/// In a turn of a thread, these are inbox calls. The function cancels the second kind once it has ended.
+const INBOX: [usize; 2] = [SLEEP, KINDS - 1];
+/// The label of that kind.
+pub(super) const GIVEN_UP: &str = "given_up";
 
 #[derive(Debug)]
 struct Branch {
@@ -143,6 +147,10 @@ impl Function {
         let rank = before.and(self.rules.has_races.then_some(self.ended.len()));
         let input = json!({"id": op.label, "before": before, "rank": rank, "nonce": self.nonce});
         let mut call = match op.kind {
+            kind if self.rules.line.is_some() && INBOX.contains(&kind) => {
+                let name = (kind == INBOX[1]).then_some(GIVEN_UP);
+                json!({"wait": {"inbox": {"within": "1m", "limit": 2}}, "name": name})
+            }
             ONCE => once("", &op.label),
             NESTED if parent.is_none() => {
                 let pure = option(once("", &op.label), "pure", json!(true));
@@ -218,7 +226,9 @@ impl Function {
                 return;
             }
             let branch = &mut self.branches[position];
-            let (op, _) = (branch.ops.pop().unwrap(), branch.awaits.take());
+            let (op, call) = (branch.ops.pop().unwrap(), branch.awaits.take().unwrap());
+            let is_given_up = call.name.as_deref() == Some(GIVEN_UP);
+            self.entry.cancel.extend(is_given_up.then_some(call.id));
             if op.kind == ASK {
                 branch.ops.clear();
             }
@@ -314,6 +324,7 @@ impl Function {
             && (self.has_raised || self.unsent(false).is_none())
             && self.entry.calls.is_empty()
             && self.entry.results.is_empty()
+            && self.entry.cancel.is_empty()
             && self.entry.end.is_none()
     }
 

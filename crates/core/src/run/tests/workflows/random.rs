@@ -1,12 +1,13 @@
 //! Random programs through lost workers, crashes, suspensions, pauses, cancels, retries and forks. No effect may happen
 //! twice, no function may hang, and one that is deterministic must never be held. No answer of a model may be paid twice,
-//! and no budget be passed.
+//! no budget be passed, and no message of a thread be delivered twice.
 
 use super::client::{Asking, ModelRules};
-use super::function::Function;
+use super::function::{Function, GIVEN_UP};
+use super::inbox::{looks, open_turn, run_of};
 use super::*;
 use crate::replay::Options;
-use crate::run::Hold;
+use crate::run::{Gathered, Gathering, Hold, InboxMessage};
 use crate::workflow::RaisedKind;
 
 /// A generator of numbers (SplitMix64).
@@ -37,6 +38,17 @@ pub(super) struct Rules {
     pub(super) keeps_order: bool,
     /// Set if it asks a model before each call, under a tight budget.
     pub(super) models: Option<ModelRules>,
+    /// Set if it is a turn of a thread, and has inbox calls.
+    pub(super) line: Option<Line>,
+}
+
+/// How the line of a thread offers its messages.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Line {
+    /// Each under the id of its run.
+    Sound,
+    /// Under a new id at each look, so that the turn cannot tell which it has.
+    Forgetful,
 }
 
 /// What has gone wrong.
@@ -47,6 +59,7 @@ pub(super) enum Wrong {
     PaidTwice,
     Overshoot,
     Unapproved,
+    DeliveredTwice,
 }
 
 pub(super) struct World {
@@ -57,6 +70,9 @@ pub(super) struct World {
     faults: usize,
     pub(super) functions: BTreeMap<(StepIndex, Attempt), Function>,
     tasks: Vec<StartStep>,
+    /// The looks into the line that have no response yet, and how many messages have been sent.
+    looks: Vec<Gathering>,
+    sent: u8,
     /// The key under which the effect of each label stands.
     effects: BTreeMap<String, String>,
     /// The label of the request with each ticket.
@@ -76,6 +92,8 @@ impl World {
             faults,
             functions,
             tasks: Vec::new(),
+            looks: Vec::new(),
+            sent: 0,
             effects,
             labels: BTreeMap::new(),
             paid: BTreeSet::new(),
@@ -90,6 +108,7 @@ impl World {
     fn follow(&mut self) {
         self.follow_requests();
         let (turn, run) = (&self.flow.last, &self.flow.bench.run);
+        self.looks.extend(looks(turn).cloned());
         for start in starts(turn) {
             match run.is_code(start.step) {
                 true => {
@@ -187,6 +206,48 @@ impl World {
         }]);
     }
 
+    /// Responds to a look, however old it is, and sometimes once more later.
+    fn work_on_look(&mut self) {
+        let look = self.looks.swap_remove(self.dice.below(self.looks.len()));
+        if self.has_fault(8) {
+            self.looks.push(look.clone());
+        }
+        self.sent += u8::from(self.dice.below(2) == 0);
+        let (now, mut found) = (self.flow.bench.now, Vec::new());
+        for number in 1..=self.sent {
+            let run = match self.rules.line {
+                Some(Line::Forgetful) => RunId::from_time(self.flow.bench.run.seq.0, [number; 10]),
+                Some(Line::Sound) | None => run_of(number),
+            };
+            if !look.delivered.contains(&run) {
+                let input = Json::from_value(&json!(number));
+                look.add(&mut found, InboxMessage::new(run, input, now));
+            }
+        }
+        let next = look.next_look(&found, now);
+        let gathered = next.map_or(Gathered::Messages(found), Gathered::Later);
+        self.turn([Input::Gathered(look.step, look.attempt, gathered)]);
+    }
+
+    /// Whether the calls that the functions have not given up have a message twice. They have all that count as delivered.
+    fn has_message_twice(&self) -> bool {
+        let (run, mut got) = (&self.flow.bench.run, Vec::new());
+        for step in (0..run.steps.len()).map(StepIndex::from_position) {
+            let name = run.recorded_call(step).and_then(|it| it.name.as_deref());
+            let is_read = run.is_inbox(step) && name != Some(GIVEN_UP);
+            let is_attached = run.find(&run.name_of(step)) == Some(step);
+            if let Some(output) = run.output(step).filter(|_| is_read && is_attached) {
+                let output = self.flow.bench.store.read(output).to_value();
+                got.extend(output.as_array().unwrap().iter().cloned());
+            }
+        }
+        let each = |member: &str| BTreeSet::from_iter(got.iter().map(|it| it[member].to_string()));
+        let delivered = run.delivered_messages().into_iter();
+        let delivered = BTreeSet::from_iter(delivered.map(|run| json!(run).to_string()));
+        assert_eq!(each("run_id"), delivered, "{:?}", self.rules);
+        each("input").len() < got.len()
+    }
+
     fn work_on_function(&mut self, task: (StepIndex, Attempt)) {
         if self.send_requests(task) {
             return;
@@ -249,6 +310,7 @@ impl World {
             4 => {
                 assert_eq!(self.flow.bench.replayed(), self.flow.bench.run);
                 self.flow.crash();
+                self.looks.clear();
                 for function in self.functions.values_mut() {
                     function.repeat_requests(|asking| matches!(asking, Asking::Sent(_)));
                 }
@@ -267,6 +329,8 @@ impl World {
             .find(|(step, _)| matches!(run.hold(*step), Some(Hold::Approval | Hold::Raise(..))));
         let input = if run.is_paused() {
             Input::Control(Control::Resume)
+        } else if run.queued_for_thread().is_some() {
+            Input::AdmitTurn(run.round, Box::default())
         } else if run.status().is_reopenable() {
             // A person has checked them, and takes their effects back.
             let unknown = Vec::from_iter(run.unknown_outcomes());
@@ -282,7 +346,7 @@ impl World {
         } else if let Some((step, _)) = run.open_waits().find(|(step, _)| run.is_wait(*step)) {
             answer(&run.name_of(step), json!({"approved": false}))
         } else if let Some(at) = run.wake_at() {
-            self.flow.bench.now = at;
+            self.flow.bench.now = at.max(self.flow.bench.now);
             Input::TimerFired
         } else {
             return false;
@@ -335,7 +399,7 @@ impl World {
             let busy = self.functions.iter().filter(|(_, function)| {
                 !function.is_idle() || function.has_news || !function.bodies.is_empty()
             });
-            let is_quiet = busy.count() == 0 && self.tasks.is_empty();
+            let is_quiet = busy.count() == 0 && self.tasks.is_empty() && self.looks.is_empty();
             let function = self
                 .functions
                 .keys()
@@ -358,6 +422,8 @@ impl World {
                     self.rules,
                     self.flow.story()
                 );
+            } else if !self.looks.is_empty() && self.dice.below(3) == 0 {
+                self.work_on_look();
             } else if let Some(task) = function {
                 self.work_on_function(task);
             } else if !self.tasks.is_empty() {
@@ -442,9 +508,15 @@ fn run(rules: Rules) -> Option<Wrong> {
         };
         plan["budget"] = json!({"tokens": 2_300, "on_exhausted": action});
     }
-    let mut world = World::new(Flow::of(&plan, limits), rules, 6);
+    let flow = match rules.line {
+        Some(_) => open_turn(&plan, limits, None),
+        None => Flow::of(&plan, limits),
+    };
+    let mut world = World::new(flow, rules, 6);
     world.finish();
-    if world.has_edits() {
+    if world.flow.bench.run.result.is_some() && world.has_message_twice() {
+        return Some(Wrong::DeliveredTwice);
+    } else if world.has_edits() {
         return world.wrong;
     } else if rules.has_versions {
         return world
@@ -490,6 +562,7 @@ fn rules(seed: u64) -> Rules {
         has_guard: true,
         keeps_order: true,
         models: None,
+        line: None,
     }
 }
 
@@ -516,6 +589,31 @@ fn without_the_guard_an_effect_happens_twice() {
         ..rules(seed)
     });
     assert!(all.any(|rules| run(rules) == Some(Wrong::Twice)));
+}
+
+fn in_thread(seed: u64, line: Line) -> Rules {
+    Rules {
+        has_nonces: false,
+        line: Some(line),
+        ..rules(seed)
+    }
+}
+
+#[test]
+fn programs_with_inbox_calls_get_no_message_twice() {
+    for rules in (0..60).map(|seed| in_thread(seed, Line::Sound)) {
+        assert_eq!(run(rules), None, "{rules:?}");
+    }
+    let mut forgetful = (0..30).map(|seed| in_thread(seed, Line::Forgetful));
+    assert!(forgetful.any(|rules| run(rules) == Some(Wrong::DeliveredTwice)));
+}
+
+#[test]
+#[ignore = "takes minutes"]
+fn many_programs_with_inbox_calls() {
+    for rules in (60..400).map(|seed| in_thread(seed, Line::Sound)) {
+        assert_eq!(run(rules), None, "{rules:?}");
+    }
 }
 
 fn with_versions(seed: u64, has_guard: bool) -> Rules {

@@ -238,7 +238,8 @@ impl Stop<'_> {
         let (run, new) = (self.run, self.run.recorded_call(step)?);
         let is_model =
             run.is_proxied(step) || new.kind == CallKind::Tool && new.target.as_str() == LLM;
-        if new.guard == Guard::Ignored || is_model || run.guarded_question(step).is_some() {
+        if run.guard_of(step) == Guard::Ignored || is_model || run.guarded_question(step).is_some()
+        {
             return None;
         }
         let is_passed = |old: &&StepIndex| {
@@ -346,7 +347,7 @@ impl Stop<'_> {
         let is_told = |step| passes_approval && run.is_wait(step) && run.is_taken_as_granted(step);
         let mut left = self.left.iter().copied();
         let left = left.find(|step| self.matters(*step) && !is_told(*step))?;
-        let is_once = run.recorded_call(left)?.guard == Guard::AtMostOnce;
+        let is_once = run.guard_of(left) == Guard::AtMostOnce;
         let name = run.name_of(left);
         let forecast = unable(
             match (self.reached_callers(left).next(), self.new.first()) {

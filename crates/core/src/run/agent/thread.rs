@@ -1,0 +1,166 @@
+//! An agent that a function calls in a turn of a thread: the messages that steer it, and its conversation in the state.
+//!
+//! ```text
+//!   solve.1 ──> solve.1.1, solve.1.2 ──> solve.1.inbox ──> solve.2
+//! ```
+//!
+//! The conversation is stored once in a turn, when the workflow completes. Until then it follows from the state that the
+//! turn has got, and from the steps of its agents.
+
+use serde_json::Value;
+
+use super::transcript::Extent;
+use crate::event::{Event, Fact};
+use crate::ids::{Seq, StepIndex};
+use crate::json::Json;
+use crate::limits::{self, Limits};
+use crate::model::attachment::limit_files;
+use crate::model::part::{listed_file, text_of};
+use crate::model::task::{ModelTask, THREAD};
+use crate::model::{ContentPart, Conversation, Message, Reply, state};
+use crate::run::Run;
+use crate::tool::{ErrorKind, ToolError};
+
+/// The place of the inbox call in a turn of an agent: behind all calls of its model.
+pub(super) const STEERING: u32 = u32::MAX;
+
+/// A message of the thread for the model: its `text` and `files`, or else all of its input.
+fn steering_message(input: &Value) -> Message {
+    let text = input["text"].as_str().filter(|it| !it.trim().is_empty());
+    let text = text.map_or_else(|| text_of(input.clone()), str::to_owned);
+    let files = input["files"].as_array().into_iter().flatten();
+    let files = files.filter_map(|file| listed_file(file).ok());
+    let mut parts = Vec::from_iter(files.map(ContentPart::File));
+    if parts.is_empty() {
+        return Message::User(text);
+    }
+    parts.push(ContentPart::Text(text));
+    Message::Parts(parts)
+}
+
+impl Run {
+    /// The input of an agent without what only a function may ask for, in a run that has a thread.
+    pub(super) fn without_thread(
+        &self,
+        step: StepIndex,
+        input: &Value,
+    ) -> Result<Value, ToolError> {
+        let mut rest = input.clone();
+        let is_call = self.recorded_call(step).is_some();
+        if let Some(members) = rest.as_object_mut().filter(|_| is_call) {
+            if input["steer"] == true {
+                self.check_thread("steer")?;
+            }
+            if input["continue"] == THREAD {
+                self.check_thread("continuing the thread")?;
+                members.shift_remove("continue");
+            }
+            if input["steer"].is_boolean() {
+                members.shift_remove("steer");
+            }
+        }
+        Ok(rest)
+    }
+
+    /// Whether an agent takes messages before each further request to its model.
+    pub(super) fn is_steered(&self, agent: StepIndex) -> bool {
+        let bodies = || self.plan.as_deref()?.agent(self.definition(agent)?);
+        bodies().is_some_and(|bodies| bodies.inbox.is_some())
+    }
+
+    /// The messages that an agent has taken at the end of this turn.
+    pub(super) fn steering(&self, agent: StepIndex, turn: u32) -> Vec<Message> {
+        let inbox = self.facts.graph.added_at(agent, turn, STEERING);
+        let output = inbox.and_then(|inbox| self.payload(self.output(inbox)?));
+        let taken = output.map(Json::to_value).unwrap_or_default();
+        let taken = taken.as_array().into_iter().flatten();
+        taken.map(|it| steering_message(&it["input"])).collect()
+    }
+
+    /// The agents that have added to the conversation of the thread, in the order of their ends. Each comes behind the
+    /// events that have ended and added it.
+    fn thread_agents(&self) -> Vec<(Seq, Seq, StepIndex)> {
+        let continues = |step| {
+            let form = self.definition(step).filter(|_| self.is_agent(step));
+            form.is_some_and(|form| form.written_input["continue"] == THREAD)
+        };
+        let calls = self.facts.workflows.all.values().flat_map(|it| &it.calls);
+        let agents = calls.filter(|(step, _)| continues(**step) && self.still_counts(**step));
+        let mut agents = Vec::from_iter(agents.map(|(step, it)| (it.ended, it.added, *step)));
+        agents.sort_unstable();
+        agents
+    }
+
+    /// The conversation of the thread as it was before this event.
+    fn thread_conversation(&self, before: Seq) -> Result<Vec<Message>, ToolError> {
+        let given = self.turn_facts().and_then(|it| it.handover.state.as_ref());
+        let given = given.and_then(|state| self.payload(state));
+        let given = state::read(&given.map(Json::to_value).unwrap_or_default());
+        let mut pieces = vec![(Seq(0), given.map_err(ToolError::invalid_input)?)];
+        for (ended, added, agent) in self.thread_agents() {
+            if ended >= before {
+                break;
+            } else if self.last_summary(agent).is_some() {
+                pieces.retain(|(ended, _)| *ended > added);
+            }
+            pieces.push((ended, self.contribution(agent)));
+        }
+        Ok(pieces.into_iter().flat_map(|(_, piece)| piece).collect())
+    }
+
+    /// The messages of the thread that an agent continues.
+    pub(super) fn thread_before(&self, agent: StepIndex) -> Result<Vec<Message>, ToolError> {
+        self.thread_conversation(self.call_state(agent).map_or(Seq(0), |call| call.added))
+    }
+
+    /// The messages of an agent that has completed. Of one that a fork has kept, only its question and answer are left.
+    fn contribution(&self, agent: StepIndex) -> Vec<Message> {
+        if !self.facts.graph.inside(agent).is_empty()
+            && let Ok(task) = self.task(agent)
+        {
+            let extent = Extent {
+                is_whole: false,
+                stubs_before: 0,
+                result_bytes: limits::RESULT_BYTES,
+            };
+            return self.transcript(agent, &task, extent);
+        }
+        let input = self.recorded_input(agent).and_then(|it| self.payload(it));
+        let mut messages = input
+            .and_then(ModelTask::opening_of_failed)
+            .unwrap_or_default();
+        if let Some(output) = self.output(agent).and_then(|it| self.payload(it)) {
+            let text = output.to_value()["text"].as_str().map(str::to_owned);
+            let text = text.unwrap_or_else(|| output.to_string());
+            messages.push(Message::Assistant(Reply::of_text(text)));
+        }
+        messages
+    }
+
+    /// The record of the thread's new state, if agents of the turn have continued its conversation.
+    pub(in crate::run) fn keep_conversation(
+        &self,
+        limits: &Limits,
+    ) -> Result<Option<Fact>, ToolError> {
+        if !self.has_thread_record() || self.thread_agents().is_empty() {
+            return Ok(None);
+        }
+        let mut conversation = Conversation {
+            messages: self.thread_conversation(self.seq.next())?,
+            ..Conversation::default()
+        };
+        let mut room = limits::THREAD_FILE_BYTES;
+        limit_files(&mut conversation.messages);
+        conversation.limit_contents(&mut room);
+        let state = state::written(&conversation.messages);
+        let (size, most) = (state.size(), limits::THREAD_STATE_BYTES);
+        if size > most {
+            let problem = format!(
+                "the conversation has {size} bytes, and a thread keeps at most {most}; trim its state, or set the context of the model so that it is summarized"
+            );
+            return Err(ToolError::new(ErrorKind::Limit, problem));
+        }
+        self.check_value("state", &state, limits)?;
+        Ok(Some(Event::StateSet { state: Some(state) }.into()))
+    }
+}

@@ -1,0 +1,124 @@
+//! What a turn asks of the line of its thread, and the response.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::concurrency::thread::Thread;
+use crate::event::{Accepted, Labels};
+use crate::ids::{Attempt, RunId, StepIndex, ToolName};
+use crate::json::Json;
+use crate::limits::{INBOX_MESSAGES, INBOX_RECHECK};
+use crate::run::Run;
+use crate::time::Timestamp;
+
+/// The label in which the SDKs name the run that has started another one. It does not tell senders apart.
+const STARTED_BY: &str = "started_by";
+
+/// About what a message takes in the output of a call beside its input, in bytes.
+const MESSAGE_BYTES: usize = 120;
+
+/// One look into the line, for an inbox call.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct Gathering {
+    /// The call.
+    pub step: StepIndex,
+    /// Its attempt.
+    pub attempt: Attempt,
+    /// The thread.
+    pub thread: Thread,
+    /// The messages that the turn has already.
+    pub delivered: BTreeSet<RunId>,
+    pub(in crate::run) limit: Option<usize>,
+    pub(in crate::run) quiet: Option<Duration>,
+    /// The end of its time; `None` if it takes what is there.
+    pub(in crate::run) until: Option<Timestamp>,
+    /// When the latest message that the turn has was sent.
+    pub(in crate::run) latest: Timestamp,
+    /// Most bytes of its output.
+    pub(in crate::run) room: usize,
+    pub(in crate::run) workflow: Option<ToolName>,
+    pub(in crate::run) accepted: Arc<Accepted>,
+    pub(in crate::run) submitter: Option<Arc<str>>,
+}
+
+/// A message that waits in a thread.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct InboxMessage {
+    /// Its run.
+    pub run_id: RunId,
+    /// The input of that run.
+    pub input: Json,
+    /// When it was accepted.
+    pub created_at: Timestamp,
+}
+
+/// What a look into the line has come to.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub enum Gathered {
+    /// The call ends with these messages, whose runs have joined the turn. Their inputs are no references.
+    Messages(Vec<InboxMessage>),
+    /// It goes on, and looks again at this time.
+    Later(Timestamp),
+}
+
+impl InboxMessage {
+    /// The message of a run.
+    pub fn new(run_id: RunId, input: Json, created_at: Timestamp) -> Self {
+        Self {
+            run_id,
+            input,
+            created_at,
+        }
+    }
+}
+
+fn of_sender(labels: &Labels) -> impl Iterator<Item = (&String, &String)> {
+    labels.iter().filter(|(key, _)| *key != STARTED_BY)
+}
+
+impl Gathering {
+    /// The message of a waiting run, if the turn may take it. No message behind one that it may not take is taken.
+    pub fn message_of(&self, run: &Run) -> Option<InboxMessage> {
+        let accepted = run.accepted.as_ref()?;
+        let is_alike = run.plan.as_ref()?.only_workflow() == self.workflow.as_ref()
+            && of_sender(&accepted.labels).eq(of_sender(&self.accepted.labels))
+            && run.submitter() == self.submitter.as_ref();
+        let is_waiting = run.queued_for_thread().is_some() && !run.was_delayed();
+        (is_alike && is_waiting)
+            .then(|| InboxMessage::new(run.id, accepted.input.clone(), run.created_at))
+    }
+
+    /// Adds a message to those that were found, if the call has room for it. Returns whether it has.
+    pub fn add(&self, found: &mut Vec<InboxMessage>, message: InboxMessage) -> bool {
+        let all = found.iter().chain([&message]);
+        let bytes: usize = all.map(|one| MESSAGE_BYTES + one.input.size()).sum();
+        let fits = bytes <= self.room && !self.is_full(found.len());
+        found.extend(fits.then_some(message));
+        fits
+    }
+
+    /// Whether so many messages end the call.
+    pub fn is_full(&self, count: usize) -> bool {
+        count >= self.limit.unwrap_or(INBOX_MESSAGES)
+    }
+
+    /// Whether the arrival of a message can end the call before its next look.
+    pub fn awaits_arrivals(&self) -> bool {
+        self.limit.is_some() && self.until.is_some()
+    }
+
+    /// When to look again, if the call does not end with these messages.
+    pub fn next_look(&self, found: &[InboxMessage], now: Timestamp) -> Option<Timestamp> {
+        let until = self.until.filter(|_| !self.is_full(found.len()))?;
+        let sent = found.iter().map(|message| message.created_at);
+        let latest = sent.fold(self.latest, Timestamp::max);
+        let end = self.quiet.map_or(until, |it| latest.after(it).min(until));
+        // The news of an arrival on another node may be lost.
+        let recheck = self.limit.map_or(end, |_| now.after(INBOX_RECHECK));
+        (end > now).then(|| end.min(recheck))
+    }
+}
