@@ -24,6 +24,9 @@ export const choose = (changes) => location.replace(here(changes));
 /** A link to a run, or to one of its steps. */
 export const runLink = (id, step) => path`#/runs/${id}` + query({ step });
 
+/** A link to a thread. */
+export const threadLink = ({ name, key, tenant }) => path`#/threads/${name}` + query({ key, tenant });
+
 /** A link to an evaluation, or to the case of one of its replays. */
 export const evaluationLink = (id, replay) => path`#/evaluations/${id}` + query({ case: replay });
 

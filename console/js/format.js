@@ -99,8 +99,24 @@ export function withFileNames(question) {
   return { text: shown.join("").trimEnd(), values: pieces.map(({ value }) => value).filter(Boolean) };
 }
 
+/** What a run waits for, if anything. */
+export function runWaiting({ joined, delayed_until: due, completed_at: ended, waiting_for: wait }) {
+  if (joined && !ended) return "Has joined a running turn, and ends as that does";
+  return due && !ended && wait?.kind !== "paused" ? `Delayed · due ${relative(due)}` : wait && waiting(wait);
+}
+
 /** What a run or step waits for. */
-export function waiting({ kind, text, tool, model, origin, until, next_call_at: nextCall }) {
+export function waiting({
+  kind,
+  text,
+  tool,
+  model,
+  origin,
+  until,
+  next_call_at: nextCall,
+  turn,
+  turn_waits_for: held,
+}) {
   const name = model ? `the model ${model}` : (origin ?? tool ?? "the tool");
   const asked = withFileNames(text ?? "").text;
   const reasons = {
@@ -110,12 +126,15 @@ export function waiting({ kind, text, tool, model, origin, until, next_call_at: 
     ask: `Needs an answer: ${asked}`,
     diverged: line("Held, since its code differs from what it has recorded", text),
     paused: "Paused",
+    inbox: "Gathers messages",
     child: "Waits for a child run",
     retry: "Waits for the next attempt",
     breaker: `Calls of ${name} are blocked`,
     rate: line(`Waits for a rate limit or pause of ${name}`, text),
     all_busy: line(`Waits for a free slot of ${name}`, text),
-    concurrency: `Queued behind other runs of ${text}`,
+    concurrency: turn
+      ? line(`Queued behind a turn of the thread ${text}`, held && `that turn: ${waiting(held)}`)
+      : `Queued behind other runs of ${text}`,
     no_worker: text ? `Waits for ${name}, since ${text}` : `No worker offers ${name}`,
     budget: text ?? "Waits for room in the budget",
   };

@@ -6,6 +6,7 @@ import { facts } from "./parts/widgets.js";
 
 const PLACES = {
   r: "runs",
+  d: "threads",
   w: "waiting",
   p: "plans",
   v: "evaluations",
@@ -18,10 +19,11 @@ const PLACES = {
 };
 const HELP = {
   "/": "Search",
-  "j, k": "Next and previous run, step, case or question",
+  "j, k": "Next and previous run, turn, step, case or question",
   Enter: "Open it",
   "a, e, r": "Approve, edit or reject the chosen question",
   "g r": "Go to Runs",
+  "g d": "Go to Threads",
   "g w": "Go to Waiting",
   "g p": "Go to Plans",
   "g v": "Go to Evaluations",

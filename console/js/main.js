@@ -17,6 +17,8 @@ import { runsPage } from "./pages/runs.js";
 import { schedulesPage } from "./pages/schedules.js";
 import { systemPage } from "./pages/system.js";
 import { tenantsPage } from "./pages/tenants.js";
+import { threadPage } from "./pages/thread.js";
+import { threadsPage } from "./pages/threads.js";
 import { toolsPage } from "./pages/tools.js";
 import { waitingPage } from "./pages/waiting.js";
 import { webhooksPage } from "./pages/webhooks.js";
@@ -26,6 +28,7 @@ import { button, notify } from "./parts/widgets.js";
 
 const PAGES = [
   { name: "runs", title: "Runs", role: "read", show: runsPage, one: runPage },
+  { name: "threads", title: "Threads", role: "read", show: threadsPage, one: threadPage },
   { name: "waiting", title: "Waiting", role: "read", show: waitingPage },
   { name: "plans", title: "Plans", role: "read", show: plansPage },
   { name: "evaluations", title: "Evaluations", role: "read", show: evaluationsPage, one: evaluationPage },

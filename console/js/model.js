@@ -117,6 +117,20 @@ export class Run {
     );
   }
 
+  /** Whether a step has messages. A loop over models has none of its own, and an agent has those of its turns. */
+  hasConversation(step) {
+    const isLoop = this.children.get(step.id)?.[0].tool_name === step.tool_name;
+    const isTurn = step.tool_name === "llm" && this.byId.get(step.parent)?.tool_name === "agent";
+    const hasBegun = step.attempts > 0 || step.kept;
+    return ["agent", "llm"].includes(step.tool_name) && !step.local && hasBegun && !isLoop && !isTurn;
+  }
+
+  /** The step whose conversation tells the story of the run: its latest agent, or a framework's latest model call. */
+  talker() {
+    const isAgent = (step) => step.tool_name === "agent" && (!step.parent || step.called_by);
+    return this.steps.findLast((step) => (isAgent(step) || isProxied(step)) && this.hasConversation(step));
+  }
+
   /** The steps that a step depends on, directly or not, and that had ended at `since`; in the order of their ends. */
   stepsBefore(id, since) {
     // A set that grows while it is walked.

@@ -23,10 +23,12 @@ def test_a_proxied_call_shows_like_one_of_an_agent(browser: Browser, node: Node,
 
     browser.open(f"{node.url}/#/runs/{run}")
     browser.see(".warning", "orders")
-    browser.see("#side .message", "You have no orders.")
+    browser.see("#conversation .message", "You have no orders.")
     browser.click("#timeline .step", "model.2")
-    for selector, text in [("dd", model), ("dd", "25 out"), ("dd", cost), (".message", "<b>order</b>")]:
+    for selector, text in [("dd", model), ("dd", "25 out"), ("dd", cost)]:
         browser.see(f"#side {selector}", text)
+    browser.see("#conversation h2", "model.2")
+    browser.see("#conversation .message", "<b>order</b>")
     if model == "priced":
         browser.audit("console-proxied")
 
@@ -76,7 +78,7 @@ def test_a_chat_shows_that_its_beginning_is_lost(browser: Browser, node: Node) -
     for verb in ("show", "messages"):
         assert "earlier turns" in node.crane("runs", verb, run).stderr
     browser.open(f"{node.url}/#/runs/{run}")
-    browser.see("#side .callout", "Earlier turns")
+    browser.see("#conversation .callout", "Earlier turns")
 
 
 def test_a_step_shows_how_long_its_child_was_queued(browser: Browser, node: Node) -> None:

@@ -1,6 +1,6 @@
 // One run: what it does, why it is slow, why it failed, what it cost, and what the user can do.
 //
-//   snapshot ──> Run (model.js) ──> head, questions, graph, timeline, side, events
+//   snapshot ──> Run (model.js) ──> head, questions, conversation, graph, timeline, side, events
 //   stream ───────^   and asks for the next snapshot
 
 import { param } from "../address.js";
@@ -9,6 +9,7 @@ import { h, patch } from "../dom.js";
 import { cut, undisguised } from "../format.js";
 import { Run, hasEnded } from "../model.js";
 import { paced, poll } from "../pace.js";
+import { agentPanel } from "./run/agent.js";
 import { eventsPanel } from "./run/events.js";
 import { graphPanel } from "./run/graph.js";
 import { head } from "./run/head.js";
@@ -45,12 +46,20 @@ export async function runPage(root, signal, id) {
 
   // A panel has an `element`, and any of `draw`, `refresh` (new snapshot), `navigate` (new address), `receive` (event).
   const context = { run, url, signal, chosen, reload: () => void reloadNow() };
-  const panels = [questionsPanel, sidePanel, graphPanel, timelinePanel, eventsPanel].map((panel) => panel(context));
-  const [questions, side, ...others] = panels.map((panel) => panel.element);
-  const top = h(".stack");
-  root.replaceChildren(top, questions, h(".run", {}, side, h(".stack", {}, others)));
+  const panels = [questionsPanel, sidePanel, agentPanel, graphPanel, timelinePanel, eventsPanel].map((panel) =>
+    panel(context),
+  );
+  const [questions, side, conversation, graph, timeline, events] = panels.map((panel) => panel.element);
+  const [top, narrow] = [h(".stack"), h(".stack", {}, side)];
+  const columns = h(".run", {}, h(".stack", {}, conversation, graph, timeline, events), narrow);
+  root.replaceChildren(top, questions, columns);
 
   const drawNow = () => {
+    // The timeline makes room for the conversation, and stays beside it.
+    if (run.talker() && !narrow.contains(timeline)) {
+      columns.classList.add("of-agent");
+      narrow.prepend(timeline);
+    }
     patch(top, head(run, listen, context.reload));
     for (const panel of panels) panel.draw?.();
   };

@@ -3,7 +3,7 @@
 import { evaluationLink, here, param, runLink } from "../address.js";
 import { follow, list, listRuns, may, query } from "../api.js";
 import { h, patch } from "../dom.js";
-import { ESTIMATED, count, cut, dollars, duration, number, sum, waiting } from "../format.js";
+import { ESTIMATED, count, cut, dollars, duration, number, runWaiting, sum } from "../format.js";
 import { elapsed, isEvaluation } from "../model.js";
 import { paced, poll, sleep } from "../pace.js";
 import { evaluateButton } from "../parts/evaluate.js";
@@ -21,6 +21,7 @@ import {
   selector,
   sign,
   soft,
+  threadLabel,
 } from "../parts/widgets.js";
 import { verdictOf } from "./evaluation/status.js";
 import { bulkActions } from "./runs/bulk.js";
@@ -67,8 +68,9 @@ function warningMark(warnings) {
 }
 
 /** What a run was asked, and what came of it. Without either, its id tells it from others. */
-function gist({ run_id: id, preview: { input, result } = {}, error, waiting_for: wait }) {
-  const why = error ?? (wait && waiting(wait));
+function gist(run) {
+  const { run_id: id, preview: { input, result } = {}, error } = run;
+  const why = error ?? runWaiting(run);
   const part = (name, text) => text && h("p.note.preview", { title: text }, h("span.lead", {}, name), " ", text);
   return [
     part("in", input),
@@ -257,6 +259,8 @@ class RunList {
           ".row",
           {},
           h("a.name", { href, "data-item": true }, name),
+          threadLabel(run),
+          run.joined && h("a.label", { href: runLink(run.joined) }, "joined a turn"),
           labels(run.labels, (label) => narrow("label", label)),
           scoreTags(run.scores),
           run.warnings && warningMark(run.warnings),

@@ -18,6 +18,8 @@ export function virtualList(label, drawRow) {
   let [items, top] = [[], 0];
 
   function draw() {
+    // An element that is moved loses its position without an event.
+    if (top) top = element.scrollTop;
     const first = Math.max(0, Math.min(Math.floor(top / ROW_PX), items.length - VISIBLE) - SPARE);
     Object.assign(rows.style, { height: `${items.length * ROW_PX}px`, paddingTop: `${first * ROW_PX}px` });
     patch(rows, items.slice(first, first + VISIBLE + 2 * SPARE).map(drawRow));

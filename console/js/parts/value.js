@@ -11,11 +11,11 @@ const SHOWN_CHARACTERS = 4096;
 export const code = (text) => h("pre", { tabindex: 0 }, text);
 
 /** The beginning of a string as `draw` shows it, and a button for all of it. */
-export function excerpt(text, draw = code) {
+export function excerpt(text, draw = code, length = SHOWN_CHARACTERS) {
   const showAll = () => dialog("Whole value", code(text));
   return [
-    draw(cut(text, SHOWN_CHARACTERS)),
-    text.length > SHOWN_CHARACTERS && button(`Show all ${number(text.length)} characters`, showAll, ".quiet"),
+    draw(cut(text, length)),
+    text.length > length && button(`Show all ${number(text.length)} characters`, showAll, ".quiet"),
   ];
 }
 

@@ -1,8 +1,9 @@
 // Small elements that all pages use.
 
-import { choose, param, runsLink } from "../address.js";
+import { choose, param, runsLink, threadLink } from "../address.js";
+import { session } from "../api.js";
 import { h } from "../dom.js";
-import { relative } from "../format.js";
+import { cut, relative } from "../format.js";
 
 /** A status is shown by sign, word and color, never by color alone. */
 export const SIGNS = {
@@ -36,6 +37,12 @@ export function moment(at) {
 /** Labels as links; by default to the runs that have them. */
 export function labels(all, link = (label) => runsLink({ label })) {
   return Object.entries(all).map(([key, value]) => h("a.label", { href: link(`${key}=${value}`) }, `${key}=${value}`));
+}
+
+/** A link to the thread of a run, if it has one. */
+export function threadLabel({ thread, labels }) {
+  const href = thread && threadLink({ ...thread, tenant: labels[session.me.tenant_label] });
+  return thread && h("a.label.of-thread", { href }, `thread ${cut(thread.key, 60)}`);
 }
 
 /** A bar that is filled to `share`, from 0 to 1. */

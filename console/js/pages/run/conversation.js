@@ -1,18 +1,19 @@
-// The conversation of an agent or a model call, and the text that a step is writing. All is plain text, also Markdown.
+// The conversation of an agent or a model call.
 
 import { h } from "../../dom.js";
 import { count, cut, json } from "../../format.js";
 import { attachments } from "../../parts/files.js";
 import { dialog } from "../../parts/forms.js";
+import { said } from "../../parts/message.js";
 import { excerpt } from "../../parts/value.js";
-import { button, section, sign, soft } from "../../parts/widgets.js";
+import { button, sign, soft } from "../../parts/widgets.js";
 
 const MOST_SHOWN = 30;
 const SPEAKERS = { system: "Instructions", user: "User", assistant: "Model", tool: "Result of a tool" };
 const HISTORY_LOST = "Earlier turns of this chat had been removed by the retention, so the model has not seen them.";
 
 /** The last messages of `GET .../messages` of `step`, with the `steps` inside it. A call is shown with its result. */
-export function conversation(title, messages, step, steps = []) {
+export function conversation(messages, step, steps = []) {
   const edited = steps.some((inner) => inner.edited);
   const [turns, callers] = [[], new Map()];
   for (const message of messages) {
@@ -23,15 +24,13 @@ export function conversation(title, messages, step, steps = []) {
     for (const call of message.calls ?? []) callers.set(call.id, turns.at(-1));
   }
   const earlier = turns.slice(0, -MOST_SHOWN);
-  const showEarlier = () => dialog(title, earlier.map(drawTurn));
+  const showEarlier = () => dialog("Earlier messages", earlier.map(drawTurn));
   return (
-    turns.length > 0 &&
-    section(
-      title,
+    turns.length > 0 && [
       step.history_lost && h("p.callout", { "data-status": "waiting" }, HISTORY_LOST),
       earlier.length > 0 && button(`Show ${count(earlier.length, "earlier message")}`, showEarlier),
       turns.slice(-MOST_SHOWN).map(drawTurn),
-    )
+    ]
   );
 }
 
@@ -40,7 +39,7 @@ function drawTurn({ role, text, files, calls = [], number, results, edited }) {
     ".message",
     { "data-key": number, "data-role": role },
     h("b.note", {}, SPEAKERS[role] ?? role),
-    text && excerpt(text, (part) => h("p.prose", {}, part)),
+    text && said(role, text),
     attachments(files),
     calls.map((call) => drawCall(call, results.get(call.id), edited)),
   );
@@ -68,15 +67,5 @@ function drawCall(call, result, hasEdits) {
       excerpt(json(call.arguments)),
       result && [soft(result.error ? "Error" : "Result"), excerpt(result.text ?? ""), attachments(result.files)],
     ),
-  );
-}
-
-/** The text of a step so far. Its box stays at the end unless the user scrolls back. */
-export function writing([step, text]) {
-  return h(
-    ".message",
-    { "data-key": step, "data-role": "assistant" },
-    h("b.note", {}, `${step} is writing…`),
-    h(".writing", { tabindex: 0 }, h("p.prose", {}, text)),
   );
 }

@@ -3,7 +3,7 @@
 import { here, param } from "../../address.js";
 import { get, query } from "../../api.js";
 import { h, patch } from "../../dom.js";
-import { cut, duration, line, words } from "../../format.js";
+import { count, cut, duration, line, words } from "../../format.js";
 import { isInside } from "../../model.js";
 import { paced } from "../../pace.js";
 import { dialog } from "../../parts/forms.js";
@@ -12,6 +12,15 @@ import { value } from "../../parts/value.js";
 import { button, chip, soft } from "../../parts/widgets.js";
 
 const PAGE = 100;
+/** What the events of threads and delays say. */
+const DETAILS = {
+  run_delayed: ({ until }) => `until ${new Date(until).toLocaleString()}`,
+  run_addressed: ({ name, key }) => `to the thread ${key} of ${name}`,
+  run_joined: ({ turn }) => `the turn ${turn}`,
+  run_released: () => "to wait for a turn of its own",
+  turn_interrupted: () => "gets the messages that no turn has completed",
+  messages_taken: ({ runs }) => count(runs.length, "message"),
+};
 
 export function eventsPanel({ run, url, signal, chosen }) {
   const read = (window) => get(`${url}/events${query(window)}`, signal);
@@ -68,6 +77,7 @@ export function eventsPanel({ run, url, signal, chosen }) {
 /** An event without its values, which may be large. */
 function brief({ seq, at, type, step, attempt, by, data }) {
   const text =
+    DETAILS[type]?.(data) ??
     data.error?.message ??
     data.error ??
     data.text ??

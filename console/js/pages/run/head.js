@@ -1,14 +1,14 @@
 // The top of a run's page: its status, why it failed or waits, what it has spent, and the actions.
 
-import { here, param, runsLink } from "../../address.js";
+import { here, param, runLink, runsLink } from "../../address.js";
 import { may, path, post, request } from "../../api.js";
 import { h } from "../../dom.js";
-import { ESTIMATED, cut, dollars, duration, milliseconds, number, waiting } from "../../format.js";
+import { ESTIMATED, cut, dollars, duration, milliseconds, number, runWaiting } from "../../format.js";
 import { elapsed, hasEnded } from "../../model.js";
 import { budgetFields, dialog, field, jsonField } from "../../parts/forms.js";
 import { scoreButton, scoreTiles } from "../../parts/scores.js";
 import { copy } from "../../parts/value.js";
-import { badge, button, labels, meter, moment, note, soft, tile } from "../../parts/widgets.js";
+import { badge, button, labels, meter, moment, note, soft, threadLabel, tile } from "../../parts/widgets.js";
 import { verdictOf } from "../evaluation/status.js";
 import { pauseButton, relatives, undos } from "./control.js";
 import { forkButton } from "./fork.js";
@@ -46,6 +46,7 @@ export function head(run, retried, reload) {
           view.priority && soft(`· ${view.priority} priority`),
           view.code_version &&
             h("a.label", { href: runsLink({ code_version: view.code_version }) }, `version ${view.code_version}`),
+          threadLabel(view),
           relatives(run),
           labels(view.labels),
         ),
@@ -84,7 +85,10 @@ function why(run) {
       " ",
       isHidden && h("a", { href: here({ step }) }, "Show the step"),
     );
-  return wait && !isAnswerable(wait) && h("p.callout", { "data-status": "waiting" }, waiting(wait));
+  // The banner of a joined run says it all.
+  const text = !run.view.joined && !isAnswerable(wait) && runWaiting(run.view);
+  const holder = wait?.turn && [" ", h("a", { href: runLink(wait.turn) }, "Show that turn")];
+  return text && h("p.callout", { "data-status": "waiting" }, cut(text, 600), holder);
 }
 
 /** Where a replay may differ from the first attempt. */
@@ -158,6 +162,8 @@ function actions(view, retried) {
   const cancelButton = may("operate") && !hasEnded(view) && button("Cancel…", cancel);
   // A replay promises to call no tool, so it offers nothing that would.
   if (view.replay) return cancelButton;
+  // Only the turn that it has joined can be cancelled or retried.
+  if (view.joined) return null;
   return [
     may("operate") && hasEnded(view) && view.status !== "completed" && retryButton,
     cancelButton,

@@ -13,7 +13,8 @@ const MOST_SHOWN = 3;
 export const isAnswerable = (wait) =>
   wait?.kind === "diverged" || (["approval", "ask", "signal", "budget"].includes(wait?.kind) && wait.text != null);
 
-export function questionsPanel({ run, url, signal, chosen, reload }) {
+/** `link` gives the address of the run's page with some parameters. */
+export function questionsPanel({ run, url, signal, chosen, reload, link = here }) {
   const element = h(".questions");
   let waits = [];
 
@@ -38,7 +39,7 @@ export function questionsPanel({ run, url, signal, chosen, reload }) {
       { "data-key": waitKey(wait), "data-item": true, tabindex: -1 },
       note(
         "Step ",
-        h("a", { href: here({ step: wait.step }) }, wait.step),
+        h("a", { href: link({ step: wait.step }) }, wait.step),
         wait.until && [" · expires ", moment(wait.until)],
       ),
       question(wait),
@@ -54,7 +55,7 @@ export function questionsPanel({ run, url, signal, chosen, reload }) {
     patch(
       element,
       waits.map(drawWait),
-      more > 0 && note(h("a", { href: here({ status: "waiting" }) }, `${more} more in the timeline`)),
+      more > 0 && note(h("a", { href: link({ status: "waiting" }) }, `${more} more in the timeline`)),
     );
   });
   return { element, refresh, navigate: refresh };

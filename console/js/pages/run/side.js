@@ -6,13 +6,17 @@ import { h, patch } from "../../dom.js";
 import { count, cut, dollars, duration, line, number, sum, waiting, words } from "../../format.js";
 import { elapsed, hasEnded, isCode, isInside, isProxied } from "../../model.js";
 import { paced } from "../../pace.js";
+import { writing } from "../../parts/message.js";
 import { excerpt, value } from "../../parts/value.js";
 import { badge, facts, meter, note, section, soft } from "../../parts/widgets.js";
 import { attempts, lastFailure } from "./attempts.js";
-import { conversation, writing } from "./conversation.js";
+import { conversation } from "./conversation.js";
 import { tryNowButton } from "./control.js";
 import { forkButton } from "./fork.js";
 import { spending } from "./head.js";
+
+/** At least so much of a step comes into view when it is chosen. */
+const SHOWN_PX = 300;
 
 const stepLink = (step) => h("a", { href: here({ step }) }, step);
 
@@ -21,7 +25,9 @@ export function sidePanel({ run, url, signal, chosen }) {
   const element = h("section.card.stack", { id: "side" }, above, live, below);
   const values = {};
   let shown;
-  const messagesOf = (step) => (hasConversation(run, step) ? get(url + path`/steps/${step.id}/messages`, signal) : []);
+  // In the run of an agent, conversations and the text that is being written have a panel of their own.
+  const messagesOf = (step) =>
+    !run.talker() && run.hasConversation(step) && get(url + path`/steps/${step.id}/messages`, signal);
   // The child may have been removed, or be on a node that does not respond.
   const childOf = ({ child_run: id }) => id && get(path`/runs/${id}?view=summary`, signal).catch(() => null);
 
@@ -37,7 +43,7 @@ export function sidePanel({ run, url, signal, chosen }) {
     return [
       [
         stepFacts(detail, step.parent, run.view, child),
-        conversation("Conversation", messages, detail, run.children.get(step.id)),
+        messages.length > 0 && section("Conversation", conversation(messages, detail, run.children.get(step.id))),
       ],
       [lastFailure(code || detail), stepValues({ ...step, ...detail }, stepUrl)],
     ];
@@ -46,20 +52,14 @@ export function sidePanel({ run, url, signal, chosen }) {
   async function readRun() {
     // Events have a reference in place of a large value, which `/input` and `/result` would send whole.
     const dataOf = async (window) => (await get(`${url}/events?${window}`, signal))[0].data;
-    const talker = mainConversation(run);
-    const [first, last, messages] = await Promise.all([
+    const [first, last] = await Promise.all([
       values.first ?? dataOf("limit=1"),
       values.last ?? (run.view.status === "completed" ? dataOf("last=1") : null),
-      talker ? messagesOf(talker) : [],
     ]);
     Object.assign(values, { first, last });
     const { input, prompt, trace_id: trace } = values.first;
     return [
-      [
-        h("h2", {}, "Overview"),
-        values.last && value("Result", values.last.result, `${url}/result`),
-        conversation(`Conversation of ${talker?.id}`, messages, talker, run.children.get(talker?.id)),
-      ],
+      [h("h2", {}, "Overview"), values.last && value("Result", values.last.result, `${url}/result`)],
       [
         slowest(run),
         costs(run),
@@ -82,31 +82,18 @@ export function sidePanel({ run, url, signal, chosen }) {
   function draw() {
     const step = chosen();
     const texts = [...run.texts].filter(([id]) => !step || isInside(id, step.id));
-    patch(live, texts.slice(0, 3).map(writing));
+    patch(live, !run.talker() && texts.slice(0, 3).map(writing));
   }
 
   function navigate(event) {
     if (event && shown === chosen()?.id) return;
     shown = chosen()?.id;
     refresh();
-    if (event && element.getBoundingClientRect().top < 0) element.scrollIntoView();
+    const { top } = element.getBoundingClientRect();
+    if (event && top < 0) element.scrollIntoView();
+    else if (event && top > innerHeight - SHOWN_PX) scrollBy(0, top - innerHeight + SHOWN_PX);
   }
   return { element, draw, refresh, navigate };
-}
-
-/** The step whose conversation tells the story of the run: its only agent, or the last model call of a framework. */
-function mainConversation(run) {
-  const agents = run.steps.filter((step) => step.tool_name === "agent" && (!step.parent || step.called_by));
-  return agents.length === 1 ? agents[0] : run.steps.findLast(isProxied);
-}
-
-/** A loop over models has none of its own, and the turns of an agent are in that of the agent. */
-function hasConversation(run, step) {
-  const isLoop = run.children.get(step.id)?.[0].tool_name === step.tool_name;
-  const isTurn = step.tool_name === "llm" && run.byId.get(step.parent)?.tool_name === "agent";
-  return (
-    ["agent", "llm"].includes(step.tool_name) && !step.local && (step.attempts > 0 || step.kept) && !isLoop && !isTurn
-  );
 }
 
 /** To a fork, `page.3` is an item. With `child_runs: N` the step with that address is a slice of other items. */

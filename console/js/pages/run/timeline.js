@@ -6,6 +6,7 @@ import { count, duration, line, number, words } from "../../format.js";
 import { elapsed, isActive, isCode, tally } from "../../model.js";
 import { untouched, virtualList } from "../../parts/rows.js";
 import { chip, empty, searchField, sign } from "../../parts/widgets.js";
+import { timeAxis } from "./axis.js";
 
 /** A call that has waited this long before it ran says so. */
 const LONG_WAIT_MS = 1000;
@@ -24,6 +25,7 @@ export function stepFilter() {
 export function timelinePanel({ run, signal, chosen }) {
   let current;
   const rows = virtualList("Steps", (step) => row(run, step, step === current));
+  const axis = timeAxis(rows.element, () => elapsed(run.view), signal);
   const isUntouched = untouched(rows.element);
   const [chips, nothing] = [h(".row"), h("div")];
   const top = h(".row.spread", {}, h("h2", {}, "Timeline"), searchField("find", "Find a step or tool", signal));
@@ -41,12 +43,15 @@ export function timelinePanel({ run, signal, chosen }) {
       tally(run.steps).map(([status, many]) => toggle(status, sign(status), status, h("b", {}, number(many)))),
     );
     patch(nothing, !steps.length && empty("No steps found."));
+    axis.element.hidden = !steps.length;
+    axis.draw();
     rows.show(steps);
     if (!current && isUntouched()) navigate();
   }
   const navigate = () =>
     rows.reveal(current ?? run.steps.find((step) => isActive(step) && !run.children.has(step.id) && !isCode(step)));
-  return { element: h("section.card.stack", { id: "timeline" }, top, chips, rows.element, nothing), draw, navigate };
+  const lanes = h("div", {}, axis.element, rows.element);
+  return { element: h("section.card.stack", { id: "timeline" }, top, chips, lanes, nothing), draw, navigate };
 }
 
 /** What a step calls, unless its address says so. */
