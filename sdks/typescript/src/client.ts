@@ -11,10 +11,11 @@ import { decode } from './json/decode.js'
 import { encode } from './json/encode.js'
 import { isYaml, readYaml, type YamlPlan } from './plans.js'
 import { clients, start } from './starter.js'
+import { listThreads, Thread, type ThreadFilter, type ThreadScope } from './thread.js'
 import { type Call, Transport } from './transport.js'
 import type { Delta, Duration, Event, Message, OpenWait, Plan, Progress, Run, RunSummary, Step } from './values.js'
 import { type BulkPreview, type ForkPreview, type Schedule, type TextEvent, duration, isPayload } from './values.js'
-import type { FollowLink, Priority, Score } from './values.js'
+import { type Delay, delayOf, type FollowLink, type Priority, type Score, type ThreadSummary } from './values.js'
 import { declarationsFor } from './workers.js'
 
 const ENDED = ['completed', 'failed', 'cancelled']
@@ -30,7 +31,7 @@ export interface ClientOptions extends Connection {
 }
 
 /** A new run, with exactly one of `steps`, `plan`, `planName`, `workflow` and `prompt`. */
-export interface Submission {
+export interface Submission extends Delay {
   steps?: Step[]
   /** A plan in YAML cannot have `input` or `labels` beside it: for those, use `putPlan` and `planName`. */
   plan?: Plan | YamlPlan
@@ -184,7 +185,7 @@ export class Client extends Administration {
 
   /** Starts a run. It is on disk when the promise resolves. */
   async submit({ steps, plan, planName, key, wait, timeout, workerGroup, ...more }: Submission): Promise<Run> {
-    const rest = { ...more, timeout: duration(timeout), worker_group: workerGroup }
+    const rest = { ...more, ...delayOf(more), timeout: duration(timeout), worker_group: workerGroup }
     if (steps && plan) throw new TypeError('invalid submission with both steps and plan; pass one of them')
     const target = `/runs${query({ wait: duration(wait) })}`
     if (!isYaml(plan)) {
@@ -311,7 +312,7 @@ export class Client extends Administration {
     return this.#json('POST', runPath(run, 'steps', step, 'try-now'))
   }
 
-  /** Ends the run's next timer now: a sleep, a wait's timeout or a backoff. Throws `ApiError` (409) if it has none. */
+  /** Ends the run's next timer now: a delay, a sleep, a timeout or a backoff. Throws `ApiError` (409) without one. */
   async skipTimer(run: RunRef): Promise<void> {
     await this.#transport.request('POST', runPath(run, 'skip-timer'))
   }
@@ -430,11 +431,21 @@ export class Client extends Administration {
   }
 
   /** Runs a stored plan now. Throws `ApiError` (409) if the `overlap` of its schedule refuses that. */
-  runPlan(
+  async runPlan(
     name: string,
-    { key, ...data }: Pick<Submission, 'input' | 'labels' | 'priority' | 'key'> = {},
+    { key, ...data }: Pick<Submission, 'input' | 'labels' | 'priority' | 'key' | 'delay' | 'at'> = {},
   ): Promise<Run> {
-    return this.#start(path('plans', name, 'run'), data, key)
+    return this.#start(path('plans', name, 'run'), { ...data, ...delayOf(data) }, key)
+  }
+
+  /** Returns the thread with this name and key, without a request. */
+  thread(name: string, key: string | number, scope: ThreadScope = {}): Thread {
+    return new Thread(name, key, scope, async () => this.#transport)
+  }
+
+  /** Returns the threads that have been written to. */
+  threads(filter: ThreadFilter = {}): Promise<ThreadSummary[]> {
+    return listThreads(this.#transport, filter)
   }
 
   /** Returns all schedules, by name. */

@@ -30,6 +30,7 @@ import { type Brief, Summaries } from './link/summaries.js'
 import { Unserved } from './link/unserved.js'
 import { isReplayWorker, replayConnection, replayGroup, withoutTriggers } from './replay-worker.js'
 import { clients, privateKey } from './starter.js'
+import { Thread, type ThreadScope } from './thread.js'
 import { hidden } from './tokens.js'
 import { Transport } from './transport.js'
 import type { Run } from './values.js'
@@ -276,28 +277,32 @@ export class Link implements Starter {
     const { embedded } = server
     const notes = isNoted ? embedded : undefined
     const nextKey = () => headerKey(options) ?? (notes ? note(notes, definition, input, options) : privateKey())
-    const firstKey = nextKey()
+    const [firstKey, calledAt, isTurn] = [nextKey(), Date.now(), !!definition.thread]
     return this.#whileServing(definition, async () => {
       const mayJoin = notes?.resumed
-      const more = { workerGroup: embedded?.group, wait: mayJoin ? undefined : FIRST_WAIT_MS }
+      // Any script may serve a turn, or one that was stopped would hold up the whole thread.
+      const more = { workerGroup: isTurn ? undefined : embedded?.group, wait: mayJoin ? undefined : FIRST_WAIT_MS }
       const submit = (key: string) =>
         server.summaries.submit({ ...submission(definition, input, options), ...more, key }).catch((error: unknown) => {
           const earlier = mayJoin ? runWithSameFiles(error, input) : undefined
           return earlier ? server.summaries.get(earlier) : explainKey(error, options)
         })
+      // The same words are a new message once their turn has ended. A person can give up a run with an unknown outcome.
+      const isOver = async (run: Brief) =>
+        isTurn
+          ? Date.parse(run.created_at) < notes!.attachedAt && Date.parse(run.completed_at ?? '') <= calledAt
+          : run.status === 'failed' && (await server.client.get(run)).outcomes_checked
       let run = await submit(firstKey)
-      // A person has given up a run with an unknown outcome.
-      while (mayJoin && run.status === 'failed' && (await server.client.get(run)).outcomes_checked) {
-        run = await submit(nextKey())
-      }
+      while (mayJoin && (await isOver(run))) run = await submit(nextKey())
       if (mayJoin && Date.parse(run.created_at) < notes.attachedAt) {
         this.log(`joining run ${run.run_id} of ${definition.name}, which this script had started before it was stopped`)
         notes.mentioned.add(run.run_id)
-      } else if (mayJoin) {
+      } else if (mayJoin && !isTurn) {
         const { flag } = server.questions.place
         for (const advice of await openRunAdvice(server.connection, notes, definition.name, flag)) this.log(advice)
       }
-      return readResult(definition, await this.#result(server, definition, run, { shows: true, notes }))
+      const result = await this.#result(server, definition, run, { shows: true, notes: isTurn ? undefined : notes })
+      return readResult(definition, result)
     })
   }
 
@@ -307,7 +312,7 @@ export class Link implements Starter {
     const start = async ({ key, input: recorded }: Errand) =>
       (await this.#start(definition, recorded.input, { ...options, key: options.key ?? key })).runId
     const read = async (runId: unknown) => this.#handle(await this.#connect(), definition, runId as string)
-    return recordRequest(scope, 'start', { workflow: definition.name, input, key: options.key }, start, { read })
+    return recordRequest(scope, 'start_run', { workflow: definition.name, input, key: options.key }, start, { read })
   }
 
   async #start(definition: Definition, input: unknown, options: RunOptions): Promise<Handle<unknown>> {
@@ -351,6 +356,10 @@ export class Link implements Starter {
     return this.#handle(server, definition, found.run_id, currentScope() ? undefined : found)
   }
 
+  thread(name: string, key: string | number, scope: ThreadScope): Thread {
+    return new Thread(name, key, scope, async () => (await this.#connect()).summaries.transport)
+  }
+
   /** Takes the place of `run` and `start` in a replay worker. The code behind them expects a run, so it must not go on. */
   #serveReplays({ name }: Definition): Promise<never> {
     const scope = currentScope()
@@ -367,7 +376,8 @@ export class Link implements Starter {
       // An embedded node may have no other worker.
       return server.embedded ? this.#whileServing(definition, result) : result()
     }
-    return new Handle(runId, server.client, wait, (json) => readResult(definition, json))
+    const turnOf = definition.thread && definition.name
+    return new Handle(runId, server.client, wait, (json) => readResult(definition, json), turnOf)
   }
 
   #connect(): Promise<Server> {
@@ -393,8 +403,8 @@ export class Link implements Starter {
     clients.areUsed = areUsed
     const { dataDir } = this.options
     const flag = embedded ? dataDir && ` --data-dir ${word(dataDir)}` : server && ` --server ${word(server)}`
-    const place = { client, flag: flag ?? '', isPrivate: !!embedded || isTest, isTest }
     const summaries = new Summaries(new Transport(endpoints(connection), 15_000), client)
+    const place = { client, summaries, flag: flag ?? '', isPrivate: !!embedded || isTest, isTest }
     return { connection, client, summaries, embedded, isTest, questions: new Questions(place, this.log) }
   }
 

@@ -28,7 +28,8 @@ function isShared(key: string | undefined, task: Task): boolean {
   return !!key && !key.includes(task.run_id) && !(own && key === hash(own))
 }
 
-function callingTask(): Task | undefined {
+/** The task of the workflow or the tool that the calling code belongs to. */
+export function callingTask(): Task | undefined {
   return currentScope()?.attempt.task ?? currentTool()?.calling
 }
 

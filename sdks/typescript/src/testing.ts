@@ -20,6 +20,7 @@ import { testContext, type Tool, type ToolContext } from './tool.js'
 import type { OpenWait } from './values.js'
 import { links, type Worker } from './worker.js'
 import { targetOf } from './workflow/requests.js'
+import { bursts } from './workflow/scope.js'
 import { ReplayWarning, warningsOf } from './workflow/warnings.js'
 
 export { ReplayWarning }
@@ -134,7 +135,14 @@ export class Server {
     stubs.add(stub)
   }
 
-  /** Ends the run's next timer: a sleep, a wait's timeout or a backoff. It waits for one, and moves no clock. */
+  /** Lets no turn begin until `send` has ended, so that the first one finds the other messages in its inbox. */
+  async burst<T>(send: () => T | Promise<T>): Promise<T> {
+    const sending = Promise.resolve().then(send)
+    bursts.add(sending)
+    return sending.finally(() => bursts.delete(sending))
+  }
+
+  /** Ends the run's next timer: a delay, a sleep, a timeout or a backoff. It waits for one, and moves no clock. */
   async skip(run: RunRef): Promise<void> {
     const refused = (error: unknown) =>
       error instanceof ApiError && error.status === 409 ? false : Promise.reject(error)

@@ -75,6 +75,23 @@ export function duration(value: Duration | undefined): string | undefined {
   )
 }
 
+/** When a run starts, unless that is now. It can be cancelled before. */
+export interface Delay {
+  /** How long the run waits before it starts. */
+  delay?: Duration
+  /** When it starts: a date, or a string such as '2027-01-31T09:00:00Z'. */
+  at?: Date | string
+}
+
+/** Formats `delay` and `at` for the API. */
+export function delayOf({ delay, at }: Delay): { delay?: string; at?: string } {
+  if (delay != null && at != null) throw new TypeError('invalid run with both delay and at; pass one of them')
+  if (at != null && typeof at !== 'string' && !(at instanceof Date && Number.isFinite(Number(at)))) {
+    throw new TypeError(`invalid at ${at}; use a Date, or a string such as '2027-01-31T09:00:00Z'`)
+  }
+  return { delay: duration(delay), at: at instanceof Date ? at.toISOString() : at }
+}
+
 const UNIT_MS: Record<string, number> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 }
 
 /** Reads a duration. `what` names it in the error. */
@@ -98,6 +115,12 @@ export function isPayload(value: unknown): boolean {
   return typeof value === 'object' && value !== null && '$payload' in value && Object.keys(value).length === 1
 }
 
+/** A thread with its state, which is null until a turn has set one, and its open turns. */
+export type ThreadView<S = unknown> = Omit<Schemas['Thread'], 'state'> & { state: S | null }
+/** A thread in a list. */
+export type ThreadSummary = Schemas['ThreadSummary']
+/** A message of a thread, and how its run has ended. It outlives that run. */
+export type Turn = Schemas['Turn']
 /** What a fork would keep and call. */
 export type ForkPreview = Schemas['ForkPreview']
 /** The runs that a bulk action would change. */

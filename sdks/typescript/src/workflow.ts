@@ -5,18 +5,19 @@ import type { RunRef } from './client.js'
 import { isLaterCopy } from './copies.js'
 import { CraneError, Permanent } from './errors.js'
 import type { Handle } from './link/handle.js'
-import { type Duration, duration, type Priority } from './values.js'
+import type { Thread, ThreadScope } from './thread.js'
+import { type Delay, type Duration, duration, milliseconds, type Priority } from './values.js'
 import type { Code } from './workflow/call.js'
 import { Flow } from './workflow/context.js'
 import { adoptCaller } from './workflow/frames.js'
-import { preloadClasses } from './workflow/langchain.js'
+import { loadClasses, preloadClasses } from './workflow/langchain.js'
 import { recording } from './workflow/others.js'
 import { rebuild } from './workflow/outputs.js'
 import type { Attempt } from './workflow/attempt.js'
 import { type Budget, budgetOf, CALL_OPTIONS, type CallOptions, checkOptions } from './workflow/requests.js'
-import { make, register, remote, type Target } from './workflow/requests.js'
+import { make, onlyStart, register, remote, type Target } from './workflow/requests.js'
 import { keepOutput } from './workflow/results.js'
-import { currentScope, outside, preparation } from './workflow/scope.js'
+import { bursts, currentScope, isInTask, outside, preparation } from './workflow/scope.js'
 import { watchTimers } from './workflow/timers.js'
 import { KINDS, type WarningKind } from './workflow/warnings.js'
 
@@ -49,6 +50,20 @@ export interface WorkflowHook {
   labels?: Record<string, string>
 }
 
+/** Makes the runs of a workflow the turns of threads: those with one key run in a line, and hand on a state. */
+export interface WorkflowThread {
+  /** An expression that chooses the thread, such as '${input.chat}'. */
+  key: string
+  /** Workflows with the same name share their threads. Default: the workflow's name. */
+  name?: string
+  /** How long a thread is kept after its last turn. Default: '30d'. */
+  keep?: Duration
+  /** What happens to a message while a turn is running. Default: 'queue'. */
+  overflow?: 'queue' | 'cancel_running' | 'refuse'
+  /** The calls whose approvals a chat page may be allowed to answer. */
+  confirm?: string[]
+}
+
 /** The function and the settings of a workflow. `R` is what the function returns. */
 export interface WorkflowOptions<S extends z.ZodType, R> {
   /** What people and planners read. */
@@ -69,16 +84,18 @@ export interface WorkflowOptions<S extends z.ZodType, R> {
   hook?: WorkflowHook
   /** How many runs may be active for one key, such as '${input.customer}'. */
   concurrency?: { key: string; limit?: number; overflow?: 'queue' | 'cancel_running' | 'refuse' }
+  /** It excludes `concurrency`. */
+  thread?: WorkflowThread
   budget?: Budget
   /** How long the whole workflow may take, with all its waits. Default: for ever. */
   timeout?: Duration
   /** How long the worker may be silent before another one takes over. Default: 15 s; at least 3 s. */
   lease?: Duration
-  run: (input: z.output<S>, ctx: Flow) => R | Promise<R>
+  run: (input: z.output<S>, ctx: Flow<z.output<S>>) => R | Promise<R>
 }
 
 /** The options of a new run. */
-export interface RunOptions {
+export interface RunOptions extends Delay {
   /** The same key again returns the same run. With another input, it throws `ApiError` (409). */
   key?: string
   labels?: Record<string, string>
@@ -90,8 +107,8 @@ export interface RunOptions {
 /** The input may be left out if it has no required field. */
 type Arguments<I> = Record<string, never> extends I ? [input?: I] : [input: I]
 
-/** A durable function. */
-export interface Workflow<I, O> {
+/** A workflow as far as its runs go. */
+export interface Runnable<I, O> {
   /** Calls it from another workflow, as part of the same run. */
   (...input: Arguments<I>): Promise<O>
   /** Starts a run and returns its result, or throws `RunFailed`. Meanwhile this process serves its workflows. */
@@ -101,15 +118,23 @@ export interface Workflow<I, O> {
   /** Returns the handle of an earlier run of this workflow. */
   handle(run: RunRef): Promise<Handle<O>>
   /** Returns the workflow with options for a run, or for a call from another workflow. */
-  options(options: RunOptions & CallOptions<I>): Workflow<I, O>
+  options(options: RunOptions & CallOptions<I>): this
   /** The body of `PUT /tools/{name}`. */
   readonly declaration: Record<string, unknown>
+}
+
+/** A durable function. */
+export interface Workflow<I, O> extends Runnable<I, O> {
+  /** Returns one of its threads, by the value of the key. Throws if it has no option `thread`. */
+  thread(key: string | number, scope?: ThreadScope): Thread
 }
 
 /** A workflow as its worker sees it. */
 export interface Definition {
   name: string
   hasInput: boolean
+  /** The name of its threads, if it has any. */
+  thread: string | undefined
   output: z.ZodType | undefined
   declaration: Record<string, unknown>
   code(attempt: Attempt): Code
@@ -120,14 +145,14 @@ export interface Starter {
   run(definition: Definition, input: unknown, options: RunOptions): Promise<unknown>
   start(definition: Definition, input: unknown, options: RunOptions): Promise<Handle<unknown>>
   handle(definition: Definition, run: RunRef): Promise<Handle<unknown>>
+  thread(name: string, key: string | number, scope: ThreadScope): Thread
 }
 
 type Settings = WorkflowOptions<z.ZodType, unknown> & { output?: z.ZodType }
 
-const SETTINGS = 'run input output description strict match quiet schedule hook concurrency budget timeout lease'.split(
-  ' ',
-)
-const RUN_OPTIONS = ['key', 'labels', 'priority', 'budget', 'timeout']
+const SETTINGS =
+  'run input output description strict match quiet schedule hook concurrency thread budget timeout lease'.split(' ')
+const RUN_OPTIONS = ['key', 'labels', 'priority', 'budget', 'timeout', 'delay', 'at']
 
 /** Checks the settings of a workflow. */
 export function defineWorkflow(name: string, settings: Settings): Definition {
@@ -152,22 +177,27 @@ export function defineWorkflow(name: string, settings: Settings): Definition {
   if (!schema || (schema.type && schema.type !== 'object')) {
     throw new CraneError(`invalid input schema of workflow "${name}"; use z.object({ ... }) of zod 4`)
   }
-  const parse = (json: unknown) =>
-    rebuild(input, json ?? {}, 'invalid input: ').catch((error: Error) => Promise.reject(new Permanent(error.message)))
+  const thread = threadOf(name, settings)
+  const parse = (json: unknown, problem = 'invalid input: ') =>
+    rebuild(input, json ?? {}, problem).catch((error: Error) => Promise.reject(new Permanent(error.message)))
   const write = (value: unknown) => keepOutput(value, { what: `workflow "${name}"`, schema: output, isLast: true })
   adoptCaller()
   const begin = async (attempt: Attempt) => {
     attempt.match = match
     attempt.isStrict = !!strict
     attempt.quiet = quiet
+    attempt.parseMessage = (json) => parse(json, 'invalid input of a message in the inbox: ')
     if (preparation.run) await (preparation.done ??= outside(preparation.run))
-    const loading = preloadClasses()
+    // A state is read and set without `await`, and may have the values of LangChain.
+    const loading = thread ? loadClasses() : preloadClasses()
     if (loading) await loading
+    if (thread && bursts.size) await Promise.allSettled(bursts)
     return run(await parse(attempt.input), Flow.of(attempt))
   }
   return {
     name,
     hasInput: !!settings.input,
+    thread: thread && (thread.name ?? name),
     output,
     declaration: {
       description,
@@ -185,6 +215,7 @@ export function defineWorkflow(name: string, settings: Settings): Definition {
         },
         hook: settings.hook,
         concurrency,
+        thread,
         budget: budgetOf(settings.budget),
         timeout: duration(settings.timeout),
       },
@@ -193,13 +224,28 @@ export function defineWorkflow(name: string, settings: Settings): Definition {
   }
 }
 
+/** Checks the option `thread`, and returns it as the API takes it. */
+function threadOf(name: string, { thread, concurrency }: Settings): WorkflowThread | undefined {
+  if (thread === undefined) return undefined
+  const place = `workflow "${name}"`
+  if (typeof thread?.key !== 'string') {
+    throw new TypeError(`invalid thread of ${place}; use an object with a key, such as { key: '\${input.chat}' }`)
+  }
+  checkOptions(thread, ['key', 'name', 'keep', 'overflow', 'confirm'], `the thread of ${place}`)
+  if (concurrency) {
+    throw new TypeError(`${place} has both thread and concurrency; leave out concurrency, since turns never overlap`)
+  }
+  milliseconds(thread.keep, `option keep of the thread of ${place}`)
+  return { ...thread, keep: duration(thread.keep) }
+}
+
 /** Returns the function that stands for a workflow in programs. */
 export function callable(
   definition: Definition,
   starter: () => Starter,
   options: RunOptions & CallOptions = {},
 ): Workflow<unknown, unknown> {
-  const { name, output, declaration } = definition
+  const { name, output, thread, declaration } = definition
   const place = `workflow "${name}"`
   const checked = (input: unknown) => {
     if (definition.hasInput || !Object.keys(input ?? {}).length) return input
@@ -212,6 +258,7 @@ export function callable(
   }
   const check = (method: string) => {
     checkOptions(options, RUN_OPTIONS, `a run of ${place}`)
+    if (thread && method === 'run' && isInTask()) throw onlyStart(name)
     const scope = currentScope()
     if (!scope || scope.start || (method === 'start' && recording())) return
     throw new CraneError(
@@ -223,12 +270,17 @@ export function callable(
     kind: 'workflow',
     name,
     output,
+    hasThread: !!thread,
     schema: declaration.input_schema as Target['schema'],
   })
   Object.defineProperty(call, 'name', { value: name })
   return Object.assign(call, {
     declaration,
     handle: (run: RunRef) => starter().handle(definition, run),
+    thread(key: string | number, scope: ThreadScope = {}) {
+      if (thread) return starter().thread(thread, key, scope)
+      throw new CraneError(`${place} has no threads; declare it with the option \`thread\``)
+    },
     async run(input: unknown = {}) {
       check('run')
       return starter().run(definition, checked(input), options)

@@ -49,6 +49,12 @@ function isGenerated({ declarations }: ts.Symbol): boolean {
   return !!declarations?.[0]?.getSourceFile().fileName.endsWith('/models.ts')
 }
 
+/** A class whose type parameters all have defaults can be named without them, whatever they are. */
+function named(type: ts.Type): ts.Type {
+  const target = (type as Partial<ts.TypeReference>).target
+  return target?.isClass() && target.typeParameters?.every((one) => one.getDefault()) ? target : type
+}
+
 /** Whether a type stands in the tree by its name only. */
 function isListedElsewhere(type: ts.Type, isInput: boolean): boolean {
   return exported.has(type) && (!isInput || type.isClass())
@@ -70,7 +76,7 @@ function describe(type: ts.Type, isInput: boolean, parents: ts.Type[]): Tree {
   if (type.isLiteral()) return { [`=${checker.typeToString(type)}`]: {} }
   if (type.flags & (ts.TypeFlags.String | ts.TypeFlags.Number)) return { [checker.typeToString(type)]: {} }
   if (!(type.flags & (ts.TypeFlags.Object | ts.TypeFlags.Intersection)) || parents.includes(type)) return {}
-  if (parents.length && isListedElsewhere(type, isInput)) return names(type, isInput)
+  if (parents.length && isListedElsewhere(named(type), isInput)) return names(named(type), isInput)
   const inside = [...parents, type]
   if (checker.isArrayType(type) || ['Promise', 'AsyncGenerator'].includes(type.symbol?.name)) {
     const [item] = checker.getTypeArguments(type as ts.TypeReference)

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { type Approval, type Flow, type Handle, step, Worker } from 'crane-runtime'
+import { type Approval, type Flow, type Handle, step, type ThreadView, Worker } from 'crane-runtime'
 import { z } from 'zod'
 
 type Same<A, B> = (<T>() => T extends A ? 1 : 2) extends <T>() => T extends B ? 1 : 2 ? true : false
@@ -31,6 +31,7 @@ export function inferred(ctx: Flow): void {
   yields<Date>()(day.options({ name: 'a' })(1))
   yields<string>()(ctx.call(tool, { n: 1 }))
   yields<number>()(ctx.call(flow, { s: '' }))
+  yields<Date>()(ctx.call(bare.options({ child: true }), {}))
   yields<unknown>()(ctx.call('http', {}))
   yields<boolean>()(ctx.plan('p', {}, { output: z.boolean() }))
   yields<number>()(flow.run({ s: '' }))
@@ -50,6 +51,8 @@ export function inferred(ctx: Flow): void {
   void flow.run()
   // @ts-expect-error: a wrong field
   void ctx.call(tool, { n: '1' })
+  // @ts-expect-error: a wrong field of a workflow
+  void ctx.call(flow, { s: 1 })
   // @ts-expect-error: an undo must be a tool
   void day.options({ undo: find })
   // @ts-expect-error: the input of an undo gets the step's arguments
@@ -59,6 +62,24 @@ export function inferred(ctx: Flow): void {
   // @ts-expect-error: the result does not fit the schema
   void worker.workflow('a', { output: z.date(), run: () => 'today' })
 }
+
+/** The same for a turn of a thread. */
+export const chat = worker.workflow('chat', {
+  input: z.object({ text: z.string().default('') }),
+  thread: { key: 'one' },
+  async run(_, ctx): Promise<void> {
+    yields<{ text: string }[]>()(ctx.inbox())
+    yields<number>()(Promise.resolve({ count: ctx.state(0) }.count))
+    yields<Date[]>()(Promise.resolve(ctx.state([], z.array(z.date()))))
+    yields<string | undefined>()(Promise.resolve(ctx.state<string>()))
+    yields<string>()(ctx.agent('a', { continue: ctx.thread, steer: true }))
+    yields<ThreadView<number>>()(flow.thread('a').get(z.int()))
+    yields<ThreadView<string[]>>()(flow.thread(1).get<string[]>())
+    if (ctx.state(0) === 1) inferred(ctx)
+    // @ts-expect-error: the initial state does not fit the schema
+    ctx.state('', z.int())
+  },
+})
 
 describe('a step', () => {
   it('is a function outside of a workflow', async () => {
@@ -79,6 +100,15 @@ describe('a step', () => {
 describe('a workflow', () => {
   it('refuses an input that it does not declare', () =>
     assert.rejects(bare.run({ a: 1 } as never), /declares no input/))
+
+  it('is refused with an invalid thread, and so is a key that is missing', () => {
+    const define = (options: object) => () => worker.workflow('a', { run() {}, ...options })
+    assert.throws(define({ thread: '${input.chat}' }), /invalid thread of workflow "a"; use an object with a key/)
+    assert.throws(define({ thread: { key: 'a', limit: 2 } }), /unknown option "limit" of the thread of workflow "a"/)
+    assert.throws(define({ thread: { key: 'a', keep: '1 month' } }), /"1 month" as the option keep/)
+    assert.throws(define({ thread: { key: 'a' }, concurrency: { key: 'a' } }), /both thread and concurrency/)
+    assert.throws(() => chat.thread(undefined as never), /invalid key undefined of thread "chat"/)
+  })
 
   it('is refused with a taken or invalid name, or an input that is no object', () => {
     assert.throws(() => worker.workflow('tool', { run() {} }), /duplicate workflow "tool"/)

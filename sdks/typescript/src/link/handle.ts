@@ -4,7 +4,8 @@ import type { Client, FollowOptions, StreamOptions } from '../client.js'
 import { ApiError } from '../errors.js'
 import type { Event, FollowLink, Run, RunSummary, TextEvent } from '../values.js'
 import { brief, type Errand, recording, recordRequest } from '../workflow/others.js'
-import { outside } from '../workflow/scope.js'
+import { onlyStart } from '../workflow/requests.js'
+import { isInTask, outside } from '../workflow/scope.js'
 
 /**
  * A run that has been started. Every method of `Client` takes it in place of an id.
@@ -18,6 +19,8 @@ export class Handle<O> {
   readonly #client: Client
   readonly #wait: (signal?: AbortSignal) => Promise<O>
   readonly #read: (json: unknown) => Promise<O>
+  /** The name of its workflow, if the run is a turn of a thread. */
+  readonly #turnOf: string | undefined
 
   /** `wait` gives the run's result, and `read` builds its value. A workflow's record stands between the two. */
   constructor(
@@ -25,22 +28,26 @@ export class Handle<O> {
     client: Client,
     wait: (signal?: AbortSignal) => Promise<O>,
     read = (json: unknown) => Promise.resolve(json as O),
+    turnOf?: string,
   ) {
     this.runId = this.run_id = runId
     this.#client = client
     this.#wait = wait
     this.#read = read
+    this.#turnOf = turnOf
   }
 
   /** Waits for the run's end, and returns its result or throws `RunFailed`. `signal` ends the wait, not the run. */
   result({ signal }: { signal?: AbortSignal } = {}): Promise<O> {
+    if (this.#turnOf && isInTask()) return Promise.reject(onlyStart(this.#turnOf))
     const [scope, wait, read] = [recording(), this.#wait, this.#read]
     if (!scope) return outside(() => wait(signal)).then(read)
-    return recordRequest(scope, 'result', { run: this.runId }, (errand) => wait(errand.signal), { read, signal })
+    return recordRequest(scope, 'result_run', { run: this.runId }, (errand) => wait(errand.signal), { read, signal })
   }
 
   /** Yields the run's events and the text of its models, in one order, until the run ends. */
   stream(options?: StreamOptions): AsyncGenerator<Event | TextEvent> {
+    if (this.#turnOf && isInTask()) throw onlyStart(this.#turnOf)
     return this.#client.stream(this, options)
   }
 
@@ -80,6 +87,6 @@ export class Handle<O> {
   ): Promise<R> {
     const scope = recording()
     if (!scope) return outside(send)
-    return recordRequest(scope, verb, { run: this.runId, ...input }, (errand) => send(errand).then(brief))
+    return recordRequest(scope, `${verb}_run`, { run: this.runId, ...input }, (errand) => send(errand).then(brief))
   }
 }

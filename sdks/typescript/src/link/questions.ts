@@ -6,11 +6,13 @@ import { ApiError } from '../errors.js'
 import { decode } from '../json/decode.js'
 import { encode } from '../json/encode.js'
 import type { OpenWait } from '../values.js'
-import type { Brief } from './summaries.js'
+import type { Brief, Summaries } from './summaries.js'
 
 const POLL_MS = 300
 // The node offers a worker's code version to the held runs within this time.
 const OFFER_MS = 2_000
+// Each costs a request at every look.
+const MOST_TURNS = 8
 const PROMPTS: Record<string, string | undefined> = {
   approval: 'y or n, and a comment if you like: ',
   ask: 'answer: ',
@@ -21,6 +23,7 @@ type DivergentCall = NonNullable<OpenWait['divergence']>['recorded'][number]
 /** Where the runs are, and how the command line gets there. */
 export interface Place {
   client: Client
+  summaries: Summaries
   /** The flag of the commands, with a space before it. */
   flag: string
   /** Whether the server has so few runs that the parents of all that wait can be looked up. */
@@ -33,6 +36,8 @@ export interface Place {
 export class Questions {
   readonly #runs = new Map<string, Set<(description: string) => void>>()
   readonly #roots = new Map<string, string>()
+  /** Those of the runs that are turns of threads, and so may wait for another turn. */
+  readonly #turns = new Set<string>()
   /** The waits that have been shown. Each is aborted when it is over. */
   readonly #shown = new Map<string, AbortController>()
   /** When the holds began in which runs were joined just now. New code may end those by itself. */
@@ -46,7 +51,7 @@ export class Questions {
   ) {}
 
   /** Watches a run until the returned function is called. */
-  watch({ run_id: runId, waiting_for: wait }: Brief, onHeld: (description: string) => void): () => void {
+  watch({ run_id: runId, waiting_for: wait, thread }: Brief, onHeld: (description: string) => void): () => void {
     if (wait?.kind === 'diverged' && wait.since) {
       const hold = `${runId} ${wait.since}`
       this.#earlierHolds.add(hold)
@@ -54,10 +59,11 @@ export class Questions {
     }
     const watchers = this.#runs.get(runId) ?? new Set()
     this.#runs.set(runId, watchers.add(onHeld))
+    if (thread) this.#turns.add(runId)
     if (!this.#polling) void this.#poll((this.#polling = new AbortController()).signal)
     return () => {
       watchers.delete(onHeld)
-      if (!watchers.size) this.#runs.delete(runId)
+      if (!watchers.size) for (const all of [this.#runs, this.#turns]) all.delete(runId)
       if (this.#runs.size) return
       this.#polling?.abort()
       this.#polling = undefined
@@ -80,8 +86,10 @@ export class Questions {
 
   async #look(signal: AbortSignal): Promise<void> {
     const open = new Set<string>()
-    for (const wait of await this.place.client.waits({ limit: 100 + this.#runs.size })) {
-      const watchers = this.#runs.get(wait.run_id) ?? this.#runs.get(await this.#root(wait.run_id))
+    const waits = await this.place.client.waits({ limit: 100 + this.#runs.size })
+    const runs = waits.length ? await this.#withTurnsAhead() : this.#runs
+    for (const wait of waits) {
+      const watchers = runs.get(wait.run_id) ?? runs.get(await this.#root(wait.run_id))
       if (signal.aborted) return
       if (!watchers || this.#earlierHolds.has(`${wait.run_id} ${wait.since}`)) continue
       const key = `${wait.run_id} ${wait.step} ${wait.since}`
@@ -98,6 +106,18 @@ export class Questions {
         )
     }
     this.#retain(open)
+  }
+
+  /** The watchers by run. A message also watches the turn that it waits for, or that has taken it. */
+  async #withTurnsAhead(): Promise<Map<string, Set<(description: string) => void>>> {
+    if (!this.#turns.size) return this.#runs
+    const runs = new Map(this.#runs)
+    for (const runId of [...this.#turns].slice(0, MOST_TURNS)) {
+      const { joined, waiting_for: wait } = await this.place.summaries.get(runId)
+      const ahead = joined ?? wait?.turn
+      if (ahead) runs.set(ahead, new Set([...(runs.get(ahead) ?? []), ...(runs.get(runId) ?? [])]))
+    }
+    return runs
   }
 
   #retain(open: Set<string>): void {

@@ -6,7 +6,7 @@ import { ApiError } from '../errors.js'
 import { byContent } from '../files/value.js'
 import { type Connection, endpoints, path } from '../http.js'
 import { Transport } from '../transport.js'
-import type { Run, RunSummary } from '../values.js'
+import { delayOf, type Run, type RunSummary } from '../values.js'
 import type { Definition, RunOptions } from '../workflow.js'
 import { canonical, hash } from '../workflow/identity.js'
 import { budgetOf } from '../workflow/requests.js'
@@ -18,7 +18,8 @@ const MENTIONED_RUNS = 5
 /** What starts a run, but for its key. */
 export function submission({ name }: Definition, input: unknown, options: RunOptions): Submission {
   const { labels, priority, budget, timeout } = options
-  return { workflow: name, input: input as object, labels, priority, budget: budgetOf(budget), timeout }
+  const settings = { labels, priority, budget: budgetOf(budget), timeout, ...delayOf(options) }
+  return { workflow: name, input: input as object, ...settings }
 }
 
 /** The idempotency key by which the script's next process finds the run of this call. */

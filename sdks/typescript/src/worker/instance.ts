@@ -147,7 +147,9 @@ export class Instance {
 
 function refusal({ status, body, declaring }: Notice & { type: 'refused' }): ApiError {
   const error = new ApiError(status, body)
-  if (!declaring || status !== 422) return error
-  const message = `cannot declare "${declaring}": ${error.message}`
+  const lacksThreads = /unknown field .thread\b/.test(error.message)
+  if (!declaring || (status !== 422 && !lacksThreads)) return error
+  const reason = lacksThreads ? 'the server is of a release without threads; upgrade it' : error.message
+  const message = `cannot declare "${declaring}": ${reason}`
   return Object.assign(error, { stack: error.stack?.replace(error.message, () => message), message })
 }

@@ -2,6 +2,7 @@
 
 import type { Connection } from '../http.js'
 import { hidden } from '../tokens.js'
+import type { Handover } from '../workflow/turn.js'
 
 const MESSAGE_CHARACTERS = 4_000
 
@@ -29,6 +30,8 @@ export interface Task {
     rules?: number
     /** The name of the label that has the run's tenant. */
     tenant_label?: string
+    /** Set if the run is a turn. */
+    thread?: Handover
   }
   /** The address of the workflow that has called the tool. */
   called_by?: string

@@ -24,6 +24,7 @@ import { Recording } from './record.js'
 import { checkLateFailure, noteFailure, review } from './remnants.js'
 import { type Equals, Scope } from './scope.js'
 import type { Traffic } from './traffic.js'
+import type { Turn } from './turn.js'
 import { misused, type Shown, type Unsent } from './warnings.js'
 
 // A larger output is more likely to be refused, and gains little from sharing a request.
@@ -77,6 +78,7 @@ export class Attempt {
   match = 'conversation'
   isStrict = false
   quiet: readonly string[] = []
+  parseMessage!: (input: unknown) => Promise<unknown>
   /** Those of its open scopes that have any. */
   readonly arrivals = new Set<Arrivals>()
   /** Its requests to the model proxy, if it has any. */
@@ -88,6 +90,8 @@ export class Attempt {
   changes = 0
   /** The function's `ctx`, which is made on first use. */
   context: unknown
+  /** What it does with its thread, from the first use. */
+  turn: Turn | undefined
   readonly #awaited = new Map<string, Call>()
   readonly #ended = new Order()
   /** Waits that were followed by another call. */
@@ -416,7 +420,7 @@ export class Attempt {
   }
 
   #withdraw(call: Call): void {
-    if (call.isSent && !call.end && !this.bodies.has(call.id))
+    if (call.isSent && (!call.end || call.request.takesMessages) && !this.bodies.has(call.id))
       this.outbox.push({ list: 'cancel', json: `"${call.id}"` })
     this.#close(call)
     if (call.request.body?.onlyWaits) this.bodies.stop(call)
@@ -467,7 +471,7 @@ export function forgotten({ request }: Call): Error {
   const [method, signal] = request.target.replace('approval', 'approve').split(':')
   return new Permanent(
     `the workflow has gone on without waiting for ctx.${method}(${signal ? `'${signal}'` : ''}); ` +
-      'put `await` before it, or pass { background: true } if you await it later',
+      `put \`await\` before it${request.takesMessages ? '' : ', or pass { background: true } if you await it later'}`,
   )
 }
 

@@ -170,6 +170,7 @@ export class Bodies {
       if (scope.errands) await scope.errands
       const ignored = scope.waits.find((call) => call.isForgotten)
       if (ignored) throw forgotten(ignored)
+      if (!scope.start) this.attempt.turn?.review()
       const written = scope.run(() => code.write(value))
       const output = typeof written === 'string' ? written : await written
       // Streamed text has to reach the node before the result that ends its attempt.

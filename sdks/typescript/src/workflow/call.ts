@@ -45,6 +45,8 @@ export interface Request {
   isChild?: boolean
   /** Whether going on without awaiting it is a mistake. */
   mustBeAwaited?: boolean
+  /** Whether the node must learn that the function has not got its output, even if it has ended. */
+  takesMessages?: boolean
   /** What to do if it cannot be told from an equal call, unless a label would help. */
   remedy?: string
   signal: AbortSignal | undefined

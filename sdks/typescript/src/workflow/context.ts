@@ -7,7 +7,7 @@ import { step, type StepSettings } from '../step.js'
 import type { Tool } from '../tool.js'
 import type { Duration } from '../values.js'
 import { Text } from '../worker/texts.js'
-import type { Workflow } from '../workflow.js'
+import type { Runnable } from '../workflow.js'
 import { Call, type Request } from './call.js'
 import { keeping, type Logger } from './logger.js'
 import { type AgentOptions, ask, type LlmOptions } from './models.js'
@@ -15,16 +15,17 @@ import type { Recorded } from './outputs.js'
 import type { Attempt } from './attempt.js'
 import { type CallOptions, make, remote, type Target, targetOf } from './requests.js'
 import { currentScope, type Scope } from './scope.js'
+import { type Interrupted, type ThreadId, Turn } from './turn.js'
 import { type Approval, type ApprovalOptions, question, sleep, type SleepOptions, untilFit } from './waits.js'
-import type { WaitOptions } from './waits.js'
+import { inbox, type InboxOptions, type WaitOptions } from './waits.js'
 
 /** The options of a call by name. `output` parses the result, and gives it a type. */
 export interface NamedCallOptions<O> extends CallOptions<object> {
   output?: z.ZodType<O>
 }
 
-/** The running workflow. Inside a step, its calls are recorded under that step. */
-export class Flow {
+/** The running workflow, whose input is an `M`. Inside a step, its calls are recorded under that step. */
+export class Flow<M = unknown> {
   readonly #attempt: Attempt
   #logger: Logger | undefined
 
@@ -50,6 +51,16 @@ export class Flow {
   /** The value of the run's label that `[tenants]` names, if it has one. */
   get tenant(): string | undefined {
     return this.#attempt.task.tenant
+  }
+
+  /** The thread of this turn. It throws in a workflow without one, as do `interrupted`, `state` and `inbox`. */
+  get thread(): ThreadId {
+    return Turn.of(this.#attempt, 'ctx.thread').id
+  }
+
+  /** The messages since the thread's last completed turn, oldest first, whose runs have failed or were cancelled. */
+  get interrupted(): Interrupted[] {
+    return Turn.of(this.#attempt, 'ctx.interrupted').interrupted
   }
 
   /** Inside a step: the same for all its attempts. Pass it to other services as an idempotency key. */
@@ -100,6 +111,30 @@ export class Flow {
     return Number(this.#attempt.value(this.#scope, 'random', () => String(Math.random())))
   }
 
+  /** Returns a copy of the thread's state, or of `initial` if it has none. It is rebuilt as a step's result is. */
+  state<S extends z.ZodType>(initial: NoInfer<z.output<S>>, schema: S): z.output<S>
+  state<T>(initial: T): NoInfer<T>
+  state<T = unknown>(): T | undefined
+  state(initial?: unknown, schema?: z.ZodType): unknown {
+    if (schema !== undefined && !(schema instanceof z.core.$ZodType)) {
+      throw new TypeError('invalid schema of ctx.state; use one of zod 4, such as z.array(z.string())')
+    }
+    return Turn.of(this.#attempt, 'ctx.state').state(initial, schema)
+  }
+
+  /** Sets the state that the next turn gets, if this one completes. It throws inside a step, and above 16 MiB. */
+  setState(state: unknown): void {
+    Turn.of(this.#attempt, 'ctx.setState').setState(this.#scope, state)
+  }
+
+  /** Takes the messages that wait behind this turn, and returns their inputs. Their runs end as this one does. */
+  inbox(options: InboxOptions = {}): Promise<M[]> {
+    return this.#make(() => {
+      Turn.of(this.#attempt, 'ctx.inbox')
+      return inbox(options, this.#attempt.parseMessage)
+    })
+  }
+
   /** Runs a function as a step. The record sees only the name, so put into it what tells this call from others. */
   run<S extends z.ZodType>(
     name: string,
@@ -112,7 +147,7 @@ export class Flow {
   }
 
   /** Calls a tool or another workflow. A name may be that of any tool: built in, of an MCP server or of another worker. */
-  call<I, O>(target: Tool<I, O> | Workflow<I, O>, input: NoInfer<I>, options?: CallOptions<I>): Promise<O>
+  call<I, O>(target: Tool<I, O> | Runnable<I, O>, input: NoInfer<I>, options?: CallOptions<I>): Promise<O>
   call<O = unknown>(tool: string, input?: object, options?: NamedCallOptions<O>): Promise<O>
   call(target: unknown, input?: unknown, options?: NamedCallOptions<unknown>): Promise<unknown> {
     return this.#call(typeof target === 'string' ? { kind: 'tool', name: target } : targetOf(target), input, options)
@@ -135,7 +170,16 @@ export class Flow {
 
   /** Lets a model call tools until it has an answer. Returns its text, or a value that fits `output`. */
   agent<O = string>(name: string, options: AgentOptions & { output?: z.ZodType<O> }): Promise<NoInfer<O>> {
-    return this.#make(() => ask('agent', name, options))
+    return this.#make(() => {
+      if (options?.steer) Turn.of(this.#attempt, 'steer')
+      const continued = options?.continue
+      if (!continued || (continued !== 'thread' && continued !== this.#attempt.turn?.id)) {
+        return ask('agent', name, options)
+      }
+      const request = ask('agent', name, { ...options, continue: 'thread' })
+      Turn.of(this.#attempt, 'continue').leaveToAgent()
+      return request
+    })
   }
 
   /** Waits for a duration or until a date. A long wait holds nothing in the worker, and survives restarts. */
@@ -205,10 +249,10 @@ export class Flow {
   }
 }
 
-/** Returns the `ctx` of the running workflow, from any depth. Throws outside of a workflow. */
-export function current(): Flow {
+/** Returns the `ctx` of the running workflow, from any depth. Throws outside of a workflow. `M` is as in `Flow`. */
+export function current<M = unknown>(): Flow<M> {
   const scope = currentScope()
-  if (scope) return Flow.of(scope.attempt)
+  if (scope) return Flow.of(scope.attempt) as Flow<M>
   throw new CraneError(
     'current() is called outside of a workflow; call it in the function of a workflow, or in one of its steps',
   )

@@ -247,8 +247,9 @@ export class Execution implements Sender, Guest {
       else entry.isTentative = false
     }
     if (ends) {
+      const state = attempt.turn?.newState === undefined ? '' : `,"state":${attempt.turn.newState}`
       const json =
-        'output' in outcome ? `{"output":${outcome.output}}` : `{"error":${encode(outcome.failure, 'error')}}`
+        'output' in outcome ? `{"output":${outcome.output}${state}}` : `{"error":${encode(outcome.failure, 'error')}}`
       if (entry.add({ list: 'end', json })) entry.unreached = attempt.record.unreached
     }
     this.#addCalls(entry, calls)

@@ -6,7 +6,8 @@ import type { StepOptions } from '../tool.js'
 import { type Approvers, type Duration, duration, type Step } from '../values.js'
 import type { Request } from './call.js'
 import { reader } from './outputs.js'
-import { type AnyTool, CALL_OPTIONS, type CallOptions, checkOptions, remote, targetOf } from './requests.js'
+import { type AnyTool, CALL_OPTIONS, type CallOptions, checkOptions, onlyStart, remote, targetOf } from './requests.js'
+import type { ThreadId } from './turn.js'
 import { jsonSchema } from './waits.js'
 
 /** What a model is asked. */
@@ -61,12 +62,18 @@ export interface AgentInput extends LlmInput {
 }
 
 /** The input and the options of `ctx.agent`. */
-export interface AgentOptions extends AgentInput, LlmOptions {}
+export interface AgentOptions extends Omit<AgentInput, 'continue'>, LlmOptions {
+  /** The step whose conversation the model gets first, or `ctx.thread`, whose state then is the conversation. */
+  continue?: AgentInput['continue'] | ThreadId
+  /** Whether the model also gets the messages that reach the thread while the agent works. */
+  steer?: boolean
+}
 
 type Typed<T> = T & { output?: z.ZodType }
 
 const LLM_INPUT = 'prompt messages instructions model maxOutput output files temperature reasoning'.split(' ')
-const INPUTS = { llm: LLM_INPUT, agent: ['tools', 'maxTurns', 'continue', ...LLM_INPUT] }
+const AGENT_INPUT = ['tools', 'maxTurns', 'continue', ...LLM_INPUT]
+const INPUTS = { llm: LLM_INPUT, agent: [...AGENT_INPUT, 'steer'] }
 
 /** Returns a step of a plan that asks a model once. Strings may have expressions. */
 export function llmStep(id: string, input: Typed<LlmInput>, options?: StepOptions): Step {
@@ -76,7 +83,7 @@ export function llmStep(id: string, input: Typed<LlmInput>, options?: StepOption
 
 /** Returns a step of a plan in which a model calls tools. Strings may have expressions. */
 export function agentStep(id: string, input: Typed<AgentInput>, options?: StepOptions): Step {
-  checkOptions(input, INPUTS.agent, 'agentStep')
+  checkOptions(input, AGENT_INPUT, 'agentStep')
   return { id, tool: 'agent', input: inputOf(input), ...options } as Step
 }
 
@@ -96,7 +103,7 @@ export function ask(tool: 'llm' | 'agent', name: string, all: Typed<AgentOptions
   }
 }
 
-function inputOf(given: Typed<AgentInput>): object {
+function inputOf(given: Typed<AgentOptions>): object {
   const { prompt, messages, instructions, model, files, temperature, reasoning } = given
   return {
     prompt,
@@ -108,6 +115,7 @@ function inputOf(given: Typed<AgentInput>): object {
     tools: given.tools?.map(agentTool),
     max_turns: given.maxTurns,
     continue: given.continue ?? undefined,
+    steer: given.steer || undefined,
     files,
     temperature,
     reasoning,
@@ -127,5 +135,6 @@ function toolName(tool: AnyTool | string): string {
   if (typeof tool === 'string') return tool
   const target = targetOf(tool)
   if (target?.kind === 'tool') return target.name
+  if (target?.hasThread) throw onlyStart(target.name)
   throw new TypeError(`"${tool.name}" cannot be a tool of ctx.agent; declare it with worker.tool`)
 }

@@ -1,4 +1,4 @@
-// What a workflow's own code does with other runs, as calls. Inside a step, these stay plain requests.
+// What a workflow's own code does with other runs and threads, as calls. Inside a step, these stay plain requests.
 
 import { decode } from '../json/decode.js'
 import { encode } from '../json/encode.js'
@@ -7,7 +7,11 @@ import { canonical, hash } from './identity.js'
 import { encodeInput, make, members } from './requests.js'
 import { currentScope, type Scope } from './scope.js'
 
-type Verb = 'start' | 'signal' | 'cancel' | 'get' | 'result'
+const READS = ['get_run', 'result_run', 'get_thread', 'list_turns'] as const
+
+/** The name of a request's step. */
+export type Verb =
+  (typeof READS)[number] | `${'start' | 'signal' | 'cancel'}_run` | 'stop_thread' | 'erase_thread' | 'set_thread_state'
 
 // What a run has beyond its summary and its result. Steps may be many.
 const DETAILS = ['plan', 'prompt', 'replay', 'outcome_checks', 'unmatched_calls', 'unrecorded_tools', 'unused_signals']
@@ -32,12 +36,12 @@ export function recording(): Scope | undefined {
 /** Makes a request once for the run. `read` gets the recorded JSON of what it has returned. */
 export function recordRequest<T>(
   scope: Scope,
-  verb: Verb,
+  target: Verb,
   input: object,
   request: (errand: Errand) => Promise<unknown>,
   { read = (output) => output, signal }: { read?: (output: unknown) => unknown; signal?: AbortSignal } = {},
 ): Promise<T> {
-  const [target, pure] = [`${verb}_run`, verb === 'get' || verb === 'result']
+  const pure = READS.some((one) => one === target)
   let json: string
   const run = () => {
     const own = currentScope()!
@@ -54,7 +58,7 @@ export function recordRequest<T>(
     target,
     name: undefined,
     // The request has its own repeats, and the caller may count on its error.
-    members: members('step', target, (json = encodeInput(input, `${verb} of a run`)), {
+    members: members('step', target, (json = encodeInput(input, target.replace(/_run$/, ' of a run'))), {
       retry: 1,
       pure: pure || undefined,
     }),

@@ -60,15 +60,28 @@ export async function rebuild<S extends z.ZodType>(schema: S, json: unknown, pre
     if (parsed.success) return parsed.data
     const missing = json === null && (await schema.safeParseAsync(undefined))
     if (missing && missing.success) return missing.data
-    const before = json
-    for (const [type, reviver] of Object.entries(REVIVERS)) {
-      const parts = parsed.error.issues.filter(
-        (issue) => issue.code === 'invalid_type' && issue.expected === type && reviver!.fits(at(json, issue.path)),
-      )
-      if (parts.length) json = replaced(json, parts, (part) => reviver!.revive(part as never))
-    }
-    if (json === before || round === MOST_ROUNDS) {
-      throw new TypeError(prefix + parsed.error.issues.map(sentence).join('; '))
-    }
+    json = revived(json, parsed.error.issues, round, prefix)
   }
+}
+
+/** The same for a caller that cannot wait, and so for a schema without asynchronous checks. */
+export function rebuildNow(schema: z.ZodType, json: unknown): unknown {
+  for (let round = 1; ; round++) {
+    const parsed = schema.safeParse(json)
+    if (parsed.success) return parsed.data
+    json = revived(json, parsed.error.issues, round, '')
+  }
+}
+
+/** Returns the value for the next round. Throws the issues if there is none. */
+function revived(before: unknown, issues: z.core.$ZodIssue[], round: number, prefix: string): unknown {
+  let json = before
+  for (const [type, reviver] of Object.entries(REVIVERS)) {
+    const parts = issues.filter(
+      (issue) => issue.code === 'invalid_type' && issue.expected === type && reviver!.fits(at(json, issue.path)),
+    )
+    if (parts.length) json = replaced(json, parts, (part) => reviver!.revive(part as never))
+  }
+  if (json === before || round === MOST_ROUNDS) throw new TypeError(prefix + issues.map(sentence).join('; '))
+  return json
 }

@@ -1,6 +1,7 @@
 // The options of calls, and the requests that follow from them.
 
 import type { z } from 'zod'
+import { Permanent } from '../errors.js'
 import { encode, type Rules } from '../json/encode.js'
 import { type Approvers, type Duration, duration } from '../values.js'
 import type { Request } from './call.js'
@@ -88,6 +89,7 @@ export interface Target {
   /** Whether the caller has given `output` to check the result, so that one which does not fit is an error. */
   isChecked?: boolean
   isPure?: boolean
+  hasThread?: boolean
   /** The JSON Schema of its input. */
   schema?: { properties?: Record<string, unknown>; required?: string[] }
   /** The canonical default of each field that has one. */
@@ -144,6 +146,7 @@ export function make<T>(scope: Scope, build: () => Request): Promise<T> {
 export function remote(target: Target, input: unknown = {}, options: CallOptions<never> = {}): Request {
   const { kind, name } = target
   const place = `${kind} "${name}"`
+  if (target.hasThread) throw onlyStart(name)
   checkOptions(options, CALL_OPTIONS, `a call of ${place}`)
   checkApprovers(options, place)
   const json = encodeInput(input, place)
@@ -159,6 +162,12 @@ export function remote(target: Target, input: unknown = {}, options: CallOptions
     signal: options.signal,
     read: target.isChecked ? reader(target.output, place) : lenientReader({ what: place, schema: target.output }),
   }
+}
+
+/** The error of a run that would wait for a turn of this workflow. */
+export function onlyStart(name: string): Error {
+  const problem = `workflow "${name}" is a thread's, so a workflow can only start it`
+  return misused(new Permanent(`${problem}, or two threads could wait for each other; use ${name}.start(...)`))
 }
 
 /** The members of a call's JSON. */

@@ -57,6 +57,22 @@ export function lenientReader(source: Source): (json: unknown) => unknown {
   return (json) => (currentScope()?.attempt.record.isOnOldGround ? strict(json) : readOrWarn(json, source))
 }
 
+/** The JSON from which `exactValue` builds the same value, if there is one. It is packed only if it must be. */
+export function exactJson(value: unknown): string | undefined {
+  try {
+    const json = encode(value, 'value', PLAIN) ?? 'null'
+    if (!json.startsWith(PACKED) && !(/\d{16}/.test(json) && findLong(value, 'value'))) return json
+  } catch {
+    // It is not plain.
+  }
+  return packed(value)
+}
+
+/** Reverses `exactJson` for freshly decoded JSON. Throws `MissingClass`. */
+export function exactValue(json: unknown): unknown {
+  return isPacked(json) ? unpack(json.$packed) : withFiles(json)
+}
+
 function readOrWarn(json: unknown, source: Source): Promise<unknown> {
   return rebuild(source.schema!, json, '').catch((error: Error) => {
     const problem = general(String(error?.message))
@@ -151,7 +167,7 @@ function entriesOf(value: object): Iterable<[unknown, unknown]> {
 }
 
 /** The same for all items, so that a loop gives one warning. */
-function general(message: string): string {
+export function general(message: string): string {
   return message.replace(/(?<=^|[. ])\d+(?=[.:]| is )/g, '*')
 }
 

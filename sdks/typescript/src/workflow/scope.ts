@@ -147,5 +147,8 @@ export function outside<T>(fn: () => T): T {
 /** What has to be loaded before the first function of a workflow starts. */
 export const preparation: { run?: () => Promise<void>; done?: Promise<void> } = {}
 
+/** In a test: no function of a turn starts before these have settled. */
+export const bursts = new Set<Promise<unknown>>()
+
 /** How many reasons this process has to serve workflows now. */
 export const serving = { count: 0 }

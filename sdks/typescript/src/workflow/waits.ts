@@ -1,4 +1,4 @@
-// The requests for timers, approvals, questions and signals.
+// The requests for timers, approvals, questions, signals and the messages of a thread.
 
 import { z } from 'zod'
 import type { FileValue } from '../files/value.js'
@@ -35,6 +35,16 @@ export interface WaitOptions<D = never> extends SleepOptions {
 export interface ApprovalOptions<D = never> extends WaitOptions<D> {
   /** Who may decide, such as `{ groups: ['finance'] }`. */
   approvers?: Approvers
+}
+
+/** The options of `ctx.inbox`. Without `within`, it returns at once. */
+export interface InboxOptions extends Omit<SleepOptions, 'background'> {
+  /** How long to gather messages. */
+  within?: Duration
+  /** Ends the gathering earlier, when no message has come for this long. It needs `within`. */
+  quiet?: Duration
+  /** The most messages. It returns as soon as it has so many. */
+  limit?: number
 }
 
 /** A person's yes. */
@@ -97,6 +107,22 @@ export function question(
     // The default need not fit the schema.
     read: (output) => (fallback && canonical(output) === fallback ? options.default : read(output)),
   }
+}
+
+/** The request for the inputs of the waiting messages. It keeps its recorded ones when its options are edited. */
+export function inbox(options: InboxOptions, parse: (input: unknown) => Promise<unknown>): Request {
+  checkOptions(options, ['within', 'quiet', 'limit', 'name', 'signal'], 'ctx.inbox')
+  const { within, quiet, limit } = options
+  for (const [name, time] of Object.entries({ within, quiet })) milliseconds(time, `option ${name} of ctx.inbox`)
+  if (quiet !== undefined && within === undefined) {
+    throw new TypeError('ctx.inbox has quiet but no within, so steady messages would hold it for ever; add within')
+  }
+  if (limit !== undefined && !(Number.isInteger(limit) && limit > 0)) {
+    throw new TypeError(`invalid limit ${limit} of ctx.inbox; use a whole number from 1`)
+  }
+  const wait = { inbox: { quiet: duration(quiet), within: duration(within), limit } }
+  const read = (messages: unknown) => Promise.all((messages as { input: unknown }[]).map(({ input }) => parse(input)))
+  return { ...request('inbox', wait, null, options), takesMessages: true, read }
 }
 
 /** Waits for a signal, and again after one that fails a check which only zod knows, such as `refine`. */
