@@ -126,7 +126,7 @@ export function waiting({
     ask: `Needs an answer: ${asked}`,
     diverged: line("Held, since its code differs from what it has recorded", text),
     paused: "Paused",
-    inbox: "Gathers messages",
+    gathering: "Gathers messages",
     child: "Waits for a child run",
     retry: "Waits for the next attempt",
     breaker: `Calls of ${name} are blocked`,

@@ -28,6 +28,7 @@ export const isInside = (address, outer) => address === outer || address.startsW
 export const isCode = ({ id }) => id.endsWith(":code");
 /** Whether a step is a request that a workflow's own client has sent through the model proxy. */
 export const isProxied = (step) => step.target === "llm" && !step.local && !step.name && /\.model\.\d+$/.test(step.id);
+const isInbox = (step) => step.kind === "wait" && (step.target === "inbox" || /\.\d+\.inbox$/.test(step.id));
 
 /** Whether a run drives the replays of an evaluation. */
 export const isEvaluation = ({ labels }) => labels.eval === "run";
@@ -66,8 +67,17 @@ export class Run {
     this.byId = new Map();
     this.children = Map.groupBy(snapshot.execution_log, (step) => step.parent ?? "");
     this.#addChildren("", 0);
+    this.#nameGathering();
     this.#recent = this.#recent.filter((event) => event.seq > snapshot.seq);
     for (const event of this.#recent) this.#fold(event);
+  }
+
+  /** To the node, an inbox waits for a time. People want to know that messages are gathered until then. */
+  #nameGathering() {
+    const inbox = this.steps.find((step) => isInbox(step) && step.waiting_for);
+    for (const { waiting_for: wait } of inbox ? [this.view, ...this.steps] : []) {
+      if (wait?.kind === "time" && wait.until === inbox.waiting_for.until) wait.kind = "gathering";
+    }
   }
 
   #addChildren(parent, depth) {
