@@ -38,6 +38,7 @@ POSTGRESQL_TABLES = {
     "erased_runs": "erase_one_of_two",
     "file_chunks": "Customer.run_plans",
     "journal": "every run",
+    "large_rows": "Customer.use_threads",
     "migrations": "has only the versions of the schema",
     "nodes": "has only the leases",
     "payload_blocks": "Customer.run_plans",

@@ -16,6 +16,7 @@ from contextlib import suppress
 from pathlib import Path
 from urllib.parse import quote
 
+import zstandard
 from nodes import Node
 
 API = "/api/v1"
@@ -42,8 +43,11 @@ SAMPLE = 1 if os.environ.get("CRANE_SEARCH") == "all" else 12
 
 
 def decoded(data: bytes) -> Iterator[bytes]:
-    """The data, and what it has in hexadecimal as in a dump, or in base64 as in a case or a proxied answer."""
+    """The data, and what it has in hexadecimal as in a dump, in base64 as in a case, or packed as in `large/`."""
     yield data
+    for frame in re.finditer(re.escape(zstandard.FRAME_HEADER), data):
+        with suppress(zstandard.ZstdError):
+            yield zstandard.ZstdDecompressor().decompressobj().decompress(data[frame.start() :])
     for digits in re.findall(rb"\\x((?:[0-9a-f]{2}){8,})", data):
         yield from decoded(bytes.fromhex(digits.decode()))
     for text in re.findall(rb'"([A-Za-z0-9+/]{24,}=*)\\?"', data):

@@ -80,6 +80,7 @@ def scrub(node: Node) -> Findings:
     assert "journal" in parts_with(folder, GONE)
     command(node, "store", "scrub")
     found.read_folder(folder)
+    assert "files in large" in found.of[STAYS]["state"], "the search cannot read the rows of threads"
     command(node, "check")
     node.start()
     node.ready()

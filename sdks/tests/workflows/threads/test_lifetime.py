@@ -64,11 +64,13 @@ def test_outlives_retention_of_its_runs(language: str, tmp_path: Path, store: st
         assert (message["run_id"], message["steps"][0]["output"]) == (cases[1].id, "5 cents")
 
 
-@pytest.mark.long
 def test_expires_after_keep_but_not_while_turn_is_open_or_delayed(site: Site):
     running, delayed, idle = (Chat(site, "chat_brief") for _ in range(3))
-    running.say("a"), delayed.say("a")
-    turn, _ = running.hold("b"), delayed.send("b", delay="3d")
+    first, turn = running.hold("a"), running.send("b", "go")
+    first.signal("go")
+    first.result()
+    delayed.send("b", delay="3d")
+    delayed.say("a")
     idle.say("a")
     idle.send("b", "fail").end("failed")
     until(lambda: not idle.exists())
