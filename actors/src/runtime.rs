@@ -26,6 +26,7 @@ mod submitting;
 mod subscriptions;
 mod tenant_label;
 mod tenants;
+mod threads;
 mod tools;
 mod waits;
 
@@ -57,8 +58,11 @@ use crate::workers::{catalog, service::TaskService, sweeper::Sweeper};
 pub use crate::node::error::StartError;
 pub use crate::observe::metrics::planner::PlannerFigures;
 pub use crate::ports::options::{Options, Owning, Restore};
-pub use crate::support::error::{ChangeError, Occupied, ReadError};
+pub use crate::support::error::{ChangeError, Occupied, ReadError, ThreadRefusal};
 pub use crate::support::lease::Leased;
+pub use crate::triggers::concurrency::thread::view::{
+    ThreadPage, ThreadSummary, ThreadView, TurnPage, TurnView,
+};
 pub use evaluations::EvaluationProgress;
 pub use journals::{Journal, JournalError};
 pub use models::{ModelTried, ModelView};

@@ -32,6 +32,7 @@ mod shared;
 pub(crate) mod slots;
 mod supervision;
 mod text;
+mod threads;
 mod tools;
 mod turned_away;
 mod twins;

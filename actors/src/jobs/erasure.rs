@@ -1,4 +1,4 @@
-//! Erasing a run or a tenant. The job is a run, like a bulk action: a loop whose turns each erase for a while.
+//! Erasing a run, a thread or a tenant. The job is a run, like a bulk action: a loop whose turns each erase for a while.
 //!
 //! ```text
 //!   find the runs ──> abort the unfinished ones, parents first ──> erase pages of them ──> a tenant's rows and files
@@ -11,6 +11,7 @@
 
 mod breakers;
 pub(crate) mod jobs;
+mod threads;
 mod turn;
 
 use std::sync::LazyLock;
@@ -33,6 +34,9 @@ pub(crate) const TOOL: &str = RunKind::ERASURE_TOOL;
 const NOTE: &str = "backups, logs, traces and PostgreSQL's WAL are not changed";
 const NOTE_TO_SCRUB: &str = "the bytes stay in the data directory of each node until `crane store scrub` rewrites \
      it; backups, logs and traces are not changed";
+
+const NOTE_OF_STATE: &str =
+    "the state of its thread is not changed, so replace that or erase the thread; ";
 
 static PLAN: LazyLock<Json> = LazyLock::new(|| {
     let total = |name: &str| format!("${{steps.turns.output.{name}}}");
@@ -60,6 +64,9 @@ struct Counts {
     /// Those of the runs that had not ended.
     stopped: usize,
     files: usize,
+    /// Whether one of the runs was a turn of a thread that stays.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    has_left_state: bool,
 }
 
 /// The input of a turn.
@@ -79,7 +86,7 @@ pub(crate) fn submission(subject: &Subject) -> Submission {
 /// Erases a new run whose source was erased while it was being made, so that no job has found it.
 pub(crate) async fn erase_latecomer(services: &Services, run: RunId) -> Result<(), ToolError> {
     let mut turn = Turn::new(services, Counts::default())?;
-    match turn.erase_run(run).await? {
+    match turn.erase_runs(&[run]).await? {
         true => Ok(()),
         false => Err(ToolError::transient("it could not be stopped in time")),
     }
@@ -94,7 +101,8 @@ pub(crate) async fn call(services: &Services, start: &StartStep) -> Result<Json,
         turn.finish_files().await?;
     }
     let is_done = match &input.subject {
-        Subject::Run(run) => turn.erase_run(*run).await?,
+        Subject::Run(run) => turn.erase_runs(&[*run]).await?,
+        Subject::Thread(line) => turn.erase_thread(*line, input.job).await?,
         Subject::Tenant(name) => turn.erase_tenant(name, input.job).await?,
     };
     if is_done {
@@ -102,10 +110,14 @@ pub(crate) async fn call(services: &Services, start: &StartStep) -> Result<Json,
     }
     let mut output = json!(turn.counts);
     output["done"] = json!(is_done);
-    output["note"] = json!(match services.store.needs_scrub() {
+    let note = match services.store.needs_scrub() {
         true => NOTE_TO_SCRUB,
         false => NOTE,
-    });
+    };
+    output["note"] = match turn.counts.has_left_state {
+        true => json!([NOTE_OF_STATE, note].concat()),
+        false => json!(note),
+    };
     Ok(Json::from_value(&output))
 }
 

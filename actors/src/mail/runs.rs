@@ -35,6 +35,8 @@ pub enum Hint {
     Schedules,
     /// This line has a free place.
     Line(RunId),
+    /// The thread with this line has changed, or waits for a run of the receiver.
+    Thread(RunId),
 }
 
 /// How a run stands that somebody waits for.

@@ -12,11 +12,11 @@ use std::sync::Arc;
 
 use crane_core::plan::Finding;
 use crane_core::run::{Input, Submission};
-use crane_core::{Run, RunId, ShardId};
+use crane_core::{Epoch, Run, RunId, ShardId};
 use tokio::sync::oneshot;
 
 use crate::observe::metrics::Rejection;
-use crate::support::error::{Occupied, ReadError, summary};
+use crate::support::error::{Occupied, ReadError, ThreadRefusal, summary};
 pub use crate::tools::plans::ParsedPlan;
 pub use request::{Derived, ForkGuard, NamedPlan, Request, Terms, Trigger, UsedPlans, WorkflowRun};
 
@@ -59,6 +59,9 @@ pub enum SubmitError {
     /// Its concurrency key or its schedule has no room for the run.
     #[error(transparent)]
     Occupied(#[from] Box<Occupied>),
+    /// Its thread does not take it.
+    #[error(transparent)]
+    Thread(#[from] ThreadRefusal),
     /// The run's tenant is being erased.
     #[error("tenant {tenant:?} is being erased by run {job}; submit its runs when that has ended")]
     Erasing {
@@ -102,7 +105,7 @@ impl SubmitError {
                 Rejection::KeyReused
             }
             Self::TooMany { .. } => Rejection::TooManyRuns,
-            Self::Occupied(_) | Self::Erasing { .. } => Rejection::Occupied,
+            Self::Occupied(_) | Self::Thread(_) | Self::Erasing { .. } => Rejection::Occupied,
             Self::Stopping => Rejection::Draining,
             Self::Store(crane_store::Error::DiskReserve { .. }) => Rejection::DiskReserve,
             Self::Store(_) => Rejection::Store,
@@ -119,8 +122,12 @@ pub(crate) struct Submit {
     pub(crate) submission: Box<Submission>,
     /// As [`Request::by`].
     pub(crate) by: Option<Arc<str>>,
+    /// What follows the submission at once: its thread and its delay, and its admission to an idle thread.
+    pub(crate) opening: Vec<Input>,
     /// What is recorded with it: the plan of a prompt that needs no network, or the order of a parent.
     pub(crate) next: Option<Input>,
+    /// The epoch of its shard for which it has a place in a thread. In a later one that place may be given up.
+    pub(crate) epoch: Option<Epoch>,
     pub(crate) reply: oneshot::Sender<Result<Run, SubmitError>>,
     pub(crate) watcher: Option<oneshot::Sender<Run>>,
 }

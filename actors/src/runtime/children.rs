@@ -87,6 +87,7 @@ fn refusal(error: &SubmitError) -> Result<ChildReport, ChangeError> {
         SubmitError::Invalid(_)
         | SubmitError::KeyReused(_)
         | SubmitError::Occupied(_)
+        | SubmitError::Thread(_)
         | SubmitError::Erasing { .. }
         | SubmitError::Store(crane_store::Error::Erased(_))
         | SubmitError::UnknownOutcomes { .. } => Ok(ChildReport::Refused(error.to_string().into())),

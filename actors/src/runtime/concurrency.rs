@@ -1,4 +1,4 @@
-//! What concurrency keys need of the handle of a node: retries, hints, and the line of a request.
+//! What concurrency keys and threads need of the handle of a node: retries, hints, and the line of a request.
 
 use std::sync::Arc;
 
@@ -12,6 +12,7 @@ use crate::mail::runs::Hint;
 use crate::mail::submit::{Request, SubmitError};
 use crate::support::error::finding;
 use crate::triggers::concurrency::entry;
+use crate::triggers::concurrency::thread::{self, entry::Kind};
 
 impl Runtime {
     /// Acts on a hint of another node.
@@ -19,6 +20,7 @@ impl Runtime {
         match hint {
             Hint::Schedules => self.services.schedules_changed.notify_one(),
             Hint::Line(line) => self.services.queues.wake(line),
+            Hint::Thread(line) => thread::keeper::take_hint(&self.services, &self.shards, line),
         }
     }
 
@@ -58,17 +60,25 @@ impl Runtime {
         } else {
             None
         };
-        let Some(run) = known.filter(|run| run.status().is_reopenable()) else {
+        // A joined run refuses.
+        let is_reopenable = |run: &Run| run.status().is_reopenable() && run.joined().is_none();
+        let Some(run) = known.filter(is_reopenable) else {
             return self.change(id, input, by).await;
         };
         let round = run.round.next();
         let claims = Vec::from_iter(run.claims(round).cloned());
         let tenant = self.services.tenants.share(&run).tenant;
+        let (thread, kind) = (run.thread().cloned(), Kind::of_retry(&run));
         drop(run);
         entry::enter(&self.services, (id, round), &tenant, &claims)
             .await
             .map_err(ReadError::from)??;
-        let changed = self.change(id, input, by).await;
+        let changed = match &thread {
+            Some(thread) => {
+                Box::pin(self.reopen_turn((id, round), (thread, kind), (input, by))).await
+            }
+            None => self.change(id, input, by).await,
+        };
         if changed.is_err() {
             entry::withdraw(&self.services, (id, round), &claims).await;
         }

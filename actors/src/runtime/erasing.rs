@@ -85,6 +85,7 @@ impl Runtime {
         let subject = match subject {
             Subject::Run(run) => format!("run {run}"),
             Subject::Tenant(name) => format!("tenant {name}"),
+            Subject::Thread(line) => format!("thread {line}"),
         };
         let detail = format!("run {job} erases it");
         self.activity().audit.record(AuditNote {

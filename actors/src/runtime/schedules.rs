@@ -13,7 +13,7 @@ use crate::triggers::schedules::state::{self, ScheduleState};
 use crate::triggers::schedules::ticker::{self, PlanReader};
 
 impl Runtime {
-    /// Starts the runs of schedules, and sweeps the lines of concurrency keys, until it is dropped. Only a node that
+    /// Starts the runs of schedules, and sweeps concurrency keys and threads, until it is dropped. Only a node that
     /// serves calls it.
     pub async fn keep_schedules(&self) {
         let runtime = self.clone();
@@ -29,7 +29,8 @@ impl Runtime {
                 }
             }
         };
-        tokio::join!(ticker::keep(&self.services, plans), sweep);
+        let threads = Box::pin(self.keep_threads());
+        tokio::join!(ticker::keep(&self.services, plans), sweep, threads);
     }
 
     /// The schedule of a stored plan or a workflow, if it has one.

@@ -130,33 +130,34 @@ impl Runtime {
         if self.services.spans.is_some() && request.trace.is_none() {
             submission.accepted.trace_id = Some(trace_id(id.to_bytes()).into());
         }
-        let next = match &request.prompt {
-            Some(prompt) => planning::plan_at_once(&self.services, prompt)
-                .await
-                .map(|planned| Input::Planned(planning::for_run(planned))),
-            None => request.order.clone().map(|order| Input::Order(order, None)),
-        };
+        let next = self.recorded_with(request).await;
         if let Some(error) = self.services.store.refusing() {
             return Err(error.into());
         }
         let term = self.services.watched(id.shard()).map_err(read_to_submit)?;
-        let claims = submission.accepted.claims.clone();
+        let opening = submit::opening(&self.services, request, &submission)?.map(Box::new);
+        let mut claims = submission.accepted.claims.clone();
+        // A delayed run joins its lines when it is due.
+        claims.retain(|_| opening.as_ref().is_none_or(|opening| opening.at.is_none()));
         if !claims.is_empty() {
             Box::pin(self.enter(id, request, &submission.accepted.labels, &claims)).await?;
         }
         let (reply, answer) = oneshot::channel();
         let (watcher, end) = watch.then(oneshot::channel).unzip();
-        self.send(
-            id,
-            ShardMsg::Submit(Box::new(Submit {
-                run: id,
-                submission: Box::new(submission),
-                by: request.by.clone(),
-                next,
-                reply,
-                watcher,
-            })),
-        );
+        let submit = Box::new(Submit {
+            run: id,
+            submission: Box::new(submission),
+            by: request.by.clone(),
+            opening: Vec::new(),
+            next,
+            epoch: None,
+            reply,
+            watcher,
+        });
+        match opening {
+            Some(opening) => self.open(submit, opening),
+            None => self.send(id, ShardMsg::Submit(submit)),
+        }
         let unanswered = || match term.filter(|term| (keyed || has_id) && term.is_over()) {
             Some(term) => SubmitError::NotOwner(term.shard()),
             None => SubmitError::Lost,
@@ -175,6 +176,16 @@ impl Runtime {
                 Box::pin(entry::withdraw(&self.services, (id, Round(1)), &claims)).await;
                 Err(error)
             }
+        }
+    }
+
+    /// What is recorded with a new run: the plan of a prompt that needs no network, or the order of a parent.
+    async fn recorded_with(&self, request: &Request) -> Option<Input> {
+        match &request.prompt {
+            Some(prompt) => planning::plan_at_once(&self.services, prompt)
+                .await
+                .map(|planned| Input::Planned(planning::for_run(planned))),
+            None => request.order.clone().map(|order| Input::Order(order, None)),
         }
     }
 

@@ -25,7 +25,8 @@ impl ShardState {
     /// Takes a new run in: into a slot if there is one, else into the durable queue.
     pub(super) fn submit(&mut self, submit: Submit) -> Option<Activation> {
         let run = submit.run;
-        let term = match self.term(run.shard()) {
+        let is_meant = |term: &Arc<ShardTerm>| submit.epoch.is_none_or(|it| it == term.epoch());
+        let term = match self.term(run.shard()).filter(is_meant) {
             Some(term) if !term.is_closing() => term,
             Some(term) if !term.is_leased() => {
                 drop(submit.reply.send(Err(SubmitError::Stopping)));
@@ -59,7 +60,8 @@ impl ShardState {
             by: submit.by,
             reply: Reply::Accepted(submit.reply),
         });
-        inputs.extend(submit.next.map(Queued::silent));
+        let further = submit.opening.into_iter().chain(submit.next);
+        inputs.extend(further.map(Queued::silent));
         inputs.push_back(Queued::silent(Input::Start));
         let mut hold = Hold::new(term, Some(permit));
         hold.share = share;
@@ -79,7 +81,8 @@ impl ShardState {
         };
         let mut run = Run::empty(submit.run);
         let mut inputs = vec![(submit.by, Input::Submit(submit.submission))];
-        inputs.extend(submit.next.map(|next| (None, next)));
+        let further = submit.opening.into_iter().chain(submit.next);
+        inputs.extend(further.map(|next| (None, next)));
         run.make_spans(self.services.spans.is_some());
         let (turn, _) = run.turn_by(inputs, self.services.clock.now(), &self.services.limits);
         let epoch = term.epoch();

@@ -1,5 +1,7 @@
 //! Why a node does not read or change a run.
 
+use std::sync::Arc;
+
 use crane_core::concurrency::Claim;
 use crane_core::plan::Finding;
 use crane_core::run::{FoldError, Rejected};
@@ -98,6 +100,44 @@ impl std::fmt::Display for Occupied {
     }
 }
 
+/// Why a thread does not take a message, or a retry.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum ThreadRefusal {
+    /// It has an open turn, and no room for a message to wait.
+    #[error(
+        "thread {name:?} with key {key:?} is busy with run {holder}{}; wait for that run or stop it",
+        if *room > 0 { format!(", and its queue of {room} is full") } else { String::new() }
+    )]
+    Busy {
+        /// Its name.
+        name: Arc<str>,
+        /// Its key.
+        key: Arc<str>,
+        /// Its first run.
+        holder: RunId,
+        /// How many messages may wait.
+        room: usize,
+    },
+    /// It is being erased.
+    #[error("the thread is being erased by run {job}; send the message when that has ended")]
+    Erasing {
+        /// The run that erases it.
+        job: RunId,
+    },
+    /// The retry of a turn would work on an old state.
+    #[error(
+        "the run cannot be retried, since {}; send a new message",
+        turn.map_or("its thread does not keep its message any more".to_owned(), |turn| {
+            format!("its thread has admitted a later turn, run {turn}")
+        })
+    )]
+    Overtaken {
+        /// The latest turn, unless the thread has expired.
+        turn: Option<RunId>,
+    },
+}
+
 /// Why a run was not changed.
 #[derive(Debug, thiserror::Error)]
 pub enum ChangeError {
@@ -110,6 +150,9 @@ pub enum ChangeError {
     /// Its concurrency key or its schedule has no room for the run.
     #[error(transparent)]
     Occupied(#[from] Box<Occupied>),
+    /// Its thread does not take another round of it.
+    #[error(transparent)]
+    Thread(#[from] ThreadRefusal),
     /// What was sent is not what the step asks for.
     #[error("the data is not valid: {}", summary(.0))]
     Invalid(Vec<Finding>),

@@ -4,8 +4,11 @@
 //!   submit, retry ── entry ──> line (shared rows) <── keeper ── Input::Admit ──> the run
 //!   run actor: queued, ended ──> local ──────────────────^
 //! ```
+//!
+//! A [`thread`] is a line with one place, whose runs also hand on a state.
 
 pub(crate) mod entry;
 pub(crate) mod keeper;
 mod line;
 pub(crate) mod local;
+pub(crate) mod thread;

@@ -213,6 +213,7 @@ impl Local {
             ChangeError::Read(error) => self.of_read(error),
             ChangeError::Rejected(_)
             | ChangeError::Occupied(_)
+            | ChangeError::Thread(_)
             | ChangeError::TooMany { .. }
             | ChangeError::Invalid(_) => Ok(Response::Refused(error.into())),
         }
@@ -447,6 +448,7 @@ fn of_submit(error: SubmitError, open: bool) -> Answered {
         SubmitError::Invalid(_)
         | SubmitError::NoSource(_)
         | SubmitError::Occupied(_)
+        | SubmitError::Thread(_)
         | SubmitError::Erasing { .. }
         | SubmitError::UnknownOutcomes { .. }
         | SubmitError::KeyReused(_)

@@ -26,10 +26,12 @@ const TOOLS_WITH_TABLES: [&str; 1] = [crane_store::tables::TODOS];
 
 /// A turn in progress.
 pub(super) struct Turn<'a> {
-    services: &'a Services,
+    pub(super) services: &'a Services,
     runs: Arc<dyn Runs>,
     until: Instant,
     pub(super) counts: Counts,
+    /// Whether the threads of the runs are erased as a whole.
+    is_of_tenant: bool,
 }
 
 impl<'a> Turn<'a> {
@@ -40,6 +42,7 @@ impl<'a> Turn<'a> {
             runs: runs.ok_or_else(|| ToolError::transient("the node is still starting"))?,
             until: Instant::now() + limits::ERASURE_TURN,
             counts,
+            is_of_tenant: false,
         })
     }
 
@@ -67,18 +70,14 @@ impl<'a> Turn<'a> {
             .map_err(failed)
     }
 
-    /// Erases a run and all that were made from it. Returns whether none is left.
-    pub(super) async fn erase_run(&mut self, root: RunId) -> Result<bool, ToolError> {
-        let mut known = vec![root];
+    /// Erases runs and all that were made from them. Returns whether none is left.
+    pub(super) async fn erase_runs(&mut self, roots: &[RunId]) -> Result<bool, ToolError> {
+        let mut known = roots.to_vec();
         loop {
-            let summary = self.services.store.summary(root).await.map_err(failed)?;
-            let mut family = Vec::from_iter(summary.map(|summary| LabeledRun {
-                run: root,
-                status: summary.status,
-                parent: None,
-            }));
+            let mut family = self.existing(roots).await?;
             // Also from those that are gone: one of them may have been forked just before.
-            family.extend(self.descendants(known.clone()).await?);
+            let descendants = self.descendants(known.clone()).await?.into_iter();
+            family.extend(descendants.filter(|found| !roots.contains(&found.run)));
             if family.is_empty() {
                 return Ok(true);
             }
@@ -89,6 +88,20 @@ impl<'a> Turn<'a> {
             known.sort_unstable();
             known.dedup();
         }
+    }
+
+    /// Those of the runs that the store has.
+    pub(super) async fn existing(&self, runs: &[RunId]) -> Result<Vec<LabeledRun>, ToolError> {
+        let mut existing = Vec::new();
+        for run in runs {
+            let summary = self.services.store.summary(*run).await.map_err(failed)?;
+            existing.extend(summary.map(|summary| LabeledRun {
+                run: *run,
+                status: summary.status,
+                parent: None,
+            }));
+        }
+        Ok(existing)
     }
 
     /// Stops and erases runs that are listed generation by generation. Returns whether the turn had the time for all.
@@ -135,12 +148,16 @@ impl<'a> Turn<'a> {
             limit,
         };
         let mut may_be_active = true;
+        self.is_of_tenant = true;
         while !self.is_over() {
             if may_be_active {
                 let unfinished = self.find(query(true, usize::MAX)).await?;
                 if !self.stop(&unfinished).await? {
                     return Ok(false);
                 }
+            }
+            if !Box::pin(self.erase_threads_of(name, job)).await? {
+                return Ok(false);
             }
             let page = self.find(query(false, limits::ERASED_RUNS)).await?;
             if page.is_empty() {
@@ -222,7 +239,7 @@ impl<'a> Turn<'a> {
     }
 
     /// Aborts those of the runs that have not ended. Returns whether the turn had the time for all.
-    async fn stop(&mut self, runs: &[LabeledRun]) -> Result<bool, ToolError> {
+    pub(super) async fn stop(&mut self, runs: &[LabeledRun]) -> Result<bool, ToolError> {
         let waves = waves(runs);
         for wave in &waves {
             for some in wave.chunks(limits::ABORTED_RUNS) {
@@ -247,6 +264,9 @@ impl<'a> Turn<'a> {
         let store = self.services.store.as_ref();
         let runs: Vec<RunId> = page.iter().map(|found| found.run).collect();
         let mut named = store.files().named_by(runs.clone()).await.map_err(failed)?;
+        if !self.is_of_tenant {
+            named.extend(Box::pin(self.forget_turns(&runs)).await?);
+        }
         named.sort_unstable();
         named.dedup();
         files::condemn(store, &named).await.map_err(failed)?;
@@ -263,7 +283,7 @@ impl<'a> Turn<'a> {
         self.remove_files(&named).await
     }
 
-    async fn remove_files(&mut self, condemned: &[FileId]) -> Result<(), ToolError> {
+    pub(super) async fn remove_files(&mut self, condemned: &[FileId]) -> Result<(), ToolError> {
         if condemned.is_empty() {
             return Ok(());
         }
@@ -280,7 +300,7 @@ impl<'a> Turn<'a> {
         self.services.store.labeled(query).await.map_err(failed)
     }
 
-    fn is_over(&self) -> bool {
+    pub(super) fn is_over(&self) -> bool {
         Instant::now() >= self.until
     }
 }
@@ -324,7 +344,7 @@ fn waves(runs: &[LabeledRun]) -> Vec<Vec<RunId>> {
 }
 
 /// The failure of a turn. The store's own words name files of the node, so they go to the log.
-fn failed(error: impl Into<ReadError>) -> ToolError {
+pub(super) fn failed(error: impl Into<ReadError>) -> ToolError {
     match error.into() {
         ReadError::Store(Error::Unsuitable(problem)) => ToolError::permanent(problem),
         error => {

@@ -11,4 +11,6 @@ pub enum Subject {
     Run(RunId),
     /// The tenant with this name.
     Tenant(String),
+    /// The thread with this [line](crane_core::concurrency::thread::Thread::line), so that the job does not keep its key.
+    Thread(RunId),
 }

@@ -23,6 +23,9 @@ use crate::triggers::services::Services;
 /// Reports a run that is queued or has ended; that must be durable.
 pub(crate) fn report(services: &Arc<Services>, shards: &Arc<Shards>, run: &Run) {
     let queued = run.queued_for();
+    if let Some(thread) = run.thread().filter(|_| queued.is_none()) {
+        super::thread::keeper::report(services, shards, (run, thread.line()));
+    }
     for claim in run
         .claims(run.round)
         .filter(|claim| queued.is_none_or(|queued| queued == *claim))
@@ -42,8 +45,8 @@ pub(crate) fn report(services: &Arc<Services>, shards: &Arc<Shards>, run: &Run) 
             LocalQueue::default()
         });
         if let Some(mut claim) = queued.cloned() {
-            // A repeated undo does not replace a newer run.
-            claim.cancels &= !run.is_undoing();
+            // Neither a repeated undo nor a delayed run replaces a newer run.
+            claim.cancels &= !run.is_undoing() && !run.was_delayed();
             queue.queued.insert((run.id, run.round), claim);
         }
         queue.unchecked.insert((run.id, run.round));

@@ -20,3 +20,29 @@ pub const INBOX_PAUSE: std::time::Duration = std::time::Duration::from_secs(1);
 pub const INBOX_RECHECK: std::time::Duration = std::time::Duration::from_secs(30);
 /// Bytes of the contents of files that a conversation in the state of a thread has inline. Older ones become notes.
 pub const THREAD_FILE_BYTES: usize = 4 << 20;
+/// Limit: messages in the `interrupted` of one turn. The others are left for the next.
+pub const INTERRUPTED_MESSAGES: usize = 1_000;
+/// That list also ends with the message that makes it larger than this.
+pub const INTERRUPTED_BYTES: usize = 4 << 20;
+/// Most finished steps of one such message, and most unknown outcomes.
+pub const INTERRUPTED_STEPS: usize = 500;
+/// Larger inputs and outputs of these are left out.
+pub const INTERRUPTED_VALUE_BYTES: usize = 16 << 10;
+/// So are all that follow so many bytes of them.
+pub const INTERRUPTED_WORK_BYTES: usize = 512 << 10;
+/// An input and a result that are larger together are not in the row of their turn, so that pages of turns are small.
+pub const TURN_ROW_BYTES: usize = 16 << 10;
+/// A change of a thread that has staged more bytes writes them before it stages another turn.
+pub const THREAD_STAGED_BYTES: usize = 256 << 10;
+/// Rows of threads that are read at a time, and the waiting and the delayed turns that a thread shows.
+pub const THREAD_PAGE: usize = 100;
+/// Most threads or turns of a page.
+pub const THREAD_PAGE_MAX: usize = 1_000;
+/// A page ends with the turn that makes its values larger than this.
+pub const THREAD_PAGE_BYTES: usize = 8 << 20;
+/// Reads for one page of threads, some of which may have expired.
+pub const THREAD_LIST_READS: usize = 16;
+/// Threads are listed in the order of so many characters of their keys.
+pub const THREAD_SORTED_CHARS: usize = 40;
+/// How often the rows of expired threads are deleted.
+pub const THREAD_JANITOR: std::time::Duration = std::time::Duration::from_secs(60);

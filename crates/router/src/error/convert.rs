@@ -3,7 +3,7 @@
 //! The text for a failing store is written here, because the store's own errors name files, and no
 //! path of the server may reach a user. The cause goes to the log.
 
-use crane_actors::runtime::{ChangeError, Occupied, ReadError};
+use crane_actors::runtime::{ChangeError, Occupied, ReadError, ThreadRefusal};
 use crane_actors::submit::SubmitError;
 use crane_core::plan::Finding;
 use crane_core::run::Rejected;
@@ -51,6 +51,24 @@ impl RouteError {
             .with(json!({ "key": claim.key, "limit": claim.limit, "holder": holder }))
     }
 
+    /// A thread does not take a message, or a retry.
+    fn of_thread(refusal: &ThreadRefusal) -> Self {
+        let error = |kind| Self::new(kind, refusal.to_string());
+        match refusal {
+            ThreadRefusal::Busy {
+                key, holder, room, ..
+            } => error(match room {
+                0 => ErrorKind::Conflict,
+                _ => ErrorKind::TooMany,
+            })
+            .with(json!({ "key": key, "limit": 1, "holder": holder })),
+            ThreadRefusal::Overtaken { turn } => {
+                error(ErrorKind::Conflict).with(json!({ "turn": turn }))
+            }
+            _ => error(ErrorKind::Conflict),
+        }
+    }
+
     /// The node is on its way down.
     pub fn stopping() -> Self {
         Self::new(
@@ -95,6 +113,7 @@ impl From<SubmitError> for RouteError {
                 Self::new(ErrorKind::TooMany, error.to_string()).with(json!({ "limit": limit }))
             }
             SubmitError::Occupied(occupied) => Self::occupied(&occupied),
+            SubmitError::Thread(refusal) => Self::of_thread(&refusal),
             SubmitError::UnknownOutcomes {
                 ref all,
                 ref unnamed,
@@ -248,6 +267,7 @@ impl From<ChangeError> for RouteError {
             )
             .with(json!({ "run_id": run })),
             ChangeError::Occupied(occupied) => Self::occupied(&occupied),
+            ChangeError::Thread(refusal) => Self::of_thread(&refusal),
             ChangeError::Invalid(findings) => Self::invalid(&findings),
             ChangeError::TooMany { .. } => Self::new(ErrorKind::TooMany, error.to_string()),
             ChangeError::Elsewhere(shard) | ChangeError::NotOwner(shard) => Self::elsewhere(shard),

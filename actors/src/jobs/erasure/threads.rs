@@ -1,0 +1,79 @@
+//! The part of a turn of the job that erases threads, and the turns of single runs.
+
+use crane_core::tool::ToolError;
+use crane_core::{RunId, limits};
+
+use super::turn::{Turn, failed};
+use crate::triggers::concurrency::thread::erasing::{self, Released};
+
+impl Turn<'_> {
+    /// Erases a thread with its runs. Returns whether nothing is left.
+    pub(super) async fn erase_thread(
+        &mut self,
+        line: RunId,
+        job: RunId,
+    ) -> Result<bool, ToolError> {
+        let services = self.services;
+        loop {
+            if self.is_over() {
+                return Ok(false);
+            }
+            match erasing::close(services, line, job).await.map_err(failed)? {
+                Ok(released) => break self.release(released).await?,
+                Err(open) if open.is_empty() => tokio::time::sleep(limits::ABORT_PAUSE).await,
+                Err(open) => _ = self.stop(&self.existing(&open).await?).await?,
+            }
+        }
+        while !self.is_over() {
+            let remains = erasing::remains(services, line).await.map_err(failed)?;
+            // The runs first, since only these rows lead to them.
+            if !self.erase_runs(&remains.runs()).await? {
+                break;
+            }
+            let purged = erasing::purge(services, (line, Some(job)), &remains).await;
+            self.release(purged.map_err(failed)?.unwrap_or_default())
+                .await?;
+            if remains.is_empty() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// The same for all threads of a tenant.
+    pub(super) async fn erase_threads_of(
+        &mut self,
+        tenant: &str,
+        job: RunId,
+    ) -> Result<bool, ToolError> {
+        loop {
+            let lines = erasing::lines_of(self.services, tenant).await;
+            let lines = lines.map_err(failed)?;
+            if lines.is_empty() {
+                return Ok(true);
+            }
+            for line in lines {
+                if !self.erase_thread(line, job).await? {
+                    return Ok(false);
+                }
+            }
+        }
+    }
+
+    /// Removes what threads keep of these runs. Returns the files that this has named.
+    pub(super) async fn forget_turns(&mut self, runs: &[RunId]) -> Result<Released, ToolError> {
+        let mut files = Released::new();
+        if erasing::has_threads(self.services).await.map_err(failed)? {
+            for run in runs {
+                let forgotten = erasing::forget(self.services, *run).await.map_err(failed)?;
+                self.counts.has_left_state |= forgotten.is_some();
+                files.extend(forgotten.into_iter().flatten());
+            }
+        }
+        Ok(files)
+    }
+
+    async fn release(&mut self, files: Released) -> Result<(), ToolError> {
+        self.remove_files(&Vec::from_iter(files)).await
+    }
+}

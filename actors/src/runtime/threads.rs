@@ -1,0 +1,197 @@
+//! Threads as users read and stop them, and the way of a message into its line.
+
+use std::sync::Arc;
+
+use crane_core::bulk::BulkAction;
+use crane_core::concurrency::thread::{Opening, Thread};
+use crane_core::run::Input;
+use crane_core::{Round, Run, RunId, limits};
+use crane_store::Error;
+use tokio::sync::oneshot;
+
+use super::{ChangeError, ReadError, Runtime, ThreadPage, ThreadView, TurnPage};
+use crate::mail::shards::ShardMsg;
+use crate::mail::submit::{Submit, SubmitError, read_to_submit};
+use crate::support::background::background;
+use crate::triggers::concurrency::thread::entry::{Entered, Entry, Kind};
+use crate::triggers::concurrency::thread::{reading, upkeep};
+
+impl Runtime {
+    /// A thread, with the state of every turn that has ended; `None` if it was never written to, or has expired.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn thread(&self, thread: &Thread) -> Result<Option<ThreadView>, ReadError> {
+        Box::pin(reading::thread(&self.services, thread)).await
+    }
+
+    /// The threads with this name and of this tenant, or with any; `after` is the `next` of the page before.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn threads(
+        &self,
+        name: Option<&str>,
+        tenant: Option<&str>,
+        after: Option<&str>,
+        limit: usize,
+    ) -> Result<ThreadPage, ReadError> {
+        Box::pin(reading::list(&self.services, (name, tenant), after, limit)).await
+    }
+
+    /// The latest turns of a thread whose numbers are below `before`. Large values make the page shorter.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn thread_turns(
+        &self,
+        thread: &Thread,
+        before: Option<u64>,
+        limit: usize,
+    ) -> Result<TurnPage, ReadError> {
+        Box::pin(reading::turns(&self.services, thread.line(), before, limit)).await
+    }
+
+    /// The turn that holds the line of a thread.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn thread_holder(&self, thread: &Thread) -> Result<Option<RunId>, ReadError> {
+        Box::pin(reading::holder(&self.services, thread.line())).await
+    }
+
+    /// Cancels the running turn, unless `turn` names another, and with `all` the waiting and delayed ones. Returns the
+    /// runs that it has cancelled, in their order. A joined run is not among them: it ends as its turn does.
+    ///
+    /// # Errors
+    /// When the store fails, or the node of a run does not respond.
+    pub async fn stop_thread(
+        &self,
+        thread: &Thread,
+        turn: Option<RunId>,
+        all: bool,
+        by: Option<Arc<str>>,
+    ) -> Result<Vec<RunId>, ChangeError> {
+        let (holder, others) =
+            Box::pin(reading::open_runs(&self.services, thread.line(), all)).await?;
+        let holder = holder.filter(|holder| turn.is_none_or(|turn| turn == *holder));
+        let mut stopped = Vec::new();
+        // The holder last, so that no run starts only to be cancelled.
+        for run in others.into_iter().rev().chain(holder) {
+            let Some(seen) = self.summary(run).await? else {
+                continue;
+            };
+            let port = self.runs().ok_or(ChangeError::Lost(run))?;
+            let cancel = port.apply(BulkAction::Cancel, run, seen.seq, by.clone());
+            match cancel.await {
+                Ok(()) => stopped.push(run),
+                Err(error) if error.is_retryable => return Err(ChangeError::Lost(run)),
+                // It has ended or joined the holder.
+                Err(_) => {}
+            }
+        }
+        stopped.reverse();
+        Ok(stopped)
+    }
+
+    /// Removes the threads that have expired, and settles what crashes have left, until it is dropped.
+    pub(super) async fn keep_threads(&self) {
+        let mut sweep_at = tokio::time::Instant::now() + limits::THREAD_JANITOR;
+        loop {
+            let mut done = upkeep::remove_expired(&self.services).await;
+            if sweep_at <= tokio::time::Instant::now() {
+                done = done.and(upkeep::sweep(&self.services).await);
+                sweep_at += limits::LINE_SWEEP;
+            }
+            if let Err(error) = done {
+                tracing::debug!(%error, "the upkeep of threads waits for its next turn");
+            }
+            tokio::time::sleep(limits::THREAD_JANITOR).await;
+        }
+    }
+
+    /// Sends a new run with a thread or a delay to its shard. That goes on if its caller gives up, so that this node
+    /// always knows whether a run with a place may still come.
+    pub(super) fn open(&self, mut submit: Box<Submit>, opening: Box<Opening>) {
+        let this = self.clone();
+        background(Box::pin(async move {
+            let (sender, answer) = oneshot::channel();
+            let reply = std::mem::replace(&mut submit.reply, sender);
+            let answer = this.send_opened(submit, opening, answer).await;
+            // Without an answer, the caller sees the same.
+            drop(answer.transpose().map(|answer| reply.send(answer)));
+        }));
+    }
+
+    async fn send_opened(
+        &self,
+        mut submit: Box<Submit>,
+        opening: Box<Opening>,
+        answer: oneshot::Receiver<Result<Run, SubmitError>>,
+    ) -> Result<Option<Run>, SubmitError> {
+        let (id, thread) = (submit.run, opening.thread.clone());
+        let kind = match &*opening {
+            Opening { at: Some(_), .. } => Kind::Delayed,
+            Opening { state: Some(_), .. } => Kind::State,
+            _ if submit.submission.accepted.claims.is_empty() => Kind::Message,
+            _ => Kind::Claiming,
+        };
+        submit.opening.push(Input::Open(opening));
+        let mut entry = None;
+        if let Some(thread) = &thread {
+            let term = self.services.terms.get(id.shard());
+            let epoch = term.ok_or(SubmitError::NotOwner(id.shard()))?.epoch();
+            let new = Entry::new(&self.services, thread, ((id, Round(1)), epoch), kind);
+            match entry.insert(new).enter().await.map_err(read_to_submit)? {
+                Entered::Admitted(with) => submit.opening.push(Input::AdmitTurn(Round(1), with)),
+                Entered::Waits => {}
+                Entered::Exists => return Err(SubmitError::Exists(id)),
+                Entered::Reused => return Err(SubmitError::KeyReused(id)),
+                Entered::Refused(refusal) => return Err(refusal.into()),
+            }
+            submit.epoch = Some(epoch);
+        }
+        self.send(id, ShardMsg::Submit(submit));
+        let answer = answer.await.ok().transpose();
+        if let Some(entry) = entry.filter(|_| answer.as_ref().is_err_and(has_left_nothing)) {
+            Box::pin(entry.withdraw()).await;
+        }
+        answer
+    }
+
+    /// Begins the next round of a run of a thread, with a place under its old number.
+    pub(super) async fn reopen_turn(
+        &self,
+        (id, round): (RunId, Round),
+        (thread, kind): (&Thread, Kind),
+        (input, by): (Input, Option<Arc<str>>),
+    ) -> Result<Run, ChangeError> {
+        let term = self.services.terms.get(id.shard());
+        let epoch = term.ok_or(ChangeError::Elsewhere(id.shard()))?.epoch();
+        let mut entry = Entry::new(&self.services, thread, ((id, round), epoch), kind);
+        match entry.enter().await? {
+            Entered::Refused(refusal) => return Err(refusal.into()),
+            Entered::Reused => return Err(ChangeError::Lost(id)),
+            Entered::Admitted(_) | Entered::Waits | Entered::Exists => {}
+        }
+        let changed = self.change(id, input, by).await;
+        // After the other errors the round may still begin.
+        if let Err(ChangeError::Rejected(_) | ChangeError::TooMany { .. }) = &changed {
+            entry.withdraw().await;
+        }
+        changed
+    }
+}
+
+/// Whether it is certain that the events of a run that was refused so will never be written.
+fn has_left_nothing(error: &SubmitError) -> bool {
+    matches!(
+        error,
+        SubmitError::TooMany { .. }
+            | SubmitError::Stopping
+            | SubmitError::Exists(_)
+            | SubmitError::Store(
+                Error::Erased(_) | Error::DiskReserve { .. } | Error::Limit { .. }
+            )
+    )
+}

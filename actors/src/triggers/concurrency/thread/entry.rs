@@ -1,0 +1,282 @@
+//! A run gets its place before it is created or opened again. That fixes its order, and a refusal leaves no run.
+
+use crane_core::concurrency::thread::{Handover, Thread};
+use crane_core::{Epoch, Run, RunId};
+use crane_store::Error;
+
+use super::line::{Line, change};
+use super::local::Coming;
+use super::rows::{Head, Place, spare_key};
+use crate::support::error::{ReadError, ThreadRefusal};
+use crate::triggers::concurrency::line::{RoundState, state_of};
+use crate::triggers::concurrency::local::RunRound;
+use crate::triggers::services::Services;
+
+/// What a run is to its line.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    /// A message that is due.
+    Message,
+    /// A message that first needs the places of its claims. It gets its number when it has them.
+    Claiming,
+    /// A message that gets its number when it is due, whatever `overflow` says.
+    Delayed,
+    /// A turn that replaces the state.
+    State,
+    /// Another round of a message, under its old number.
+    Retry,
+    /// Another round of a run that was cancelled before it was due.
+    Revived,
+}
+
+impl Kind {
+    /// That of the next round of a run.
+    pub(crate) fn of_retry(run: &Run) -> Self {
+        match run.was_never_due() {
+            true => Self::Revived,
+            false => Self::Retry,
+        }
+    }
+
+    fn has_number(self) -> bool {
+        !matches!(self, Self::Claiming | Self::Delayed)
+    }
+}
+
+/// What a line answers.
+#[derive(Debug)]
+pub(crate) enum Entered {
+    /// The run is the holder, and gets this with its first events.
+    Admitted(Box<Handover>),
+    /// It has a place, and its keeper will admit it.
+    Waits,
+    /// That round of the run exists already.
+    Exists,
+    /// Another request is bringing another run with this id.
+    Reused,
+    Refused(ThreadRefusal),
+}
+
+/// A round of a run on its way into a line. Keep it until that round is durable, or refused.
+#[derive(Debug)]
+pub(crate) struct Entry<'a> {
+    services: &'a Services,
+    thread: &'a Thread,
+    line: RunId,
+    run: RunRound,
+    epoch: Epoch,
+    kind: Kind,
+    coming: Option<Coming<'a>>,
+}
+
+impl<'a> Entry<'a> {
+    /// `epoch` is that of the run's shard. The round must begin in no other.
+    pub(crate) fn new(
+        services: &'a Services,
+        thread: &'a Thread,
+        (run, epoch): (RunRound, Epoch),
+        kind: Kind,
+    ) -> Self {
+        Self {
+            services,
+            thread,
+            line: thread.line(),
+            run,
+            epoch,
+            kind,
+            coming: None,
+        }
+    }
+
+    /// Gets the place.
+    pub(crate) async fn enter(&mut self) -> Result<Entered, ReadError> {
+        for _ in 0..2 {
+            self.coming = Some(self.services.queues.threads.expect(self.line, self.run.0));
+            let other = match change(|| self.try_to_enter()).await? {
+                Ok(entered) => return Ok(entered),
+                Err(other) => other,
+            };
+            // An earlier request with the same key may have left it.
+            self.coming = None;
+            change(|| async {
+                let mut line = Line::read(self.services, other.line).await?;
+                if let Some(place) = line.place_of(other.run).await? {
+                    line.check(&place).await?;
+                }
+                Ok(line.commit().await?)
+            })
+            .await?;
+        }
+        Ok(Entered::Reused)
+    }
+
+    /// Gives the place back, when it is certain that this request has not begun the round. If that fails, it expires.
+    pub(crate) async fn withdraw(mut self) {
+        self.coming = None;
+        if let Err(error) = change(|| self.try_to_withdraw()).await {
+            tracing::debug!(%error, "the place of a refused run stays in its thread for a moment");
+        }
+    }
+
+    /// Fails with the place that the id has for another run.
+    async fn try_to_enter(&self) -> Result<Result<Entered, Place>, ReadError> {
+        let mut line = Line::read(self.services, self.line).await?;
+        if state_of(self.services, self.run).await? != RoundState::Missing {
+            return Ok(Ok(Entered::Exists));
+        }
+        line.advance().await?;
+        let key = spare_key(self.run.0);
+        let entered = match line.get::<Place>(&key).await? {
+            Some(old) if !self.is_repeat_of(&old) => return Ok(Err(old)),
+            Some(old) => self.renew(&mut line, &old).await?,
+            None => {
+                // Requests for other threads expect other heads.
+                line.expect_absent(key);
+                self.take_place(&mut line).await?
+            }
+        };
+        if matches!(entered, Entered::Refused(_)) {
+            line.ask_for_missing();
+        }
+        line.commit().await?;
+        Ok(Ok(entered))
+    }
+
+    fn is_repeat_of(&self, old: &Place) -> bool {
+        (old.line, old.round(), old.is_taken) == (self.line, self.run, false)
+            && old.number.is_some() == self.kind.has_number()
+    }
+
+    /// A repeated request keeps the number of the first.
+    async fn renew(&self, line: &mut Line<'_>, old: &Place) -> Result<Entered, Error> {
+        if let Some(job) = line.head.erasing {
+            return Ok(Entered::Refused(ThreadRefusal::Erasing { job }));
+        }
+        let mut place = self.place(old.number);
+        place.epoch = place.epoch.max(old.epoch);
+        let was_holder = line.head.holds(place.run);
+        line.remove(old);
+        self.put(line, place, was_holder).await
+    }
+
+    async fn take_place(&self, line: &mut Line<'_>) -> Result<Entered, Error> {
+        if let Some(refusal) = self.refusal(line).await? {
+            return Ok(Entered::Refused(refusal));
+        }
+        let number = match self.kind {
+            Kind::Retry => match line.number_to_retry(self.run.0).await? {
+                Some(number) => Some(number),
+                None => return Ok(Entered::Refused(self.overtaken(line).await?)),
+            },
+            kind => {
+                line.write_to(self.thread, !matches!(kind, Kind::State | Kind::Revived));
+                kind.has_number().then(|| line.next_number())
+            }
+        };
+        let is_free = line.head.holder.is_none() && line.head.waiting == 0;
+        let is_new = matches!(self.kind, Kind::Message | Kind::State);
+        self.put(line, self.place(number), is_free && is_new).await
+    }
+
+    async fn put(&self, line: &mut Line<'_>, place: Place, holds: bool) -> Result<Entered, Error> {
+        let Some(number) = place.number.filter(|_| holds) else {
+            line.add(&place)?;
+            return Ok(Entered::Waits);
+        };
+        line.seat(place)?;
+        Ok(Entered::Admitted(Box::new(match self.kind {
+            Kind::State => Handover::default(),
+            _ => line.handover(number).await?,
+        })))
+    }
+
+    async fn refusal(&self, line: &Line<'_>) -> Result<Option<ThreadRefusal>, Error> {
+        if let Some(job) = line.head.erasing {
+            return Ok(Some(ThreadRefusal::Erasing { job }));
+        }
+        let (head, room) = (&line.head, self.thread.claim().max_queued);
+        if self.kind == Kind::Delayed || usize::from(head.holder.is_some()) + head.waiting <= room {
+            return Ok(None);
+        }
+        let first = line.places(1).await?.into_iter().next();
+        Ok(first.map(|first| ThreadRefusal::Busy {
+            name: self.thread.name.clone(),
+            key: self.thread.key.clone(),
+            holder: first.run,
+            room,
+        }))
+    }
+
+    async fn overtaken(&self, line: &Line<'_>) -> Result<ThreadRefusal, Error> {
+        let head = &line.head;
+        let latest = match &head.holder {
+            Some(holder) => Some(holder.run),
+            None if head.admitted > head.cleared => {
+                line.turn(head.admitted).await?.map(|it| it.run)
+            }
+            None => None,
+        };
+        let turn = latest.filter(|turn| *turn != self.run.0);
+        Ok(ThreadRefusal::Overtaken { turn })
+    }
+
+    fn place(&self, number: Option<u64>) -> Place {
+        Place {
+            line: self.line,
+            run: self.run.0,
+            round: self.run.1,
+            number,
+            since: self.services.clock.now(),
+            epoch: self.epoch.0,
+            is_taken: false,
+        }
+    }
+
+    async fn try_to_withdraw(&self) -> Result<(), ReadError> {
+        let services = self.services;
+        let mut line = Line::read(services, self.line).await?;
+        let is_own = |place: &Place| (place.round(), place.epoch) == (self.run, self.epoch.0);
+        let Some(place) = line.place_of(self.run.0).await?.filter(is_own) else {
+            return Ok(());
+        };
+        let is_wanted = services.queues.threads.is_coming(self.line, place.run);
+        match state_of(services, self.run).await? {
+            RoundState::Missing if is_wanted => {}
+            RoundState::Missing => line.give_up(&place).await?,
+            RoundState::Open | RoundState::Ended => drop(line.give_up_if_foreign(&place).await?),
+        }
+        line.advance().await?;
+        Ok(line.commit().await?)
+    }
+}
+
+impl Line<'_> {
+    /// Makes sure that the thread exists. Its `keep` is that of the latest message.
+    pub(super) fn write_to(&mut self, thread: &Thread, sets_keep: bool) {
+        let (now, head) = (self.services.clock.now(), &mut self.head);
+        if sets_keep || !head.exists() {
+            head.keep_us = thread.keep_us;
+        }
+        if head.is_blank() {
+            (head.created_at, head.updated_at) = (now, now);
+        }
+        if !head.exists() {
+            *head = Head {
+                name: thread.name.clone(),
+                key: thread.key.clone(),
+                tenant: thread.tenant.clone(),
+                due: now.after(head.keep()).0,
+                ..head.clone()
+            };
+        }
+    }
+
+    /// The number under which a run may have another round: its own, unless a later turn has been admitted.
+    pub(super) async fn number_to_retry(&self, run: RunId) -> Result<Option<u64>, Error> {
+        let holder = self.head.holder.as_ref().and_then(|holder| holder.number);
+        let admitted = self.head.admitted.max(holder.unwrap_or(0));
+        let open = self.open(usize::MAX).await?.into_iter();
+        let mut own = open.filter(|(number, open)| open.run == run && *number >= admitted);
+        Ok(own.next_back().map(|(number, _)| number))
+    }
+}

@@ -1,0 +1,65 @@
+//! What a line gives a turn when it admits it: the state, and the messages that no completed turn has got.
+
+use std::sync::Arc;
+
+use crane_core::concurrency::thread::Handover;
+use crane_core::{Json, RunId, RunStatus, Timestamp, ToolName, limits};
+use crane_store::Error;
+use serde::Serialize;
+
+use super::line::Line;
+use super::rows::{Numbered, Work, row};
+
+/// An item of `interrupted`, as functions get it.
+#[derive(Serialize)]
+struct Interrupted {
+    run_id: RunId,
+    workflow: Option<ToolName>,
+    input: Option<Json>,
+    status: RunStatus,
+    error: Option<Arc<str>>,
+    joined: Option<RunId>,
+    created_at: Timestamp,
+    #[serde(flatten)]
+    work: Work,
+}
+
+impl Line<'_> {
+    pub(super) async fn state(&self) -> Result<Option<Json>, Error> {
+        match self.head.has_state {
+            true => self.text(&self.key("state")).await,
+            false => Ok(None),
+        }
+    }
+
+    /// For the holder, which has this number. Later messages wait for a later turn, which keeps each sender's order.
+    pub(super) async fn handover(&self, holder: u64) -> Result<Handover, Error> {
+        let mut handover = Handover::default();
+        handover.state = self.state().await?;
+        let (mut items, mut bytes) = (Vec::new(), 0);
+        for (number, _) in self.open(limits::INTERRUPTED_MESSAGES).await? {
+            if number >= holder || bytes > limits::INTERRUPTED_BYTES {
+                break;
+            }
+            let Some(turn) = self.turn(number).await? else {
+                continue;
+            };
+            let work = self.get(&Numbered::Work.key(self.id, number)).await?;
+            let item = row(&Interrupted {
+                run_id: turn.run,
+                workflow: turn.workflow,
+                input: turn.input,
+                status: turn.status,
+                error: turn.error,
+                joined: turn.joined,
+                created_at: turn.created_at,
+                work: work.unwrap_or_default(),
+            })?;
+            bytes += item.size();
+            items.push(item);
+            handover.seen.push(turn.run);
+        }
+        handover.interrupted = (!items.is_empty()).then(|| row(&items)).transpose()?;
+        Ok(handover)
+    }
+}

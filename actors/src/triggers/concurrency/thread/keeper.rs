@@ -1,0 +1,427 @@
+//! The task that acts for this node's runs in one thread. It ends when none of them waits.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use crane_core::concurrency::thread::JoinEnd;
+use crane_core::run::Input;
+use crane_core::{Json, Round, Run, RunId, RunStatus, limits};
+use crane_store::rows::Conflicts;
+use futures_util::FutureExt as _;
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+use super::line::{Line, checked};
+use super::local::{LocalLine, Waiter};
+use super::rows::{Place, Turn};
+use super::settle::Ended;
+use crate::mail::queued::{Queued, Reply};
+use crate::mail::shards::{ShardMsg, Shards};
+use crate::mail::viewer::Viewer;
+use crate::support::background::background;
+use crate::support::error::{ChangeError, ReadError};
+use crate::triggers::concurrency::line::{RoundState, state_of};
+use crate::triggers::services::Services;
+
+/// Reports a run of a thread that is queued or has ended; that must be durable.
+pub(in crate::triggers::concurrency) fn report(
+    services: &Arc<Services>,
+    shards: &Arc<Shards>,
+    (run, line): (&Run, RunId),
+) {
+    let ended = run.status().is_ended().then(|| Ended::of(run));
+    let has_arrived = with_keeper(services, shards, line, |local| {
+        if let Some(ended) = ended {
+            local.ended.push(ended);
+            local.changed.notify_one();
+        }
+        local.note(run)
+    });
+    if has_arrived {
+        services.queues.threads.announce(line);
+    }
+}
+
+/// Acts on a hint for a line, also if no run waits here: its sender may wait for a run that will never come.
+pub(crate) fn take_hint(services: &Arc<Services>, shards: &Arc<Shards>, line: RunId) {
+    with_keeper(services, shards, line, |local| local.is_asked = true);
+    services.queues.threads.wake(line);
+}
+
+fn with_keeper<T>(
+    services: &Arc<Services>,
+    shards: &Arc<Shards>,
+    line: RunId,
+    with: impl FnOnce(&mut LocalLine) -> T,
+) -> T {
+    let start = || {
+        let keeper = Keeper {
+            services: services.clone(),
+            shards: shards.clone(),
+            line,
+            cancelled: BTreeSet::new(),
+            verified: None,
+        };
+        background(Box::pin(keeper.keep()));
+        LocalLine::default()
+    };
+    let mut lines = services.queues.threads.lock();
+    with(lines.entry(line).or_insert_with(start))
+}
+
+struct Keeper {
+    services: Arc<Services>,
+    shards: Arc<Shards>,
+    line: RunId,
+    /// Runs of the line that it has cancelled, and that may take a while to end.
+    cancelled: BTreeSet<RunId>,
+    /// The holder that it knows to be a message for this thread.
+    verified: Option<RunId>,
+}
+
+/// What a line says of a run that waits here.
+enum Found {
+    /// It has this number.
+    Waiting(u64),
+    /// It was settled with the turn that took it.
+    Taken(Box<Turn>),
+    /// It is a retry that has lost its place, and would work on an old state.
+    Overtaken,
+    /// It does not wait any more.
+    Gone,
+}
+
+/// What a keeper has to do once its change of the line is durable.
+#[derive(Default)]
+struct Orders {
+    inputs: Vec<(RunId, Vec<Input>)>,
+    /// The runs to cancel, in this order.
+    cancel: Vec<RunId>,
+}
+
+impl Keeper {
+    async fn keep(mut self) {
+        let changed = self.local(|local| local.changed.clone());
+        let mut pause = limits::LINE_CHECK;
+        let mut check_at = Instant::now() + pause;
+        let mut is_timer = false;
+        loop {
+            // What has happened until now is seen by this pass.
+            changed.notified().now_or_never();
+            match self.pass(is_timer).await {
+                Ok(orders) => self.carry_out(orders).await,
+                Err(error) if error.is_damage() => {
+                    tracing::error!(%error, "a thread cannot continue; restore or erase its last turn");
+                }
+                Err(error) => tracing::debug!(%error, "a thread will be checked again"),
+            }
+            if self.is_done() {
+                return;
+            }
+            let _ = tokio::time::timeout_at(check_at, changed.notified()).await;
+            is_timer = check_at <= Instant::now();
+            if is_timer {
+                pause = limits::LINE_CHECK_MAX.min(2 * pause);
+                check_at = Instant::now() + pause;
+                self.cancelled.clear();
+            } else {
+                // A stream of new runs must not put the check off.
+                pause = limits::LINE_CHECK;
+                check_at = check_at.min(Instant::now() + pause);
+            }
+        }
+    }
+
+    fn local<T>(&self, with: impl FnOnce(&mut LocalLine) -> T) -> T {
+        let mut lines = self.services.queues.threads.lock();
+        with(lines.entry(self.line).or_default())
+    }
+
+    fn waiters(&self, wanted: impl Fn(RunId, &Waiter) -> bool) -> BTreeMap<RunId, Waiter> {
+        self.local(|local| {
+            let waiters = local.waiters.iter().map(|(run, waiter)| (*run, *waiter));
+            waiters.filter(|(run, it)| wanted(*run, it)).collect()
+        })
+    }
+
+    /// Forgets runs that have moved, and the line if nothing is left to do.
+    fn is_done(&self) -> bool {
+        let mut lines = self.services.queues.threads.lock();
+        let local = lines.entry(self.line).or_default();
+        let is_here = |run: &RunId| !self.services.is_elsewhere(run.shard());
+        local.waiters.retain(|run, _| is_here(run));
+        let is_idle = local.waiters.is_empty() && local.ended.is_empty() && !local.is_asked;
+        let is_done = is_idle || self.services.is_stopping();
+        if is_done {
+            lines.remove(&self.line);
+        }
+        is_done
+    }
+
+    /// If it fails, whoever looks at the line next settles the ended runs from the store.
+    async fn pass(&mut self, is_timer: bool) -> Result<Orders, ReadError> {
+        let ended = self.local(|local| {
+            local.is_asked = false;
+            std::mem::take(&mut local.ended)
+        });
+        let mut conflicts = Conflicts::default();
+        loop {
+            let attempt = self.try_to_pass(&ended, is_timer).await;
+            if let Some(orders) = checked(&mut conflicts, attempt)? {
+                return Ok(orders);
+            }
+        }
+    }
+
+    async fn try_to_pass(&mut self, ended: &[Ended], is_timer: bool) -> Result<Orders, ReadError> {
+        let services = self.services.clone();
+        // Before the head is read: the turn of each of these has been the holder by then.
+        let joined = self.waiters(|_, waiter| waiter.joined.is_some());
+        let mut line = Line::read(&services, self.line).await?;
+        for ended in ended {
+            let place = line.place_of(ended.turn.run).await?;
+            if let Some(place) = place.filter(|place| place.round <= ended.round) {
+                line.settle(&place, ended).await?;
+            }
+        }
+        if is_timer {
+            self.verify_holder(&mut line).await?;
+        }
+        line.advance().await?;
+        if line.head.erasing.is_some() {
+            Box::pin(line.check_all()).await?;
+        }
+        let mut found = Vec::new();
+        for (run, waiter) in self.unsure(&line, &joined).await? {
+            found.push((run, waiter, Box::pin(line.find(run, waiter)).await?));
+        }
+        if !found.is_empty() {
+            line.advance().await?;
+            // Its turn may be waiting for messages.
+            let holder = line.head.holder.as_ref().map(|holder| holder.run);
+            line.told
+                .extend(holder.filter(|run| services.is_elsewhere(run.shard())));
+        }
+        if is_timer {
+            line.ask_for_missing();
+        }
+        line.commit().await?;
+        line.unlock();
+        let mut orders = Orders::default();
+        for (run, waiter, found) in found {
+            let is_left = |turn: &RunId| !line.head.holds(*turn);
+            let left = joined.get(&run).and_then(|it| it.joined).filter(is_left);
+            self.follow((run, waiter), found, left, &mut orders);
+        }
+        orders.inputs.extend(self.admission(&line).await?);
+        orders.cancel.extend(self.replaced(&line).await?);
+        Ok(orders)
+    }
+
+    /// Looks once whether a holder that takes long is a message for this thread at all.
+    async fn verify_holder(&mut self, line: &mut Line<'_>) -> Result<(), ReadError> {
+        let now = self.services.clock.now();
+        let is_old = |holder: &Place| now.since(holder.since) >= limits::LINE_ENTRY_WAIT;
+        if let Some(holder) = line.head.holder.clone().filter(is_old)
+            && self.verified != Some(holder.run)
+            && state_of(&self.services, holder.round()).await? == RoundState::Open
+            && !line.give_up_if_foreign(&holder).await?
+        {
+            self.verified = Some(holder.run);
+        }
+        Ok(())
+    }
+
+    /// The runs here that have to be looked up: new ones, and those that the line has passed.
+    async fn unsure(
+        &self,
+        line: &Line<'_>,
+        joined: &BTreeMap<RunId, Waiter>,
+    ) -> Result<BTreeMap<RunId, Waiter>, ReadError> {
+        if self.local(|local| local.waiters.is_empty()) {
+            return Ok(BTreeMap::new());
+        }
+        let first = line.entries(0, 1).await?.pop().and_then(|it| it.number);
+        let (first, head) = (first.unwrap_or(u64::MAX), &line.head);
+        Ok(self.waiters(|run, waiter| {
+            let turn = joined.get(&run).and_then(|waiter| waiter.joined);
+            let is_passed = |number| number < first && !head.holds(run);
+            waiter.number.is_none_or(is_passed) || turn.is_some_and(|turn| !head.holds(turn))
+        }))
+    }
+
+    /// Notes what was found of a run. `left` is the turn that it has joined, if that has left the line.
+    fn follow(
+        &self,
+        (run, waiter): (RunId, Waiter),
+        found: Found,
+        left: Option<RunId>,
+        orders: &mut Orders,
+    ) {
+        let release = |turn| Input::JoinEnded(turn, JoinEnd::Released);
+        let is_same = |local: &LocalLine| local.waiters.get(&run) == Some(&waiter);
+        match found {
+            Found::Waiting(number) => {
+                let number = Some(number);
+                self.local(|local| {
+                    is_same(local).then(|| local.waiters.insert(run, Waiter { number, ..waiter }))
+                });
+                orders
+                    .inputs
+                    .extend(left.map(|turn| (run, vec![release(turn)])));
+            }
+            Found::Taken(turn) => {
+                let by = turn.joined.unwrap_or(run);
+                // It may have been released by a late message, and even be joined by a late one.
+                let other = waiter.joined.filter(|other| *other != by).map(release);
+                let ending = [Input::Join(by), Input::JoinEnded(by, end_of(*turn))];
+                orders
+                    .inputs
+                    .push((run, other.into_iter().chain(ending).collect()));
+            }
+            Found::Overtaken => orders.cancel.push(run),
+            Found::Gone => {
+                self.local(|local| is_same(local).then(|| local.waiters.remove(&run)));
+            }
+        }
+    }
+
+    /// The admission of the holder, if it waits here. What it gets cannot change while it is the holder.
+    async fn admission(&self, line: &Line<'_>) -> Result<Option<(RunId, Vec<Input>)>, ReadError> {
+        let waits = |holder: &&Place| {
+            let waiter = self.local(|local| local.waiters.get(&holder.run).copied());
+            waiter.is_some_and(|waiter| waiter.round == holder.round)
+        };
+        let Some(holder) = line.head.holder.as_ref().filter(waits) else {
+            return Ok(None);
+        };
+        let handover = line.handover(holder.number.unwrap_or(0)).await?;
+        let input = Input::AdmitTurn(holder.round, Box::new(handover));
+        Ok(Some((holder.run, vec![input])))
+    }
+
+    /// The runs that a newer one here replaces. The holder comes last, so that no run starts only to be cancelled.
+    async fn replaced(&self, line: &Line<'_>) -> Result<Vec<RunId>, ReadError> {
+        let asking = self.waiters(|_, waiter| waiter.cancels);
+        let Some(newest) = asking.values().filter_map(|waiter| waiter.number).max() else {
+            return Ok(Vec::new());
+        };
+        let entries = line.entries(0, line.head.waiting).await?;
+        let places = entries.iter().rev().chain(&line.head.holder);
+        let older = places.filter(|place| place.number < Some(newest));
+        Ok(older.map(|place| place.run).collect())
+    }
+
+    async fn carry_out(&mut self, orders: Orders) {
+        let sent = orders.inputs.into_iter();
+        let sent: Vec<_> = sent.map(|(run, inputs)| self.send(run, inputs)).collect();
+        for (run, answer) in sent {
+            if !matches!(answer.await, Ok(Ok(()))) {
+                // It may have ended. The next pass looks.
+                self.local(|local| local.waiters.get_mut(&run).map(|it| it.number = None));
+            }
+        }
+        for run in orders.cancel {
+            if let Some(port) = self.services.runs()
+                && !self.cancelled.contains(&run)
+                && port.cancel(run).await.is_ok()
+            {
+                tracing::debug!(run_id = %run, "a later turn of its thread replaces this run");
+                self.cancelled.insert(run);
+            }
+        }
+    }
+
+    /// Hands inputs to a run. Its actor notes how it then stands, in order with its own reports.
+    fn send(&self, run: RunId, mut inputs: Vec<Input>) -> (RunId, Answer) {
+        let (services, line) = (self.services.clone(), self.line);
+        let (viewer, answer) = Viewer::new(move |run: &Run| {
+            if let Some(local) = services.queues.threads.lock().get_mut(&line) {
+                local.note(run);
+            }
+        });
+        let last = inputs.pop().map(|input| Queued {
+            reply: Reply::Verdict(viewer),
+            ..Queued::silent(input)
+        });
+        for queued in inputs.into_iter().map(Queued::silent).chain(last) {
+            self.shards
+                .send(run.shard(), ShardMsg::Deliver(run, queued));
+        }
+        (run, answer)
+    }
+}
+
+type Answer = oneshot::Receiver<Result<(), ChangeError>>;
+
+fn end_of(turn: Turn) -> JoinEnd {
+    match turn.status {
+        RunStatus::Completed => JoinEnd::Completed(turn.result.unwrap_or_else(Json::null)),
+        RunStatus::Failed => {
+            JoinEnd::Failed(turn.error.unwrap_or_else(|| "its turn failed".into()))
+        }
+        RunStatus::Cancelled | RunStatus::Pending | RunStatus::Running | RunStatus::Waiting => {
+            JoinEnd::Cancelled
+        }
+    }
+}
+
+impl Line<'_> {
+    /// Looks up a run that has reported that it waits, and gives it a number if it has none.
+    async fn find(&mut self, run: RunId, waiter: Waiter) -> Result<Found, ReadError> {
+        self.make_room().await?;
+        let mut place = self.place_of(run).await?;
+        if let Some(known) = &place
+            && self.check(known).await? == RoundState::Ended
+        {
+            place = None;
+        }
+        let Some(mut place) = place else {
+            return self.enter_late(run, waiter).await;
+        };
+        Ok(match place.number {
+            _ if place.round != waiter.round => Found::Gone,
+            Some(number) if place.is_taken => match self.turn(number).await? {
+                Some(turn) => Found::Taken(Box::new(turn)),
+                None => {
+                    self.remove(&place);
+                    self.enter_late(run, waiter).await?
+                }
+            },
+            Some(number) => Found::Waiting(number),
+            None => {
+                self.remove(&place);
+                let number = self.next_number();
+                place.number = Some(number);
+                self.add(&place)?;
+                Found::Waiting(number)
+            }
+        })
+    }
+
+    /// Gives a place to a run that waits without one, as when its retry has outlived its request.
+    async fn enter_late(&mut self, id: RunId, waiter: Waiter) -> Result<Found, ReadError> {
+        let run = self.load(id).await?.filter(|run| run.round == waiter.round);
+        let Some(thread) = run.as_ref().and_then(Run::queued_for_thread) else {
+            return Ok(Found::Gone);
+        };
+        let number = if waiter.round == Round(1) {
+            self.write_to(thread, false);
+            self.next_number()
+        } else if let Some(number) = self.number_to_retry(id).await? {
+            number
+        } else {
+            return Ok(Found::Overtaken);
+        };
+        self.add(&Place {
+            line: self.id,
+            run: id,
+            round: waiter.round,
+            number: Some(number),
+            since: self.services.clock.now(),
+            epoch: 0,
+            is_taken: false,
+        })?;
+        Ok(Found::Waiting(number))
+    }
+}

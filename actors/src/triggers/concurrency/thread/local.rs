@@ -1,0 +1,125 @@
+//! What this node knows of its own runs in threads. It can be lost: a run reports again whenever it is loaded.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+
+use crane_core::{Round, Run, RunId};
+use tokio::sync::Notify;
+
+use super::settle::Ended;
+
+/// A run that is durable, and waits for its turn or for the end of the turn that it has joined.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Waiter {
+    pub(super) round: Round,
+    pub(super) joined: Option<RunId>,
+    /// Whether it cancels the runs before it.
+    pub(super) cancels: bool,
+    /// `None` until the keeper has found it in the line.
+    pub(super) number: Option<u64>,
+}
+
+/// The runs of this node in one line.
+#[derive(Debug, Default)]
+pub(super) struct LocalLine {
+    pub(super) waiters: BTreeMap<RunId, Waiter>,
+    pub(super) ended: Vec<Ended>,
+    /// Whether a hint has come since the keeper has last looked.
+    pub(super) is_asked: bool,
+    /// Wakes the keeper of the line.
+    pub(super) changed: Arc<Notify>,
+}
+
+impl LocalLine {
+    /// Follows a run as it is durable. Returns whether it waits in a new way.
+    pub(super) fn note(&mut self, run: &Run) -> bool {
+        let Some(thread) = run.queued_for_thread() else {
+            self.waiters.remove(&run.id);
+            return false;
+        };
+        let (round, joined) = (run.round, run.joined());
+        let is_known = |old: &Waiter| (old.round, old.joined) == (round, joined);
+        if self.waiters.get(&run.id).is_some_and(is_known) {
+            return false;
+        }
+        let is_plain = round == Round(1) && joined.is_none() && !run.was_delayed();
+        let waiter = Waiter {
+            round,
+            joined,
+            cancels: is_plain && thread.claim().cancels,
+            number: None,
+        };
+        self.waiters.insert(run.id, waiter);
+        self.changed.notify_one();
+        true
+    }
+}
+
+/// The threads that this node has to do with right now. An idle one has nothing here.
+#[derive(Debug, Default)]
+pub(crate) struct LocalThreads {
+    /// The lines that have a keeper.
+    lines: Mutex<HashMap<RunId, LocalLine>>,
+    /// How many requests are bringing a run to a line, by line and run.
+    coming: Mutex<HashMap<(RunId, RunId), usize>>,
+    arrivals: Mutex<HashMap<RunId, Weak<Notify>>>,
+}
+
+/// While it lives, this node does not give up the place of a run that does not exist.
+#[derive(Debug)]
+pub(super) struct Coming<'a>(&'a LocalThreads, (RunId, RunId));
+
+impl LocalThreads {
+    pub(super) fn lock(&self) -> MutexGuard<'_, HashMap<RunId, LocalLine>> {
+        lock(&self.lines)
+    }
+
+    /// Lets the keeper of a line check it now, and a turn here look for messages.
+    pub(super) fn wake(&self, line: RunId) {
+        if let Some(local) = self.lock().get(&line) {
+            local.changed.notify_one();
+        }
+        self.announce(line);
+    }
+
+    pub(super) fn expect(&self, line: RunId, run: RunId) -> Coming<'_> {
+        *lock(&self.coming).entry((line, run)).or_default() += 1;
+        Coming(self, (line, run))
+    }
+
+    pub(super) fn is_coming(&self, line: RunId, run: RunId) -> bool {
+        lock(&self.coming).contains_key(&(line, run))
+    }
+
+    pub(in crate::triggers::concurrency) fn arrival(&self, line: RunId) -> Arc<Notify> {
+        let mut arrivals = lock(&self.arrivals);
+        if arrivals.len() == arrivals.capacity() {
+            arrivals.retain(|_, arrival| arrival.strong_count() > 0);
+        }
+        let known = arrivals.get(&line).and_then(Weak::upgrade);
+        let arrival = known.unwrap_or_default();
+        arrivals.insert(line, Arc::downgrade(&arrival));
+        arrival
+    }
+
+    /// Notifies those who wait for an arrival.
+    pub(super) fn announce(&self, line: RunId) {
+        if let Some(arrival) = lock(&self.arrivals).get(&line).and_then(Weak::upgrade) {
+            arrival.notify_waiters();
+        }
+    }
+}
+
+impl Drop for Coming<'_> {
+    fn drop(&mut self) {
+        let mut coming = lock(&self.0.coming);
+        match coming.get_mut(&self.1) {
+            Some(count) if *count > 1 => *count -= 1,
+            Some(_) | None => drop(coming.remove(&self.1)),
+        }
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,270 @@
+//! Settling: the write that frees the place of an ended run also keeps its turn, and moves the state.
+//!
+//! It follows from the run's durable events alone, so any node can do it, and all would do the same.
+
+use std::collections::BTreeSet;
+
+use crane_core::{Json, Round, Run, RunId, RunStatus, StepIndex, StepStatus, limits};
+use crane_store::Error;
+
+use super::line::Line;
+use super::rows::{Finished, Numbered, Open, Place, Turn, Unknown, Work, row, spare_key};
+use crate::support::error::ReadError;
+
+/// What a line needs of a run whose round has ended. Its values may be references.
+#[derive(Debug)]
+pub(super) struct Ended {
+    pub(super) round: Round,
+    pub(super) turn: Turn,
+    state: Option<Json>,
+    /// What it has done, if its message has reached no completed turn.
+    work: Option<Work>,
+    was_due: bool,
+    was_admitted: bool,
+    taken: Vec<RunId>,
+    /// The messages that have reached it, if it has completed.
+    reached: BTreeSet<RunId>,
+}
+
+impl Ended {
+    pub(super) fn of(run: &Run) -> Self {
+        let mut turn = Turn::of(run);
+        if !turn.status.is_ended() {
+            // A later round repeats its undos.
+            turn.status = RunStatus::Failed;
+        }
+        let is_completed = turn.status == RunStatus::Completed;
+        let mut reached = BTreeSet::new();
+        if is_completed {
+            reached.extend(run.delivered_messages());
+            reached.extend(run.seen_messages().iter().chain([&run.id]));
+        }
+        Self {
+            round: run.round,
+            turn,
+            state: run.new_state().cloned(),
+            work: (!is_completed && !run.replaces_state()).then(|| work_of(run)),
+            was_due: !run.was_never_due(),
+            was_admitted: run.was_admitted(),
+            taken: run.taken_messages(),
+            reached,
+        }
+    }
+}
+
+/// The calls of a run that have completed, and those whose outcome is unknown.
+fn work_of(run: &Run) -> Work {
+    let mut room = limits::INTERRUPTED_WORK_BYTES;
+    let mut fitting = |value: &Option<Json>| {
+        let fits = |value: &Json| value.size() <= room.min(limits::INTERRUPTED_VALUE_BYTES);
+        let value = value.clone().filter(fits)?;
+        room -= value.size();
+        Some(value)
+    };
+    let call = |step: StepIndex| {
+        let is_call = run.is_dynamic(step) && !run.is_code(step) && !run.is_proxied(step);
+        let name = run.tool(step).filter(|_| is_call)?.clone();
+        Some((step, run.address(step)?.to_string(), name, run.step(step)?))
+    };
+    let mut work = Work::default();
+    let unknown = run.unknown_calls().filter_map(call);
+    for (_, step, name, state) in unknown.take(limits::INTERRUPTED_STEPS) {
+        let input = fitting(&state.input);
+        work.unknown.push(Unknown { step, name, input });
+    }
+    let finished = (0..run.steps.len())
+        .filter(|position| run.steps[*position].status == StepStatus::Completed)
+        .map(StepIndex::from_position)
+        .filter(|step| run.graph().undone_by(*step).is_none());
+    for (index, step, name, state) in finished.filter_map(call).take(limits::INTERRUPTED_STEPS) {
+        work.steps.push(Finished {
+            step,
+            name,
+            input: fitting(&state.input),
+            output: fitting(&state.output),
+            undone: run.is_undone(index),
+        });
+    }
+    work
+}
+
+impl Line<'_> {
+    /// Frees the place of a run that has ended.
+    pub(super) async fn settle(&mut self, place: &Place, ended: &Ended) -> Result<(), ReadError> {
+        self.make_room().await?;
+        if place.is_taken {
+            self.remove(place);
+            return Ok(());
+        }
+        if !ended.was_due {
+            self.remove(place);
+            return Ok(self.put(self.gone_key(place.run), &())?);
+        }
+        let state = match &ended.state {
+            Some(state) => Some(self.services.payloads.whole(state).await?),
+            None => None,
+        };
+        let turn = self.whole_turn(ended.turn.clone()).await?;
+        // These two may need writes of their own. The holder stays until the last, so nothing is admitted in between.
+        for run in &ended.taken {
+            self.settle_taken(*run, &turn, ended.reached.contains(run))
+                .await?;
+            self.make_room().await?;
+        }
+        self.close_reached(&ended.reached).await?;
+
+        self.remove(place);
+        let number = place.number.unwrap_or_else(|| self.next_number());
+        let head = &mut self.head;
+        head.admitted = head.admitted.max(number * u64::from(ended.was_admitted));
+        head.updated_at = head.updated_at.max(turn.completed_at.unwrap_or_default());
+        if state.is_some() {
+            self.head.has_state = true;
+            self.set(self.key("state"), state).await?;
+        }
+        if let Some(work) = &ended.work {
+            self.keep_open(number, &turn, work.clone()).await?;
+        }
+        Ok(self.keep_turn(number, turn, place.round).await?)
+    }
+
+    /// Settles a message that a turn has taken, as that turn has ended. Its own node then ends its run likewise.
+    async fn settle_taken(
+        &mut self,
+        run: RunId,
+        by: &Turn,
+        has_reached: bool,
+    ) -> Result<(), ReadError> {
+        let place = self.place_of(run).await?.filter(|place| !place.is_taken);
+        let Some((mut place, number)) = place.and_then(|it| it.number.map(|number| (it, number)))
+        else {
+            return Ok(());
+        };
+        let Some(own) = self.load(run).await?.map(|run| Turn::of(&run)) else {
+            return Ok(());
+        };
+        let turn = Turn {
+            status: by.status,
+            result: by.result.clone(),
+            error: by.error.clone(),
+            joined: Some(by.run),
+            completed_at: by.completed_at,
+            ..self.whole_turn(own).await?
+        };
+        if !has_reached {
+            self.keep_open(number, &turn, Work::default()).await?;
+        }
+        self.keep_turn(number, turn, place.round).await?;
+        self.remove(&place);
+        place.is_taken = true;
+        self.told.push(run);
+        Ok(self.put(spare_key(run), &place)?)
+    }
+
+    /// The first messages that no completed turn has got.
+    pub(super) async fn open(&self, limit: usize) -> Result<Vec<(u64, Open)>, Error> {
+        match self.head.open {
+            0 => Ok(Vec::new()),
+            _ => (self.numbered(Numbered::Open, self.head.cleared, limit)).await,
+        }
+    }
+
+    /// A turn that is kept, with its values.
+    pub(super) async fn turn(&self, number: u64) -> Result<Option<Turn>, Error> {
+        match self.get(&Numbered::Turn.key(self.id, number)).await? {
+            Some(turn) => self.with_values(number, turn).await.map(Some),
+            None => Ok(None),
+        }
+    }
+
+    /// Adds the values to the row of a turn that has them apart.
+    pub(super) async fn with_values(&self, number: u64, mut turn: Turn) -> Result<Turn, Error> {
+        if std::mem::take(&mut turn.is_apart) {
+            turn.input = self.text(&Numbered::Input.key(self.id, number)).await?;
+            turn.result = self.text(&Numbered::Result.key(self.id, number)).await?;
+        }
+        Ok(turn)
+    }
+
+    /// Replaces the references in the turn of a run.
+    pub(super) async fn whole_turn(&self, mut turn: Turn) -> Result<Turn, ReadError> {
+        self.make_whole(&mut turn.input).await?;
+        self.make_whole(&mut turn.result).await?;
+        Ok(turn)
+    }
+
+    /// Deletes all rows of a number.
+    pub(super) async fn delete_turn(&mut self, number: u64) -> Result<(), Error> {
+        self.close(number).await?;
+        for kind in [Numbered::Turn, Numbered::Input, Numbered::Result] {
+            self.set(kind.key(self.id, number), None).await?;
+        }
+        Ok(())
+    }
+
+    async fn keep_turn(&mut self, number: u64, mut turn: Turn, round: Round) -> Result<(), Error> {
+        turn.is_apart = turn.size() > limits::TURN_ROW_BYTES;
+        let is_apart = turn.is_apart;
+        // An earlier round may have left such rows.
+        if is_apart || round > Round(1) {
+            let (input, result) = (Numbered::Input, Numbered::Result);
+            for (kind, value) in [(input, &mut turn.input), (result, &mut turn.result)] {
+                let value = value.take_if(|_| is_apart);
+                self.set(kind.key(self.id, number), value).await?;
+            }
+        }
+        let key = Numbered::Turn.key(self.id, number);
+        self.set(key, Some(row(&turn)?)).await
+    }
+
+    async fn keep_open(&mut self, number: u64, of: &Turn, mut work: Work) -> Result<(), ReadError> {
+        for step in &mut work.steps {
+            self.make_whole(&mut step.input).await?;
+            self.make_whole(&mut step.output).await?;
+        }
+        for call in &mut work.unknown {
+            self.make_whole(&mut call.input).await?;
+        }
+        let (key, run, joined) = (Numbered::Open.key(self.id, number), of.run, of.joined);
+        self.head.open += usize::from(self.text(&key).await?.is_none());
+        self.put(key, &Open { run, joined })?;
+        let key = Numbered::Work.key(self.id, number);
+        Ok(self.set(key, Some(row(&work)?)).await?)
+    }
+
+    /// Notes that these messages have reached a completed turn.
+    async fn close_reached(&mut self, reached: &BTreeSet<RunId>) -> Result<(), Error> {
+        if reached.is_empty() {
+            return Ok(());
+        }
+        for (number, open) in self.open(usize::MAX).await? {
+            if reached.contains(&open.run) {
+                self.close(number).await?;
+                self.make_room().await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn close(&mut self, number: u64) -> Result<(), Error> {
+        let key = Numbered::Open.key(self.id, number);
+        if number > self.head.cleared && self.text(&key).await?.is_some() {
+            self.head.open = self.head.open.saturating_sub(1);
+        }
+        self.delete(key);
+        self.set(Numbered::Work.key(self.id, number), None).await
+    }
+
+    /// A value that is lost is left out, so that it does not stop the line. The state is another matter.
+    async fn make_whole(&self, value: &mut Option<Json>) -> Result<(), ReadError> {
+        if let Some(reference) = value.take_if(|value| value.reference().is_some()) {
+            match self.services.payloads.whole(&reference).await {
+                Err(error) if error.is_damage() => {
+                    tracing::error!(%error, "a value of a thread's turn cannot be read");
+                }
+                whole => *value = Some(whole?),
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,66 @@
+//! The messages that the holder of a line may take.
+
+use crane_core::concurrency::thread::Thread;
+use crane_core::{Json, RunId, Timestamp, limits};
+use crane_store::Error;
+
+use super::line::Line;
+use crate::triggers::services::Services;
+
+/// A message whose run has ended.
+#[derive(Clone, Debug)]
+pub(crate) struct Message {
+    pub(crate) run_id: RunId,
+    pub(crate) input: Json,
+    pub(crate) created_at: Timestamp,
+}
+
+/// What waits behind a turn, oldest first.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Waiting {
+    /// The messages that it has taken in earlier rounds.
+    pub(crate) again: Vec<Message>,
+    /// The runs that wait, also those that have joined it, up to the first message that was cancelled. Stop at one that
+    /// does not exist yet, or has just ended.
+    pub(crate) runs: Vec<RunId>,
+}
+
+/// Nothing waits unless `turn` holds the line.
+pub(crate) async fn waiting_messages(
+    services: &Services,
+    thread: &Thread,
+    turn: RunId,
+) -> Result<Waiting, Error> {
+    let (line, mut waiting) = (
+        Line::peek(services, thread.line()).await?,
+        Waiting::default(),
+    );
+    let Some(holder) = line.head.holder.as_ref().filter(|it| it.run == turn) else {
+        return Ok(waiting);
+    };
+    let entries = line.entries(0, limits::QUEUED_RUNS).await?;
+    // After the entries, so that a message which is being cancelled is seen as one or the other.
+    let open = Line::peek(services, line.id)
+        .await?
+        .open(usize::MAX)
+        .await?;
+    let mut gap = None;
+    for (number, open) in open {
+        if open.joined != Some(turn) {
+            gap = gap.or(Some(number).filter(|_| Some(number) > holder.number));
+        } else if let Some(kept) = line.turn(number).await? {
+            waiting.again.push(Message {
+                run_id: kept.run,
+                input: kept.input.unwrap_or_else(Json::null),
+                created_at: kept.created_at,
+            });
+        }
+    }
+    // There a new message replaces the turn.
+    if thread.claim().cancels {
+        return Ok(waiting);
+    }
+    let before = entries.iter().filter(|it| gap.is_none() || it.number < gap);
+    waiting.runs = before.map(|entry| entry.run).collect();
+    Ok(waiting)
+}
