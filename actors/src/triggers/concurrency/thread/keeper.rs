@@ -1,6 +1,7 @@
 //! The task that acts for this node's runs in one thread. It ends when none of them waits.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::mem::take;
 use std::sync::Arc;
 
 use crane_core::concurrency::thread::JoinEnd;
@@ -160,20 +161,22 @@ impl Keeper {
 
     /// If it fails, whoever looks at the line next settles the ended runs from the store.
     async fn pass(&mut self, is_timer: bool) -> Result<Orders, ReadError> {
-        let ended = self.local(|local| {
-            local.is_asked = false;
-            std::mem::take(&mut local.ended)
-        });
+        let (ended, is_asked) =
+            self.local(|local| (take(&mut local.ended), take(&mut local.is_asked)));
         let mut conflicts = Conflicts::default();
         loop {
-            let attempt = self.try_to_pass(&ended, is_timer).await;
+            let attempt = self.try_to_pass(&ended, (is_timer, is_asked)).await;
             if let Some(orders) = checked(&mut conflicts, attempt)? {
                 return Ok(orders);
             }
         }
     }
 
-    async fn try_to_pass(&mut self, ended: &[Ended], is_timer: bool) -> Result<Orders, ReadError> {
+    async fn try_to_pass(
+        &mut self,
+        ended: &[Ended],
+        (is_timer, is_asked): (bool, bool),
+    ) -> Result<Orders, ReadError> {
         let services = self.services.clone();
         // Before the head is read: the turn of each of these has been the holder by then.
         let joined = self.waiters(|_, waiter| waiter.joined.is_some());
@@ -188,7 +191,8 @@ impl Keeper {
             self.verify_holder(&mut line).await?;
         }
         line.advance().await?;
-        if line.head.erasing.is_some() {
+        if is_asked && line.head.erasing.is_some() {
+            // The job waits for every run that is missing, and not only for the first.
             Box::pin(line.check_all()).await?;
         }
         let mut found = Vec::new();
