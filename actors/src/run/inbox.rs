@@ -106,7 +106,7 @@ impl Look {
     async fn gather(&self) -> Gathered {
         self.try_gather().await.unwrap_or_else(|error| {
             tracing::info!(run_id = %self.turn, %error, "messages were not read, and will be read again");
-            Gathered::Later(self.now().after(limits::INBOX_PAUSE))
+            Gathered::Later(self.now().after(limits::GATHER_PAUSE))
         })
     }
 
@@ -121,7 +121,7 @@ impl Look {
         found.truncate(again + self.join(new).await?);
         // A run that did not join may have made up the limit.
         if self.gathering.next_look(&found, now).is_some() {
-            return Ok(Gathered::Later(now.after(limits::INBOX_PAUSE)));
+            return Ok(Gathered::Later(now.after(limits::GATHER_PAUSE)));
         }
         let mut messages = Vec::new();
         for mut message in found {
@@ -168,7 +168,7 @@ impl Look {
         }
         let runs = self.services.runs().ok_or("the node is starting")?;
         let joins = Vec::from_iter(wanted.into_iter().map(|run| runs.join(run, self.turn)));
-        let (mut joins, mut count) = (stream::iter(joins).buffered(limits::INBOX_JOINS), 0);
+        let (mut joins, mut count) = (stream::iter(joins).buffered(limits::GATHER_JOINS), 0);
         while let Some(joined) = joins.next().await {
             match joined {
                 Ok(true) => count += 1,

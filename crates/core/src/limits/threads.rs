@@ -9,15 +9,15 @@ pub const THREAD_KEEP: std::time::Duration = std::time::Duration::from_secs(30 *
 /// Limit: names in the `confirm` of a thread.
 pub const THREAD_CONFIRMS: usize = 64;
 /// Limit: messages of one inbox call. The rest stays in the line.
-pub const INBOX_MESSAGES: usize = 1_000;
+pub const GATHERED_MESSAGES: usize = 1_000;
 /// Limit: bytes of those messages.
-pub const INBOX_BYTES: usize = 16 << 20;
+pub const GATHERED_BYTES: usize = 16 << 20;
 /// How many runs an inbox call asks to join its turn at once.
-pub const INBOX_JOINS: usize = 16;
+pub const GATHER_JOINS: usize = 16;
 /// The pause before an inbox call repeats a look into the line that has failed.
-pub const INBOX_PAUSE: std::time::Duration = std::time::Duration::from_secs(1);
+pub const GATHER_PAUSE: std::time::Duration = std::time::Duration::from_secs(1);
 /// How often an inbox call with a limit looks into the line when it hears of no arrival.
-pub const INBOX_RECHECK: std::time::Duration = std::time::Duration::from_secs(30);
+pub const GATHER_RECHECK: std::time::Duration = std::time::Duration::from_secs(30);
 /// Bytes of the contents of files that a conversation in the state of a thread has inline. Older ones become notes.
 pub const THREAD_FILE_BYTES: usize = 4 << 20;
 /// Limit: messages in the `interrupted` of one turn. The others are left for the next.

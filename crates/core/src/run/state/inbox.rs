@@ -12,7 +12,7 @@ use super::workflows::CallState;
 use crate::event::{AddedCall, CallKind, Guard, INBOX};
 use crate::ids::{Attempt, RunId, StepIndex};
 use crate::json::Json;
-use crate::limits::INBOX_MESSAGES;
+use crate::limits::GATHERED_MESSAGES;
 use crate::plan::parse_duration;
 use crate::run::{Run, StepStatus};
 use crate::time::Timestamp;
@@ -68,9 +68,9 @@ impl InboxTerms {
         if quiet.is_some() && within.is_none() {
             return Err("quiet needs within, since the messages may never pause".to_owned());
         }
-        match limit.filter(|limit| !(1..=INBOX_MESSAGES).contains(limit)) {
+        match limit.filter(|limit| !(1..=GATHERED_MESSAGES).contains(limit)) {
             Some(limit) => Err(format!(
-                "the limit is {limit}, and must be from 1 to {INBOX_MESSAGES}"
+                "the limit is {limit}, and must be from 1 to {GATHERED_MESSAGES}"
             )),
             None => Ok(Self {
                 quiet,

@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use crate::event::{Event, WaitKind};
 use crate::ids::{Attempt, StepIndex};
 use crate::json::Json;
-use crate::limits::{INBOX_BYTES, INBOX_PAUSE, Limits};
+use crate::limits::{GATHERED_BYTES, GATHER_PAUSE, Limits};
 use crate::run::state::inbox::{InboxTerms, NextLook};
 use crate::run::{Decision, Effect, Gathered, Gathering, InboxMessage, Run, Turn};
 use crate::time::Timestamp;
@@ -90,7 +90,7 @@ impl Run {
             // The store notes this time, and so wakes the run if its node ends before the response.
             let look = NextLook {
                 attempt,
-                at: now.after(INBOX_PAUSE),
+                at: now.after(GATHER_PAUSE),
                 is_open: true,
             };
             self.live.functions.looks.insert(step, look);
@@ -108,7 +108,7 @@ impl Run {
             quiet: terms.quiet,
             until: state.until,
             latest: self.facts.workflows.inbox.latest.max(self.created_at),
-            room: limits.payload_bytes.min(INBOX_BYTES),
+            room: limits.payload_bytes.min(GATHERED_BYTES),
             workflow: self.plan.as_ref()?.only_workflow().cloned(),
             accepted: self.accepted.clone()?,
             submitter: self.submitter().cloned(),

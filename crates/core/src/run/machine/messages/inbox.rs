@@ -8,7 +8,7 @@ use crate::concurrency::thread::Thread;
 use crate::event::{Accepted, Labels};
 use crate::ids::{Attempt, RunId, StepIndex, ToolName};
 use crate::json::Json;
-use crate::limits::{INBOX_MESSAGES, INBOX_RECHECK};
+use crate::limits::{GATHERED_MESSAGES, GATHER_RECHECK};
 use crate::run::Run;
 use crate::time::Timestamp;
 
@@ -103,7 +103,7 @@ impl Gathering {
 
     /// Whether so many messages end the call.
     pub fn is_full(&self, count: usize) -> bool {
-        count >= self.limit.unwrap_or(INBOX_MESSAGES)
+        count >= self.limit.unwrap_or(GATHERED_MESSAGES)
     }
 
     /// Whether the arrival of a message can end the call before its next look.
@@ -118,7 +118,7 @@ impl Gathering {
         let latest = sent.fold(self.latest, Timestamp::max);
         let end = self.quiet.map_or(until, |it| latest.after(it).min(until));
         // The news of an arrival on another node may be lost.
-        let recheck = self.limit.map_or(end, |_| now.after(INBOX_RECHECK));
+        let recheck = self.limit.map_or(end, |_| now.after(GATHER_RECHECK));
         (end > now).then(|| end.min(recheck))
     }
 }

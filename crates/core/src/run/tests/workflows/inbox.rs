@@ -105,7 +105,7 @@ impl Flow {
 
     /// The request to a model that the last turn has started, in short.
     #[track_caller]
-    fn request(&self) -> Vec<String> {
+    fn conversation(&self) -> Vec<String> {
         let call = starts(&self.last).find_map(|start| start.model.as_deref());
         check_history(call.unwrap());
         let short = |message: &Message| match message {
@@ -336,7 +336,7 @@ fn steered(state: Option<&Value>) -> Flow {
     flow.crash();
     flow.deliver(&[1]);
     assert!(
-        flow.request()
+        flow.conversation()
             .ends_with(&["hi", "()", "=found", "m1"].map(String::from))
     );
     flow.report("order.agent.1.2", answered("bye", &[]));
@@ -361,7 +361,7 @@ fn the_state_gets_the_whole_conversation_of_a_steered_agent_and_the_next_turn_co
     let mut next = steered(Some(&state));
     next.say(json!({"calls": [agent("b", "more")]}));
     let once = ["hi", "()", "=found", "m1", "(bye)"];
-    assert_eq!(next.request(), [&once[..], &once, &["more"]].concat());
+    assert_eq!(next.conversation(), [&once[..], &once, &["more"]].concat());
     next.report("order.agent.2.1", answered("done", &[]));
     assert_eq!(next.end().unwrap().as_array().unwrap().len(), 12);
 }
@@ -379,7 +379,7 @@ fn an_agent_that_fails_has_delivered_nothing_and_leaves_the_state_until_it_is_re
             flow.say(json!({"end": {"error": {"kind": "permanent", "message": "no"}}}));
             flow.retry_turn();
             flow.say(json!({"calls": [agent("a", "hi")]}));
-            assert_eq!(flow.request(), ["hi", "()", "=found", "m1"]);
+            assert_eq!(flow.conversation(), ["hi", "()", "=found", "m1"]);
             flow.report("order.agent.1.2", answered("bye", &[]));
         }
         assert_eq!(flow.end().is_some(), is_retried);
@@ -397,14 +397,14 @@ fn a_replay_that_asks_its_model_again_is_steered_as_its_source_was() {
     });
     replay.say(json!({"calls": [agent("a", "hi")]}));
     replay.report("order.agent.1.1", answered("", &[FIND]));
-    assert_eq!(replay.request(), ["hi", "()", "=found", "m1"]);
+    assert_eq!(replay.conversation(), ["hi", "()", "=found", "m1"]);
     replay.report("order.agent.1.2", answered("", &[FIND]));
-    assert_eq!(replay.request()[4..], ["()", "=found"]);
+    assert_eq!(replay.conversation()[4..], ["()", "=found"]);
 
     let mut same = flow.replay(&Options::default());
     same.say(json!({"calls": [agent("a", "hi")]}));
     assert_eq!(same.item("a")["output"]["text"], "bye");
     let mut fork = flow.fork(&order(json!({})), &[]);
     fork.say(json!({"calls": [agent("b", "more")]}));
-    assert_eq!(fork.request(), ["hi", "(bye)", "more"]);
+    assert_eq!(fork.conversation(), ["hi", "(bye)", "more"]);
 }
