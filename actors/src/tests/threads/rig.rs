@@ -372,7 +372,7 @@ impl Rig {
         until(async || self.keys("spare/").await.is_empty()).await;
     }
 
-    pub(super) fn services(&self) -> Arc<crate::step::services::Services> {
+    pub(super) fn services(&self) -> Arc<crate::triggers::services::Services> {
         self.runtime.task_service().0.services
     }
 }
