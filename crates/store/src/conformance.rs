@@ -12,6 +12,7 @@ mod clock;
 mod erasure;
 mod figures;
 mod files;
+mod large;
 mod lists;
 mod payloads;
 mod restarts;
@@ -31,6 +32,7 @@ pub use clock::TestClock;
 pub use erasure::*;
 pub use figures::*;
 pub use files::*;
+pub use large::*;
 pub use lists::*;
 pub use payloads::*;
 pub use restarts::*;
@@ -66,6 +68,7 @@ macro_rules! conformance_suite {
             a_file_goes_a_day_after_its_last_run,
             the_mark_of_an_erased_run_is_retired,
             scores_and_figures_go_with_retention,
+            a_large_row_spares_a_run,
         );
     };
     ($open:expr) => {
@@ -101,6 +104,11 @@ macro_rules! conformance_suite {
             rows_of_a_shard_are_handed_over_with_it,
             rows_are_changed_only_when_they_are_as_expected,
             rows_of_shards_come_in_pages,
+            large_rows_agree_with_a_model,
+            large_rows_are_changed_only_when_they_are_as_expected,
+            no_change_of_a_large_row_is_lost,
+            the_large_table_has_limits_of_its_own,
+            a_large_row_keeps_a_file,
             payloads_are_read_as_they_were_appended,
             any_range_of_a_payload_is_read,
             appends_with_payloads_keep_their_order,

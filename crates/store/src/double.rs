@@ -175,6 +175,10 @@ impl<D: Double> RunStore for D {
         self.inner().rows(query)
     }
 
+    fn keeps_large_tables(&self) -> BoxFuture<'_, Result<bool, Error>> {
+        self.inner().keeps_large_tables()
+    }
+
     fn checkpoint(&self) -> BoxFuture<'_, Result<(), Error>> {
         self.inner().checkpoint()
     }

@@ -9,6 +9,7 @@
 //!
 //! One thread appends, one moves runs out of the journal, two read from disk, a few write large payloads
 //! before their appends are queued; nobody else touches a file, except that an upload writes its own chunks.
+//! The rows of the large table go from the journal to files of their own (`large`).
 //! A node has one of these; its directory is locked. As the copy of a replicated store it has no journal thread:
 //! `applier` makes writes visible that the replicated log has made durable, and `behind` journals them later.
 //!
@@ -27,6 +28,7 @@ mod files;
 pub(crate) mod frame;
 pub(crate) mod horizon;
 mod journal;
+mod large;
 pub(crate) mod layout;
 mod live;
 mod migration;

@@ -49,6 +49,12 @@ pub const POINTS: &[&str] = &[
     "journal.sync",
     "journal.synced",
     "journal.applied",
+    "large.create",
+    "large.write",
+    "large.sync",
+    "large.synced",
+    "large.list",
+    "large.listed",
     "checkpoint.ended",
     "checkpoint.history_sync",
     "checkpoint.history_synced",
@@ -78,6 +84,7 @@ pub const SKIPPABLE: &[&str] = &[
     "journal.sync",
     "payload.sync",
     "payload.directory_sync",
+    "large.sync",
 ];
 
 type Hook = dyn Fn(&'static str) -> Order + Send + Sync;

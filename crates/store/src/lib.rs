@@ -467,6 +467,12 @@ pub trait RunStore: fmt::Debug + Send + Sync + 'static {
     /// A page of rows, by shard and key.
     fn rows(&self, query: RowQuery) -> BoxFuture<'_, Result<Vec<Row>, Error>>;
 
+    /// Whether [`tables::THREADS`] can be written, which it cannot while a node of an older release is in the cluster.
+    /// Cheap once it is true.
+    fn keeps_large_tables(&self) -> BoxFuture<'_, Result<bool, Error>> {
+        Box::pin(std::future::ready(Ok(false)))
+    }
+
     /// Moves what can be moved out of the journal now, instead of when a segment is due.
     fn checkpoint(&self) -> BoxFuture<'_, Result<(), Error>>;
 

@@ -294,6 +294,10 @@ impl RunStore for MemoryStore {
         future::ready(Ok(self.lock().rows.rows(&query))).boxed()
     }
 
+    fn keeps_large_tables(&self) -> BoxFuture<'_, Result<bool, Error>> {
+        future::ready(Ok(true)).boxed()
+    }
+
     fn checkpoint(&self) -> BoxFuture<'_, Result<(), Error>> {
         future::ready(Ok(())).boxed()
     }

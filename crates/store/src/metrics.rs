@@ -130,7 +130,7 @@ pub fn describe() {
         STORAGE_BYTES,
         Unit::Bytes,
         "Space used in the data directory. Labels: class (journal, snapshots, export, history, \
-         payloads, log)."
+         payloads, threads, log)."
     );
     describe_gauge!(
         HISTORY_OLDEST,
@@ -216,6 +216,7 @@ pub(crate) struct Metrics {
     pub(crate) storage_export: Gauge,
     pub(crate) storage_history: Gauge,
     pub(crate) storage_payloads: Gauge,
+    pub(crate) storage_threads: Gauge,
     pub(crate) history_oldest: Gauge,
 }
 
@@ -240,6 +241,7 @@ impl Default for Metrics {
             storage_export: storage("export"),
             storage_history: storage("history"),
             storage_payloads: storage("payloads"),
+            storage_threads: storage("threads"),
             history_oldest: gauge!(HISTORY_OLDEST),
         }
     }

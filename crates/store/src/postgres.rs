@@ -40,6 +40,7 @@ mod files;
 mod format1;
 mod historian;
 mod lanes;
+mod large;
 mod list;
 mod merge;
 mod migrate;

@@ -6,10 +6,12 @@
 //! ```
 //!
 //! A write changes several rows of one table as a whole or not at all. Values are JSON text; who
-//! writes them gives them a version.
+//! writes them gives them a version. A store may keep all rows in memory, except those of the
+//! [large table](crate::tables::THREADS).
 
 mod change;
 mod data;
+mod large;
 mod stored;
 
 use std::collections::BTreeMap;
@@ -21,7 +23,8 @@ use serde::{Deserialize, Serialize};
 use crate::{Error, Fence};
 pub use change::{Conflicts, get_or_create, update};
 pub use data::RowData;
-pub(crate) use data::check_size;
+pub(crate) use data::{check_expected, check_size};
+pub(crate) use large::needs_upgrade;
 pub use stored::StoredItem;
 
 /// A table: its name, and the shard whose table of this name it is.

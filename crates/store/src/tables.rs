@@ -28,10 +28,20 @@ pub const TENANT_COSTS: &str = "crane.tenant-costs.1";
 pub const TENANT_LABEL: &str = "crane.tenant-label.1";
 /// The settings of tenants.
 pub const TENANTS: &str = "crane.tenants.1";
+/// The threads. This is the one *large* table: it is read from disk on demand, has no limit on its rows and bytes, and
+/// takes no receipts. Its values are text, never references to payloads.
+pub const THREADS: &str = "crane.threads.1";
 /// The todos of the default tenant. [`Tenant::table`](crane_core::tenant::Tenant::table) names those of the others.
 pub const TODOS: &str = "todo_store";
 /// The declarations of tools and workflows.
 pub const TOOLS: &str = "crane.tools";
+
+// Rows of the large table that mean something to a store.
+
+/// While the row with this prefix and the id of a run exists, retention does not remove that run.
+pub const SPARE_PREFIX: &str = "spare/";
+/// While a row with this prefix, the id of a file and a slash exists, that file counts as named.
+pub const FILE_PREFIX: &str = "file/";
 
 // Tables of which each shard has its own.
 

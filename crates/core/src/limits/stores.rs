@@ -15,6 +15,16 @@ pub const WRITE_ROWS: usize = 1_000;
 /// Largest write of rows, in bytes of the rows and of the remembered result. The largest stored plan
 /// fits, whose text may double when it is escaped.
 pub const WRITE_BYTES: usize = 2 * STORED_PLAN_BYTES + (1 << 20);
+/// Largest row of the large table: the largest value that the settings allow, and room beside it.
+pub const LARGE_ROW_BYTES: usize = super::RESOLVED_BYTES + (1 << 20);
+/// Largest write to the large table.
+pub const LARGE_WRITE_BYTES: usize = 3 * LARGE_ROW_BYTES;
+/// Bytes of changed rows of the large table that are kept in memory, before they are written to a file.
+pub const LARGE_CHANGED_BYTES: usize = 16 << 20;
+/// Bytes of the blocks of those files that are kept in memory.
+pub const LARGE_CACHE_BYTES: usize = 32 << 20;
+/// The newer files of the large table are merged with an older one when that is at most so many times their size.
+pub const LARGE_MERGE_RATIO: u64 = 2;
 /// Most receipts of writes to one table that no run made; the oldest are forgotten first.
 pub const LOOSE_RECEIPTS: usize = 10_000;
 /// Limit: a stored plan as JSON, and all stored plans that one plan uses.

@@ -14,6 +14,7 @@ use crane_core::{Epoch, Json, RunId, RunStatus, Seq, Timestamp};
 
 use super::behind::{Behind, MARK, Pending};
 use super::files::Release;
+use super::large::Reach;
 use super::layout::{At, create_private, remove_all, sync_dir, write_format};
 use super::live::{Chunk, FROM_HISTORY};
 use super::payloads::saver;
@@ -120,7 +121,17 @@ impl EmbeddedStore {
 
     /// Whether the store has a row.
     pub(crate) fn has_rows(&self) -> bool {
-        !lock(&self.shared.rows).data.is_empty()
+        !lock(&self.shared.rows).data.is_empty() || self.has_large_table()
+    }
+
+    /// Whether the large table was ever written to.
+    pub(crate) fn has_large_table(&self) -> bool {
+        self.shared.large.exists()
+    }
+
+    /// The latest horizon up to `wanted` that passes no run which the large table spares.
+    pub(crate) fn sparing_horizon(&self, wanted: Timestamp) -> Result<Timestamp, Error> {
+        self.shared.sparing_horizon(wanted)
     }
 
     /// The mark of the last command in the journal.
@@ -301,6 +312,16 @@ impl Applier<'_> {
             self.shared.work.add(|backlog| backlog.files.push(release));
         }
         Ok(())
+    }
+
+    /// Changes rows of the large table. Only the outer error, which is that of this node's disk, stops the store.
+    pub(crate) fn large_rows(&mut self, write: &RowWrite) -> Result<Result<(), Error>, Error> {
+        let verdict = self.shared.large.check(write, Reach::Disk)?;
+        if matches!(verdict, Ok(true)) {
+            self.shared.large.create()?;
+            self.pending.put_rows(self.shared, write);
+        }
+        Ok(verdict.map(drop))
     }
 
     /// Adds a chunk to a file.

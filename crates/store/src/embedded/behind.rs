@@ -7,7 +7,7 @@
 //! Every frame ends with the *mark*, a row that names the last command in it. A start continues with the next command
 //! of the log. So an acknowledgement waits for one sync on each node, that of the log.
 //!
-//! Architecture Invariant: sled and history are never ahead of the journal. The checkpointer flushes between reading
+//! Architecture Invariant: sled, history and the large table are never ahead of the journal. The checkpointer flushes between reading
 //! a state and storing it, so no command is ever applied to a state that includes a later one.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -182,6 +182,9 @@ impl Pending {
     /// Records a write of rows and makes it visible.
     pub(crate) fn put_rows(&mut self, shared: &Shared, write: &RowWrite) {
         self.record(|out| record::put_rows(out, write));
+        if write.table.is_large() {
+            return shared.apply_large(write.texts(), self.lsn);
+        }
         let mut rows = lock(&shared.rows);
         rows.data.apply(write);
         rows.lsn = self.lsn;

@@ -4,7 +4,8 @@
 //!   small payloads ───> their files, synced, then out of memory
 //!   ended runs ───────> history (buffered), then out of the live table
 //!   passivated runs ──> sled in batches, then out of memory
-//!   old segments ─────> 1 history synced   2 snapshots flushed   3 cursor flushed
+//!   the large table ──> a file of its changes, then out of memory; a step of merging its files
+//!   old segments ─────> 1 history synced   2 snapshots and large table flushed   3 cursor flushed
 //!                       4 export, when the journal since the last one is long   5 recycled
 //! ```
 //!
@@ -14,6 +15,7 @@
 
 mod cursor;
 mod history;
+mod large;
 mod marks;
 mod rows;
 
@@ -27,6 +29,7 @@ use tokio::sync::oneshot;
 use super::behind::Behind;
 use super::copy::StoreCopy;
 use super::export::Export;
+use super::large::Merger;
 use super::layout::is_no_space;
 use super::payloads::journaled;
 use super::snapshots::{Cursor, Snapshots};
@@ -73,6 +76,7 @@ pub(crate) struct Checkpointer {
     settings: Settings,
     snapshots: Option<Snapshots>,
     history: History,
+    merger: Merger,
     cursor: Cursor,
     export: Option<Export>,
     backlog: Backlog,
@@ -94,6 +98,7 @@ impl Checkpointer {
             settings: parts.settings,
             snapshots: Some(parts.snapshots),
             history: parts.history,
+            merger: Merger::default(),
             cursor: parts.cursor,
             export: parts.export,
             backlog: Backlog::default(),
@@ -131,6 +136,10 @@ impl Checkpointer {
                 !requests.is_empty() || !copies.is_empty() || closing,
             );
             drop(turn);
+            let outcome = match outcome {
+                Ok(false) if !closing => self.merge_large().map(|()| false),
+                outcome => outcome,
+            };
             for request in copies {
                 // The caller may have gone away; the copy is removed then.
                 let _ = request.send(outcome.clone().and_then(|_| self.copy()));
@@ -206,6 +215,7 @@ impl Checkpointer {
         // Before their runs go to history, where they count for retention, and before the cursor passes them.
         journaled::save_all(&self.shared)?;
         self.write_ended()?;
+        self.save_large(false)?;
         if !self.backlog.close {
             let asked = std::mem::take(&mut self.backlog.retire);
             self.retire(everything || asked)?;
@@ -245,6 +255,7 @@ impl Checkpointer {
             &metrics.storage_payloads,
             lock(&self.shared.payloads.references).bytes,
         );
+        set(&metrics.storage_threads, self.shared.large.bytes());
         let oldest = self.history.oldest().map_or(0, |at| at.0);
         metrics.history_oldest.set(oldest as f64 / 1e6);
         if let Some(snapshots) = &self.snapshots

@@ -6,7 +6,7 @@
 //! ```
 //!
 //! The checkpointer alone changes history and sled and removes files, so it can make a copy between two turns. Sealed
-//! segments and payloads never change, and the copy has only links to them. Sled travels as an export.
+//! segments, payloads and the files of the large table never change, and the copy has only links to them. Sled travels as an export.
 
 mod stream;
 
@@ -18,9 +18,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::oneshot;
 
 use super::applier::STAGING;
-use super::layout::{At, PARTS, create_parts, create_private, remove_all, sync_dir};
+use super::layout::{At, LARGE, PARTS, create_parts, create_private, remove_all, sync_dir};
 use super::snapshots::{Cursor, Snapshots};
-use super::{EmbeddedStore, Shared, export, frame, horizon, rebuild, segments};
+use super::{EmbeddedStore, Shared, export, frame, horizon, large, rebuild, segments};
 use crate::Error;
 use crate::faults::Faults;
 pub(crate) use stream::{Receiver, Sender};
@@ -83,6 +83,9 @@ impl StoreCopy {
                 copy.add(from, &path, true)?;
             }
         }
+        for path in shared.large.list_for_copy(to)? {
+            copy.add(from, &path, true)?;
+        }
         Ok(copy)
     }
 
@@ -98,6 +101,7 @@ impl StoreCopy {
 
     /// Has the next start of the store in `root` install the parts that this copy has.
     pub(crate) fn accept(self, root: &Path) -> Result<(), Error> {
+        large::prepare_copy(&self.0, root)?;
         fs::rename(&self.0, root.join(INSTALLING)).at("cannot rename", &self.0)?;
         sync_dir(root)
     }
@@ -161,7 +165,7 @@ pub(crate) fn files_in(path: &Path) -> Result<Vec<PathBuf>, Error> {
 
 /// The directories and files that hold the data of a store.
 pub(super) fn contents() -> impl Iterator<Item = &'static str> {
-    PARTS.into_iter().chain([horizon::FILE])
+    PARTS.into_iter().chain([horizon::FILE, LARGE])
 }
 
 /// Makes a store of the files that were received in `dir`, without its `FORMAT`.

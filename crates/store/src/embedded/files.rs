@@ -22,8 +22,8 @@ use super::layout::{At, create_private, is_no_space, remove_all, sync_dir};
 use super::payloads::{PayloadDir, file};
 use super::readers::Request;
 use super::{EmbeddedStore, Shared, lock, read};
-use crate::Error;
 use crate::files::{self, Chunk, FileStore};
+use crate::{Error, RowQuery};
 
 /// A request to the checkpointer: see [`FileStore::release_chunks`].
 #[derive(Debug)]
@@ -83,12 +83,25 @@ impl FileStore for EmbeddedStore {
         Box::pin(async move { bytes.await.unwrap_or_else(|_| Err(self.shared.stopped())) })
     }
 
-    fn named(&self, mut ids: Vec<FileId>) -> BoxFuture<'_, Result<Vec<FileId>, Error>> {
-        ids.retain(|id| {
+    fn named(&self, ids: Vec<FileId>) -> BoxFuture<'_, Result<Vec<FileId>, Error>> {
+        // The runs first: a thread names a file before the run goes that has brought it.
+        let by_run = |id| {
             let catalog = read(&self.shared.catalog);
-            files::named_in(&lock(&self.shared.rows).data, &catalog, *id)
-        });
-        Box::pin(std::future::ready(Ok(ids)))
+            (
+                id,
+                files::named_in(&lock(&self.shared.rows).data, &catalog, id),
+            )
+        };
+        let ids: Vec<(FileId, bool)> = ids.into_iter().map(by_run).collect();
+        self.read_large(move |table, reach| {
+            let mut named = Vec::new();
+            for (id, by_run) in &ids {
+                if *by_run || !table.rows(&RowQuery::keeping(*id), reach)?.is_empty() {
+                    named.push(*id);
+                }
+            }
+            Ok(named)
+        })
     }
 
     fn named_by(&self, runs: Vec<RunId>) -> BoxFuture<'_, Result<Vec<FileId>, Error>> {

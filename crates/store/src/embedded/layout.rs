@@ -8,6 +8,7 @@
 //!   export/      <cursor>.export
 //!   history/     segments of ended runs
 //!   payloads/    large inputs and outputs, and the contents of files
+//!   large/       the large table, once it was written to
 //!   outgoing/    copies that are being sent to a backup or to another node
 //!   migration/   the new store, while one of format 1 is being migrated
 //!
@@ -36,12 +37,17 @@ use crate::faults::Faults;
 const FORMAT: &str = "crane store 2\n";
 /// The version of a directory that belongs to a cluster, which only its replica may change.
 const REPLICATED_FORMAT: &str = "crane store 2, replicated\n";
+/// The same two for a store with a large table, which the releases without one refuse.
+const LARGE_FORMAT: &str = "crane store 3\n";
+const LARGE_REPLICATED_FORMAT: &str = "crane store 3, replicated\n";
 /// The version of the first release, which is migrated when it is opened.
 pub(crate) const FORMAT_1: &str = "crane store 1\n";
 /// The version of a directory whose migrated parts are being moved into place.
 pub(crate) const MIGRATING_FORMAT: &str = "crane store 2, migrating\n";
 /// The directories with the contents of a store.
 pub(crate) const PARTS: [&str; 5] = ["journal", "snapshots", "export", "history", "payloads"];
+/// The directory of the large table.
+pub(crate) const LARGE: &str = "large";
 /// The mode of directories with inputs and outputs of runs: only their owner has access.
 pub(crate) const PRIVATE: u32 = 0o700;
 /// The file that holds the version.
@@ -129,7 +135,27 @@ pub fn is_store(dir: &Path) -> bool {
 
 /// Whether the store in `dir` belongs to a cluster without a database.
 pub fn is_replicated(dir: &Path) -> bool {
-    has_format(dir, REPLICATED_FORMAT)
+    has_format(dir, REPLICATED_FORMAT) || has_format(dir, LARGE_REPLICATED_FORMAT)
+}
+
+/// The file that lists those of the large table of the store in `dir`.
+pub(crate) fn large_list(dir: &Path) -> PathBuf {
+    dir.join(LARGE).join("LIST")
+}
+
+/// Whether `dir` has a large table.
+pub(crate) fn has_large_table(dir: &Path) -> bool {
+    large_list(dir).is_file()
+}
+
+/// Whether the version of the store in `dir` says that it must have one.
+pub(crate) fn has_large_format(dir: &Path) -> bool {
+    has_format(dir, LARGE_FORMAT) || has_format(dir, LARGE_REPLICATED_FORMAT)
+}
+
+/// Gives the store in `dir`, which has got a large table, the version that says so.
+pub(crate) fn mark_large(dir: &Path) -> Result<(), Error> {
+    write_format(dir, is_replicated(dir))
 }
 
 /// Whether the store in `dir` has this version.
@@ -139,10 +165,11 @@ pub(crate) fn has_format(dir: &Path, format: &str) -> bool {
 
 /// Makes `dir` the directory of a store, with or without a cluster.
 pub(crate) fn write_format(dir: &Path, is_replicated: bool) -> Result<(), Error> {
-    let format = if is_replicated {
-        REPLICATED_FORMAT
-    } else {
-        FORMAT
+    let format = match (has_large_table(dir), is_replicated) {
+        (false, false) => FORMAT,
+        (false, true) => REPLICATED_FORMAT,
+        (true, false) => LARGE_FORMAT,
+        (true, true) => LARGE_REPLICATED_FORMAT,
     };
     set_format(dir, format)
 }
@@ -384,7 +411,13 @@ fn check_format(root: &Path, faults: &Faults) -> Result<(), Error> {
 }
 
 fn expect_format(root: &Path, found: &str) -> Result<(), Error> {
-    if [FORMAT, REPLICATED_FORMAT, FORMAT_1, MIGRATING_FORMAT].contains(&found) {
+    let current = [
+        FORMAT,
+        REPLICATED_FORMAT,
+        LARGE_FORMAT,
+        LARGE_REPLICATED_FORMAT,
+    ];
+    if current.contains(&found) || [FORMAT_1, MIGRATING_FORMAT].contains(&found) {
         return Ok(());
     }
     let (root, found, known) = (root.display(), found.trim(), FORMAT.trim());

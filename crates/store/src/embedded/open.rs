@@ -43,7 +43,10 @@ impl EmbeddedStore {
         }
         let (mut store, journal) = Self::open_in(layout, &options, false)?;
         if let Some(journal) = journal {
-            store.start("crane-journal", |shared| threads::writer(&shared, journal))?;
+            let spare_segments = options.spare_segments;
+            store.start("crane-journal", move |shared| {
+                threads::writer(&shared, journal, spare_segments);
+            })?;
         }
         for number in 0..limits::PAYLOAD_WRITERS {
             store.start(&format!("crane-payload-{number}"), |shared| {
@@ -140,6 +143,7 @@ fn assemble(
         None => (segments.take(0, recovered.lsn)?, 0),
     };
     let lsn = recovered.lsn;
+    recovered.large.resume_at(lsn)?;
     let mut journal = Journal::new(Arc::clone(&segments), active, offset, lsn, faults.clone());
     faults.pass("open.boot").at("cannot write", layout.root())?;
     let payloads = PayloadFiles::open(layout.payloads(), recovered.unsaved, options.segment_bytes)?;
@@ -162,11 +166,11 @@ fn assemble(
             data: recovered.rows,
             lsn: journal.lsn(),
         }),
+        large: recovered.large,
         history: recovered.history.reader(),
         snapshots: Mutex::new(Some(recovered.snapshots.clone())),
         retiring: Mutex::new(()),
         segments,
-        spare_segments: options.spare_segments,
         disk: Disk::new(root.clone(), reserve, Arc::clone(&options.now), faults),
         metrics,
         dirs: Directories {

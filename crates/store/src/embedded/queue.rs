@@ -13,12 +13,14 @@ use crane_core::RunId;
 
 use crate::erasure::Erasure;
 pub(crate) use crate::waiter::Waiter;
-use crate::{Error, Write};
+use crate::{Error, RowWrite, Write};
 
 /// What is to be written.
 pub(crate) enum Task {
     /// What a caller submitted.
     Write(Write),
+    /// The same for the large table, and whether its rows were fetched into the cache already.
+    Large(RowWrite, bool),
     /// Retention has removed these runs.
     Retired(Vec<RunId>),
     /// Those of these runs that have ended are to be erased.

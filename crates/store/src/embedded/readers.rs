@@ -1,7 +1,7 @@
 //! Threads that read from disk, so that neither callers nor the journal ever wait for one.
 //!
 //! They load runs whose events are in sled or in history, compare a repeated append with what is
-//! stored, and bring a run back from history when it is reopened.
+//! stored, bring a run back from history when it is reopened, and read the large table.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -12,6 +12,7 @@ use crane_core::payload::PayloadHash;
 use crane_core::{RunId, Seq, limits};
 use tokio::sync::oneshot;
 
+use super::large::{LargeTable, Reach};
 use super::live::{Chunk, FROM_HISTORY, Live};
 use super::payloads::file;
 use super::queue::{Job, Task, Waiter};
@@ -39,6 +40,10 @@ pub(crate) enum Request {
     Compare(Append, Waiter),
     /// An append to a run that is in history: queued again when the run is in the live table.
     Thaw(Job),
+    /// A write to the large table: queued again when the rows that it expects are in the cache.
+    Fetch(Job),
+    /// A read of that table, which sends its own answer.
+    Large(Box<dyn FnOnce(&LargeTable) + Send>),
 }
 
 #[derive(Default)]
@@ -109,6 +114,15 @@ pub(crate) fn run(shared: &Shared) {
             }
             Request::Compare(append, waiter) => waiter.tell(compare(shared, &append)),
             Request::Thaw(job) => thaw(shared, job),
+            Request::Fetch(mut job) => {
+                if let Task::Large(write, is_fetched) = &mut job.task {
+                    // Only the journal's thread can judge it, and meets the same error.
+                    let _ = shared.large.check(write, Reach::Disk);
+                    *is_fetched = true;
+                }
+                shared.queue.push(job);
+            }
+            Request::Large(read) => read(&shared.large),
         }
     }
 }

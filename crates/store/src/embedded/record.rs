@@ -7,6 +7,7 @@
 //!   rows:     an encoded write of rows
 //!   retired:  (run 16)*
 //!   payloads: run 16 | (hash 32 | text block)*         right before the append that names them
+//!   large:    (key block | 0, or 1 and a text block)*  rows of the large table that are deleted or set
 //!   image:    expected u64 | count u32 | summary block | labels block | events
 //! ```
 //!
@@ -25,6 +26,7 @@ const APPEND: u8 = 2;
 const ROWS: u8 = 3;
 const RETIRED: u8 = 4;
 const PAYLOADS: u8 = 5;
+const LARGE: u8 = 6;
 /// Removed runs that one record names at most.
 pub(crate) const RETIRED_AT_ONCE: usize = 16_384;
 
@@ -41,7 +43,12 @@ pub(crate) enum Record<'a> {
     Retired(Retired<'a>),
     /// The payloads of the run's next append, each with its text.
     Payloads(RunId, Vec<(PayloadHash, &'a [u8])>),
+    /// A write to the large table.
+    Large(LargeRows<'a>),
 }
+
+/// Keys, each with its text unless the row is deleted.
+pub(crate) type LargeRows<'a> = Vec<(&'a str, Option<&'a str>)>;
 
 /// Ids of removed runs.
 #[derive(Clone, Copy, Debug)]
@@ -154,8 +161,37 @@ pub(crate) fn put_payloads(out: &mut Vec<u8>, run: RunId, payloads: &[Payload]) 
 
 /// Appends the record of a write of rows.
 pub(crate) fn put_rows(out: &mut Vec<u8>, write: &RowWrite) {
+    if write.table.is_large() {
+        out.push(LARGE);
+        return put_block(out, |out| put_large_rows(out, write));
+    }
     out.push(ROWS);
     put_block(out, |out| codec::encode_row_write(write, out));
+}
+
+/// Appends the rows of a write to the large table, which may be too long for the codec.
+pub(crate) fn put_large_rows(out: &mut Vec<u8>, write: &RowWrite) {
+    for (key, text) in write.texts() {
+        put_block(out, |out| out.extend_from_slice(key.as_bytes()));
+        out.push(text.is_some().into());
+        if let Some(text) = text {
+            put_block(out, |out| out.extend_from_slice(text.as_bytes()));
+        }
+    }
+}
+
+/// The rows that `bytes`, all of them, hold.
+pub(crate) fn large_rows(bytes: &[u8]) -> Option<LargeRows<'_>> {
+    let (mut fields, mut rows) = (Fields(bytes), Vec::new());
+    while !fields.0.is_empty() {
+        let key = str::from_utf8(fields.block()?).ok()?;
+        let text = match fields.u8()? {
+            0 => None,
+            _ => Some(str::from_utf8(fields.block()?).ok()?),
+        };
+        rows.push((key, text));
+    }
+    Some(rows)
 }
 
 /// Appends the record of runs that retention has removed.
@@ -206,6 +242,7 @@ fn parse<'a>(fields: &mut Fields<'a>) -> Result<Record<'a>, String> {
             }
             Ok(Record::Payloads(run, payloads))
         }
+        LARGE => large_rows(body.0).map(Record::Large).ok_or_else(short),
         unknown => Err(format!("a record of unknown kind {unknown}")),
     }
 }

@@ -23,7 +23,8 @@ use crane_core::event::Labels;
 use crane_core::{Epoch, RunId, Seq, Timestamp};
 
 use super::frame::Frame;
-use super::layout::{Layout, sync_all_in};
+use super::large::LargeTable;
+use super::layout::{LARGE, Layout, sync_all_in};
 use super::live::{self, Chunk, LiveShards, RunMap};
 use super::payloads::PayloadDir;
 use super::payloads::journaled::Unsaved;
@@ -45,6 +46,7 @@ pub(crate) struct Recovered {
     pub(crate) catalog: Catalog,
     pub(crate) live: LiveShards,
     pub(crate) rows: RowData,
+    pub(crate) large: LargeTable,
     pub(crate) unsaved: Unsaved,
     pub(crate) history: History,
     pub(crate) snapshots: Snapshots,
@@ -72,8 +74,14 @@ pub(crate) struct Recovered {
 pub(crate) fn recover(layout: &Layout, options: &Options) -> Result<Recovered, Error> {
     segments::remove_unfinished(&layout.journal())?;
     // What is read from here on is taken for durable. Sled and the payloads see to their own files.
-    let staging = layout.root().join(super::applier::STAGING);
-    for part in [layout.journal(), layout.history(), layout.export(), staging] {
+    let [staging, large] = [super::applier::STAGING, LARGE].map(|name| layout.root().join(name));
+    for part in [
+        layout.journal(),
+        layout.history(),
+        layout.export(),
+        staging,
+        large,
+    ] {
         sync_all_in(&part)?;
     }
     loop {
@@ -86,7 +94,14 @@ pub(crate) fn recover(layout: &Layout, options: &Options) -> Result<Recovered, E
         })?;
         let mut loaded = rebuild::load(layout, options, !ids.is_empty())?;
         let contents = &mut loaded.contents;
-        let mut replay = Replay::new(layout, catalog, expired, history.reader(), contents)?;
+        let mut replay = Replay::new(
+            layout,
+            options,
+            catalog,
+            expired,
+            history.reader(),
+            contents,
+        )?;
         let cursor = loaded.contents.cursor.unwrap_or(Cursor::START);
         let tail: Vec<u32> = ids
             .iter()
@@ -154,6 +169,7 @@ fn assemble(
         catalog: replay.catalog,
         live: replay.live,
         rows: replay.rows,
+        large: replay.large,
         unsaved: replay.unsaved,
         history,
         snapshots: loaded.snapshots,
@@ -193,6 +209,7 @@ struct Replay {
     outdated: Vec<RunId>,
     rows: RowData,
     rows_lsn: u64,
+    large: LargeTable,
     payloads: PayloadDir,
     unsaved: Unsaved,
     /// The last epoch that was opened in what was read of the journal.
@@ -202,6 +219,7 @@ struct Replay {
 impl Replay {
     fn new(
         layout: &Layout,
+        options: &Options,
         catalog: Catalog,
         expired: Expired,
         history: HistoryReader,
@@ -218,6 +236,7 @@ impl Replay {
             outdated: Vec::new(),
             rows: RowData::default(),
             rows_lsn: contents.rows_lsn,
+            large: LargeTable::open(options)?,
             payloads: PayloadDir(layout.payloads()),
             unsaved: Unsaved::default(),
             booted: Epoch(0),
@@ -264,6 +283,7 @@ impl Replay {
                 Record::Rows(bytes) => {
                     self.rows.apply(&codec::decode_row_write(bytes)?);
                 }
+                Record::Large(rows) => self.large.replay(rows, lsn),
                 Record::Payloads(run, texts) => self.unsaved.replay(&self.payloads, run, &texts),
                 Record::Append(run, image) => self.append(run, &image, segment, offset)?,
             }

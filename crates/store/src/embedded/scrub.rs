@@ -2,8 +2,8 @@
 //!
 //! ```text
 //!   1  checkpoint, close    sled and history have everything; payloads and chunks without an owner go
-//!   2  incoming/N           an export of sled, a new sled from that, an empty journal
-//!   3  installing/          one rename decides; the three parts replace the old ones, now or at the next start
+//!   2  incoming/N           an export of sled, a new sled from that, an empty journal, the large table in one file
+//!   3  installing/          one rename decides; these parts replace the old ones, now or at the next start
 //!   4  history/             each segment with a removed run is replaced by a rename
 //! ```
 //!
@@ -16,6 +16,7 @@ use std::time::Duration;
 use crane_core::{RunId, limits};
 
 use super::copy::{self, StoreCopy};
+use super::large::Merger;
 use super::layout::{At, create_private, remove_all, sync_dir};
 use super::snapshots::{Cursor, Snapshots};
 use super::{EmbeddedStore, Options, Shared, export, lock, read, rebuild};
@@ -98,7 +99,7 @@ impl EmbeddedStore {
     }
 }
 
-/// Writes into `dir` the parts that replace journal, export and sled of a closed store.
+/// Writes into `dir` the parts that replace journal, export, sled and large table of a closed store.
 fn write_fresh_parts(shared: &Shared, dir: &Path) -> Result<(), Error> {
     let needs_journal = shared.live.find(|live| !live.chunks.is_empty());
     if let Some(run) = needs_journal {
@@ -119,6 +120,7 @@ fn write_fresh_parts(shared: &Shared, dir: &Path) -> Result<(), Error> {
     export::write(&dir.join("export"), cursor, &snapshots, &shared.faults)?;
     drop(snapshots);
     rebuild::complete_copy(dir)?;
+    Merger::rewrite(&shared.large, dir)?;
     // With a segment, a start takes an empty sled for a loss and not for a new store.
     let segment = super::segments::path(&dir.join("journal"), cursor.segment);
     let zeros = vec![0; limits::SCRUBBED_SEGMENT_BYTES];

@@ -7,22 +7,23 @@ use crane_core::{Epoch, Timestamp};
 
 use super::behind::Behind;
 use super::disk::Disk;
+use super::large::{LargeTable, Reach};
 use super::layout::Layout;
-use super::live::LiveTable;
+use super::live::{LiveTable, RunMap};
 use super::payloads::PayloadFiles;
 use super::queue::Queue;
 use super::readers::Readers;
 use super::segments::Segments;
 use super::snapshots::Snapshots;
 use super::work::Work;
-use super::{Clock, Mutex, RwLock};
-use crate::Error;
+use super::{Clock, Mutex, RwLock, read};
 use crate::catalog::Catalog;
 use crate::faults::Faults;
 use crate::history::HistoryReader;
 use crate::lifecycle::Lifecycle;
 use crate::metrics::Metrics;
 use crate::rows::RowData;
+use crate::{Error, Row, RowQuery};
 
 /// The rows of all tables, and up to where they are complete.
 #[derive(Debug)]
@@ -34,7 +35,7 @@ pub(crate) struct Rows {
 }
 
 /// The shared state. Locks are taken in this order: those of [`Behind`], retiring, references of payloads, catalog,
-/// live table (inside it), rows; the piles and queues are leaves.
+/// live table (inside it), rows; the piles, the queues and the large table are leaves.
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) clock: ClockHolder,
@@ -49,13 +50,13 @@ pub(crate) struct Shared {
     pub(crate) live: LiveTable,
     pub(crate) catalog: RwLock<Catalog>,
     pub(crate) rows: Mutex<Rows>,
+    pub(crate) large: LargeTable,
     pub(crate) history: HistoryReader,
     /// The readers' handle to sled; `None` while it is being opened anew and after closing.
     pub(crate) snapshots: Mutex<Option<Snapshots>>,
     /// Held while retention removes history, and while a run is brought back from there.
     pub(crate) retiring: Mutex<()>,
     pub(crate) segments: Arc<Segments>,
-    pub(crate) spare_segments: usize,
     pub(crate) disk: Disk,
     pub(crate) metrics: Metrics,
     pub(crate) dirs: Directories,
@@ -102,6 +103,40 @@ impl Shared {
                 .hit("replica.flush")
                 .map_err(|error| Self::died(&error))?;
         if is_wanted { self.flush() } else { Ok(()) }
+    }
+
+    /// Makes the changes to the large table visible that the records up to `lsn` have added.
+    pub(crate) fn apply_large<'a>(
+        &self,
+        rows: impl Iterator<Item = (&'a str, Option<&'a str>)>,
+        lsn: u64,
+    ) {
+        if self.large.apply(rows, lsn) {
+            self.work.add(|backlog| backlog.large = true);
+        }
+    }
+
+    /// The ended runs that rows of the large table keep from retention, and when they ended. Reads the disk.
+    pub(crate) fn spared_runs(&self) -> Result<RunMap<Timestamp>, Error> {
+        let rows = self.large.rows(&RowQuery::sparing(), Reach::Disk)?;
+        let ended = |run| {
+            let summary = read(&self.catalog).get(run)?.summary;
+            let at = summary.completed_at.unwrap_or(summary.created_at);
+            summary.status.is_ended().then_some((run, at))
+        };
+        Ok(rows
+            .iter()
+            .filter_map(Row::spared_run)
+            .filter_map(ended)
+            .collect())
+    }
+
+    /// The latest horizon up to `wanted` that passes none of those runs.
+    pub(crate) fn sparing_horizon(&self, wanted: Timestamp) -> Result<Timestamp, Error> {
+        Ok(self
+            .spared_runs()?
+            .into_values()
+            .fold(wanted, Timestamp::min))
     }
 
     /// Stops the store for good, because of `reason`; the first reason stays.

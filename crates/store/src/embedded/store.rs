@@ -16,6 +16,7 @@ use futures_core::stream::BoxStream;
 use futures_util::stream;
 use tokio::sync::oneshot;
 
+use super::large::{LargeTable, Reach, is_uncached};
 use super::queue::{Job, Task, Waiter};
 use super::readers::{self, Request};
 use super::shared::Shared;
@@ -59,6 +60,24 @@ impl Drop for EmbeddedStore {
     }
 }
 
+impl EmbeddedStore {
+    /// Reads the large table: at once if memory has all that is needed, and else on a reading thread.
+    pub(super) fn read_large<T: Send + 'static>(
+        &self,
+        read: impl Fn(&LargeTable, Reach) -> Result<T, Error> + Send + 'static,
+    ) -> BoxFuture<'_, Result<T, Error>> {
+        let cached = read(&self.shared.large, Reach::Cache);
+        if !cached.as_ref().is_err_and(is_uncached) {
+            return Box::pin(std::future::ready(cached));
+        }
+        let (answer, outcome) = oneshot::channel();
+        // The caller may have gone away.
+        let read = move |table: &LargeTable| drop(answer.send(read(table, Reach::Disk)));
+        self.shared.readers.push(Request::Large(Box::new(read)));
+        Box::pin(async move { outcome.await.unwrap_or_else(|_| Err(self.shared.stopped())) })
+    }
+}
+
 impl InMemory for EmbeddedStore {
     fn look<T>(&self, look: impl FnOnce(&Catalog, &RowData) -> T) -> T {
         let catalog = read(&self.shared.catalog);
@@ -71,6 +90,10 @@ impl RunStore for EmbeddedStore {
         let waiter = Waiter::new(ack);
         match write {
             Write::Append(append) => payloads::submit(&self.shared, append, waiter),
+            Write::Rows(write) if write.table.is_large() => self.shared.queue.push(Job {
+                task: Task::Large(write, false),
+                waiter,
+            }),
             Write::Rows(_) => self.shared.queue.push(Job {
                 task: Task::Write(write),
                 waiter,
@@ -221,13 +244,24 @@ impl RunStore for EmbeddedStore {
     }
 
     fn row(&self, table: &Table, key: &str) -> BoxFuture<'_, Result<Option<Json>, Error>> {
+        if table.is_large() {
+            let key = key.to_owned();
+            return self.read_large(move |table, reach| table.row(&key, reach));
+        }
         let row = lock(&self.shared.rows).data.row(table, key);
         Box::pin(std::future::ready(Ok(row)))
     }
 
     fn rows(&self, query: RowQuery) -> BoxFuture<'_, Result<Vec<Row>, Error>> {
+        if query.is_large() {
+            return self.read_large(move |table, reach| table.rows(&query, reach));
+        }
         let rows = lock(&self.shared.rows).data.rows(&query);
         Box::pin(std::future::ready(Ok(rows)))
+    }
+
+    fn keeps_large_tables(&self) -> BoxFuture<'_, Result<bool, Error>> {
+        Box::pin(std::future::ready(Ok(true)))
     }
 
     fn checkpoint(&self) -> BoxFuture<'_, Result<(), Error>> {

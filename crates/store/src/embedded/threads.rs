@@ -11,8 +11,8 @@ use super::writer::Writer;
 use super::{lock, readers};
 
 /// The journal's thread: writes until the store is closed, then refuses what still comes.
-pub(super) fn writer(shared: &Arc<Shared>, journal: Journal) {
-    let mut writer = Writer::new(Arc::clone(shared), journal);
+pub(super) fn writer(shared: &Arc<Shared>, journal: Journal, spare_segments: usize) {
+    let mut writer = Writer::new(Arc::clone(shared), journal, spare_segments);
     match catch_unwind(AssertUnwindSafe(|| writer.run())) {
         Ok(Ok(())) => shared.work.add(|backlog| backlog.close = true),
         Ok(Err(error)) => shared.fail(&format!("the journal failed: {error}")),

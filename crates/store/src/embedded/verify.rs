@@ -1,6 +1,6 @@
 //! Verifying a store: reads everything, changes nothing, and reports what is wrong as data.
 //!
-//! Checked: the checksums of journal, snapshots, export and history; that every run's events are
+//! Checked: the checksums of journal, snapshots, export, history and large table; that every run's events are
 //! numbered without gaps and are all there; that epochs never fall; that a round has one terminal
 //! event; that a run is in one place as one run; that every payload which an event names is there, with
 //! its hash and a reference of that run, or still in the journal; that every file has its chunks. The
@@ -17,6 +17,7 @@ use std::sync::Arc;
 use crane_core::{Epoch, Event, RunId, Seq, Timestamp};
 
 use super::frame::Frame;
+use super::large::LargeTable;
 use super::layout::{At, FORMAT_1, Layout, has_format, remove_all};
 use super::live::RunMap;
 use super::payloads::journaled::Unsaved;
@@ -80,6 +81,10 @@ pub fn verify(dir: &Path) -> Result<Report, Error> {
     check.history(&layout.history(), horizon::read(dir)?)?;
     check.snapshots(&layout.snapshots())?;
     check.exports(&layout.export())?;
+    let large = LargeTable::open(&Options::new(dir, Arc::new(|| Timestamp(0))));
+    for error in large.map_or_else(|error| vec![error], |table| table.verify()) {
+        check.damage(error)?;
+    }
     // Apart from those of the journal, where a removed run may have the id of one of these.
     let mut elsewhere = std::mem::take(&mut check.named);
     let dir = PayloadDir(layout.payloads());
@@ -372,6 +377,7 @@ impl Check {
                     }
                     None
                 }
+                Ok(Record::Large(_)) => None,
                 Ok(Record::Rows(bytes)) => codec::decode_row_write(bytes)
                     .and_then(|write| self.rows(&write))
                     .err()

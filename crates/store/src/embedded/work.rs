@@ -50,6 +50,8 @@ pub(crate) struct Backlog {
     pub(crate) retire: bool,
     /// The next journal segment should be prepared.
     pub(crate) prepare: bool,
+    /// The large table has enough changes for a file, or files to merge.
+    pub(crate) large: bool,
     /// The store was just opened.
     pub(crate) opened: bool,
     /// Checkpoint everything, sync and stop.
@@ -63,6 +65,7 @@ impl Backlog {
         self.ended.len() >= ENDED_RUNS
             || self.passive.len() >= PASSIVE_RUNS
             || self.payload_bytes >= PAYLOAD_BYTES
+            || self.large
             || !self.released.is_empty()
             || self.is_urgent()
     }
@@ -89,7 +92,7 @@ impl Backlog {
         other.releases.append(&mut self.releases);
         other.files.append(&mut self.files);
         self.payload_bytes = 0;
-        self.sealed = false;
+        (self.sealed, self.large) = (false, false);
         other.requests.append(&mut self.requests);
         other.outdated.append(&mut self.outdated);
         other.copies.append(&mut self.copies);

@@ -8,8 +8,8 @@
 //! ```
 //!
 //! It reads nothing from disk: what needs reading first (a repeat of old events, a run that is in
-//! history) goes to the readers. When it fails, all waiting and all later writes get the error that
-//! the store has stopped; nothing is tried again on that file.
+//! history, an expected row that is not in the cache) goes to the readers. When it fails, all waiting and
+//! all later writes get the error that the store has stopped; nothing is tried again on that file.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -18,6 +18,7 @@ use crane_core::{RunId, Seq, limits};
 
 use super::frame::Builder;
 use super::journal::Journal;
+use super::large::{Reach, is_uncached};
 use super::layout::is_no_space;
 use super::live::{Chunk, RunMap};
 use super::payloads::journaled;
@@ -40,6 +41,8 @@ enum Verdict {
     Compare,
     /// The run is in history.
     Thaw,
+    /// A row that it expects is not in memory.
+    Fetch,
 }
 
 /// State of the journal's thread.
@@ -62,11 +65,13 @@ pub(crate) struct Writer {
     dirtied: Vec<(u32, RunId)>,
     /// Segment for which the checkpointer was asked to prepare a successor.
     asked_for: u32,
+    /// Segments that should be prepared.
+    spare_segments: usize,
 }
 
 impl Writer {
     /// Continues where `journal` ends.
-    pub(crate) fn new(shared: Arc<Shared>, journal: Journal) -> Self {
+    pub(crate) fn new(shared: Arc<Shared>, journal: Journal, spare_segments: usize) -> Self {
         Self {
             shared,
             journal,
@@ -79,6 +84,7 @@ impl Writer {
             ended: Vec::new(),
             dirtied: Vec::new(),
             asked_for: 0,
+            spare_segments,
         }
     }
 
@@ -103,7 +109,12 @@ impl Writer {
             let verdict = match &job.task {
                 Task::Erase(runs) => return self.erase(runs.clone(), job.waiter),
                 Task::Write(Write::Append(append)) => self.judge_append(append),
-                Task::Write(Write::Rows(write)) => self.judge_rows(write),
+                Task::Write(Write::Rows(write)) => {
+                    self.judge_rows(write, || lock(&self.shared.rows).data.check(write))
+                }
+                Task::Large(write, is_fetched) => {
+                    self.judge_rows(write, || self.check_large(write, *is_fetched))
+                }
                 Task::Retired(_) | Task::Erased(_) => Verdict::Accept,
                 Task::Probe => {
                     self.probes.push(job.waiter);
@@ -119,6 +130,10 @@ impl Writer {
                 }
                 Verdict::Thaw => {
                     self.shared.readers.push(Request::Thaw(job));
+                    return Ok(());
+                }
+                Verdict::Fetch => {
+                    self.shared.readers.push(Request::Fetch(job));
                     return Ok(());
                 }
                 Verdict::Compare => {
@@ -204,7 +219,7 @@ impl Writer {
         }
     }
 
-    fn judge_rows(&self, write: &RowWrite) -> Verdict {
+    fn judge_rows(&self, write: &RowWrite, check: impl FnOnce() -> Result<bool, Error>) -> Verdict {
         if let Err(error) = write.check_fence(|_| self.shared.epoch) {
             self.shared.metrics.fenced_writes.increment(1);
             return Verdict::Answer(Err(error));
@@ -215,11 +230,26 @@ impl Writer {
         {
             return Verdict::CommitFirst;
         }
-        match lock(&self.shared.rows).data.check(write) {
+        match check() {
             Ok(true) => Verdict::Accept,
             Ok(false) => Verdict::Answer(Ok(())),
+            Err(error) if is_uncached(&error) => Verdict::Fetch,
             Err(error) => Verdict::Answer(Err(error)),
         }
+    }
+
+    /// Whether a write changes the large table. After a fetch it may read the disk, so that every write gets its turn.
+    fn check_large(&self, write: &RowWrite, is_fetched: bool) -> Result<bool, Error> {
+        let reach = if is_fetched {
+            Reach::Disk
+        } else {
+            Reach::Cache
+        };
+        let changes = self.shared.large.check(write, reach)??;
+        if changes {
+            self.shared.large.create()?;
+        }
+        Ok(changes)
     }
 
     fn accept(&mut self, job: Job) -> Result<(), Error> {
@@ -237,7 +267,7 @@ impl Writer {
                 self.frame.record(|out| record::put_append(out, append));
                 self.tentative.insert(append.run, append.summary.seq);
             }
-            Task::Write(Write::Rows(write)) => {
+            Task::Write(Write::Rows(write)) | Task::Large(write, _) => {
                 self.frame.record(|out| record::put_rows(out, write));
                 let changing = self.changing.entry(write.table.clone()).or_default();
                 changing.extend(write.rows.keys().cloned());
@@ -269,6 +299,7 @@ impl Writer {
                     job.waiter.tell(Err(error.clone()));
                 }
                 Task::Write(_)
+                | Task::Large(..)
                 | Task::Retired(_)
                 | Task::Erase(_)
                 | Task::Erased(_)
@@ -347,7 +378,7 @@ impl Writer {
         let shared = Arc::clone(&self.shared);
         let segment = self.journal.segment();
         let mut waiters = Vec::with_capacity(self.accepted.len());
-        let (mut row_writes, mut erased) = (Vec::new(), None);
+        let (mut row_writes, mut large_writes, mut erased) = (Vec::new(), Vec::new(), None);
         {
             let mut catalog = write(&shared.catalog);
             for job in self.accepted.drain(..) {
@@ -370,10 +401,15 @@ impl Writer {
                         }
                     }
                     Task::Write(Write::Rows(write)) => row_writes.push(write),
+                    Task::Large(write, _) => large_writes.push(write),
                     Task::Erased(erasure) => erased = Some(erasure),
                     Task::Retired(_) | Task::Erase(_) | Task::Probe => {}
                 }
             }
+        }
+        if !large_writes.is_empty() {
+            let rows = large_writes.iter().flat_map(RowWrite::texts);
+            shared.apply_large(rows, self.journal.lsn());
         }
         if let Some(erasure) = erased {
             shared.publish_erasure(&erasure, self.journal.lsn());
@@ -398,7 +434,7 @@ impl Writer {
     fn tell_checkpointer(&mut self, segment: u32) {
         let wants_spare = self.asked_for != segment
             && self.journal.is_half_full()
-            && self.shared.segments.ready() < self.shared.spare_segments;
+            && self.shared.segments.ready() < self.spare_segments;
         if wants_spare {
             self.asked_for = segment;
         }

@@ -11,7 +11,7 @@ use crane_core::{Epoch, Json, RunId, Seq, Timestamp};
 use crate::catalog::Catalog;
 use crate::erasure::{self, Erasure};
 use crate::rows::RowData;
-use crate::{Append, Encoded, Error, RowWrite, codec};
+use crate::{Append, Encoded, Error, Row, RowQuery, RowWrite, codec};
 
 /// Everything that the store holds.
 pub(super) struct Data {
@@ -84,9 +84,12 @@ impl Data {
         self.remove(&erasure.runs);
     }
 
-    /// Removes every ended run, and the marks of erased ones.
+    /// Removes every ended run that no row spares, and the marks of erased ones.
     pub(super) fn retire_ended(&mut self) {
-        let all = self.runs.keys().copied().collect();
+        let spared = self.rows.rows(&RowQuery::sparing());
+        let spared: HashSet<RunId> = spared.iter().filter_map(Row::spared_run).collect();
+        let mut all = Vec::from_iter(self.runs.keys().copied());
+        all.retain(|run| !spared.contains(run));
         self.remove(&Erasure::of(&self.catalog, all, Timestamp(0)).runs);
         let marks = erasure::marks(|query| self.rows.rows(query));
         let marked: Vec<RunId> = marks.into_iter().map(|(run, _)| run).collect();

@@ -6,8 +6,8 @@ use futures_core::future::BoxFuture;
 use futures_util::{FutureExt, future};
 
 use super::{Data, MemoryStore};
-use crate::Error;
 use crate::files::{self, Chunk, FileStore};
+use crate::{Error, RowQuery};
 
 impl FileStore for MemoryStore {
     fn put_chunk(&self, chunk: Chunk) -> BoxFuture<'_, Result<(), Error>> {
@@ -23,7 +23,10 @@ impl FileStore for MemoryStore {
 
     fn named(&self, mut ids: Vec<FileId>) -> BoxFuture<'_, Result<Vec<FileId>, Error>> {
         let data = self.lock();
-        ids.retain(|id| files::named_in(&data.rows, &data.catalog, *id));
+        ids.retain(|id| {
+            files::named_in(&data.rows, &data.catalog, *id)
+                || !data.rows.rows(&RowQuery::keeping(*id)).is_empty()
+        });
         future::ready(Ok(ids)).boxed()
     }
 

@@ -27,12 +27,14 @@ macro_rules! without_row {
 const PUT: &str = "INSERT INTO file_chunks (file_id, number, checksum, data) \
      VALUES ($1, $2, $3, $4) ON CONFLICT DO NOTHING";
 const GET: &str = "SELECT checksum, data FROM file_chunks WHERE file_id = $1 AND number = $2";
-/// The keys of a file's receipts begin with its id and a slash, which `0` follows.
+/// The keys of a file's receipts, and of the rows that keep it, have its id and a slash, which `0` follows.
 const NAMED: &str =
     "SELECT f.id FROM unnest($1::text[]) WITH ORDINALITY AS f (id, place), LATERAL (
         SELECT FROM receipts t JOIN runs r ON r.run_id = t.run_id
         WHERE t.name = 'crane:files:' || left(f.id, 2) AND t.shard = -1
           AND t.key > f.id || '/' AND t.key < f.id || '0'
+        UNION ALL
+        SELECT FROM large_rows l WHERE l.key >= 'file/' || f.id || '/' AND l.key < 'file/' || f.id || '0'
         LIMIT 1
     ) named ORDER BY f.place";
 const UNUSED: &str = concat!(
@@ -66,7 +68,7 @@ pub(crate) async fn get(
     checked(file, number, &rows)
 }
 
-/// Those of the files that an existing run names.
+/// Those of the files that an existing run or a row of the large table names.
 pub(crate) async fn named(shared: &Shared, files: &[FileId]) -> Result<Vec<FileId>, Error> {
     let ids: Vec<String> = files.iter().map(FileId::to_string).collect();
     ids_in(&query(shared, "sweep files", NAMED, &[&ids]).await?)

@@ -43,6 +43,7 @@ const ADDITIONS: &[(&str, &str)] = &[
     ("erased_runs", include_str!("migrations/erasure.sql")),
     ("run_scores", include_str!("migrations/figures.sql")),
     ("runs.code_version", include_str!("migrations/versions.sql")),
+    ("large_rows", include_str!("migrations/large.sql")),
 ];
 
 /// Key of the advisory lock: `crane` as a number.
@@ -129,9 +130,10 @@ async fn leave_format_1(client: &Client, connector: &Connector) -> Result<Vec<St
 
 /// Applies the steps that are missing, and commits.
 async fn apply(client: &Client, connector: &Connector, upto: usize) -> Result<(), Problem> {
+    // The row that is left out keeps versions without the large table from a database that has used it.
     let applied = client
         .query(
-            "SELECT name, checksum FROM migrations ORDER BY version",
+            "SELECT name, checksum FROM migrations WHERE name <> 'large_table' ORDER BY version",
             &[],
         )
         .await?;

@@ -270,6 +270,9 @@ pub(crate) async fn receipt(
 
 /// One row of a table.
 pub(crate) async fn row(shared: &Shared, table: &Table, key: &str) -> Result<Option<Json>, Error> {
+    if table.is_large() {
+        return super::large::row(shared, key).await;
+    }
     one_json(shared, sql::ROW, table, key).await
 }
 
@@ -288,6 +291,9 @@ async fn one_json(
 
 /// A page of rows, by shard and key.
 pub(crate) async fn rows(shared: &Shared, wanted: &RowQuery) -> Result<Vec<Row>, Error> {
+    if wanted.is_large() {
+        return super::large::rows(shared, wanted).await;
+    }
     let shards: Vec<i16> = match &wanted.shards {
         None => vec![rows::number(None)],
         Some(shards) => shards.iter().map(|shard| shards::number(*shard)).collect(),
@@ -313,11 +319,11 @@ pub(crate) async fn rows(shared: &Shared, wanted: &RowQuery) -> Result<Vec<Row>,
         .collect()
 }
 
-fn json_of(row: &tokio_postgres::Row, index: usize) -> Result<Json, Error> {
+pub(crate) fn json_of(row: &tokio_postgres::Row, index: usize) -> Result<Json, Error> {
     let text: &str = row.try_get(index).map_err(unreadable)?;
     Ok(Json::from_trusted(from_text(text)))
 }
 
-fn unreadable(error: tokio_postgres::Error) -> Error {
+pub(crate) fn unreadable(error: tokio_postgres::Error) -> Error {
     Problem::from(error).into_error("rows cannot be read")
 }

@@ -1,17 +1,17 @@
 //! Writes of rows.
 //!
 //! What must be exact among all nodes (fences, expectations, a key that counts once, the limits of a
-//! table) is decided by the function `row_writes` in the database; what can be seen from a write alone
-//! is decided here.
+//! table) is decided by the function `row_writes` or `large_writes` in the database; what can be seen
+//! from a write alone is decided here.
 
 use crane_core::{Epoch, ShardId, limits};
 use tokio_postgres::Row;
 use tokio_postgres::types::ToSql;
 
 use super::problem::Problem;
-use super::shards;
 use super::types::{Uuid, big, to_text, unsigned};
-use crate::rows::check_size;
+use super::{large, shards, sql};
+use crate::rows::{check_size, needs_upgrade};
 use crate::{Error, RowWrite};
 
 /// Stands for the shard of a table that all nodes share.
@@ -44,7 +44,9 @@ impl<'a> Calls<'a> {
                 continue;
             }
             let names = call.names.len() + call.checks.len();
-            if names + write.rows.len() + write.expected.len() > limits::STATEMENT_TABLE_ROWS {
+            let is_full =
+                names + write.rows.len() + write.expected.len() > limits::STATEMENT_TABLE_ROWS;
+            if !call.jobs.is_empty() && (is_full || call.is_large != write.table.is_large()) {
                 calls.statements.push(std::mem::take(&mut call));
             }
             call.push(job, write);
@@ -73,6 +75,9 @@ pub(crate) struct Call<'a> {
     check_ends: Vec<i32>,
     checks: Vec<String>,
     expected: Vec<Option<String>>,
+    /// Whether the writes are those of the large table, and which of its rows they lock.
+    is_large: bool,
+    locks: Vec<String>,
 }
 
 /// The limits of a table, as the function takes them.
@@ -108,14 +113,40 @@ impl<'a> Call<'a> {
             self.expected
                 .push(value.as_ref().map(|value| text(value.as_str())));
         }
+        self.is_large = write.table.is_large();
+        if self.is_large {
+            let locked = match write.expected.is_empty() {
+                true => &write.rows,
+                false => &write.expected,
+            };
+            self.locks.extend(locked.keys().map(|key| text(key)));
+        }
         let end = |names: &[String]| i32::try_from(names.len()).unwrap_or(i32::MAX);
         self.ends.push(end(&self.names));
         self.check_ends.push(end(&self.checks));
     }
 
-    /// The parameters of the statement; `me` is the node's incarnation.
-    pub(crate) fn params<'p>(&'p self, me: &'p i64) -> [&'p (dyn ToSql + Sync); 17] {
-        [
+    /// The statement and its parameters; `me` is the node's incarnation.
+    pub(crate) fn statement<'p>(
+        &'p self,
+        me: &'p i64,
+    ) -> (&'static str, Vec<&'p (dyn ToSql + Sync)>) {
+        if self.is_large {
+            let params: Vec<&(dyn ToSql + Sync)> = vec![
+                me,
+                &self.fences,
+                &self.epochs,
+                &self.ends,
+                &self.names,
+                &self.values,
+                &self.check_ends,
+                &self.checks,
+                &self.expected,
+                &self.locks,
+            ];
+            return (large::WRITES, params);
+        }
+        let params: Vec<&(dyn ToSql + Sync)> = vec![
             me,
             &self.fences,
             &self.epochs,
@@ -133,7 +164,8 @@ impl<'a> Call<'a> {
             &LIMITS[0],
             &LIMITS[1],
             &LIMITS[2],
-        ]
+        ];
+        (sql::ROW_WRITES, params)
     }
 
     /// Whether one of the writes needs an owner of a shard.
@@ -151,6 +183,7 @@ impl<'a> Call<'a> {
                 3 => past(write, "all rows", size, limits::TABLE_BYTES),
                 4 => Err(fenced(write, Some(Epoch(size)))),
                 5 => Err(changed(write, size)),
+                6 => Err(needs_upgrade()),
                 _ => Ok(()),
             };
             outcomes.push((*job, outcome));

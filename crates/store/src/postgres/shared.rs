@@ -1,5 +1,6 @@
 //! What the parts of an open store share.
 
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -39,6 +40,8 @@ pub(crate) struct Shared {
     pub(crate) lifecycle: Lifecycle,
     pub(crate) outage: Outage,
     pub(crate) failover: FailoverWatch,
+    /// Whether all nodes were found to have the large table.
+    pub(crate) is_upgraded: AtomicBool,
 }
 
 impl Shared {

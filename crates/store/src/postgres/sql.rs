@@ -182,9 +182,10 @@ pub(crate) const FOLLOW_TIMELINE: &str = "WITH now AS (
     WHERE EXISTS (SELECT FROM moved WHERE id <> 0)";
 
 /// A new lease.
-pub(crate) const JOIN: &str = "INSERT INTO nodes (incarnation, node, application, joined_at, lease_until) \
+pub(crate) const JOIN: &str = "INSERT INTO nodes (incarnation, node, application, joined_at, lease_until, \
+                        keeps_large_tables) \
      VALUES (nextval('incarnations'), $1, $2, clock_timestamp(), \
-             clock_timestamp() + $3::bigint * interval '1 millisecond') \
+             clock_timestamp() + $3::bigint * interval '1 millisecond', true) \
      RETURNING incarnation";
 
 /// Removes nodes that ended long ago and own nothing.
@@ -310,8 +311,11 @@ pub(crate) const DESCRIBE: &str = "UPDATE runs r SET history = x.history::jsonb 
 
 /// Removes some of the runs that ended before $1; of those that somebody is looking at (a run that
 /// is being reopened) none. Answers how many.
+///
+/// `OFFSET 0` makes it look up the row that spares each run, and never join the whole large table.
 pub(crate) const RETIRE: &str = "WITH old AS (
         SELECT run_id FROM runs WHERE status >= 10 AND completed_at < $1
+            AND NOT EXISTS (SELECT FROM large_rows l WHERE l.key = 'spare/' || run_id::text OFFSET 0)
         ORDER BY completed_at LIMIT $2 FOR UPDATE SKIP LOCKED
     ), events AS (
         DELETE FROM journal j USING old WHERE j.run_id = old.run_id

@@ -72,6 +72,7 @@ impl PostgresStore {
                 lifecycle: Default::default(),
                 outage: Outage::default(),
                 failover: Default::default(),
+                is_upgraded: Default::default(),
             });
             let opened = Arc::clone(&shared);
             let made_ready = handle.spawn(async move { make_ready(&opened).await });

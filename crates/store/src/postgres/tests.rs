@@ -19,6 +19,7 @@ mod proxy;
 mod server;
 mod setup;
 mod shards;
+mod threads;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -5,6 +5,7 @@
 //!   writes:   (kind u8 | block)*
 //!   append:   shard u16 | epoch u64 | payloads u32 | (hash 32 | block)* | run 16 | image, as in the journal
 //!   rows:     a block with fence and expected rows | the write of rows, as in the journal
+//!   large:    the same for the large table, which older versions stop at
 //!   chunk:    file 16 | number u32 | bytes
 //!   change:   JSON
 //! ```
@@ -24,7 +25,8 @@ use crate::codec::{self, u32_of};
 use crate::embedded::frame::{Fields, put_block};
 use crate::embedded::record;
 use crate::files::Chunk;
-use crate::{Append, Encoded, Error, Fence, RowWrite, Write};
+use crate::tables::THREADS;
+use crate::{Append, Encoded, Error, Fence, RowWrite, Table, Write};
 
 /// Most bytes of the body of a command.
 pub(super) const FRAGMENT_BYTES: usize = 1 << 20;
@@ -32,6 +34,7 @@ pub(super) const FRAGMENT_BYTES: usize = 1 << 20;
 const APPEND: u8 = 1;
 const ROWS: u8 = 2;
 const CHUNK: u8 = 3;
+const LARGE: u8 = 4;
 
 /// One of the writes of a command.
 pub(super) enum Entry {
@@ -149,10 +152,14 @@ pub(super) fn put_write(out: &mut Vec<u8>, write: Write) {
                 fence: write.fence.map(|fence| (fence.shard.0, fence.epoch.0)),
                 expected: std::mem::take(&mut write.expected),
             };
-            out.push(ROWS);
+            let is_large = write.table.is_large();
+            out.push(if is_large { LARGE } else { ROWS });
             put_block(out, |out| {
                 put_block(out, |out| codec::put(&conditions, out));
-                codec::encode_row_write(&write, out);
+                match is_large {
+                    true => record::put_large_rows(out, &write),
+                    false => codec::encode_row_write(&write, out),
+                }
             });
         }
     }
@@ -196,7 +203,9 @@ pub(super) fn writes(body: &[u8]) -> impl Iterator<Item = Result<Entry, Error>> 
     std::iter::from_fn(move || {
         let write = match (fields.u8()?, fields.block()) {
             (APPEND, Some(block)) => append(Fields(block)).map(Write::Append).map(Entry::Write),
-            (ROWS, Some(block)) => rows(Fields(block)).map(Write::Rows).map(Entry::Write),
+            (kind @ (ROWS | LARGE), Some(block)) => {
+                rows(Fields(block), kind).map(Write::Rows).map(Entry::Write)
+            }
             (CHUNK, Some(block)) => chunk(Fields(block)).map(Entry::Chunk),
             _ => None,
         };
@@ -228,12 +237,20 @@ fn append(mut fields: Fields<'_>) -> Option<Append> {
     })
 }
 
-fn rows(mut fields: Fields<'_>) -> Option<RowWrite> {
+fn rows(mut fields: Fields<'_>, kind: u8) -> Option<RowWrite> {
     let conditions: Conditions = codec::get("conditions of a write", fields.block()?).ok()?;
+    let write = match kind {
+        LARGE => {
+            let rows = record::large_rows(fields.0)?.into_iter();
+            let rows = rows.map(|(key, text)| (key.to_owned(), text.map(Json::from_trusted)));
+            RowWrite::new(Table::shared(THREADS), rows.collect())
+        }
+        _ => codec::decode_row_write(fields.0).ok()?,
+    };
     Some(RowWrite {
         fence: conditions.fence.map(fence),
         expected: conditions.expected,
-        ..codec::decode_row_write(fields.0).ok()?
+        ..write
     })
 }
 

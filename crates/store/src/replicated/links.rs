@@ -194,7 +194,7 @@ async fn serve(shared: &Shared, connection: Connection) -> io::Result<()> {
             (NOTE, body) if let Ok(note) = protocol::decode(&body) => {
                 Input::Note(Arc::clone(&hello), note)
             }
-            (COPY, _) => return transfer::send(shared, connection, &hello.node).await,
+            (COPY, _) => return transfer::send(shared, connection, &hello).await,
             _ => continue,
         };
         if shared.inbox.push(input).is_some() {

@@ -135,7 +135,8 @@ impl Machine {
             .transpose()?;
         let horizon = match change {
             Some(Change::Retire { before }) if Some(before) > self.mark.horizon => {
-                Some(Timestamp(before))
+                let sparing = local.sparing_horizon(Timestamp(before))?;
+                Some(sparing).max(self.mark.horizon.map(Timestamp))
             }
             Some(_) | None => None,
         };
@@ -209,8 +210,10 @@ impl Machine {
                 }
             }
             Entry::Write(Write::Rows(rows)) => {
-                let fenced = rows.check_fence(|shard| ownership.epoch(shard));
-                let written = fenced.and_then(|()| applier.rows(&rows));
+                let written = match rows.check_fence(|shard| ownership.epoch(shard)) {
+                    Ok(()) if rows.table.is_large() => applier.large_rows(&rows)?,
+                    fenced => fenced.and_then(|()| applier.rows(&rows)),
+                };
                 Ok(written.map_or_else(Verdict::Refused, |()| Verdict::Applied))
             }
         };

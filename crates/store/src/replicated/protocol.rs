@@ -53,6 +53,8 @@ pub(super) struct Hello {
     pub(super) keeps_files: bool,
     /// Whether its version applies the erasure of runs.
     pub(super) erases_runs: bool,
+    /// Whether its version has the large table.
+    pub(super) keeps_large_tables: bool,
 }
 
 /// A request to the leader or its response, with an id that the asking node has chosen.

@@ -32,6 +32,8 @@ pub(super) struct Shared {
     pub(super) status: Mutex<Replication>,
     /// The members that are known to keep files.
     pub(super) with_files: Mutex<BTreeSet<NodeName>>,
+    /// Whether all members were found to have the large table, and no other one was met since.
+    pub(super) is_upgraded: AtomicBool,
     /// The voters that a founder waits for before it serves.
     pub(super) founders: AtomicUsize,
     /// Whether the node has had no leader for longer than an election takes.
@@ -51,6 +53,7 @@ impl Shared {
             has_rows: local.has_rows(),
             keeps_files: true,
             erases_runs: true,
+            keeps_large_tables: true,
             ..Hello::default()
         };
         Self {
@@ -63,6 +66,7 @@ impl Shared {
             hello: Mutex::new(hello),
             status: Mutex::default(),
             with_files: Mutex::default(),
+            is_upgraded: AtomicBool::new(false),
             founders: AtomicUsize::new(0),
             is_cut_off: AtomicBool::new(false),
             is_copying: AtomicBool::new(false),
@@ -80,6 +84,26 @@ impl Shared {
     pub(super) fn set_local(&self, local: Option<Arc<EmbeddedStore>>) {
         let before = std::mem::replace(&mut *write(&self.local), local);
         drop(before);
+    }
+
+    /// Whether the large table may be written without asking the members.
+    pub(super) fn is_known_upgraded(&self) -> bool {
+        self.is_upgraded.load(Ordering::Relaxed) || self.has_large_table()
+    }
+
+    /// Why a node must get neither a place among the members nor a copy, if that is so.
+    pub(super) fn too_old(&self, node: &Hello) -> Option<String> {
+        (!node.keeps_large_tables && self.has_large_table()).then(|| {
+            format!(
+                "this cluster has threads, which the version of crane on {} lacks; upgrade that node",
+                node.node
+            )
+        })
+    }
+
+    fn has_large_table(&self) -> bool {
+        let local = read(&self.local);
+        local.as_ref().is_some_and(|local| local.has_large_table())
     }
 
     /// Whether requests that need a majority fail at once.

@@ -2,6 +2,7 @@
 
 mod erasure;
 mod files;
+mod large;
 mod leases;
 mod runs;
 

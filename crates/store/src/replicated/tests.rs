@@ -8,6 +8,7 @@ mod erasure;
 mod files;
 mod founding;
 mod kit;
+mod large;
 mod leases;
 mod members;
 mod network;

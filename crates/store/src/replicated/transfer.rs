@@ -10,7 +10,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::links::{self, Greeted};
-use super::protocol::{self, CHUNK, COPY, END};
+use super::protocol::{self, CHUNK, COPY, END, Hello};
 use super::shared::Shared;
 use crate::Error;
 use crate::embedded::copy::{self, Receiver, Sender, StoreCopy};
@@ -26,14 +26,18 @@ const SILENCE: Duration = Duration::from_secs(15);
 const NOTICE_BYTES: u64 = 1 << 30;
 
 /// Sends rounds of this node's files for as long as `node` asks for them. It has asked for the first.
-pub(super) async fn send(shared: &Shared, mut connection: Greeted, node: &str) -> io::Result<()> {
-    tracing::info!(node, "sending a copy of the store");
+pub(super) async fn send(shared: &Shared, mut connection: Greeted, node: &Hello) -> io::Result<()> {
+    tracing::info!(node = node.node, "sending a copy of the store");
     let (mut sender, mut _before) = (Sender::default(), None);
     loop {
         let begun = async {
             let copy = async { shared.local()?.copy().await }
                 .await
                 .map_err(io::Error::other)?;
+            // It would install the copy without the large table.
+            if let Some(reason) = shared.too_old(node) {
+                return Err(io::Error::other(reason));
+            }
             on_disk(&mut sender, |sender| {
                 sender.begin(copy.dir()).map(|()| copy)
             })

@@ -77,16 +77,13 @@ impl RowData {
             return Ok(false);
         }
         let stored = |key: &str| table.and_then(|table| table.rows.get(key));
-        let mut expected = write.expected.iter();
-        if let Some((key, _)) = expected.find(|(key, value)| stored(key) != value.as_ref()) {
-            let mut rows = write.rows.iter();
-            if !write.rows.is_empty() && rows.all(|(key, value)| stored(key) == value.as_ref()) {
-                return Ok(false);
-            }
-            return Err(Error::RowChanged {
-                table: write.table.name.to_string(),
-                key: key.clone(),
-            });
+        if write.table.is_large() {
+            // Only the store in memory has it here.
+            check_size(write)?;
+        }
+        let is_new = check_expected(write, |key, value| Ok(stored(key) == value))??;
+        if !is_new || write.table.is_large() {
+            return Ok(is_new);
         }
         check_size(write)?;
         // What shrinks is always accepted, also when the rows are over the limits of today.
@@ -291,6 +288,31 @@ impl TableData {
     }
 }
 
+/// Whether the expected rows let a write change anything, or [`Error::RowChanged`]. `holds` says whether a row has a
+/// value; its error is the outer one.
+pub(crate) fn check_expected(
+    write: &RowWrite,
+    holds: impl Fn(&str, Option<&Json>) -> Result<bool, Error>,
+) -> Result<Result<bool, Error>, Error> {
+    for (key, value) in &write.expected {
+        if holds(key, value.as_ref())? {
+            continue;
+        }
+        // The small ones first, which are cheaper to read.
+        let mut rows = Vec::from_iter(&write.rows);
+        rows.sort_by_key(|(_, value)| value.as_ref().map(Json::size));
+        let mut is_repeat = !rows.is_empty();
+        for (key, value) in rows {
+            is_repeat = is_repeat && holds(key, value.as_ref())?;
+        }
+        return Ok(is_repeat.then_some(false).ok_or_else(|| Error::RowChanged {
+            table: write.table.name.to_string(),
+            key: key.clone(),
+        }));
+    }
+    Ok(Ok(true))
+}
+
 /// Checks the limits that a write can break on its own.
 ///
 /// # Errors
@@ -298,6 +320,13 @@ impl TableData {
 pub(crate) fn check_size(write: &RowWrite) -> Result<(), Error> {
     let within = |what, size, limit| within(write, what, size, limit);
     within("the name", write.table.name.len(), limits::ROW_KEY_BYTES)?;
+    let (row_bytes, write_bytes) = match write.table.is_large() {
+        true => {
+            super::large::check(write)?;
+            (limits::LARGE_ROW_BYTES, limits::LARGE_WRITE_BYTES)
+        }
+        false => (limits::ROW_BYTES, limits::WRITE_BYTES),
+    };
     let mut bytes = 0;
     if let Some(receipt) = &write.receipt {
         let key = receipt.key.len();
@@ -309,13 +338,13 @@ pub(crate) fn check_size(write: &RowWrite) -> Result<(), Error> {
     for (key, value) in write.rows.iter().chain(&write.expected) {
         within("a row's key", key.len(), limits::ROW_KEY_BYTES)?;
         let size = value.as_ref().map_or(0, Json::size);
-        within("a row", size, limits::ROW_BYTES)?;
+        within("a row", size, row_bytes)?;
         bytes += key.len() + size;
     }
-    within("a write", bytes, limits::WRITE_BYTES)
+    within("a write", bytes, write_bytes)
 }
 
-fn within(write: &RowWrite, what: &str, size: usize, limit: usize) -> Result<(), Error> {
+pub(super) fn within(write: &RowWrite, what: &str, size: usize, limit: usize) -> Result<(), Error> {
     if size <= limit {
         return Ok(());
     }

@@ -29,6 +29,7 @@ impl Checkpointer {
             }
         }
         self.snapshot(runs)?;
+        self.save_large(true)?;
         self.segments = match everything {
             // What is still needed was noted again, under its segment, by the snapshots.
             true => std::mem::take(&mut self.segments)

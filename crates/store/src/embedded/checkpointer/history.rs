@@ -177,7 +177,10 @@ impl Checkpointer {
             due
         };
         let for_marks = with_marks.then(|| self.horizon_for_marks()).flatten();
-        behind.ask_for(due.max(for_marks), now);
+        let wanted = due
+            .max(for_marks)
+            .map(|wanted| shared.sparing_horizon(wanted));
+        behind.ask_for(wanted.transpose()?, now);
         Ok(())
     }
 
@@ -198,12 +201,20 @@ impl Checkpointer {
     fn retire_oldest(&mut self) -> Result<bool, Error> {
         let shared = Arc::clone(&self.shared);
         let (now, bytes) = (shared.now(), self.ended_payload_bytes());
+        if self.history.due_before(now, bytes)?.is_none() {
+            return Ok(false);
+        }
+        let spared = shared.spared_runs()?;
+        let standing = |run, place| match standing(&shared, run, place) {
+            Standing::Current if spared.contains_key(&run) => {
+                tracing::info!(%run, "retention waits for a run that its thread still needs");
+                Standing::Needed
+            }
+            standing => standing,
+        };
         let removed = {
             let _retiring = lock(&shared.retiring);
-            let removed = self
-                .history
-                .retire_oldest(now, bytes, |run, place| standing(&shared, run, place))?;
-            let Some(removed) = removed else {
+            let Some(removed) = self.history.retire_oldest(now, bytes, standing)? else {
                 return Ok(false);
             };
             // Their ids may be used again once they are out of the catalog: a later start must know

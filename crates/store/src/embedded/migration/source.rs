@@ -115,7 +115,7 @@ impl<'a> Source<'a> {
             };
             for (lsn, record) in (frame.lsn..).zip(record::records(frame.records)) {
                 match record.map_err(corrupt)? {
-                    Record::Boot(_) | Record::Payloads(..) => {}
+                    Record::Boot(_) | Record::Payloads(..) | Record::Large(_) => {}
                     Record::Rows(_) if lsn < tools.lsn => {}
                     Record::Rows(bytes) => tools.apply(format1::tool_write(bytes)?),
                     Record::Retired(retired) => {

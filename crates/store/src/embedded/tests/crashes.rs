@@ -89,6 +89,8 @@ die_at! {
     nothing_is_lost_by_an_error_while_writing_history: "history." Error,
     nothing_is_lost_by_a_crash_among_payloads: "payload." Crash,
     nothing_is_lost_by_an_error_among_payloads: "payload." Error,
+    nothing_is_lost_by_a_crash_in_the_large_table: "large." Crash,
+    nothing_is_lost_by_an_error_in_the_large_table: "large." Error,
 }
 
 /// A full disk stops nothing, except while history is being synced, where nobody knows what the
@@ -254,6 +256,20 @@ async fn a_payload_that_is_not_synced_is_noticed() {
     }
 }
 
+/// The same control for the files of the large table.
+#[tokio::test]
+async fn a_file_of_the_large_table_that_is_not_synced_is_noticed() {
+    let plan = Plan {
+        point: "large.sync",
+        passing: 3,
+        order: Order::Skip,
+        forever: true,
+    };
+    let (_, wrong) = fail(plan, 0, false).await;
+    let is_lost = |what: &String| what.starts_with("power cut true") && what.contains(".rows");
+    assert!(!wrong.is_empty() && wrong.iter().all(is_lost), "{wrong:?}");
+}
+
 #[tokio::test]
 async fn the_model_notices_a_lost_append_a_lost_run_and_a_lost_row() {
     let dir = memory_dir();
@@ -277,4 +293,8 @@ async fn the_model_notices_a_lost_append_a_lost_run_and_a_lost_row() {
     assert_eq!(model.compare(&store).await.len(), 1);
     model.writes.push(row_write(77_777, None));
     assert_eq!(model.compare(&store).await.len(), 2);
+    model
+        .large
+        .insert("lost".to_owned(), Some(crane_core::Json::null()));
+    assert_eq!(model.compare(&store).await.len(), 3);
 }

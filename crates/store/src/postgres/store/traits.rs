@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crane_core::file::FileId;
@@ -22,7 +23,9 @@ use crate::postgres::reads::{self, Restore};
 
 use crate::figures::{Figures, Query};
 use crate::files::{Chunk, FileStore};
-use crate::postgres::{counts, erasure, figures, files, list, payloads, renewal, scores, shards};
+use crate::postgres::{
+    counts, erasure, figures, files, large, list, payloads, renewal, scores, shards,
+};
 use crate::scores::ByRun;
 use crate::{
     Ack, Error, Fence, Filter, LabelQuery, LabeledRun, Listing, Page, Row, RowQuery, RunImage,
@@ -162,6 +165,14 @@ impl RunStore for PostgresStore {
     fn rows(&self, query: RowQuery) -> BoxFuture<'_, Result<Vec<Row>, Error>> {
         let shared = Arc::clone(&self.shared);
         self.on_engine(async move { reads::rows(&shared, &query).await })
+    }
+
+    fn keeps_large_tables(&self) -> BoxFuture<'_, Result<bool, Error>> {
+        if self.shared.is_upgraded.load(Ordering::Relaxed) {
+            return Box::pin(std::future::ready(Ok(true)));
+        }
+        let shared = Arc::clone(&self.shared);
+        self.on_engine(async move { large::is_upgraded(&shared).await })
     }
 
     fn checkpoint(&self) -> BoxFuture<'_, Result<(), Error>> {

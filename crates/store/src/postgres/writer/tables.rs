@@ -4,8 +4,8 @@ use super::{Stop, Writer};
 use crate::RowWrite;
 use crate::metrics::{self, Trouble};
 use crate::postgres::batch::Group;
+use crate::postgres::rows;
 use crate::postgres::shared::Delays;
-use crate::postgres::{rows, sql};
 
 impl Writer {
     /// Carries out those writes of rows that are due, and notes their outcomes.
@@ -43,7 +43,8 @@ impl Writer {
                 None if call.is_fenced() => return Err(Stop::LeaseOver),
                 None => 0,
             };
-            let answer = self.query(sql::ROW_WRITES, &call.params(&me)).await;
+            let (statement, params) = call.statement(&me);
+            let answer = self.query(statement, &params).await;
             let answer = answer.and_then(|rows| call.outcomes(&rows));
             match self.endure(answer, &mut delays).await {
                 Ok(Some(outcomes)) => return Ok(outcomes),

@@ -134,6 +134,9 @@ impl Driver {
         let Some(id) = MemberId::new(node.member) else {
             return Response::Again;
         };
+        if let Some(reason) = self.shared.too_old(node) {
+            return Response::Refused(reason);
+        }
         let is_new_term = self
             .leadership
             .as_ref()

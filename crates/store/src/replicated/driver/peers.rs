@@ -1,5 +1,6 @@
 //! What members exchange beside the log: hellos, by which they find each other, and requests to the leader.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crane_consensus::MemberId;
@@ -53,6 +54,7 @@ impl Driver {
             },
         );
         self.warn_of_clock(hello);
+        (self.shared.is_upgraded).fetch_and(hello.keeps_large_tables, Ordering::Relaxed);
         let applied = self.replica.status().applied_index;
         let is_listed = hello.members.contains(&identity.member.get());
         let is_removed = if applied > 0 {

@@ -80,7 +80,11 @@ impl ReplicatedStore {
 
 impl RunStore for ReplicatedStore {
     fn submit(&self, write: Write, ack: Ack) {
+        let is_large = matches!(&write, Write::Rows(write) if write.table.is_large());
         let job = Job::Write(write, Waiter::new(ack));
+        if is_large && !self.shared.is_known_upgraded() {
+            return self.submit_if_upgraded(job);
+        }
         if let Some(Input::Job(job)) = self.shared.inbox.push(Input::Job(job)) {
             // From another thread: callers may hold locks here.
             let error = self.shared.unavailable();
@@ -203,6 +207,10 @@ impl RunStore for ReplicatedStore {
 
     fn rows(&self, query: RowQuery) -> BoxFuture<'_, Result<Vec<Row>, Error>> {
         Box::pin(async move { self.current(None).await?.rows(query).await })
+    }
+
+    fn keeps_large_tables(&self) -> BoxFuture<'_, Result<bool, Error>> {
+        Box::pin(self.is_upgraded())
     }
 
     fn checkpoint(&self) -> BoxFuture<'_, Result<(), Error>> {

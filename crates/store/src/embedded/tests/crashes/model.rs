@@ -6,6 +6,7 @@ use crane_core::{Json, RunId};
 
 use crate::embedded::EmbeddedStore;
 use crate::embedded::tests::kit::ModelRun;
+use crate::tables::THREADS;
 use crate::{Error, Filter, Page, RowQuery, RowWrite, RunStore};
 
 /// What was acknowledged, and what may or may not have become durable.
@@ -15,6 +16,9 @@ pub(super) struct Model {
     pub(super) writes: Vec<RowWrite>,
     pub(super) pending: Option<ModelRun>,
     pub(super) pending_write: Option<RowWrite>,
+    /// The last change of each row of the large table.
+    pub(super) large: BTreeMap<String, Option<Json>>,
+    pub(super) pending_large: BTreeMap<String, Option<Json>>,
     /// Runs that retention may have removed.
     pub(super) mortal: bool,
 }
@@ -86,6 +90,29 @@ impl Model {
         is_alive(outcome)
     }
 
+    pub(super) fn note_large(&mut self, write: RowWrite, outcome: &Result<(), Error>) -> bool {
+        match outcome {
+            Ok(()) => self.large.extend(write.rows),
+            Err(_) if is_alive(outcome) => {}
+            Err(_) => self.pending_large = write.rows,
+        }
+        is_alive(outcome)
+    }
+
+    /// Whether the large table has what was acknowledged, and all or nothing of the pending write.
+    async fn has_large(&self, store: &EmbeddedStore) -> bool {
+        let rows = store.rows(RowQuery::shared(THREADS)).await.unwrap();
+        let rows = BTreeMap::from_iter(rows.into_iter().map(|row| (row.key, Some(row.value))));
+        [&BTreeMap::new(), &self.pending_large]
+            .into_iter()
+            .any(|pending| {
+                let mut expected = self.large.clone();
+                expected.extend(pending.clone());
+                expected.retain(|_, value| value.is_some());
+                rows == expected
+            })
+    }
+
     /// Everything that is wrong with an opened store.
     pub(super) async fn compare(&self, store: &EmbeddedStore) -> Vec<String> {
         let mut wrong = Vec::new();
@@ -122,6 +149,9 @@ impl Model {
         let rows: BTreeMap<String, Json> = rows.collect();
         if rows != expected && rows != self.rows(self.pending_write.as_ref()) {
             wrong.push(format!("rows {rows:?} instead of {expected:?}"));
+        }
+        if !self.has_large(store).await {
+            wrong.push("the large table has other rows".to_owned());
         }
         let page = Page::new(0, 10_000);
         let listed = store.list(Filter::default(), page).await.unwrap();

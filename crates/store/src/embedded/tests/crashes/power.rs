@@ -17,6 +17,8 @@ pub(super) struct Synced {
     payloads: HashSet<u64>,
     /// Payloads and references whose directory was synced.
     names: HashSet<PathBuf>,
+    /// Files of the large table that were complete and synced.
+    large: HashSet<PathBuf>,
 }
 
 impl Synced {
@@ -36,6 +38,10 @@ impl Synced {
                     .extend(written.filter_map(|path| Some(path.metadata().ok()?.ino())));
             }
             "payload.directory_synced" => self.names = payload_files(dir).into_iter().collect(),
+            "large.synced" => {
+                let synced = files(&dir.join("large")).into_iter();
+                self.large = synced.map(|(path, _)| path).collect();
+            }
             _ => {}
         }
     }
@@ -48,6 +54,11 @@ impl Synced {
                 fs::remove_file(path).unwrap();
             } else if !self.payloads.contains(&original.metadata().unwrap().ino()) {
                 fs::write(path, []).unwrap();
+            }
+        }
+        for (original, _) in files(&dir.join("large")) {
+            if original.extension().is_some() && !self.large.contains(&original) {
+                fs::write(image.join(original.strip_prefix(dir).unwrap()), []).unwrap();
             }
         }
         let journal = image.join("journal");

@@ -13,7 +13,7 @@ use super::super::kit::{
 use super::model::{Model, Random, is_alive};
 use super::power::Synced;
 use crate::RunStore;
-use crate::conformance::sample_payload;
+use crate::conformance::{large_write, sample_payload};
 use crate::embedded::{EmbeddedStore, Options, verify};
 use crate::faults::{Faults, Order};
 
@@ -114,11 +114,19 @@ pub(super) async fn play(
                 model.note(run, outcome)
             }
         };
-        if !lives {
+        if !lives || (step % 5 == 0 && !change_large(store, model, step).await) {
             return false;
         }
     }
     true
+}
+
+/// Sets a row of the large table and deletes another, of enough bytes for merges of several steps.
+async fn change_large(store: &EmbeddedStore, model: &mut Model, step: u64) -> bool {
+    let text = format!("\"{step:0600}\"");
+    let write = large_write([(step % 23, Some(text)), (step % 37 + 9, None)]);
+    let outcome = write_rows(store, write.clone()).await;
+    model.note_large(write, &outcome)
 }
 
 /// Opens an image of a disk, compares it with the model, continues with it, verifies it.

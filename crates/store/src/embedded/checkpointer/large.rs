@@ -1,0 +1,23 @@
+//! The checkpointer's dealings with the large table.
+
+use super::Checkpointer;
+use crate::Error;
+
+impl Checkpointer {
+    /// Writes the changed rows to a file if they are worth one, or if `all` must be durable without the journal.
+    pub(super) fn save_large(&mut self, all: bool) -> Result<(), Error> {
+        let Some(lsn) = self.shared.large.freeze(all) else {
+            return Ok(());
+        };
+        self.shared.flush_ahead()?;
+        self.merger.save(&self.shared.large, lsn)
+    }
+
+    /// Does a step of merging its files, and asks for another turn if more is to be done.
+    pub(super) fn merge_large(&mut self) -> Result<(), Error> {
+        if self.merger.step(&self.shared.large)? {
+            self.shared.work.add(|backlog| backlog.large = true);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,71 @@
+//! The gate of the large table: nothing of it enters the log while a member would stop at that.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use futures_util::future::join_all;
+
+use super::ReplicatedStore;
+use crate::Error;
+use crate::embedded::lock;
+use crate::replicated::inbox::Input;
+use crate::replicated::session::Job;
+use crate::replicated::shared::Shared;
+use crate::replicated::{MemberStatus, links};
+use crate::rows::needs_upgrade;
+
+impl ReplicatedStore {
+    /// As [`RunStore::keeps_large_tables`](crate::RunStore::keeps_large_tables).
+    pub(super) async fn is_upgraded(&self) -> Result<bool, Error> {
+        if self.shared.is_known_upgraded() {
+            return Ok(true);
+        }
+        let asked = self
+            .shared
+            .engine
+            .spawn(ask_members(Arc::clone(&self.shared)));
+        asked
+            .await
+            .unwrap_or_else(|_| Err(self.shared.unavailable()))
+    }
+
+    /// Queues a write to the large table once the members have been asked.
+    pub(super) fn submit_if_upgraded(&self, job: Job) {
+        let shared = Arc::clone(&self.shared);
+        drop(self.shared.engine.spawn(async move {
+            match ask_members(Arc::clone(&shared)).await {
+                Ok(true) => {
+                    if let Some(Input::Job(job)) = shared.inbox.push(Input::Job(job)) {
+                        job.refuse(shared.unavailable());
+                    }
+                }
+                Ok(false) => job.refuse(needs_upgrade()),
+                Err(error) => job.refuse(error),
+            }
+        }));
+    }
+}
+
+/// Whether all members know the large table. As for files, one that is down does not count: if it returns with an
+/// older version, it stops at the first such command and loses nothing.
+async fn ask_members(shared: Arc<Shared>) -> Result<bool, Error> {
+    let mut members = lock(&shared.status).members.clone();
+    members.retain(|member| member.node != shared.options.node);
+    let ask = |member: MemberStatus| {
+        let shared = Arc::clone(&shared);
+        async move {
+            let greeted = links::dial(&shared, &member.address).await;
+            greeted.ok().map(|(_, hello)| hello.keeps_large_tables)
+        }
+    };
+    let answers = join_all(members.into_iter().map(ask)).await;
+    if answers.contains(&Some(false)) {
+        return Ok(false);
+    }
+    // Without most of them, this node may be the only new one.
+    if 2 * (answers.iter().flatten().count() + 1) < answers.len() + 1 {
+        return Err(shared.unavailable());
+    }
+    shared.is_upgraded.store(true, Ordering::Relaxed);
+    Ok(true)
+}
