@@ -728,6 +728,11 @@ export interface components {
              * @description When it was accepted.
              */
             created_at: string;
+            /**
+             * Format: date-time
+             * @description When it is or was due, if it was delayed.
+             */
+            delayed_until?: string | null;
             /** @description Why it failed. */
             error?: string | null;
             /** @description The plan's own steps that started, in the order of the plan. */
@@ -738,6 +743,8 @@ export interface components {
             input: {
                 [key: string]: unknown;
             };
+            /** @description The turn of that thread which has taken its message. It ends as that run does. */
+            joined?: string | null;
             /** @description Its labels. */
             labels: {
                 [key: string]: string;
@@ -780,6 +787,7 @@ export interface components {
             started_at?: string | null;
             /** @description Its status. */
             status: components["schemas"]["RunStatus"];
+            thread?: components["schemas"]["RunThread"] | null;
             undo?: components["schemas"]["UndoCounts"] | null;
             /** @description The addresses of the calls whose outcome is unknown, if there are any. A completed run can have some. */
             unknown_outcomes?: string[];
@@ -875,6 +883,11 @@ export interface components {
              * @description When it was accepted.
              */
             created_at: string;
+            /**
+             * Format: date-time
+             * @description When it is or was due, if it was delayed.
+             */
+            delayed_until?: string | null;
             /** @description Why it failed. */
             error?: string | null;
             failure?: components["schemas"]["RecordedError"] | null;
@@ -882,6 +895,8 @@ export interface components {
             forked_from?: string | null;
             /** @description Its prompt, else the goal or the name of its plan, else the plan's first steps. */
             goal: string;
+            /** @description The turn of that thread which has taken its message. It ends as that run does. */
+            joined?: string | null;
             /** @description Its labels. */
             labels: {
                 [key: string]: string;
@@ -927,12 +942,20 @@ export interface components {
             status: components["schemas"]["RunStatus"];
             /** @description Steps by status. */
             steps: components["schemas"]["StepCounts"];
+            thread?: components["schemas"]["RunThread"] | null;
             undo?: components["schemas"]["UndoCounts"] | null;
             /** @description The number of calls whose outcome is unknown, unless they are marked as checked. A completed run can have some. */
             unknown_outcome_count?: number | null;
             waiting_for?: components["schemas"]["Waiting"] | null;
             /** @description Where a replay may differ from the first attempt: at most 32 warnings, oldest first, if there are any. */
             warnings?: components["schemas"]["RunWarning"][];
+        };
+        /** @description The thread of a run, within the run's tenant. */
+        RunThread: {
+            /** @description Its key. */
+            key: string;
+            /** @description Its name. */
+            name: string;
         };
         /** @description A warning of a run. Those with the same kind and message count as one. */
         RunWarning: {
@@ -1156,6 +1179,124 @@ export interface components {
              */
             weight: number;
         };
+        /** @description A thread. One that was never written to has no turns, no state and no times. */
+        Thread: {
+            /**
+             * Format: date-time
+             * @description When it got its first message.
+             */
+            created_at?: string | null;
+            /** @description At most 100 messages that are not due yet. */
+            delayed: components["schemas"]["Turn"][];
+            /**
+             * Format: date-time
+             * @description When it is removed unless it gets another message.
+             */
+            expires_at?: string | null;
+            /** @description Its key. */
+            key: string;
+            /** @description Its name. */
+            name: string;
+            running?: components["schemas"]["Turn"] | null;
+            /** @description Any JSON, as the last completed turn has left it; null if it has none. */
+            state: unknown;
+            /** @description Its tenant; null for the runs without one. */
+            tenant?: string | null;
+            /**
+             * Format: int64
+             * @description The number of its turns.
+             */
+            turns: number;
+            /**
+             * Format: date-time
+             * @description When it last changed.
+             */
+            updated_at?: string | null;
+            /** @description The first 100 messages behind that turn, in order. */
+            waiting: components["schemas"]["Turn"][];
+        };
+        /** @description A thread without its state and its turns. */
+        ThreadSummary: {
+            /**
+             * Format: date-time
+             * @description When it got its first message.
+             */
+            created_at: string;
+            /**
+             * Format: int64
+             * @description The number of messages that are not due yet.
+             */
+            delayed: number;
+            /** @description Its key. */
+            key: string;
+            /** @description Its name. */
+            name: string;
+            /** @description The run that holds the line. */
+            running?: string | null;
+            /** @description Its tenant; null for the runs without one. */
+            tenant?: string | null;
+            /**
+             * Format: int64
+             * @description The number of its turns.
+             */
+            turns: number;
+            /**
+             * Format: date-time
+             * @description When it last changed.
+             */
+            updated_at: string;
+            /**
+             * Format: int64
+             * @description The number of messages behind that run.
+             */
+            waiting: number;
+        };
+        /** @description A message of a thread, and what has become of it. It outlives its run. */
+        Turn: {
+            /**
+             * Format: date-time
+             * @description When it ended.
+             */
+            completed_at?: string | null;
+            /**
+             * Format: double
+             * @description The price of its calls of models; null if none is known.
+             */
+            cost_usd?: number | null;
+            /**
+             * Format: date-time
+             * @description When it was accepted.
+             */
+            created_at: string;
+            /**
+             * Format: date-time
+             * @description When it is or was due, if it was delayed.
+             */
+            delayed_until?: string | null;
+            /** @description Why it failed. */
+            error?: string | null;
+            /** @description The message. */
+            input: unknown;
+            /** @description The turn that has taken this message. */
+            joined?: string | null;
+            /**
+             * Format: int64
+             * @description Its place in the thread; null while it is delayed.
+             */
+            number?: number | null;
+            /** @description Any JSON, once it has completed. */
+            result: unknown;
+            /** @description Its run. */
+            run_id: string;
+            /** @description The values of its scores by name, while its run exists. */
+            scores: {
+                [key: string]: number;
+            };
+            /** @description The status of that run. */
+            status: components["schemas"]["RunStatus"];
+            /** @description The workflow of that run; null if it only replaces the state. */
+            workflow?: string | null;
+        };
         /** @description How far a run has taken its steps back. */
         UndoCounts: {
             /**
@@ -1200,10 +1341,13 @@ export interface components {
              * @description Since when.
              */
             since: string;
-            /** @description The question, the name of the signal, or why no worker or slot is there for the call. */
+            /** @description The question, the name of the signal, the key of a line, or why no worker or slot is there for the call. */
             text?: string;
             /** @description The tool that is to be called. */
             tool?: string;
+            /** @description For a message that waits in its thread, the run that holds the line. Only reads of a run have it. */
+            turn?: string;
+            turn_waits_for?: components["schemas"]["Waiting"] | null;
             /**
              * Format: date-time
              * @description When it ends at the latest.

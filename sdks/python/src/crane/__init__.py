@@ -28,9 +28,35 @@ from ._workflows.workflow import Hook, Workflow
 if TYPE_CHECKING:
     from . import models, testing
     from ._client import Client
-    from .models import Cap, Event, FollowLink, OpenWait, Run, RunSummary, Schedule, Score, Subscription, Tenant
+    from .models import (
+        Cap,
+        Event,
+        FollowLink,
+        OpenWait,
+        Run,
+        RunSummary,
+        Schedule,
+        Score,
+        Subscription,
+        Tenant,
+        Thread,
+        Turn,
+    )
 
-_MODELS = ("Cap", "Event", "FollowLink", "OpenWait", "Run", "RunSummary", "Schedule", "Score", "Subscription", "Tenant")
+_MODELS = (
+    "Cap",
+    "Event",
+    "FollowLink",
+    "OpenWait",
+    "Run",
+    "RunSummary",
+    "Schedule",
+    "Score",
+    "Subscription",
+    "Tenant",
+    "Thread",
+    "Turn",
+)
 _lazy.export(globals(), {"Client": "_client", "testing": "testing", **dict.fromkeys(("models", *_MODELS), "models")})
 
 __all__ = [
@@ -67,9 +93,11 @@ __all__ = [
     "StepFunction",
     "Subscription",
     "Tenant",
+    "Thread",
     "ThreadHandle",
     "Tool",
     "Transient",
+    "Turn",
     "Unreachable",
     "Worker",
     "Workflow",

@@ -293,6 +293,19 @@ class RunReplay(BaseModel):
     source: Annotated[str, Field(description="The run that it replays.")]
 
 
+class RunThread(BaseModel):
+    """
+    The thread of a run, within the run's tenant.
+    """
+
+    model_config = ConfigDict(
+        extra="allow",
+        protected_namespaces=(),
+    )
+    key: Annotated[str, Field(description="Its key.")]
+    name: Annotated[str, Field(description="Its name.")]
+
+
 class RunWarning(BaseModel):
     """
     A warning of a run. Those with the same kind and message count as one.
@@ -456,6 +469,59 @@ class Tenant(BaseModel):
     weight: Annotated[int, Field(description="Its share beside other tenants while they all wait.", ge=0)]
 
 
+class ThreadSummary(BaseModel):
+    """
+    A thread without its state and its turns.
+    """
+
+    model_config = ConfigDict(
+        extra="allow",
+        protected_namespaces=(),
+    )
+    created_at: Annotated[AwareDatetime, Field(description="When it got its first message.")]
+    delayed: Annotated[int, Field(description="The number of messages that are not due yet.", ge=0)]
+    key: Annotated[str, Field(description="Its key.")]
+    name: Annotated[str, Field(description="Its name.")]
+    running: Annotated[str | None, Field(description="The run that holds the line.")] = None
+    tenant: Annotated[str | None, Field(description="Its tenant; null for the runs without one.")] = None
+    turns: Annotated[int, Field(description="The number of its turns.", ge=0)]
+    updated_at: Annotated[AwareDatetime, Field(description="When it last changed.")]
+    waiting: Annotated[int, Field(description="The number of messages behind that run.", ge=0)]
+
+
+class Turn(BaseModel):
+    """
+    A message of a thread, and what has become of it. It outlives its run.
+    """
+
+    model_config = ConfigDict(
+        extra="allow",
+        protected_namespaces=(),
+    )
+    completed_at: Annotated[AwareDatetime | None, Field(description="When it ended.")] = None
+    cost_usd: Annotated[float | None, Field(description="The price of its calls of models; null if none is known.")] = (
+        None
+    )
+    created_at: Annotated[AwareDatetime, Field(description="When it was accepted.")]
+    delayed_until: Annotated[AwareDatetime | None, Field(description="When it is or was due, if it was delayed.")] = (
+        None
+    )
+    error: Annotated[str | None, Field(description="Why it failed.")] = None
+    input: Annotated[Any, Field(description="The message.")]
+    joined: Annotated[str | None, Field(description="The turn that has taken this message.")] = None
+    number: Annotated[int | None, Field(description="Its place in the thread; null while it is delayed.", ge=0)] = None
+    result: Annotated[Any, Field(description="Any JSON, once it has completed.")]
+    run_id: Annotated[str, Field(description="Its run.")]
+    scores: Annotated[dict[str, float], Field(description="The values of its scores by name, while its run exists.")]
+    status: Annotated[
+        Literal["pending", "running", "waiting", "completed", "failed", "cancelled"],
+        Field(description="The status of that run."),
+    ]
+    workflow: Annotated[
+        str | None, Field(description="The workflow of that run; null if it only replaces the state.")
+    ] = None
+
+
 class UndoCounts(BaseModel):
     """
     How far a run has taken its steps back.
@@ -498,9 +564,18 @@ class Waiting(BaseModel):
     since: Annotated[AwareDatetime, Field(description="Since when.")]
     text: Annotated[
         str | None,
-        Field(description="The question, the name of the signal, or why no worker or slot is there for the call."),
+        Field(
+            description="The question, the name of the signal, the key of a line, or why no worker or slot is there for the call."
+        ),
     ] = None
     tool: Annotated[str | None, Field(description="The tool that is to be called.")] = None
+    turn: Annotated[
+        str | None,
+        Field(
+            description="For a message that waits in its thread, the run that holds the line. Only reads of a run have it."
+        ),
+    ] = None
+    turn_waits_for: Waiting | None = None
     until: Annotated[AwareDatetime | None, Field(description="When it ends at the latest.")] = None
 
 
@@ -720,12 +795,18 @@ class RunSummary(BaseModel):
     ] = None
     completed_at: Annotated[AwareDatetime | None, Field(description="When it ended.")] = None
     created_at: Annotated[AwareDatetime, Field(description="When it was accepted.")]
+    delayed_until: Annotated[AwareDatetime | None, Field(description="When it is or was due, if it was delayed.")] = (
+        None
+    )
     error: Annotated[str | None, Field(description="Why it failed.")] = None
     failure: RecordedError | None = None
     forked_from: Annotated[str | None, Field(description="The run that it is a fork of.")] = None
     goal: Annotated[
         str, Field(description="Its prompt, else the goal or the name of its plan, else the plan's first steps.")
     ]
+    joined: Annotated[
+        str | None, Field(description="The turn of that thread which has taken its message. It ends as that run does.")
+    ] = None
     labels: Annotated[dict[str, str], Field(description="Its labels.")]
     node: Annotated[str, Field(description="The node that owns it.")]
     parent: Annotated[str | None, Field(description="The run that has started it, if it is a child run.")] = None
@@ -762,6 +843,7 @@ class RunSummary(BaseModel):
         Literal["pending", "running", "waiting", "completed", "failed", "cancelled"], Field(description="Its status.")
     ]
     steps: Annotated[StepCounts, Field(description="Steps by status.")]
+    thread: RunThread | None = None
     undo: UndoCounts | None = None
     unknown_outcome_count: Annotated[
         int | None,
@@ -804,6 +886,30 @@ class Schedule(BaseModel):
     timezone: Annotated[str, Field(description="Its time zone.")]
 
 
+class Thread(BaseModel):
+    """
+    A thread. One that was never written to has no turns, no state and no times.
+    """
+
+    model_config = ConfigDict(
+        extra="allow",
+        protected_namespaces=(),
+    )
+    created_at: Annotated[AwareDatetime | None, Field(description="When it got its first message.")] = None
+    delayed: Annotated[list[Turn], Field(description="At most 100 messages that are not due yet.")]
+    expires_at: Annotated[
+        AwareDatetime | None, Field(description="When it is removed unless it gets another message.")
+    ] = None
+    key: Annotated[str, Field(description="Its key.")]
+    name: Annotated[str, Field(description="Its name.")]
+    running: Turn | None = None
+    state: Annotated[Any, Field(description="Any JSON, as the last completed turn has left it; null if it has none.")]
+    tenant: Annotated[str | None, Field(description="Its tenant; null for the runs without one.")] = None
+    turns: Annotated[int, Field(description="The number of its turns.", ge=0)]
+    updated_at: Annotated[AwareDatetime | None, Field(description="When it last changed.")] = None
+    waiting: Annotated[list[Turn], Field(description="The first 100 messages behind that turn, in order.")]
+
+
 class Run(BaseModel):
     """
     A run.
@@ -822,12 +928,18 @@ class Run(BaseModel):
     ] = None
     completed_at: Annotated[AwareDatetime | None, Field(description="When it ended.")] = None
     created_at: Annotated[AwareDatetime, Field(description="When it was accepted.")]
+    delayed_until: Annotated[AwareDatetime | None, Field(description="When it is or was due, if it was delayed.")] = (
+        None
+    )
     error: Annotated[str | None, Field(description="Why it failed.")] = None
     execution_log: Annotated[
         list[ExecutedStep], Field(description="The plan's own steps that started, in the order of the plan.")
     ]
     forked_from: Annotated[str | None, Field(description="The run that it is a fork of.")] = None
     input: Annotated[dict[str, Any], Field(description="The plan's own input, with that of the request over it.")]
+    joined: Annotated[
+        str | None, Field(description="The turn of that thread which has taken its message. It ends as that run does.")
+    ] = None
     labels: Annotated[dict[str, str], Field(description="Its labels.")]
     node: Annotated[str, Field(description="The node that owns it.")]
     outcome_checks: Annotated[
@@ -861,6 +973,7 @@ class Run(BaseModel):
     status: Annotated[
         Literal["pending", "running", "waiting", "completed", "failed", "cancelled"], Field(description="Its status.")
     ]
+    thread: RunThread | None = None
     undo: UndoCounts | None = None
     unknown_outcomes: Annotated[
         list[str] | None,
@@ -891,3 +1004,6 @@ class Run(BaseModel):
             description="Where a replay may differ from the first attempt: at most 32 warnings, oldest first, if there are any."
         ),
     ] = None
+
+
+Waiting.model_rebuild()
