@@ -128,12 +128,12 @@ pub(super) struct SetState {
     one: One,
 
     /// The new state
-    #[arg(value_name = "JSON", value_parser = state, required_unless_present = "file", allow_negative_numbers = true)]
+    #[arg(value_name = "JSON", value_parser = state, required_unless_present = "path", allow_negative_numbers = true)]
     state: Option<Value>,
 
     /// File with the new state, YAML or JSON (`-` for standard input)
-    #[arg(long, value_name = "FILE", conflicts_with = "state")]
-    file: Option<PathBuf>,
+    #[arg(long = "file", value_name = "FILE", conflicts_with = "state")]
+    path: Option<PathBuf>,
 }
 
 fn state(text: &str) -> Result<Value, String> {
@@ -236,12 +236,12 @@ async fn stop(Stop { one, turn, all }: Stop) -> Result<u8, Failure> {
     Ok(0)
 }
 
-async fn set_state(SetState { one, state, file }: SetState) -> Result<u8, Failure> {
+async fn set_state(SetState { one, state, path }: SetState) -> Result<u8, Failure> {
     let limits = Limits {
         request_bytes: 2 * limits::THREAD_STATE_BYTES,
         ..Limits::default()
     };
-    let state = match file {
+    let state = match path {
         Some(path) => request::read_document(&path, &limits)?.value,
         None => state.unwrap_or_default(),
     };

@@ -119,8 +119,9 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
 
 /// What a run waits for: the kind, with the question, key or tool if it has one.
 pub(super) fn reason(wait: &Waiting) -> String {
-    if let Some(turn) = wait.turn {
-        return format!("turn {turn}");
+    if wait.turn.is_some() {
+        let why = wait.turn_waits_for.as_deref().map(reason);
+        return format!("an earlier turn ({})", why.as_deref().unwrap_or("running"));
     }
     let model = wait.model.as_ref().map(|model| format!("model {model}"));
     let host = wait.origin.as_deref().map(host_of);

@@ -85,6 +85,7 @@ pub(super) fn turns<'a>(turns: impl IntoIterator<Item = &'a Turn>) -> String {
             COLORS.run(turn.status),
             seconds(turn.created_at),
             turn.cost_usd
+                .filter(|usd| *usd > 0.0)
                 .map(|usd| format!("${usd:.4}"))
                 .unwrap_or_default(),
             one_line(turn.input.as_ref().map_or("", Json::as_str), CELL_CHARS),

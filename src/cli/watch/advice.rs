@@ -44,6 +44,9 @@ pub(super) fn print(run: &Run, option: &str) {
         ));
     }
     output::note(&next_command(run, option));
+    if run.thread().is_some() && run.joined().is_none() {
+        output::note("A turn can be retried only until a later turn of its thread has begun.");
+    }
 }
 
 /// Warns of each call whose outcome is unknown. A run can complete with such calls.

@@ -101,7 +101,7 @@ fn shows_queued_and_joined_messages_and_stops_their_turn() {
     home.check(&[
         ("runs show last", 0, "thread     order \"visa\""),
         ("runs show last", 0, &ahead),
-        ("runs list", 0, &format!("turn {}", &turn[..8])),
+        ("runs list", 0, "an earlier turn (signal: go)"),
         ("waits", 0, "blocks the later messages of its thread"),
         ("threads show order visa", 0, "{\"card\":\"visa\"}"),
         ("tools show order", 0, "thread       {\"key\""),
@@ -115,4 +115,13 @@ fn shows_queued_and_joined_messages_and_stops_their_turn() {
         (&format!("threads stop order visa --turn {turn}"), 0, turn),
     ]);
     assert_eq!(first.end().code, Some(1));
+
+    home.check(&[(&format!("{send} --detach"), 0, "")]);
+    home.check(&[(&format!("{send} --detach --delay 1d"), 0, "")]);
+    node.kill();
+    home.check(&[
+        ("threads show order visa", 0, "due at"),
+        ("threads stop order visa --all", 0, "stopping 2 turns"),
+        ("threads erase order visa", 0, "erased 4 runs"),
+    ]);
 }

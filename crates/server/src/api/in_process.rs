@@ -21,7 +21,7 @@ use super::error::{ApiError, Failure};
 use super::state::{Api, Parts};
 use super::{
     caps, cluster, erasure, evaluations, events, fallback, files, identity, language_models, plans,
-    runs, schedules, stats, subscriptions, tenants, tools, waits, work,
+    runs, schedules, stats, subscriptions, tenants, threads, tools, waits, work,
 };
 use crate::config::Config;
 use crate::life::Life;
@@ -59,6 +59,7 @@ impl InProcess {
             schedules::routes(),
             subscriptions::routes(),
             tenants::routes(),
+            threads::routes(),
             erasure::routes(),
             evaluations::routes(),
             language_models::routes(),

@@ -61,7 +61,7 @@ impl Shop {
         pace.spawn(keep_pace(store.clone()));
         let options = Options {
             clock: clock.clone(),
-            secrets: Secrets::new(config.secrets.clone()),
+            secrets: Secrets::new(config.secrets.clone()).with_hooks(config.secret_hooks.clone()),
             ..options(store.clone(), &config, Owning::All)
         };
         let runtime = Runtime::start(options).await.unwrap();

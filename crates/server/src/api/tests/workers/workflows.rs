@@ -18,6 +18,7 @@ impl Shop {
             tools: Vec::new(),
         };
         config.secrets.insert("KEY".to_owned(), secret);
+        config.secret_hooks = [("KEY".to_owned(), vec!["t".to_owned()])].into();
         Self::configured(config, json!({ "workflow": {} })).await
     }
 
