@@ -112,7 +112,7 @@ async fn failed_and_cancelled_messages_reach_the_next_turn_that_completes_in_ord
     let interrupted = third.interrupted();
     assert_eq!(column(&interrupted, "run_id"), json!(runs[..2]));
     let step = json!({
-        "step": "chat.refund", "name": "effect", "input": { "usd": 5 }, "output": { "n": 0 }, "undone": false,
+        "step": "chat.effect.1", "name": "effect", "input": { "usd": 5 }, "output": { "n": 0 }, "undone": false,
     });
     assert_eq!(column(&interrupted, "steps"), json!([[step], []]));
     third.append().await;

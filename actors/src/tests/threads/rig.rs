@@ -407,13 +407,12 @@ impl Function<'_> {
 
     /// Makes a call, and waits until the run has recorded its output.
     pub(super) async fn call(&mut self, call: Value) -> Value {
-        let step = format!("chat.{}", call["id"].as_str().unwrap());
         let answer = self.enter(json!({ "calls": [call] })).await;
+        assert_eq!(answer["status"], "ok");
         let mut output = None;
         until(async || {
             let run = self.rig.runtime.load(self.run()).await.unwrap().unwrap();
-            let step = run.find(&step).unwrap_or_else(|| panic!("{answer}"));
-            (output, self.after) = (run.steps[step.position()].output.clone(), run.seq.0);
+            (output, self.after) = (run.steps.last().unwrap().output.clone(), run.seq.0);
             output.is_some()
         })
         .await;

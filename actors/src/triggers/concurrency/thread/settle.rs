@@ -4,7 +4,8 @@
 
 use std::collections::BTreeSet;
 
-use crane_core::{Json, Round, Run, RunId, RunStatus, StepIndex, StepStatus, limits};
+use crane_core::event::CallKind;
+use crane_core::{Json, Round, Run, RunId, RunStatus, StepIndex, StepStatus, ToolName, limits};
 use crane_store::Error;
 
 use super::line::Line;
@@ -62,8 +63,7 @@ fn work_of(run: &Run) -> Work {
         Some(value)
     };
     let call = |step: StepIndex| {
-        let is_call = run.is_dynamic(step) && !run.is_code(step) && !run.is_proxied(step);
-        let name = run.tool(step).filter(|_| is_call)?.clone();
+        let name = called(run, step)?.clone();
         Some((step, run.address(step)?.to_string(), name, run.step(step)?))
     };
     let mut work = Work::default();
@@ -86,6 +86,21 @@ fn work_of(run: &Run) -> Work {
         });
     }
     work
+}
+
+/// What a step calls, if that may have an effect. Waits have none, nor have the requests of agents to their models.
+fn called(run: &Run, step: StepIndex) -> Option<&ToolName> {
+    if let Some(call) = run.recorded_call(step) {
+        let is_idle = matches!(
+            call.kind,
+            CallKind::Wait | CallKind::Model | CallKind::Invalid
+        );
+        return (!is_idle).then_some(&call.target);
+    }
+    let is_added = run.added_by(step).is_some() && !run.executor(step).is_body_of_parent();
+    let definition = run.definition(step).filter(|_| is_added)?;
+    let is_call = definition.is_call() && !definition.is_model_call();
+    run.tool(step).filter(|_| is_call)
 }
 
 impl Line<'_> {
