@@ -117,7 +117,8 @@ def within(crane: Node, tenant: str | None) -> dict[str, str]:
 def by_a_message_for_a_thread(crane: Node, reader: str | None, marker: str) -> Any:
     name = thread_with(crane, marker)
     crane.start(reader, None, workflow=name)
-    return until(lambda: crane.post("/work", json={"tools": [name], "workflow_slots": 1, "wait": "5s"}).json()["tasks"])
+    poll = {"session": name, "tools": [name], "workflow_slots": 1, "wait": "5s"}
+    return until(lambda: crane.post("/work", json=poll).json()["tasks"])
 
 
 def by_reading_a_thread(crane: Node, reader: str | None, marker: str) -> Any:
