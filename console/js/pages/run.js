@@ -60,6 +60,7 @@ export async function runPage(root, signal, id) {
       columns.classList.add("of-agent");
       narrow.prepend(timeline);
     }
+    graph.hidden = timeline.hidden = Boolean(run.view.joined);
     patch(top, head(run, listen, context.reload));
     for (const panel of panels) panel.draw?.();
   };

@@ -270,8 +270,10 @@ class RunList {
       h(
         "span.figure",
         {},
-        `${number(done)}/${number(total)}`,
-        meter(status === "completed" ? 1 : done / total, verdict ? "pending" : status),
+        !run.joined && [
+          `${number(done)}/${number(total)}`,
+          meter(status === "completed" ? 1 : done / total, verdict ? "pending" : status),
+        ],
       ),
       h("span.figure", {}, duration(elapsed(run))),
       h("span.figure", {}, spent?.model_calls > 0 && cost(spent)),

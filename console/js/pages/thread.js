@@ -17,7 +17,7 @@ import { isQueued, queue, turnsOf } from "./thread/turns.js";
 /** @typedef {{turns: Turn[], before: number | null}} Page */
 
 const PAGE = 30;
-const EVERY_MS = 1500;
+const EVERY_MS = 1000;
 /** While no turn changes, a large state is read again only at this rate. */
 const STATE_CHARACTERS_A_MS = 100;
 

@@ -57,17 +57,18 @@ export function head(run, retried, reload) {
     why(run),
     undos(view, retried),
     warnings(view.warnings),
-    h(
-      ".tiles.of-run",
-      {},
-      tile("Time", duration(elapsed(view))),
-      tile(
-        isWorkflow ? "Calls done" : run.children.size > 1 ? "Steps, also nested" : "Steps done",
-        [number(done), soft(` of ${number(counted.length)}`)],
-        meter(view.status === "completed" ? 1 : done / counted.length, view.status),
+    !view.joined &&
+      h(
+        ".tiles.of-run",
+        {},
+        tile("Time", duration(elapsed(view))),
+        tile(
+          isWorkflow ? "Calls done" : run.children.size > 1 ? "Steps, also nested" : "Steps done",
+          [number(done), soft(` of ${number(counted.length)}`)],
+          meter(view.status === "completed" ? 1 : done / counted.length, view.status),
+        ),
+        spending(view),
       ),
-      spending(view),
-    ),
     view.spent?.estimated && note(`≈ ${ESTIMATED}`),
     scoreTiles(view.scores),
   ];

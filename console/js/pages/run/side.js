@@ -66,7 +66,7 @@ export function sidePanel({ run, url, signal, chosen }) {
         prompt && section("Prompt", excerpt(prompt)),
         Object.keys(input ?? {}).length > 0 && value("Input", input, `${url}/input`),
         trace && facts([["Trace", h("code", {}, trace)]]),
-        note("Choose a step to see its input, output and attempts."),
+        !run.view.joined && note("Choose a step to see its input, output and attempts."),
       ],
     ];
   }

@@ -63,6 +63,13 @@ function kindOf(step) {
   return step.called_by && step.id.split(".").at(-2) === kind ? "" : kind;
 }
 
+/** Within a workflow, an address is shortened by that of the step around it. */
+function nameOf(run, step) {
+  const { id, parent, called_by: caller } = step;
+  if (caller || isCode(step)) return id.slice((caller ?? parent).length + 1);
+  return run.byId.get(parent)?.called_by ? id.slice(parent.length) : id;
+}
+
 function row(run, step, isChosen) {
   const { id, status, started_at: start, attempts } = step;
   const percent = (ms) => `${Math.min((100 * ms) / Math.max(elapsed(run.view), 1), 100).toFixed(1)}%`;
@@ -91,7 +98,7 @@ function row(run, step, isChosen) {
       { style: { paddingLeft: `${step.depth * 12}px` } },
       sign(status),
       " ",
-      step.called_by || isCode(step) ? id.slice((step.called_by ?? step.parent).length + 1) : id,
+      nameOf(run, step),
       " ",
       h("span.soft.detail", {}, detail),
     ),
