@@ -56,7 +56,8 @@ def pay(cents: int) -> str:
 
 @worker.tool
 def look() -> str:
-    awaiting.start(str(effects[0]), "also this")
+    if effects:
+        awaiting.start(str(effects.pop()), "also this")
     return "found"
 
 
@@ -64,6 +65,11 @@ def look() -> str:
 class Cart:
     items: list[str] = field(default_factory=list[str])
     due: date | None = None
+
+
+@dataclass
+class GiftCart(Cart):
+    greeting: str = "lost"
 
 
 class Login(BaseModel):
@@ -149,7 +155,8 @@ def test_next_turn_learns_what_a_failed_one_has_done(server: Server):
             raise LookupError("a bug")
         first, second = ctx.interrupted
         assert first.created_at <= second.created_at and second.joined == first.run_id
-        (paid,) = (one for one in first.steps if one.step.endswith("pay.1"))
+        (paid,) = first.steps
+        assert (paid.name, paid.step, first.unknown) == ("pay", "blocking.pay.1", [])
         return [ctx.state(), first.status, "a bug" in str(first.error), paid.input, paid.output, second.input["text"]]
 
     with server.burst():
@@ -214,7 +221,8 @@ def test_agent_continues_the_thread_and_is_steered(model: Model):
     async def program(ctx: crane.Flow, text: str) -> str:
         return await ctx.agent("reply", prompt=text, tools=[look] * (text == "one"), continue_=ctx.thread, steer=True)
 
-    effects.append(key := new(program))
+    key = new(program)
+    effects.append(key)
     model.requests.clear()
     awaiting.run(key, "one")
     assert awaiting.run(key, "two") == "said two"
@@ -276,10 +284,18 @@ def test_mistake_fails_the_turn_and_leaves_the_state(mistake: str):
 @once
 @pytest.mark.parametrize(
     ("way", "kind"),
-    [("never set", "unrecorded_change"), ("set before", "unrecorded_change"), ("untyped", "changed_value"), ("", "")],
+    [
+        ("never set", "unrecorded_change"),
+        ("set before", "unrecorded_change"),
+        ("untyped", "changed_value"),
+        ("subclass", "changed_value"),
+        ("", ""),
+    ],
 )
 def test_warns_of_a_state_that_the_next_turn_will_not_get(way: str, kind: str):
     def program(ctx: crane.sync.Flow, _: str) -> None:
+        if way == "subclass":
+            return ctx.set_state(GiftCart(), Cart)
         state = ctx.state([])
         if way == "set before":
             ctx.set_state(state)

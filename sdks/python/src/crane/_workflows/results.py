@@ -173,8 +173,10 @@ def general(path: Path) -> str:
 
 
 def changed_place(value: object, back: object, root: Path) -> str | None:
-    """Where a value has come back from its JSON as another one."""
-    place = None if _is_same_plain(value, back) else _difference(value, back, root)
+    """Where a value has come back from its JSON as another one. A framework answers for its own classes."""
+    if _is_same_plain(value, back) or _has_framework_value(value, 3):
+        return None
+    place = _difference(value, back, root)
     return general(place) if place else None
 
 

@@ -41,7 +41,8 @@ class PastCall:
 
     step: str
     """Its address."""
-    name: str | None
+    name: str
+    """That of its step or tool."""
     input: Any
     """Like `output`, it is `None` if it was too large to keep."""
     output: Any
@@ -181,7 +182,7 @@ def _interrupted(message: dict[str, Any]) -> Interrupted:
     def calls(member: str) -> list[PastCall]:
         listed: list[dict[str, Any]] = message.get(member) or []
         return [
-            PastCall(one["step"], one.get("name"), one.get("input"), one.get("output"), bool(one.get("undone")))
+            PastCall(one["step"], one["name"], one.get("input"), one.get("output"), bool(one.get("undone")))
             for one in listed
         ]
 
