@@ -43,6 +43,9 @@ fn soak(fleet: &mut Fleet, acts: &[Act], kind: Kind) -> (Vec<String>, Observed) 
             load.info()
         );
     }
+    if let Some(threads) = &mut threads {
+        threads.stop();
+    }
     if let Some(starters) = &mut starters {
         starters.stop(fleet);
     }
@@ -51,9 +54,6 @@ fn soak(fleet: &mut Fleet, acts: &[Act], kind: Kind) -> (Vec<String>, Observed) 
     }
     if let Some(workflows) = &mut workflows {
         workflows.stop();
-    }
-    if let Some(threads) = &mut threads {
-        threads.stop();
     }
     println!("{:6.1} s: stopping the load", begun.elapsed().as_secs_f64());
     let mut seen = load.finish(fleet);

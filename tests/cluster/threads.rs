@@ -6,7 +6,7 @@ mod sender;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::thread::{self, JoinHandle};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
@@ -61,9 +61,11 @@ impl Threads {
 
     /// Gives each thread a last message, whose turn gets all that were interrupted.
     pub(crate) fn stop(&mut self) {
+        let begun = Instant::now();
         for mut sender in self.silence().into_iter().take(KEYS.len()) {
             sender.finish();
         }
+        println!("the threads are at rest after {:.1?}", begun.elapsed());
     }
 
     fn silence(&mut self) -> Vec<Sender> {

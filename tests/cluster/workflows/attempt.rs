@@ -119,7 +119,7 @@ impl<'a> Attempt<'a> {
             match (answer["status"].as_str()?, answer["reason"].as_str()) {
                 ("ok", _) => return Some(answer),
                 ("later", _) => thread::sleep(PAUSE),
-                ("over", Some("ended" | "suspended" | "stale")) => return None,
+                ("over", Some("ended" | "suspended" | "stale" | "run_cancelled")) => return None,
                 _ => {
                     self.worker.shared.wrong(format!("{entry} got {answer}"));
                     return None;

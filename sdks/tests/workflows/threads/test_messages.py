@@ -174,14 +174,24 @@ def test_gives_fork_and_replay_the_record_and_neither_line_nor_state(site: Site,
 @pytest.mark.parametrize("how", ["call", "child", "tool"])
 def test_lets_no_workflow_wait_for_turn(site: Site, chat: Chat, how: str):
     error = site.submit("chat_user", {"chat": chat.key, "how": how}).end("failed")["error"]
-    assert ("thread" in str(error), "start" in str(error), chat.exists()) == (True, True, False)
+    assert ("cannot call the workflow" if how == "tool" else "start it instead") in str(error)
+    assert not chat.exists()
 
 
-@pytest.mark.parametrize("more", [{}, {"child_runs": True}], ids=str)
-def test_lets_no_plan_wait_for_turn(site: Site, chat: Chat, more: dict[str, bool]):
-    step = {"id": "a", "tool": "chat", "input": {"chat": chat.key, "text": "a"}, **more}
-    status, said = refusal(site, "POST", "/runs", {"plan": {"steps": [step]}})
-    assert (status, "thread" in said, "start" in said) == (422, True, True)
+@pytest.mark.parametrize("more", [{}, {"for_each": [1], "child_runs": True}], ids=["step", "child"])
+def test_lets_no_plan_wait_for_turn(site: Site, chat: Chat, more: dict[str, Any]):
+    """The plan is older than the thread."""
+    name = f"later_{chat.key}"
+    site.api("PUT", f"/tools/{name}", {"workflow": {}})
+    steps = [{"id": "go", "wait": {"signal": "go"}}, {"id": "a", "workflow": name, "depends_on": ["go"], **more}]
+    site.api("PUT", f"/plans/of_{name}", {"steps": steps})
+    begun = Case(site, site.api("POST", f"/plans/of_{name}/run", {"input": {}}), "")
+    site.api("PUT", f"/tools/{name}", {"workflow": {"thread": {"key": "a"}}})
+    for request in ({"plan": {"steps": steps}}, {"plan_name": f"of_{name}"}):
+        status, said = refusal(site, "POST", "/runs", request)
+        assert (status, "start it instead" in said) == (422, True)
+    begun.signal("go")
+    assert "start it instead" in str(begun.end("failed")["error"])
 
 
 def test_lets_workflow_start_turn_and_records_what_it_reads_and_stops(site: Site, chat: Chat):

@@ -102,10 +102,10 @@ def test_stops_running_turn_or_all(chat: Chat):
     assert (chat.say("d"), chat.stop()) == (list("abcd"), [])
 
 
-@pytest.mark.parametrize("reason", ["approval", "diverged", "worker"])
+@pytest.mark.parametrize("reason", ["approval", "diverged", "no_worker"])
 def test_names_turn_that_later_messages_wait_for_and_its_reason(site: Site, chat: Chat, reason: str):
     chat.say("a")
-    if reason == "worker":
+    if reason == "no_worker":
         site.kill("chat")
         turn = chat.send("b")
     elif reason == "approval":
@@ -127,7 +127,7 @@ def test_names_turn_that_later_messages_wait_for_and_its_reason(site: Site, chat
 def hold_for_skipped_inbox(chat: Chat) -> Case:
     """New code skips a recorded `inbox` that had messages."""
     first = chat.hold("first", "fail")
-    turn, _ = chat.send("b", "inbox", "go", "refund"), chat.send("taken")
+    turn, _ = chat.send("b", "inbox", "go", "wire"), chat.send("taken")
     first.signal("go")
     turn.expect("signal.1", "waiting")
     turn.open("deployed")
@@ -135,7 +135,7 @@ def hold_for_skipped_inbox(chat: Chat) -> Case:
     chat.site.revive("chat")
     turn.signal("go")
     turn.held()
-    assert "refunded" not in turn.notes()
+    assert "wiring" not in turn.notes()
     return turn
 
 
@@ -151,7 +151,7 @@ def test_is_reached_by_hooks_and_mcp(site: Site, chat: Chat):
     chat.say("a")
     params = {"name": "chat", "arguments": {"chat": chat.key, "text": "b"}}
     response = site.api("POST", "/mcp", {"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": params})
-    assert response["result"]["structuredContent"]["before"] == ["a"]
+    assert response["result"]["structuredContent"]["result"]["before"] == ["a"]
     assert chat.state() == ["a", "b"]
 
 
