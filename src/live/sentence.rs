@@ -65,6 +65,7 @@ pub(super) fn of(run: &Run, record: &Record, paint: Paint) -> Option<String> {
             until,
             ..
         } => rate(run, step, until.map(|until| until.since(record.at)), paint),
+        Event::StepWaiting { .. } if run.is_inbox(step) => gathering(paint),
         Event::StepWaiting { kind, text, until } => waiting(
             *kind,
             text.as_deref(),
@@ -227,6 +228,10 @@ fn rate(run: &Run, step: StepIndex, next: Option<Duration>, paint: Paint) -> Str
     let next = next.map(|next| format!(", whose next call is in {}", duration(next)));
     let next = next.unwrap_or_default();
     format!("{status} for a rate limit or pause of {callee}{next}")
+}
+
+fn gathering(paint: Paint) -> String {
+    format!("{} for messages", paint.step(StepStatus::Waiting))
 }
 
 fn waiting(kind: WaitKind, text: Option<&str>, limit: Option<Duration>, paint: Paint) -> String {

@@ -10,7 +10,6 @@
 use serde_json::Value;
 
 use super::transcript::Extent;
-use crate::event::{Event, Fact};
 use crate::ids::{Seq, StepIndex};
 use crate::json::Json;
 use crate::limits::{self, Limits};
@@ -18,7 +17,7 @@ use crate::model::attachment::limit_files;
 use crate::model::part::{listed_file, text_of};
 use crate::model::task::{ModelTask, THREAD};
 use crate::model::{ContentPart, Conversation, Message, Reply, state};
-use crate::run::Run;
+use crate::run::{Decision, Run};
 use crate::tool::{ErrorKind, ToolError};
 
 /// The place of the inbox call in a turn of an agent: behind all calls of its model.
@@ -137,14 +136,16 @@ impl Run {
         messages
     }
 
-    /// The record of the thread's new state, if agents of the turn have continued its conversation.
+    /// Notes the thread's new state, if agents of the turn have continued its conversation.
     pub(in crate::run) fn keep_conversation(
         &self,
         limits: &Limits,
-    ) -> Result<Option<Fact>, ToolError> {
-        if !self.has_thread_record() || self.thread_agents().is_empty() {
-            return Ok(None);
-        }
+        decision: &mut Decision,
+    ) -> Result<(), ToolError> {
+        let continues = || self.has_thread_record() && !self.thread_agents().is_empty();
+        let Some(code) = self.code_of(StepIndex(0)).filter(|_| continues()) else {
+            return Ok(());
+        };
         let mut conversation = Conversation {
             messages: self.thread_conversation(self.seq.next())?,
             ..Conversation::default()
@@ -161,6 +162,7 @@ impl Run {
             return Err(ToolError::new(ErrorKind::Limit, problem));
         }
         self.check_value("state", &state, limits)?;
-        Ok(Some(Event::StateSet { state: Some(state) }.into()))
+        self.note_state(code, state, decision);
+        Ok(())
     }
 }

@@ -69,7 +69,7 @@ impl Run {
                 let next = self.advance_dynamic(step, *driver, now, limits);
                 let next = next.and_then(|event| {
                     if step == StepIndex(0) && matches!(event, Event::StepCompleted { .. }) {
-                        decision.events.extend(self.keep_conversation(limits)?);
+                        self.keep_conversation(limits, decision)?;
                     }
                     Ok(event)
                 });
@@ -107,10 +107,10 @@ impl Run {
         }
         let attempt = state.attempt.next();
         let event = match &definition.action {
-            Action::Wait(_) if self.is_inbox(step) => return self.begin_inbox(step, now, decision),
             Action::Wait(_) if self.is_replay() && self.replay_wait(step, decision) => {
                 return Ok(());
             }
+            Action::Wait(_) if self.is_inbox(step) => return self.begin_inbox(step, now, decision),
             Action::Wait(wait) => {
                 let event = self.begin_wait(step, definition, wait, now)?;
                 let event = self.without_time(step, event, now);

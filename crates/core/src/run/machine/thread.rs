@@ -13,9 +13,11 @@ use std::sync::Arc;
 use super::messages::{Decision, Rejected};
 use crate::concurrency::thread::{Handover, JoinEnd, Opening};
 use crate::event::{Event, FailureReason};
-use crate::ids::{Round, RunId};
-use crate::limits::Limits;
+use crate::ids::{Round, RunId, StepIndex};
+use crate::json::Json;
+use crate::limits::{Limits, THREAD_STATE_BYTES, THREAD_STATE_WARNING_BYTES};
 use crate::run::{Phase, Run};
+use crate::warning::WarningKind;
 
 impl Decision {
     /// Adds the events of an admission.
@@ -64,6 +66,19 @@ impl Run {
             false => handover,
         });
         self.start_with_slot(limits, decision);
+    }
+
+    /// Notes the state that the function with this step leaves to its thread, with a warning if it is large.
+    pub(in crate::run) fn note_state(&self, code: StepIndex, state: Json, decision: &mut Decision) {
+        if state.size() > THREAD_STATE_WARNING_BYTES {
+            let (large, most) = (THREAD_STATE_WARNING_BYTES >> 20, THREAD_STATE_BYTES >> 20);
+            let message = format!(
+                "the state of the thread is larger than {large} MiB, and its limit is {most} MiB; trim it"
+            );
+            let warning = self.warning(code, WarningKind::LargeState, &message);
+            decision.events.extend(warning);
+        }
+        decision.note(Event::StateSet { state: Some(state) });
     }
 
     /// A turn wants the run's message.

@@ -16,6 +16,7 @@ use crate::limits::GATHERED_MESSAGES;
 use crate::plan::parse_duration;
 use crate::run::{Run, StepStatus};
 use crate::time::Timestamp;
+use crate::tool::ToolError;
 
 /// The inbox calls of a run.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -106,6 +107,16 @@ impl Run {
         let held = self.facts.workflows.inbox.held.iter();
         let delivered = held.filter(|(step, _)| self.still_counts(**step));
         each_once(delivered.flat_map(|(_, runs)| runs.iter().copied()))
+    }
+
+    /// Refuses `what` in a run without a thread.
+    pub(in crate::run) fn check_thread(&self, what: &str) -> Result<(), ToolError> {
+        match self.has_thread_record() {
+            true => Ok(()),
+            false => Err(ToolError::invalid_input(format!(
+                "{what} needs a thread, and this run has none; declare `thread` for its workflow"
+            ))),
+        }
     }
 
     /// Whether the step takes messages, for a function or for an agent.

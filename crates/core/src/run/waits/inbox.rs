@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use crate::event::{Event, WaitKind};
 use crate::ids::{Attempt, StepIndex};
 use crate::json::Json;
-use crate::limits::{GATHERED_BYTES, GATHER_PAUSE, Limits};
+use crate::limits::{GATHER_PAUSE, GATHERED_BYTES, Limits};
 use crate::run::state::inbox::{InboxTerms, NextLook};
 use crate::run::{Decision, Effect, Gathered, Gathering, InboxMessage, Run, Turn};
 use crate::time::Timestamp;
@@ -28,9 +28,6 @@ impl Run {
         decision: &mut Decision,
     ) -> Result<(), ToolError> {
         self.check_thread("the inbox")?;
-        if self.is_replay() && self.replay_inbox(step, decision) {
-            return Ok(());
-        }
         let attempt = self.last_attempt(step).next();
         let waiting = Event::StepWaiting {
             kind: WaitKind::Time,
@@ -46,16 +43,6 @@ impl Run {
             decision.note(empty.of(step, attempt));
         }
         Ok(())
-    }
-
-    /// Refuses `what` in a run without a thread.
-    pub(in crate::run) fn check_thread(&self, what: &str) -> Result<(), ToolError> {
-        match self.has_thread_record() {
-            true => Ok(()),
-            false => Err(ToolError::invalid_input(format!(
-                "{what} needs a thread, and this run has none; declare `thread` for its workflow"
-            ))),
-        }
     }
 
     /// An agent takes what is there.

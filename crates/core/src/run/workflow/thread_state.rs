@@ -4,9 +4,8 @@ use super::entry::{Deciding, Dropped};
 use super::request::check_depth;
 use crate::event::Event;
 use crate::json::Json;
-use crate::limits::{THREAD_STATE_BYTES, THREAD_STATE_WARNING_BYTES};
+use crate::limits::THREAD_STATE_BYTES;
 use crate::tool::ToolError;
-use crate::warning::WarningKind;
 
 impl Deciding<'_> {
     /// Records the state with which a function has returned, or fails the function.
@@ -28,16 +27,8 @@ impl Deciding<'_> {
         {
             return self.fail(error);
         }
-        if state.size() > THREAD_STATE_WARNING_BYTES {
-            let (large, most) = (THREAD_STATE_WARNING_BYTES >> 20, THREAD_STATE_BYTES >> 20);
-            let message = format!(
-                "the state of the thread is larger than {large} MiB, and its limit is {most} MiB; trim it"
-            );
-            let warning = self.run.warning(code, WarningKind::LargeState, &message);
-            self.decision.events.extend(warning);
-        }
-        let state = Some(state.clone());
-        self.apply(Event::StateSet { state })
+        self.run.note_state(code, state.clone(), self.decision);
+        self.commit()
     }
 }
 

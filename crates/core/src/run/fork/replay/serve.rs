@@ -82,26 +82,18 @@ impl Run {
         true
     }
 
-    /// The same for a wait. Returns false if it begins: a time, or what the source has waited for in vain.
+    /// The same for a wait. Returns false if it begins: a time, an inbox call beyond those of the source, or what the
+    /// source has waited for in vain.
     pub(in crate::run) fn replay_wait(&self, step: StepIndex, decision: &mut Decision) -> bool {
         let Some(asked) = self.asked_by_wait(step) else {
             return false;
         };
         match self.find_equal(step, &asked, None) {
             Some(source) => self.serve(step, Json::null(), source, decision),
-            None if self.is_cut_short(step) => return false,
+            None if self.is_cut_short(step) || self.is_inbox(step) => return false,
             None => self.serve_miss(step, &asked, Json::null(), decision),
         }
         true
-    }
-
-    /// The same for an inbox call, which gets what the next one of the source has got. Returns false if none is left.
-    pub(in crate::run) fn replay_inbox(&self, step: StepIndex, decision: &mut Decision) -> bool {
-        let asked = self.asked_by_wait(step);
-        let source = asked.and_then(|asked| self.find_equal(step, &asked, None));
-        source
-            .inspect(|source| self.serve(step, Json::null(), *source, decision))
-            .is_some()
     }
 
     /// Whether the step lies where the source has left calls without an outcome.

@@ -408,3 +408,20 @@ fn a_replay_that_asks_its_model_again_is_steered_as_its_source_was() {
     fork.say(json!({"calls": [agent("b", "more")]}));
     assert_eq!(fork.conversation(), ["hi", "(bye)", "more"]);
 }
+
+#[test]
+fn a_large_conversation_warns_unless_a_summary_replaces_it() {
+    let long = "x".repeat(crate::limits::THREAD_STATE_WARNING_BYTES);
+    let state = json!([{"role": "user", "content": long}, {"role": "assistant", "content": "so"}]);
+    for (model, messages, warnings) in [("smart", 4, 1), ("small", 3, 0)] {
+        let (mut flow, mut call) = (with_state(Some(&state)), agent("a", "hi"));
+        call["input"]["model"] = json!(model);
+        flow.say(json!({"calls": [call]}));
+        flow.report("order.agent.1.1", answered("short", &[]));
+        if model == "small" {
+            flow.report("order.agent.1.2", answered("bye", &[]));
+        }
+        assert_eq!(flow.end().unwrap().as_array().unwrap().len(), messages);
+        assert_eq!(flow.bench.run.warnings().count(), warnings);
+    }
+}
