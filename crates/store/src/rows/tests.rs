@@ -300,3 +300,13 @@ fn pages_of_rows_follow_each_other_over_shards() {
     assert_eq!(data.rows(&query), all[3..5]);
     assert_eq!(data.rows(&RowQuery::shared("t")), []);
 }
+
+#[test]
+fn the_large_table_has_no_limit_on_its_rows() {
+    let numbered = |keys: std::ops::Range<usize>| {
+        crate::conformance::large_write(keys.map(|key| (key, Some("0"))))
+    };
+    let mut data = RowData::default();
+    data.apply(&numbered(1..limits::TABLE_ROWS + 1));
+    assert!(data.check(&numbered(0..1)).unwrap());
+}
