@@ -169,9 +169,8 @@ def started() -> Generator[Node]:
     with tempfile.TemporaryDirectory() as directory:
         node = Node(Path(directory))
         node.start()
-        with subprocess.Popen(
-            [sys.executable, __file__, "--worker"], env=os.environ | {"CRANE_SERVER": node.url}
-        ) as own:
+        command, variables = [sys.executable, __file__, "--worker"], os.environ | {"CRANE_SERVER": node.url}
+        with subprocess.Popen(command, env=variables, stderr=subprocess.DEVNULL) as own:
             try:
                 until(lambda: node.get("/api/v1/workers") != "[]")
                 yield node

@@ -26,7 +26,7 @@ def opened(
 ) -> Generator[Site, None, None]:
     """A node with a store of this kind, and the worker `chat`. `config` has dotted keys."""
     with ExitStack() as stack:
-        lines = ['secrets.HOOK = { file = "secret", hooks = ["chat_hooked"] }']
+        lines: list[str] = []
         if store == "replicated":
             address = f"127.0.0.1:{stack.enter_context(reserve_port()).getsockname()[1]}"
             lines += ['node.name = "a"', f'cluster = {{ listen = "{address}", seeds = ["{address}"] }}']
@@ -35,8 +35,8 @@ def opened(
         server = crane.testing.Server(folder / "node")
         server.url = f"http://127.0.0.1:{stack.enter_context(reserve_port()).getsockname()[1]}"
         server.directory.mkdir()
-        (server.directory / "secret").write_text(HOOK_SECRET)
         (server.directory / "crane.toml").write_text("\n".join([*lines, config]))
+        allow_hook(server)
         stack.callback(server.kill)
         server.start()
         site = stack.enter_context(closing(Site(language, folder, server, token)))
@@ -44,6 +44,13 @@ def opened(
         site.spawn("chat", app="threaded")
         yield site
         assert '"message":"panic"' not in (server.directory / "log").read_text()
+
+
+def allow_hook(server: crane.testing.Server) -> None:
+    """Adds to a node's settings what the worker needs for its declarations."""
+    (server.directory / "secret").write_text(HOOK_SECRET)
+    with (server.directory / "crane.toml").open("a") as settings:
+        settings.write('\n[secrets.HOOK]\nfile = "secret"\nhooks = ["chat_hooked"]\n')
 
 
 def command(folder: Path, *words: str, input: str = "") -> str:

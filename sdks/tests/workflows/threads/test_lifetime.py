@@ -1,6 +1,7 @@
 """Threads through crashes, backups, retention, erasing and upgrades. tests/erasure looks at the bytes on disk."""
 
 import shutil
+import time
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
@@ -11,7 +12,7 @@ from cluster import Cluster
 from files import nodes
 from files.api import Api
 from workflows.sites import Case, Site, ask, until
-from workflows.threads.chats import MARKS, STORES, Chat, command, is_gone, job_result, opened, refusal
+from workflows.threads.chats import MARKS, STORES, Chat, allow_hook, command, is_gone, job_result, opened, refusal
 
 pytestmark = MARKS
 
@@ -55,8 +56,15 @@ def test_outlives_retention_of_its_runs(language: str, tmp_path: Path, store: st
     with opened(language, tmp_path, 'store.retention_age = "2s"', store) as site:
         chat = Chat(site)
         cases = [chat.send("a" * 20_000), chat.send("b", "refund", "fail")]
+        until(lambda: chat.line() == (None, [], []))
+        # The kill may come before the line has this turn's state, which is then only in a run that is too old.
+        other = Chat(site)
+        assert site.api("POST", "/runs?wait=60s", other.request("last"))["status"] == "completed"
+        site.server.kill()
+        time.sleep(2)
+        site.server.start()
         until(lambda: all(map(is_gone, cases)))
-        site.restart_node()
+        assert other.state() == ["last"]
         first, second = chat.turns()
         assert first["result"]["added"] == [first["input"]["text"]] == chat.state() == ["a" * 20_000]
         assert (second["status"], "on purpose" in second["error"]) == ("failed", True)
@@ -159,6 +167,8 @@ def test_is_refused_until_all_nodes_have_threads(
                 nodes.start(servers := nodes.members(stack, tmp_path, "ab"))
             else:
                 servers = list(map(Cluster(stack).join, "ab"))
+        for server in servers:
+            allow_hook(server)
         site = Site(language, tmp_path, servers[0])
         stack.callback(site.close)
         site.restart_node()
