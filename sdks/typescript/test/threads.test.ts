@@ -161,24 +161,23 @@ describe('the inbox', { timeout: 60_000 }, () => {
 
   it('gives back what the function has not got, although the call has ended', async () => {
     const { start, send, watch } = open()
-    const ended = new Set<string>()
-    const [turn, lost] = await node.burst(async () => [
-      await start(async (ctx) => {
-        const over = new AbortController()
-        const [first, taking] = [ctx.inbox({ limit: 1 }), ctx.inbox({ within: '1h', limit: 1, signal: over.signal })]
-        // Only a replay, whose record has both ends, gives the second call up.
-        const isLate = ended.has(ctx.runId)
-        const got = await first
-        if (isLate) over.abort()
-        const more = await taking.catch(() => [])
-        ended.add(ctx.runId)
-        await ctx.sleep(1)
-        return texts([...got, ...more])
-      }),
-      (await send('got'), await send('lost')),
-    ])
-    assert.deepEqual(await turn!.result(), ['got'])
-    await lost!.result()
+    let [hasPaused, hasTaken] = [() => {}, false]
+    const paused = new Promise<void>((done) => (hasPaused = done))
+    const turn = await start(async (ctx) => {
+      const over = new AbortController()
+      const taking = ctx.inbox({ within: '1h', limit: 1, signal: over.signal }).catch(() => [])
+      await pause()
+      hasPaused()
+      // Only a replay, whose record has both ends, gives the call up.
+      if (hasTaken) over.abort()
+      const taken = await taking
+      hasTaken = true
+      await ctx.sleep(1)
+      return taken
+    })
+    await paused
+    await send('lost')
+    assert.deepEqual(await turn.result(), [])
     assert.deepEqual(await watch((ctx) => ctx.interrupted.map(({ input }) => input.text)), [['lost']])
   })
 
@@ -263,7 +262,8 @@ describe('a workflow', options, () => {
       return [before.turns, turns.length, stopped.length, stopped[0] === first.runId]
     })
     assert.deepEqual(seen, [0, 3, 1, true])
-    const [, second, put] = await thread.turns()
+    const [first, second, put] = await thread.turns()
+    await client.wait(first!)
     assert.deepEqual(await thread.stop({ turn: put }), [])
     assert.deepEqual(await thread.stop({ turn: second }), [second!.run_id])
     await client.wait(put!)

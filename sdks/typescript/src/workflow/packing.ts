@@ -70,11 +70,12 @@ export function pack(value: unknown, path: Path, packing: Packing = {}): unknown
   }
   const theirs = describeValue(value)
   if (theirs) return { $class: theirs[0], langchain: pack(theirs[1], path, packing) }
-  if (!isPlain(value) && (!isRecord(value) || hasPrivateState(value))) {
+  const isInstance = !isPlain(value) && value.constructor !== files.File
+  if (isInstance && (!isRecord(value) || hasPrivateState(value))) {
     throw new Unpackable(`${dotted(path, true)} is ${typeName(value)}`)
   }
   const fields = members(fieldsOf(value))
-  if (!isPlain(value) && value.constructor !== files.File && packing.knows?.(value, path)) {
+  if (isInstance && packing.knows?.(value, path)) {
     return { $class: value.constructor.name, fields: Object.fromEntries(fields) }
   }
   return '$class' in value ? { $class: 'Object', value: fields } : Object.fromEntries(fields)
