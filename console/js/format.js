@@ -106,17 +106,8 @@ export function runWaiting({ joined, delayed_until: due, completed_at: ended, wa
 }
 
 /** What a run or step waits for. */
-export function waiting({
-  kind,
-  text,
-  tool,
-  model,
-  origin,
-  until,
-  next_call_at: nextCall,
-  turn,
-  turn_waits_for: held,
-}) {
+export function waiting({ kind, text, tool, model, origin, until, next_call_at: nextCall, ...queued }) {
+  const { turn, turn_waits_for: held } = queued;
   const name = model ? `the model ${model}` : (origin ?? tool ?? "the tool");
   const asked = withFileNames(text ?? "").text;
   const reasons = {

@@ -45,7 +45,8 @@ async function watch(element, id, signal, changed) {
   element.replaceChildren(live, questions.element);
 
   const draw = paced(signal, 250, () => {
-    const wait = run.view.waiting_for;
+    const waits = [run.view, ...(run.steps ?? [])].map((one) => one.waiting_for);
+    const wait = waits[0] ?? waits.find((one) => one?.kind === "gathering");
     patch(
       live,
       [...run.texts].slice(0, 3).map(writing),
