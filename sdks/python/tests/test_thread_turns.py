@@ -6,10 +6,11 @@ import os
 import signal
 import subprocess
 import sys
+import time
 import uuid
 import warnings
 from collections.abc import Callable, Iterator
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field
 from datetime import date, datetime, timedelta, timezone
 from pathlib import Path
@@ -167,7 +168,7 @@ def test_next_turn_learns_what_a_failed_one_has_done(server: Server):
     assert effects == [5]
 
 
-@pytest.mark.parametrize("way", ["awaiting", "blocking", "step"])
+@pytest.mark.parametrize("way", ["awaiting", "blocking", "step", "own loop"])
 def test_inbox_gives_each_message_once(server: Server, way: str):
     async def take(ctx: crane.Flow, text: str) -> list[object]:
         first = await ctx.inbox(limit=1)
@@ -182,8 +183,12 @@ def test_inbox_gives_each_message_once(server: Server, way: str):
             ctx.inbox(),
         ]
 
-    flow: Any = blocking if way == "blocking" else awaiting
-    key = new({"awaiting": take, "blocking": take_blocking, "step": crane.step(take)}[way])
+    def take_in_own_loop(_: crane.sync.Flow, text: str) -> list[object]:
+        """As the hook of a framework's `run_sync` does."""
+        return asyncio.run(take(crane.current(), text))
+
+    flow: Any = awaiting if way in ("awaiting", "step") else blocking
+    key = new({"awaiting": take, "blocking": take_blocking, "step": crane.step(take)}.get(way, take_in_own_loop))
     with server.burst():
         turn, *others = [flow.start(key, text) for text in "abcd"]
     assert [one.result() for one in (turn, *others)] == [["a", ["b"], ["c", "d"], []]] * 4
@@ -229,6 +234,15 @@ def test_agent_continues_the_thread_and_is_steered(model: Model):
     said = [one["content"] for one in model.requests[-1]["messages"] if one["role"] == "user"]
     assert said == ["one", "also this", "two"]
     assert awaiting.thread(key).get().state[-1]["content"] == "said two"
+
+    def trim(ctx: crane.sync.Flow, _: str) -> None:
+        ctx.set_state(ctx.state([])[-2:])
+
+    programs[key] = trim
+    blocking.run(key, "")
+    programs[key] = program
+    awaiting.run(key, "three")
+    assert [one["content"] for one in model.requests[-1]["messages"]] == ["two", "said two", "three"]
 
 
 @crane.step
@@ -375,6 +389,7 @@ def test_requests_of_a_workflow_happen_once_and_within_its_tenant(server: Server
     run = outsider.options(labels={"customer": "acme"}).start(new(program))
     while not ((view := thread.get()).waiting and view.running and view.running.workflow):
         assert run.get().status != "failed"
+        time.sleep(0.02)
     run.signal("go")
     assert (run.result(), warned(run)) == (["seed", 1, 3, True], {})
     assert [turn.status == "cancelled" for turn in thread.turns()] == [False, True, False]
@@ -456,7 +471,7 @@ def test_script_joins_only_an_open_turn_and_serves_those_of_others(tmp_path: Pat
 
     def run(*words: str, interrupts: bool) -> str:
         (tmp_path / words[0]).write_text(SCRIPT)
-        with subprocess.Popen(
+        process = subprocess.Popen(
             [sys.executable, words[0]],
             cwd=tmp_path,
             env=variables | {"TEXTS": " ".join(words[1:])},
@@ -466,7 +481,9 @@ def test_script_joins_only_an_open_turn_and_serves_those_of_others(tmp_path: Pat
             text=True,
             # A shell starts its background jobs with Ctrl-C ignored.
             preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),
-        ) as process:
+        )
+        with process, ExitStack() as stack:
+            stack.callback(process.kill)
             assert process.stderr
             command = next(line for line in process.stderr if "to answer:" in line).partition("#")[0].split()[3:]
             if interrupts:

@@ -82,7 +82,7 @@ class ThreadSettings(_ThreadKey, total=False):
     overflow: Literal["queue", "cancel_running", "refuse"]
     """What a message does while a turn runs. Default: it queues."""
     confirm: Sequence[str]
-    """The steps and tools whose approvals the thread's own user may decide."""
+    """The calls whose approvals a chat page may be allowed to answer."""
 
 
 class WorkflowSettings(TypedDict, total=False):
