@@ -31,6 +31,8 @@ TABLES = {
     "crane:erased": "Customer.run_plans, with a score",
     "crane:files:": "Customer.run_plans",
     "crane:replica": "has only the state of replication",
+    "file/": "a prefix in crane.threads.1, for the ids of files",
+    "spare/": "a prefix in crane.threads.1, for the ids of runs",
     "todo_store": "Customer.run_plans",
 }
 

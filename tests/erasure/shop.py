@@ -99,4 +99,10 @@ def call_with_credential(ctx: crane.sync.Flow, url: str, place: str, approve: bo
     ctx.call("http", {"method": "POST", "url": url, "headers": headers}, approve=approve)
 
 
+@worker.workflow(thread={"key": "one"})
+def fail_with_credential(ctx: crane.sync.Flow, url: str, place: str) -> None:
+    call_with_credential.function(ctx, url, place)
+    raise crane.Permanent("the next turn learns of the call")
+
+
 worker.run()

@@ -21,7 +21,7 @@ class Plans:
 
     def __init__(self, node: Node, service: Service) -> None:
         self.node, self.service = node, service
-        self.places = {"workflow", "workflow-replayed", "approved-call"}
+        self.places = {"workflow", "workflow-replayed", "approved-call", "interrupted", "turn"}
 
     def request(self, place: str) -> dict[str, Any]:
         self.places.add(place)
@@ -86,6 +86,9 @@ class Plans:
         scorer = {"steps": [echo(1)], "output": {"good": 1}}
         submit(self.node, "/evals", {"runs": [source], "worker_group": REPLAY_GROUP, "scorers": [scorer]})
         call("approved-call", "waiting", approve=True)
+        for place in ("interrupted", "turn"):
+            input = {"url": self.service.url, "place": place}
+            submit(self.node, "/runs", {"workflow": "fail_with_credential", "input": input}, "failed")
 
 
 def test_no_reader_and_no_export_gets_a_credential(tmp_path: Path) -> None:

@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 
 use crane_core::event::CallKind;
+use crane_core::run::view::without_credentials;
 use crane_core::{Json, Round, Run, RunId, RunStatus, StepIndex, StepStatus, ToolName, limits};
 use crane_store::Error;
 
@@ -234,11 +235,17 @@ impl Line<'_> {
 
     async fn keep_open(&mut self, number: u64, of: &Turn, mut work: Work) -> Result<(), ReadError> {
         for step in &mut work.steps {
-            self.make_whole(&mut step.input).await?;
             self.make_whole(&mut step.output).await?;
         }
-        for call in &mut work.unknown {
-            self.make_whole(&mut call.input).await?;
+        let inputs = work.steps.iter_mut().map(|step| &mut step.input);
+        let mut inputs = Vec::from_iter(inputs);
+        inputs.extend(work.unknown.iter_mut().map(|call| &mut call.input));
+        for input in inputs {
+            self.make_whole(input).await?;
+            // The next turn records these, and may pass them to a model.
+            *input = input
+                .as_ref()
+                .map(|it| without_credentials(it).into_owned());
         }
         let (key, run, joined) = (Numbered::Open.key(self.id, number), of.run, of.joined);
         self.head.open += usize::from(self.text(&key).await?.is_none());
