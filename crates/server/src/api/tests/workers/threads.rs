@@ -374,5 +374,7 @@ async fn hooks_schedules_and_mcp_reach_a_thread() {
 
     shop.declare(json!({ "workflow": merged(settings, json!({ "schedule": { "every": "5s" } })) }))
         .await;
+    let (runtime, mut ticker) = (shop.api.node.runtime().clone(), JoinSet::new());
+    ticker.spawn(async move { runtime.keep_schedules().await });
     assert_eq!(shop.next_turn(json!({})).await["state"], "mcp");
 }
