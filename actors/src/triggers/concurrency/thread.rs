@@ -17,6 +17,7 @@ mod handover;
 pub(crate) mod keeper;
 mod line;
 pub(super) mod local;
+mod lookup;
 mod places;
 pub(crate) mod reading;
 mod rows;

@@ -1,0 +1,81 @@
+//! Looks up a run that has reported that it waits.
+
+use crane_core::{Round, Run, RunId};
+
+use super::line::Line;
+use super::local::Waiter;
+use super::rows::{Place, Turn};
+use crate::support::error::ReadError;
+use crate::triggers::concurrency::line::RoundState;
+
+/// What a line says of a run that waits here.
+pub(super) enum Found {
+    /// It has this number.
+    Waiting(u64),
+    /// It was settled with the turn that took it.
+    Taken(Box<Turn>),
+    /// It is a retry that has lost its place, and would work on an old state.
+    Overtaken,
+    /// It does not wait any more.
+    Gone,
+}
+
+impl Line<'_> {
+    /// A run that has no number gets one.
+    pub(super) async fn find(&mut self, run: RunId, waiter: Waiter) -> Result<Found, ReadError> {
+        self.make_room().await?;
+        let mut place = self.place_of(run).await?;
+        if let Some(known) = &place
+            && self.check(known).await? == RoundState::Ended
+        {
+            place = None;
+        }
+        let Some(mut place) = place else {
+            return self.enter_late(run, waiter).await;
+        };
+        Ok(match place.number {
+            _ if place.round != waiter.round => Found::Gone,
+            Some(number) if place.is_taken => match self.turn(number).await? {
+                Some(turn) => Found::Taken(Box::new(turn)),
+                None => {
+                    self.remove(&place);
+                    self.enter_late(run, waiter).await?
+                }
+            },
+            Some(number) => Found::Waiting(number),
+            None => {
+                self.remove(&place);
+                let number = self.next_number();
+                place.number = Some(number);
+                self.add(&place)?;
+                Found::Waiting(number)
+            }
+        })
+    }
+
+    /// Gives a place to a run that waits without one, as when its retry has outlived its request.
+    async fn enter_late(&mut self, id: RunId, waiter: Waiter) -> Result<Found, ReadError> {
+        let run = self.load(id).await?.filter(|run| run.round == waiter.round);
+        let Some(thread) = run.as_ref().and_then(Run::queued_for_thread) else {
+            return Ok(Found::Gone);
+        };
+        let number = if waiter.round == Round(1) {
+            self.write_to(thread, false);
+            self.next_number()
+        } else if let Some(number) = self.number_to_retry(id).await? {
+            number
+        } else {
+            return Ok(Found::Overtaken);
+        };
+        self.add(&Place {
+            line: self.id,
+            run: id,
+            round: waiter.round,
+            number: Some(number),
+            since: self.services.clock.now(),
+            epoch: 0,
+            is_taken: false,
+        })?;
+        Ok(Found::Waiting(number))
+    }
+}
