@@ -136,19 +136,19 @@ impl Checkpointer {
                 !requests.is_empty() || !copies.is_empty() || closing,
             );
             drop(turn);
-            let outcome = match outcome {
-                Ok(false) if !closing => self.merge_large().map(|()| false),
-                outcome => outcome,
-            };
             for request in copies {
                 // The caller may have gone away; the copy is removed then.
                 let _ = request.send(outcome.clone().and_then(|_| self.copy()));
             }
-            let no_space = outcome.as_ref().is_err_and(is_no_space);
-            let pausing = no_space || matches!(outcome, Err(Error::DiskReserve { .. }));
             for request in requests {
                 answer(request, &outcome);
             }
+            let outcome = match outcome {
+                Ok(false) if !closing => self.merge_large().map(|()| false),
+                outcome => outcome,
+            };
+            let no_space = outcome.as_ref().is_err_and(is_no_space);
+            let pausing = no_space || matches!(outcome, Err(Error::DiskReserve { .. }));
             match outcome {
                 Ok(does_pause) => paused = does_pause,
                 Err(error) if pausing => {

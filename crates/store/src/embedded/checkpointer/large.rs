@@ -6,6 +6,9 @@ use crate::Error;
 impl Checkpointer {
     /// Writes the changed rows to a file if they are worth one, or if `all` must be durable without the journal.
     pub(super) fn save_large(&mut self, all: bool) -> Result<(), Error> {
+        if !all && self.merger.is_behind() {
+            return Ok(());
+        }
         let Some(lsn) = self.shared.large.freeze(all) else {
             return Ok(());
         };

@@ -32,6 +32,10 @@ impl Layer {
         }
     }
 
+    fn key(&self) -> Option<&[u8]> {
+        self.entry().map(|(key, _)| key)
+    }
+
     /// The value of that entry, unless it is deleted.
     pub(super) fn json(&self, reading: Reading<'_>) -> Result<Option<Json>, Error> {
         match self {
@@ -54,53 +58,62 @@ impl Layer {
 
 /// Layers that are read together.
 pub(super) struct Layers {
-    /// The newest first.
-    layers: Vec<Layer>,
+    /// Those that have an entry left, each with its age. The last has the lowest key, and is the newest with that key.
+    layers: Vec<(Layer, usize)>,
     /// The key that was passed last.
     passed: Vec<u8>,
 }
 
 impl Layers {
-    /// The layers of `newer`, and below them the files from a key on.
+    /// The layers of `newer`, and below them the files from a key on; the newest first.
     pub(super) fn new(
         newer: impl IntoIterator<Item = Layer>,
         files: &[Arc<SortedFile>],
         from: &[u8],
         reading: Reading<'_>,
     ) -> Result<Self, Error> {
-        let mut layers = Vec::from_iter(newer);
-        for file in files {
-            layers.push(Layer::File(Cursor::at(file, from, reading)?));
-        }
-        Ok(Self {
-            layers,
+        let mut layers = Self {
+            layers: Vec::new(),
             passed: Vec::new(),
-        })
+        };
+        let older = files
+            .iter()
+            .map(|file| Cursor::at(file, from, reading).map(Layer::File));
+        for (age, layer) in newer.into_iter().map(Ok).chain(older).enumerate() {
+            layers.insert(layer?, age);
+        }
+        Ok(layers)
     }
 
     /// The lowest key, and the newest layer that has it.
     pub(super) fn first(&self) -> Option<(&Layer, &[u8])> {
-        let keys = self
-            .layers
-            .iter()
-            .filter_map(|layer| Some((layer, layer.entry()?.0)));
-        keys.min_by_key(|(_, key)| *key)
+        let (layer, _) = self.layers.last()?;
+        Some((layer, layer.key()?))
     }
 
     /// Passes that key in all layers.
     pub(super) fn advance(&mut self, reading: Reading<'_>) -> Result<(), Error> {
-        let mut passed = std::mem::take(&mut self.passed);
-        passed.clear();
-        passed.extend_from_slice(self.first().map(|(_, key)| key).unwrap_or_default());
-        for layer in &mut self.layers {
-            if layer.entry().is_some_and(|(key, _)| key == passed) {
-                match layer {
-                    Layer::Memory(changes) => drop(changes.pop_front()),
-                    Layer::File(cursor) => cursor.advance(reading)?,
-                }
-            }
+        if let Some(key) = self.layers.last().and_then(|(layer, _)| layer.key()) {
+            key.clone_into(&mut self.passed);
         }
-        self.passed = passed;
+        while let Some((mut layer, age)) = self
+            .layers
+            .pop_if(|(layer, _)| layer.key() == Some(self.passed.as_slice()))
+        {
+            match &mut layer {
+                Layer::Memory(changes) => drop(changes.pop_front()),
+                Layer::File(cursor) => cursor.advance(reading)?,
+            }
+            self.insert(layer, age);
+        }
         Ok(())
+    }
+
+    fn insert(&mut self, layer: Layer, age: usize) {
+        if let Some(key) = layer.key() {
+            let is_later = |other: &(Layer, usize)| (other.0.key(), other.1) > (Some(key), age);
+            let position = self.layers.partition_point(is_later);
+            self.layers.insert(position, (layer, age));
+        }
     }
 }

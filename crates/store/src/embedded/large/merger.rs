@@ -31,6 +31,8 @@ pub(crate) struct Merger {
     last: u64,
     /// A merge has met damage in a file up to this number. Those stay as they are.
     damaged: u64,
+    /// Steps of merging that the last saved changes may cost.
+    owed: usize,
 }
 
 /// Layers on their way into one file.
@@ -42,9 +44,20 @@ struct Merge {
 }
 
 impl Merger {
+    /// Whether merging should go on before more changes are saved. Otherwise a flood of writes would pile up files.
+    pub(crate) fn is_behind(&self) -> bool {
+        self.owed > 0
+    }
+
     /// Makes the frozen changes durable, which include the records below `lsn`.
     pub(crate) fn save(&mut self, table: &LargeTable, lsn: u64) -> Result<(), Error> {
         let frozen = Arc::clone(&lock(&table.state).frozen);
+        let size = |(key, text): (&Arc<str>, &Option<Arc<str>>)| {
+            key.len() + text.as_deref().map_or(0, str::len)
+        };
+        let bytes: usize = frozen.iter().map(size).sum();
+        // A row is rewritten about as often as there are files.
+        self.owed = bytes.div_ceil(table.full_bytes) * (table.files().len() + 1);
         // At most twice: after damage, without a file.
         loop {
             let mut small = self.free_files(table);
@@ -73,7 +86,9 @@ impl Merger {
             true => self.merges.pop().map(Ok),
             false => Some(self.begin(table, None, &files)),
         };
+        self.owed = self.owed.saturating_sub(1);
         let Some(merge) = merge else {
+            self.owed = 0;
             return Ok(false);
         };
         let worked = merge.and_then(|mut merge| {

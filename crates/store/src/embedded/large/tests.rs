@@ -185,6 +185,21 @@ fn a_few_changes_leave_the_old_rows_alone_and_many_deletions_free_them() {
 }
 
 #[test]
+fn a_flood_of_writes_does_not_pile_up_files() {
+    for heeds_merges in [true, false] {
+        let mut bare = Bare::new(4 << 10);
+        for first in (0..1_200).step_by(8) {
+            bare.save(numbered(first..first + 8, 500));
+            while bare.merger.step(&bare.table).unwrap() && heeds_merges && bare.merger.is_behind()
+            {
+            }
+        }
+        let files = bare.table.files().len();
+        assert_eq!(files <= 12, heeds_merges, "{files} files");
+    }
+}
+
+#[test]
 fn changes_during_a_long_merge_stay_on_top_of_it() {
     let mut bare = Bare::new(4 << 10);
     bare.save(numbered(0..60, 1_000));
