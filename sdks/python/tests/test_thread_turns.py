@@ -321,6 +321,48 @@ def test_warns_of_a_state_that_the_next_turn_will_not_get(way: str, kind: str):
 
 
 @once
+@pytest.mark.parametrize(
+    ("value", "hint", "changes"),
+    [
+        *((value, None, True) for value in ({1: 2}, 2**70, [float("nan")], {1}, (1,), date(2030, 1, 2), [Cart()])),
+        *(({"a": value}, dict[str, Any], True) for value in (2**70, float("nan"), {1})),
+        ({1: (2**70, date(2030, 1, 2))}, dict[int, tuple[int, date]], False),
+        (Cart(due=date(2030, 1, 2)), None, False),
+        ([{"a": None, "b": 1.5, "c": "1" * 30}], None, False),
+    ],
+)
+def test_warns_of_a_changed_state_that_the_turn_has_not_read(value: object, hint: Any, changes: bool):
+    def program(ctx: crane.sync.Flow, _: str) -> None:
+        ctx.set_state(value, hint)
+
+    assert list(warned(turn := blocking.start(new(program), ""))) == ["changed_value"] * changes
+    assert turn.get().status == "completed"
+
+
+@once
+def test_state_may_nest_as_deeply_as_the_node_allows():
+    def program(ctx: crane.sync.Flow, text: str) -> bool:
+        state: object = ["\\", '"[[', "{"]
+        for level in range(int(text) - 1):
+            state = {"]": state} if level % 2 else [[], state]
+        is_same = ctx.state() == state
+        ctx.set_state(state)
+        return is_same
+
+    key = new(program)
+    assert [blocking.run(key, "64"), blocking.run(key, "64")] == [False, True]
+    with pytest.raises(ValueError, match="the state nests deeper than 64 levels"):
+        blocking.run(key, "65")
+
+
+@once
+def test_negative_durations_count_as_zero():
+    key = new(lambda *_: crane.current().inbox(within=-1, quiet=-1))
+    turn = awaiting.options(delay=-1).start(key, "")
+    assert (turn.result(), turn.get().delayed_until) == ([], None)
+
+
+@once
 def test_keeps_a_state_above_the_size_of_a_request():
     def program(ctx: crane.sync.Flow, text: str) -> int:
         ctx.set_state(ctx.state("") + text * 1_500_000)
@@ -434,6 +476,8 @@ def test_refuses_invalid_settings():
     for settings, message in (("${input.a}", "invalid thread"), ({"key": "a", "limit": 2}, 'unknown option "limit"')):
         with pytest.raises(TypeError, match=message):
             crane.Worker().workflow(plain, thread=settings)  # pyright: ignore[reportCallIssue, reportArgumentType]
+    with pytest.raises(ValueError, match="invalid overflow 'cancelRunning'"):
+        crane.Worker().workflow(plain, thread=THREAD | {"overflow": "cancelRunning"})
     with pytest.raises(ValueError, match="with a time zone"):
         awaiting.options(at=datetime(2030, 1, 2))
     with pytest.raises(ValueError, match="both delay and at"):
@@ -442,6 +486,42 @@ def test_refuses_invalid_settings():
         outsider.thread("a")
     with pytest.raises(TypeError, match='"delay" is an option of a run'):
         outsider.run(new(lambda *_: outsider.options(delay=1)("a")))
+
+
+DYING = """
+import asyncio, json, os, sys
+import crane
+
+send, sent = crane.ThreadHandle._send, []
+
+async def send_and_die(*args, **kwargs):
+    sent.append(answer := await send(*args, **kwargs))
+    if sys.argv[1:]:
+        await asyncio.Event().wait() if len(sent) < 5 else os._exit(9)
+    return answer
+
+crane.ThreadHandle._send = send_and_die
+
+@crane.workflow(lease="3s")
+async def dying() -> list[str]:
+    a, b, c = map(crane.Client().thread, ["dying"] * 3, "abc")
+    turn = crane.current().run_id
+    calls = a.stop(), a.stop(turn=turn, all=True), b.erase(), a.stop(turn=turn), c.set_state(1)
+    return [type(one).__name__ for one in await asyncio.gather(*calls, return_exceptions=True)]
+
+print(json.dumps([*dying.options(key="dying").run(), len(sent)]))
+"""
+
+
+@once
+@pytest.mark.long
+def test_crash_repeats_no_request_that_could_meet_a_later_turn(server: Server, tmp_path: Path):
+    (script := tmp_path / "dying.py").write_text(DYING)
+    assert subprocess.run([sys.executable, script, "die"], check=False, timeout=60).returncode == 9
+    seen = json.loads(subprocess.check_output([sys.executable, script], timeout=60))
+    assert seen == [*["OutcomeUnknown"] * 3, "list", "Run", 2]
+    with server.client() as client:
+        assert len(client.thread("dying", "c").turns()) == 1
 
 
 SCRIPT = """

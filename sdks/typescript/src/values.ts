@@ -89,6 +89,8 @@ export function delayOf({ delay, at }: Delay): { delay?: string; at?: string } {
   if (at != null && typeof at !== 'string' && !(at instanceof Date && Number.isFinite(Number(at)))) {
     throw new TypeError(`invalid at ${at}; use a Date, or a string such as '2027-01-31T09:00:00Z'`)
   }
+  // A time that has passed gives a run without a delay, so a negative duration does, too.
+  if (typeof delay === 'number' && delay <= 0) return {}
   return { delay: duration(delay), at: at instanceof Date ? at.toISOString() : at }
 }
 

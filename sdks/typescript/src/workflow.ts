@@ -235,6 +235,10 @@ function threadOf(name: string, { thread, concurrency }: Settings): WorkflowThre
   if (concurrency) {
     throw new TypeError(`${place} has both thread and concurrency; leave out concurrency, since turns never overlap`)
   }
+  if (!['queue', 'cancel_running', 'refuse'].includes(thread.overflow ?? 'queue')) {
+    const advice = "use 'queue', 'cancel_running' or 'refuse'"
+    throw new TypeError(`invalid overflow "${thread.overflow}" of the thread of ${place}; ${advice}`)
+  }
   milliseconds(thread.keep, `option keep of the thread of ${place}`)
   return { ...thread, keep: duration(thread.keep) }
 }

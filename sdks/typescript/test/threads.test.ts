@@ -1,13 +1,14 @@
 // What the SDK does for threads. sdks/tests/workflows/threads has the rules of the node, and random messages.
 
 import assert from 'node:assert/strict'
-import { spawn } from 'node:child_process'
+import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { createInterface } from 'node:readline'
 import { describe, it } from 'node:test'
+import { promisify } from 'node:util'
 import { current, File, type Flow, Permanent, type RunOptions, step, workflow } from 'crane-runtime'
 import { server } from 'crane-runtime/testing'
 import { z } from 'zod'
@@ -116,6 +117,29 @@ describe('the state', options, () => {
     const [state, warning] = await watch((ctx) => ctx.state('', z.string()))
     assert.deepEqual(state, { items: 1 })
     assert.match(warning!, /^changed_value: the state does not fit its schema/)
+  })
+
+  it('comes back as it was set, or else gives a warning', async () => {
+    const { watch } = open()
+    for (const state of [{ a: NaN }, [1, undefined]]) {
+      assert.deepEqual(await watch((ctx) => ctx.setState(state)), [null])
+      assert.deepEqual(await watch((ctx) => assert.deepEqual(ctx.state(), state)), [null])
+    }
+    const set = async (a: unknown, schema: z.ZodType = z.any()) =>
+      String(await open().watch((ctx) => (ctx.state({ a }, z.object({ a: schema })), ctx.setState({ a }))))
+    for (const a of [new Date(5), new Map([['b', 1]]), [undefined]]) {
+      assert.match(await set(a), /^,changed_value: state.a(\[\])? comes back changed/)
+    }
+    assert.match(await set(new Date(5), z.number()), /^,changed_value: the state does not fit its schema/)
+    assert.deepEqual([await set([null, { b: undefined }]), await set(new Set([1]), z.set(z.int()))], ['', ''])
+  })
+
+  it('may nest as deeply as the node allows', async () => {
+    const { watch } = open()
+    const nested = (levels: number): unknown => (levels > 1 ? { ']': nested(levels - 1) } : ['\\', '"[[', '{'])
+    await watch((ctx) => ctx.setState(nested(64)))
+    await watch((ctx) => assert.deepEqual(ctx.state(), nested(64)))
+    await watch((ctx) => assert.throws(() => ctx.setState(nested(65)), /the state nests deeper than 64 levels/))
   })
 
   it('cannot be set inside a step, without a JSON form, or above 16 MiB', async () => {
@@ -268,6 +292,8 @@ describe('a workflow', options, () => {
     assert.deepEqual(await thread.stop({ turn: second }), [second!.run_id])
     await client.wait(put!)
     assert.deepEqual(await run(async () => ((await thread.get()).state as Date).getTime()), 5)
+    await client.wait(await run(async () => (await thread.erase({ turn: second!.run_id })).run_id))
+    assert.equal((await thread.turns()).length, 2)
     await client.wait(await run(async () => (await thread.erase()).run_id))
     assert.deepEqual([(await thread.get()).state, await thread.turns()], [null, []])
   })
@@ -310,6 +336,49 @@ describe('a program', options, () => {
       start(() => 1, { at: new Date(NaN) }),
       /invalid at Invalid Date/,
     )
+  })
+
+  it('counts a negative duration as zero, and refuses an unknown overflow', async () => {
+    const turn = await open().start((ctx) => ctx.inbox({ within: -1, quiet: -1 }), { delay: -1 })
+    assert.deepEqual([await turn.result(), (await turn.get()).delayed_until ?? null], [[], null])
+    const thread = { key: 'a', overflow: 'cancelRunning' as never }
+    assert.throws(() => worker.workflow('camel', { thread, run() {} }), /invalid overflow "cancelRunning"/)
+  })
+
+  it('repeats no request after a crash that could meet a later turn', async () => {
+    const sdk = import.meta.resolve('crane-runtime')
+    const code = `
+      import { Client, workflow } from '${sdk}'
+      import { Transport } from '${new URL('../transport.js', sdk)}'
+      const { request } = Transport.prototype
+      let sent = 0
+      Transport.prototype.request = async function (method, path, call) {
+        const answer = await request.call(this, method, path, call)
+        if (!path.startsWith('/threads/')) return answer
+        if (++sent === 5) process.kill(process.pid, 'SIGKILL')
+        return process.env.DIES ? new Promise(() => {}) : answer
+      }
+      const dying = workflow('dying', { lease: '3s', async run(_, { runId: turn }) {
+        const [a, b, c] = [...'abc'].map((key) => new Client().thread('dying', key))
+        const calls = [a.stop(), a.stop({ turn, all: true }), b.erase(), a.stop({ turn }), c.setState(1)]
+        return Promise.all(calls.map((call) => call.then(() => 'done', (error) => error.name)))
+      } })
+      console.log(String([await dying.options({ key: 'dying' }).run(), sent]))`
+    const script = (DIES: string) =>
+      promisify(execFile)(process.execPath, ['--input-type=module', '--eval', code], {
+        env: { CRANE_SERVER: node.url, DIES },
+        timeout: 50_000,
+      })
+    await assert.rejects(script('yes'), { signal: 'SIGKILL' })
+    assert.equal((await script('')).stdout, `${'OutcomeUnknown,'.repeat(3)}done,done,2\n`)
+    assert.equal((await client.thread('dying', 'c').turns()).length, 1)
+  })
+
+  it('stops a turn from a workflow that does not await it', async () => {
+    const { thread, start } = open()
+    const turn = await start((ctx) => ctx.signal('never'))
+    await run(() => void thread.stop())
+    assert.equal((await client.wait(turn.runId)).status, 'cancelled')
   })
 
   it('reads more turns and threads than a page has', async () => {

@@ -42,6 +42,7 @@ export function recordRequest<T>(
   { read = (output) => output, signal }: { read?: (output: unknown) => unknown; signal?: AbortSignal } = {},
 ): Promise<T> {
   const pure = READS.some((one) => one === target)
+  const isIdempotent = mayRepeat(target, input)
   let json: string
   const run = () => {
     const own = currentScope()!
@@ -61,17 +62,23 @@ export function recordRequest<T>(
     members: members('step', target, (json = encodeInput(input, target.replace(/_run$/, ' of a run'))), {
       retry: 1,
       pure: pure || undefined,
+      idempotent: isIdempotent,
     }),
     identity: canonical(['run', input]),
     keeps: false,
     isGuarded: !pure,
     signal,
     read,
-    body: { run, write, isIdempotent: true, timeoutMs: undefined, fn: undefined, self: undefined, onlyWaits: pure },
+    body: { run, write, isIdempotent, timeoutMs: undefined, fn: undefined, self: undefined, onlyWaits: pure },
   }))
   // Like a plain request, it has its effect even if the function returns without awaiting it.
   if (!pure) scope.errands = Promise.all([scope.errands, Promise.prototype.then.call(promise, ignore, ignore)])
   return promise
+}
+
+/** Whether a request, if it is sent again after a crash, spares the messages that have come since. */
+function mayRepeat(target: Verb, { turn, all }: { turn?: string; all?: boolean }): boolean {
+  return target === 'stop_thread' ? !!turn && !all : target !== 'erase_thread'
 }
 
 /** A run with only its summary and its result. */

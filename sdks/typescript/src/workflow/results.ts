@@ -7,12 +7,13 @@ import { decode } from '../json/decode.js'
 import { encode } from '../json/encode.js'
 import { encodeOutput, InvalidOutput } from '../tool/output.js'
 import { loadClasses, mayHaveValues, MissingClass } from './langchain.js'
-import { PLAIN, reader, rebuild } from './outputs.js'
+import { PLAIN, reader, rebuild, rebuildNow } from './outputs.js'
 import { dotted, isLong, isRecord, pack, type Path, Unpackable, unpack } from './packing.js'
 import { currentScope } from './scope.js'
 import { warn } from './warnings.js'
 
 const PACKED = '{"$packed":'
+const NULL_ITEM = /[[,]null[,\]]/
 const DEEPEST = 100
 const WITH_JSON_FORM = {
   ...PLAIN,
@@ -42,7 +43,7 @@ export function keepOutput(value: unknown, source: Source): string | Promise<str
     return source.schema ? compared(value, encodeOutput(value), source) : keepUnplain(value, problem as Error, source)
   }
   if (source.schema) return source.isLast ? readOrWarn(decode(json), source).then(() => json) : json
-  const long = /\d{16}/.test(json) && findLong(value, 'output')
+  const long = /\d{16}/.test(json) && find(value, 'output', isLong)
   const whole = (long || json.startsWith(PACKED)) && source.mayPack && packed(value)
   if (long && !whole)
     changed(source, `has a long number at ${dotted(long, true)}, which changes its type; use a string`)
@@ -59,13 +60,27 @@ export function lenientReader(source: Source): (json: unknown) => unknown {
 
 /** The JSON from which `exactValue` builds the same value, if there is one. It is packed only if it must be. */
 export function exactJson(value: unknown): string | undefined {
+  const json = unchangedJson(value)
+  return json === undefined || json.startsWith(PACKED) ? packed(value) : json
+}
+
+/** The JSON of a value that comes back from it as it is. */
+export function unchangedJson(value: unknown): string | undefined {
   try {
     const json = encode(value, 'value', PLAIN) ?? 'null'
-    if (!json.startsWith(PACKED) && !(/\d{16}/.test(json) && findLong(value, 'value'))) return json
+    if (/\d{16}/.test(json) && find(value, 'value', isLong)) return undefined
+    return NULL_ITEM.test(json) && find(value, 'value', isGap) ? undefined : json
   } catch {
-    // It is not plain.
+    return undefined
   }
-  return packed(value)
+}
+
+/** Where a schema gets less from the JSON than from the value itself. Throws if the JSON does not fit. */
+export function changedPlace(value: unknown, json: string, schema: z.ZodType, name: string): Path | undefined {
+  const back = rebuildNow(schema, withFiles(decode(json)))
+  const direct = difference(value, back, [name]) && schema.safeParse(value)
+  const place = direct && difference(direct.success ? direct.data : value, back, [name])
+  return place ?? (NULL_ITEM.test(json) ? find(value, name, isGap) : undefined)
 }
 
 /** Reverses `exactJson` for freshly decoded JSON. Throws `MissingClass`. */
@@ -117,14 +132,19 @@ function unpacked(data: unknown): unknown {
   }
 }
 
-/** The first place in plain data with a number that JSON would not bring back. */
-function findLong(value: unknown, name: unknown): Path | undefined {
-  if (typeof value !== 'object' || !value) return isLong(value) ? [name] : undefined
+/** The first place in plain data with a scalar that passes a test. */
+function find(value: unknown, name: unknown, test: (part: unknown, key: unknown) => boolean): Path | undefined {
+  if (typeof value !== 'object' || !value) return test(value, name) ? [name] : undefined
   for (const key of Array.isArray(value) ? value.keys() : Object.keys(value)) {
-    const place = findLong(value[key as never], key)
+    const place = find(value[key as never], key, test)
     if (place) return [name, ...place]
   }
   return undefined
+}
+
+/** JSON has `null` for such an item of an array. */
+function isGap(part: unknown, key: unknown): boolean {
+  return part === undefined && typeof key === 'number'
 }
 
 function isPacked(json: unknown): json is { $packed: unknown } {

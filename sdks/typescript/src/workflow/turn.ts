@@ -7,11 +7,13 @@ import { decode } from '../json/decode.js'
 import { encode } from '../json/encode.js'
 import type { Attempt } from './attempt.js'
 import { rebuildNow } from './outputs.js'
-import { exactJson, exactValue, general } from './results.js'
+import { dotted } from './packing.js'
+import { changedPlace, exactJson, exactValue, general, unchangedJson } from './results.js'
 import type { Scope } from './scope.js'
 import { misused, warn } from './warnings.js'
 
 const STATE_BYTES = 16 * 2 ** 20
+const STATE_LEVELS = 64
 const MOST_WATCHED = 8
 
 /** Names a thread among those of its tenant. */
@@ -50,7 +52,8 @@ export class Turn {
   newState: string | undefined
   readonly #root: Scope
   readonly #handover: Handover
-  #hasSchema = false
+  /** The last one with which the state was read. */
+  #schema: z.ZodType | undefined
   #isKeptByAgent = false
   /** The latest values that the function may take for the state itself, each with its JSON at that time. */
   #watched: [value: unknown, json: string | undefined][] = []
@@ -75,7 +78,7 @@ export class Turn {
 
   /** Returns a new copy of the state. Neither a later attempt nor another thread may see changes of it. */
   state(initial: unknown, schema?: z.ZodType): unknown {
-    this.#hasSchema ||= !!schema
+    this.#schema = schema ?? this.#schema
     const json = this.newState === undefined ? structuredClone(this.#handover.state) : decode(this.newState)
     const value = json === undefined || json === null ? copy(initial) : this.#read(json, schema)
     this.#watched = [...this.#watched.slice(1 - MOST_WATCHED), [value, jsonOf(value)]]
@@ -96,6 +99,10 @@ export class Turn {
     if (bytes > STATE_BYTES) {
       const problem = `the state has ${bytes} bytes, and a thread keeps at most 16 MiB`
       throw misused(new Permanent(`${problem}; trim it, or put large parts into files`), scope)
+    }
+    if (nestsDeeper(json, STATE_LEVELS)) {
+      const problem = `the state nests deeper than ${STATE_LEVELS} levels`
+      throw misused(new Permanent(`${problem}; flatten it, or keep it as a string`), scope)
     }
     this.newState = json
     this.#watched = [[value, jsonOf(value)]]
@@ -119,15 +126,14 @@ export class Turn {
     try {
       return schema ? rebuildNow(schema, value) : value
     } catch (error) {
-      const problem = `the state does not fit its schema (${general(String((error as Error)?.message))})`
-      warn(this.#root, 'changed_value', `${problem}, and so comes back as plain JSON; correct one of the two`)
+      warn(this.#root, 'changed_value', unfit(error))
       return value
     }
   }
 
   /** With a schema to rebuild it, the state stays plain JSON, which every program can read. */
   #write(value: unknown): string {
-    const exact = this.#hasSchema ? undefined : exactJson(value ?? null)
+    const exact = (this.#schema ? unchangedJson : exactJson)(value ?? null)
     if (exact !== undefined) return exact
     let json: string
     try {
@@ -135,11 +141,39 @@ export class Turn {
     } catch (error) {
       throw misused(new Permanent(`cannot set the state: ${(error as Error).message}`))
     }
-    if (this.#hasSchema) return json
-    const problem = 'the state has an instance of a class, which comes back as plain JSON'
-    warn(this.#root, 'changed_value', `${problem}; give ctx.state a zod schema that rebuilds it`)
+    const change = changeOf(value, json, this.#schema)
+    if (change) warn(this.#root, 'changed_value', change)
     return json
   }
+}
+
+/** Says how a state that is not plain differs from what the next turn gets. */
+function changeOf(value: unknown, json: string, schema: z.ZodType | undefined): string | undefined {
+  if (!schema) {
+    const problem = 'the state has an instance of a class, which comes back as plain JSON'
+    return `${problem}; give ctx.state a zod schema that rebuilds it`
+  }
+  try {
+    const place = changedPlace(value, json, schema, 'state')
+    return place && `${dotted(place, true)} comes back changed; give ctx.state a schema that describes it exactly`
+  } catch (error) {
+    return unfit(error)
+  }
+}
+
+function unfit(error: unknown): string {
+  const problem = `the state does not fit its schema (${general(String((error as Error)?.message))})`
+  return `${problem}, and so comes back as plain JSON; correct one of the two`
+}
+
+function nestsDeeper(json: string, levels: number): boolean {
+  for (let at = 0, depth = 0; at < json.length; at++) {
+    const mark = json[at]
+    if (mark === '"') while (json[++at] !== '"') at += json[at] === '\\' ? 1 : 0
+    else if (mark === ']' || mark === '}') depth--
+    else if ((mark === '[' || mark === '{') && ++depth > levels) return true
+  }
+  return false
 }
 
 function twoKeepers(): Error {

@@ -113,7 +113,10 @@ export function question(
 export function inbox(options: InboxOptions, parse: (input: unknown) => Promise<unknown>): Request {
   checkOptions(options, ['within', 'quiet', 'limit', 'name', 'signal'], 'ctx.inbox')
   const { within, quiet, limit } = options
-  for (const [name, time] of Object.entries({ within, quiet })) milliseconds(time, `option ${name} of ctx.inbox`)
+  for (const [name, time] of Object.entries({ within, quiet })) {
+    // A negative number counts as zero, since a deadline may have passed.
+    if (typeof time !== 'number') milliseconds(time, `option ${name} of ctx.inbox`)
+  }
   if (quiet !== undefined && within === undefined) {
     throw new TypeError('ctx.inbox has quiet but no within, so steady messages would hold it for ever; add within')
   }

@@ -19,6 +19,7 @@ FORMS: dict[Name, Form] = {
     name: Form("step", name, {"retry": 1, "pure": name in get_args(_Read) or None})
     for name in (*get_args(_Read), *get_args(_Write))
 }
+_AT_MOST_ONCE = {name: Form("step", name, {"retry": 1, "idempotent": False}) for name in get_args(_Write)}
 _ANY = Returns("a request about a run", None)
 
 
@@ -44,8 +45,13 @@ async def wait(
     return await calls.wait(call)
 
 
+def _may_repeat(name: Name, input: dict[str, Any]) -> bool:
+    """Whether the request, if it is sent again after a crash, spares the messages that have come since."""
+    return "turn" in input and "all" not in input if name == "stop_thread" else name != "erase_thread"
+
+
 def _call(scope: Scope, name: Name, input: dict[str, Any], request: Callable[[], Any], returns: Returns) -> Call:
-    form = FORMS[name]
+    form = FORMS[name] if _may_repeat(name, input) else _AT_MOST_ONCE[name]
     members = form.members(b"input", encode(input), {})
     call = Call(scope, form, digest(scope.id, b"run/" + form.stem, canonical(input)), members, returns)
     call.body = request

@@ -16,6 +16,8 @@ _KINDS = frozenset({dict, list, str, int, float, bool, type(None)})
 _DEEPEST = 64
 _NUMBER_SHAPES = bytes.maketrans(b"123456789[:- \n", b"000000000,,,,,")
 _LONG_DIGITS = b"0" * 19
+_SQUARE = bytes.maketrans(b"{}", b"[]")
+_NOT_STRUCTURE = bytes(byte for byte in range(256) if byte not in b'"[]{}')
 
 
 class _Nowhere:
@@ -46,6 +48,16 @@ def may_have_long_integer(data: bytes) -> bool:
     """Whether some JSON may have an integer above 64 bits."""
     shapes = data.translate(_NUMBER_SHAPES)
     return b"," + _LONG_DIGITS in shapes or shapes.startswith(_LONG_DIGITS)
+
+
+def nests_deeper(data: bytes, levels: int) -> bool:
+    """Whether some JSON has more than so many lists and dictionaries inside each other."""
+    marks = data.replace(b"\\\\", b"").replace(b'\\"', b"").translate(_SQUARE, _NOT_STRUCTURE)
+    # Most strings have no brackets, and need not be split off.
+    brackets = b"".join(marks.replace(b'""', b"").split(b'"')[::2])
+    for _ in range(levels):
+        brackets = brackets.replace(b"[]", b"")
+    return bool(brackets)
 
 
 def round_trip(value: object) -> tuple[bytes, Any] | None:

@@ -176,7 +176,7 @@ def changed_place(value: object, back: object, root: Path) -> str | None:
     """Where a value has come back from its JSON as another one. A framework answers for its own classes."""
     if _is_same_plain(value, back) or _has_framework_value(value, 3):
         return None
-    place = _difference(value, back, root)
+    place = _difference(value, back, root, has_nan=True)
     return general(place) if place else None
 
 
@@ -187,14 +187,14 @@ def _is_same_plain(value: object, back: object) -> bool:
     return False
 
 
-def _difference(value: Any, back: Any, path: Path, has_zones: bool = True) -> Path | None:
-    """The first place at which two values differ, apart from tuple and list, private attributes and NaN."""
+def _difference(value: Any, back: Any, path: Path, has_zones: bool = True, has_nan: bool = False) -> Path | None:
+    """The first place where two values differ, apart from tuple and list, private attributes and by default NaN."""
     if type(value) in EXACT and type(back) in EXACT:
         return None if value == back else path
     if value is back or isinstance(value, Iterator) or len(path) > _DEEPEST:
         return None
     if isinstance(value, float) and math.isnan(value):
-        return None
+        return path if has_nan and not (isinstance(back, float) and math.isnan(back)) else None
     if hasattr(value, "__crane_json__"):
         return None if hasattr(back, "__crane_json__") else path
     if (own := fields(value)) is not None:
@@ -208,7 +208,7 @@ def _difference(value: Any, back: Any, path: Path, has_zones: bool = True) -> Pa
     if isinstance(value, datetime) and hasattr(value.tzinfo, "key") and value.tzinfo != getattr(back, "tzinfo", None):
         # In the hour that a zone repeats, a time is unequal to every time of another zone.
         return path if has_zones or not isinstance(back, datetime) or value.timestamp() != back.timestamp() else None
-    differ = functools.partial(_difference, has_zones=has_zones)
+    differ = functools.partial(_difference, has_zones=has_zones, has_nan=has_nan)
     if isinstance(value, Mapping) and isinstance(back, Mapping):
         ours, theirs = cast(Mapping[Any, Any], value), cast(Mapping[Any, Any], back)
         if ours.keys() != theirs.keys():

@@ -10,7 +10,9 @@ from pydantic_core import from_json
 from .._exceptions import without_retry
 from .._outputs import Unwritable
 from .._values import encode, encode_plain
-from . import results
+from . import numbers, results
+from .packing import fields
+from .plain import nests_deeper, round_trip
 from .returns import Returns, Unfit, not_plain, output_of
 from .scope import Scope
 from .warnings import misused, warn
@@ -19,6 +21,7 @@ if TYPE_CHECKING:
     from .attempt import Attempt
 
 _MOST_BYTES = 16 * 2**20
+_MOST_LEVELS = 64
 _MOST_WATCHED = 8
 _PLAIN = (dict, list, str, int, float, bool, type(None))
 _BOTH_WAYS = (
@@ -104,17 +107,22 @@ class State:
         return value
 
     def write(self, scope: Scope, value: object, hint: Any) -> None:
-        """Replaces the state. Without a `hint`, it has the type with which it was read."""
+        """Replaces the state. Without a `hint`, it has the type with which it was read, or else its own class."""
         if scope.call:
             problem = f"cannot set the state inside {scope.call.form.what}, which a replay does not run"
             error = RuntimeError(f"{problem}; return the value, and set it in the workflow")
             raise misused(without_retry(error), scope)
         if self._is_conversation:
             raise misused(RuntimeError(_BOTH_WAYS), scope)
-        data = self._written(scope, value, self._hint if hint is None else hint)
+        hint = self._hint if hint is None else hint
+        data, change = self._written(scope, value, type(value) if hint is None and fields(value) is not None else hint)
         if len(data) > _MOST_BYTES:
             problem = f"the state has {len(data)} bytes, and a thread keeps at most 16 MiB"
             raise ValueError(f"{problem}; trim it, or put large parts into files")
+        if nests_deeper(data, _MOST_LEVELS):
+            raise ValueError(f"the state nests deeper than {_MOST_LEVELS} levels; flatten it, or keep it as a string")
+        if change:
+            warn(scope, "changed_value", change)
         self.new, self._watched = data, [(value, _json(value))]
 
     def leave_to_agent(self, scope: Scope) -> None:
@@ -133,30 +141,31 @@ class State:
     def _returns(self, hint: Any) -> Returns:
         return Returns(self._what, None if hint is Any else output_of(hint))
 
-    def _written(self, scope: Scope, value: object, hint: Any) -> bytes:
-        """A state that the next turn cannot read would fail all later turns, so it is read back now."""
+    def _written(self, scope: Scope, value: object, hint: Any) -> tuple[bytes, str | None]:
+        """The JSON, and how it differs from the value. A state that cannot be read would fail all later turns."""
         try:
             if value is None or hint is None or hint is Any:
-                return self._untyped(scope, value, was_read=hint is Any)
+                return _untyped(value)
             returns = self._returns(hint)
-            back = returns.read(data := returns.write(value))
+            back = returns.read(data := numbers.as_stored(returns.write(value)))
         except (TypeError, ValueError) as error:
             problem = error.advice.partition(", so its")[0] if isinstance(error, Unfit) else f"cannot be kept: {error}"
             advice = "set a value of the type that ctx.state has, or name another: ctx.set_state(value, TYPE)"
             raise misused(TypeError(f"{self._what} {problem.replace('(output', '(state')}; {advice}"), scope) from None
-        if place := results.changed_place(value, back, ("state",)):
-            warn(scope, "changed_value", f"{place} comes back changed; give ctx.state a type that describes it exactly")
-        return data
+        place = results.changed_place(value, back, ("state",))
+        return data, place and f"{place} comes back changed; give ctx.state a type that describes it exactly"
 
-    def _untyped(self, scope: Scope, value: object, was_read: bool) -> bytes:
-        if not (found := not_plain(value, ("state",))):
-            return encode_plain(value)
-        if not (data := results.json_form(value)):
-            raise Unwritable(f"it has a {found[1]} at {results.general(found[0])}")
-        if was_read:
-            problem = f"the state has a {found[1]} at {results.general(found[0])}, which the next turn gets as JSON"
-            warn(scope, "changed_value", f"{problem}; name its type: ctx.state(default, TYPE)")
-        return data
+
+def _untyped(value: object) -> tuple[bytes, str | None]:
+    if both := round_trip(value):
+        return both[0], None
+    if not (found := not_plain(value, ("state",))):
+        return encode_plain(value), None
+    problem = f"has a {found[1]} at {results.general(found[0])}"
+    if not (data := results.json_form(value)):
+        raise Unwritable(f"it {problem}")
+    advice = "use plain data there, or name its type in ctx.state or ctx.set_state"
+    return numbers.as_stored(data), f"the state {problem}, which the next turn gets as JSON; {advice}"
 
 
 def state_of(attempt: "Attempt", user: str) -> State:

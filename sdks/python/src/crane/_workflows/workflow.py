@@ -182,6 +182,8 @@ def _checked_thread(thread: Any) -> dict[str, Any]:
     if not hasattr(thread, "keys") or "key" not in thread:
         raise TypeError(f'invalid thread {thread!r} of a workflow; use {{"key": "${{input.NAME}}"}}')
     check(thread, ThreadSettings, "the thread of a workflow")
+    if thread.get("overflow") not in (None, "queue", "cancel_running", "refuse"):
+        raise ValueError(f"invalid overflow {thread['overflow']!r} of a thread; use queue, cancel_running or refuse")
     return with_durations(present(**thread), "keep")
 
 
