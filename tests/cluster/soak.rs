@@ -43,9 +43,7 @@ fn soak(fleet: &mut Fleet, acts: &[Act], kind: Kind) -> (Vec<String>, Observed) 
             load.info()
         );
     }
-    if let Some(threads) = &mut threads {
-        threads.stop();
-    }
+    threads.iter().for_each(Threads::stop);
     if let Some(starters) = &mut starters {
         starters.stop(fleet);
     }
@@ -55,6 +53,7 @@ fn soak(fleet: &mut Fleet, acts: &[Act], kind: Kind) -> (Vec<String>, Observed) 
     if let Some(workflows) = &mut workflows {
         workflows.stop();
     }
+    threads.iter_mut().for_each(Threads::finish);
     println!("{:6.1} s: stopping the load", begun.elapsed().as_secs_f64());
     let mut seen = load.finish(fleet);
     println!("{:6.1} s: checking", begun.elapsed().as_secs_f64());

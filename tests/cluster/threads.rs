@@ -59,8 +59,13 @@ impl Threads {
         }
     }
 
+    /// Sends no more random messages. The worker serves until this is dropped.
+    pub(crate) fn stop(&self) {
+        self.clients.0.stop.store(true, Ordering::Relaxed);
+    }
+
     /// Gives each thread a last message, whose turn gets all that were interrupted.
-    pub(crate) fn stop(&mut self) {
+    pub(crate) fn finish(&mut self) {
         let begun = Instant::now();
         for mut sender in self.silence().into_iter().take(KEYS.len()) {
             sender.finish();
@@ -69,7 +74,7 @@ impl Threads {
     }
 
     fn silence(&mut self) -> Vec<Sender> {
-        self.clients.0.stop.store(true, Ordering::Relaxed);
+        self.stop();
         let senders = self.senders.drain(..);
         senders.map(|sender| sender.join().unwrap()).collect()
     }
