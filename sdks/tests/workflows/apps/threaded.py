@@ -94,10 +94,10 @@ async def chat(ctx: crane.Flow, chat: str, text: str, do: list[str | dict[str, A
 
 
 talk = worker.workflow(thread=KEY)(chat)
-worker.workflow(name="chat_handler", thread={**KEY, "name": "chat"})(chat)
-worker.workflow(name="chat_refusing", thread={**KEY, "overflow": "refuse"})(chat)
-worker.workflow(name="chat_cancelling", thread={**KEY, "overflow": "cancel_running"})(chat)
-worker.workflow(name="chat_brief", thread={**KEY, "keep": "1s"})(chat)
+worker.workflow(name="chat_handler", thread=KEY | {"name": "chat"})(chat)
+worker.workflow(name="chat_refusing", thread=KEY | {"overflow": "refuse"})(chat)
+worker.workflow(name="chat_cancelling", thread=KEY | {"overflow": "cancel_running"})(chat)
+worker.workflow(name="chat_brief", thread=KEY | {"keep": "1s"})(chat)
 worker.workflow(name="chat_hooked", thread=KEY, hook={"verify": {"hmac": "x-signature"}, "secrets": ["HOOK"]})(chat)
 
 
