@@ -1,4 +1,4 @@
-"""Writes the tables of events.md, metrics.md and limits.md from the comments, constants and strings of the source.
+"""Writes the tables of the pages in PAGES from the comments, constants and strings of the source.
 
     python3 docs/generate.py [--check]
 
@@ -16,6 +16,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[1]
 CORE = ROOT / "crates/core/src"
+PAGES = [ROOT / "docs" / name for name in ("events.md", "threads.md", "metrics.md", "limits.md")]
 TABLE = re.compile(r"(?m)^<!-- (\w+): (.*) -->\n(?:\n?\|.*\n)*")
 SIZES = {"GiB": 1 << 30, "MiB": 1 << 20, "KiB": 1 << 10, "bytes": 1}
 TIMES = {"days": 86_400, "hours": 3_600, "minutes": 60, "seconds": 1}
@@ -38,7 +39,9 @@ def summary(comment: str) -> str:
 def members(body: str) -> Iterator[tuple[str, str, str]]:
     """Yields the comments and attributes, the name and the rest of each field or variant in a declaration's body."""
     indent = find(r"^( *)", body)
-    member = re.compile(rf"(?m)((?:{indent}(?:///|#\[).*\n)+){indent}(?:pub |r#)*(\w+)(.*\n(?:{indent}[ }}].*\n)*)\n?")
+    member = re.compile(
+        rf"(?m)((?:{indent}(?:///|#\[).*\n)+){indent}(?:pub |pub\(crate\) |r#)*(\w+)(.*\n(?:{indent}[ }}].*\n)*)\n?"
+    )
     if unread := member.sub("", body):
         sys.exit(f"docs/generate.py cannot read this member, which may lack its comment:\n{unread}")
     for found in member.finditer(body):
@@ -66,6 +69,7 @@ def events() -> Rows:
     for head, variant, rest in members(declaration("Event", CORE / "event.rs")):
         if rest.startswith("("):
             structs = [*CORE.glob("event/*.rs"), CORE / "approvers.rs", CORE / "replay.rs"]
+            structs.append(CORE / "concurrency/thread.rs")
             body = declaration(find(r"(\w+)>?\)", rest), *structs)
         else:
             body = "".join(rest.splitlines(keepends=True)[1:-1])
@@ -141,8 +145,9 @@ KINDS: dict[str, tuple[Callable[[], Rows], list[str]]] = {
 def generated(page: str) -> str:
     """Returns a page with all of its tables up to date."""
     rows: dict[str, dict[str, list[list[str]]]] = {}
-    for kind, patterns in TABLE.findall(page):
-        rows.setdefault(kind, {}).update({pattern: [] for pattern in patterns.split()})
+    for kind, patterns in TABLE.findall("".join(file.read_text() for file in PAGES)):
+        if f"<!-- {kind}: " in page:
+            rows.setdefault(kind, {}).update({pattern: [] for pattern in patterns.split()})
     for kind, by_pattern in rows.items():
         for name, cells in KINDS[kind][0]():
             if not (matching := [pattern for pattern in by_pattern if fnmatchcase(name, pattern)]):
@@ -161,7 +166,7 @@ def generated(page: str) -> str:
 
 
 def main(is_check: bool) -> None:
-    for file in (ROOT / "docs" / name for name in ("events.md", "metrics.md", "limits.md")):
+    for file in PAGES:
         page = file.read_text()
         if not is_check:
             file.write_text(generated(page))
@@ -169,7 +174,7 @@ def main(is_check: bool) -> None:
             sys.exit(f"docs/{file.name} is out of date; run `python3 docs/generate.py`")
         else:
             # The negative control: an edited row does not stay.
-            edited = page.replace(" |\n| `", " |\n| `x", 1)
+            edited = page.replace(" --- |\n| `", " --- |\n| `x", 1)
             assert generated(edited) != edited, f"not noticed: an edit of {file.name}"
 
 

@@ -53,6 +53,10 @@ pub(super) struct EraseThread {
     #[command(flatten)]
     thread: super::thread_name::ThreadName,
 
+    /// Erase only the turn with this whole run id, and the messages that have joined it
+    #[arg(long, value_name = "ID")]
+    turn: Option<RunId>,
+
     #[command(flatten)]
     job: Job,
 }
@@ -86,7 +90,8 @@ impl EraseTenant {
 
 impl EraseThread {
     pub(super) async fn run(self) -> Result<u8, Failure> {
-        let start = async |client: &Client| Ok(self.thread.at(client).erase().await?.run_id);
+        let start =
+            async |client: &Client| Ok(self.thread.at(client).erase(self.turn).await?.run_id);
         self.job.follow(start).await
     }
 }

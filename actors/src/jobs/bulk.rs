@@ -13,7 +13,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::mail::runs::Runs;
+use crate::jobs::services::Services;
 
 /// The tool of all steps.
 pub(crate) const TOOL: &str = RunKind::BULK_TOOL;
@@ -76,10 +76,7 @@ pub(crate) fn submission(
 }
 
 /// Carries out an attempt of one of its steps.
-pub(crate) async fn call(
-    port: Option<Arc<dyn Runs>>,
-    start: &StartStep,
-) -> Result<Json, ToolError> {
+pub(crate) async fn call(services: &Services, start: &StartStep) -> Result<Json, ToolError> {
     let job = serde_json::from_str(start.input.as_str())
         .map_err(|error| ToolError::invalid_input(error.to_string()))?;
     let output = match job {
@@ -89,11 +86,20 @@ pub(crate) async fn call(
                 results.len(),
                 results.iter().filter(|result| result["ok"] != true).count(),
             );
-            json!({ "total": total, "succeeded": total - failed, "failed": failed, "results": results })
+            let skipped = results.iter().filter(|result| result["skipped"] == true);
+            let skipped = skipped.count();
+            let succeeded = total - failed - skipped;
+            let mut report = json!({ "total": total, "succeeded": succeeded, "failed": failed, "results": results });
+            if skipped > 0 {
+                report["skipped"] = json!(skipped);
+            }
+            report
         }
         Job::Apply { action, by, runs } => {
             let (port, by) = (
-                &port.ok_or_else(|| ToolError::transient("the node is still starting"))?,
+                &services
+                    .runs()
+                    .ok_or_else(|| ToolError::transient("the node is still starting"))?,
                 &by,
             );
             let results = stream::iter(runs).map(|(id, seen)| async move {
@@ -102,7 +108,10 @@ pub(crate) async fn call(
                     Err(error) if error.is_retryable && start.attempt.0 < limits::BULK_ATTEMPTS => {
                         Err(ToolError::transient(format!("run {id}: {error}")))
                     }
-                    Err(error) => Ok(json!({ "run_id": id, "ok": false, "error": format!("{:.300}", error.message) })),
+                    Err(error) => Ok(match !error.is_retryable && Box::pin(has_joined(services, id)).await {
+                        true => json!({ "run_id": id, "ok": true, "skipped": true }),
+                        false => json!({ "run_id": id, "ok": false, "error": format!("{:.300}", error.message) }),
+                    }),
                 }
             });
             Value::Array(
@@ -114,4 +123,9 @@ pub(crate) async fn call(
         }
     };
     Ok(Json::from_value(&output))
+}
+
+/// Whether a run has joined a turn of its thread, so that actions are for that turn.
+async fn has_joined(services: &Services, id: RunId) -> bool {
+    matches!(services.load(id).await, Ok(Some(run)) if run.joined().is_some())
 }

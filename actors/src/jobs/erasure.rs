@@ -35,8 +35,8 @@ const NOTE: &str = "backups, logs, traces and PostgreSQL's WAL are not changed";
 const NOTE_TO_SCRUB: &str = "the bytes stay in the data directory of each node until `crane store scrub` rewrites \
      it; backups, logs and traces are not changed";
 
-const NOTE_OF_STATE: &str =
-    "the state of its thread is not changed, so replace that or erase the thread; ";
+const NOTE_OF_STATE: &str = "the state of its thread is not changed, nor are the records of other turns that have \
+     got that state or its message; replace the state and erase those turns, or erase the thread; ";
 
 static PLAN: LazyLock<Json> = LazyLock::new(|| {
     let total = |name: &str| format!("${{steps.turns.output.{name}}}");
@@ -101,7 +101,8 @@ pub(crate) async fn call(services: &Services, start: &StartStep) -> Result<Json,
         turn.finish_files().await?;
     }
     let is_done = match &input.subject {
-        Subject::Run(run) => turn.erase_runs(&[*run]).await?,
+        Subject::Run(run) => Box::pin(turn.erase_run(*run)).await?,
+        Subject::Turn(line, run) => Box::pin(turn.erase_turn(*line, *run)).await?,
         Subject::Thread(line) => turn.erase_thread(*line, input.job).await?,
         Subject::Tenant(name) => turn.erase_tenant(name, input.job).await?,
     };

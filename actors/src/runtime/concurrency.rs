@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crane_core::concurrency::Claim;
 use crane_core::event::Labels;
-use crane_core::run::{Input, Run};
+use crane_core::run::{Input, Rejected, Run};
 use crane_core::{Round, RunId};
 
 use super::{ChangeError, ReadError, Runtime};
@@ -60,13 +60,16 @@ impl Runtime {
         } else {
             None
         };
-        // A joined run refuses.
-        let is_reopenable = |run: &Run| run.status().is_reopenable() && run.joined().is_none();
-        let Some(run) = known.filter(is_reopenable) else {
+        if let Some(turn) = known.as_ref().and_then(Run::joined) {
+            return Err(Rejected::Joined(turn).into());
+        }
+        let Some(run) = known.filter(|run| run.status().is_reopenable()) else {
             return self.change(id, input, by).await;
         };
         let round = run.round.next();
-        let claims = Vec::from_iter(run.claims(round).cloned());
+        // A delayed run joins its lines when it is due.
+        let claims = run.claims(round).filter(|_| !run.was_never_due());
+        let claims = Vec::from_iter(claims.cloned());
         let tenant = self.services.tenants.share(&run).tenant;
         let (thread, kind) = (run.thread().cloned(), Kind::of_retry(&run));
         drop(run);

@@ -83,7 +83,7 @@ impl Runtime {
     /// Records in the audit log that `job` erases something.
     pub fn note_erasure(&self, subject: &Subject, job: RunId, by: Option<std::sync::Arc<str>>) {
         let subject = match subject {
-            Subject::Run(run) => format!("run {run}"),
+            Subject::Run(run) | Subject::Turn(_, run) => format!("run {run}"),
             Subject::Tenant(name) => format!("tenant {name}"),
             Subject::Thread(line) => format!("thread {line}"),
         };

@@ -14,7 +14,7 @@ use crate::mail::shards::ShardMsg;
 use crate::mail::submit::{Submit, SubmitError, read_to_submit};
 use crate::support::background::background;
 use crate::triggers::concurrency::thread::entry::{Entered, Entry, Kind};
-use crate::triggers::concurrency::thread::{reading, upkeep};
+use crate::triggers::concurrency::thread::{erasing, reading, upkeep};
 
 impl Runtime {
     /// A thread, with the state of every turn that has ended; `None` if it was never written to, or has expired.
@@ -58,6 +58,16 @@ impl Runtime {
     /// When the store fails.
     pub async fn thread_holder(&self, thread: &Thread) -> Result<Option<RunId>, ReadError> {
         Box::pin(reading::holder(&self.services, thread.line())).await
+    }
+
+    /// Whether a run is a message for a thread, or was one whose turn that keeps.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn has_turn(&self, thread: &Thread, run: RunId) -> Result<bool, ReadError> {
+        let (services, line) = (&self.services, thread.line());
+        let is_own = Box::pin(erasing::line_of(services, run)).await? == Some(line);
+        Ok(is_own || Box::pin(erasing::keeps(services, line, run)).await?)
     }
 
     /// Cancels the running turn, unless `turn` names another, and with `all` the waiting and delayed ones. Returns the

@@ -218,7 +218,7 @@ impl Work {
                 Box::pin(crate::jobs::evaluation::call(services, run, &self.start)).await
             }
             crate::jobs::bulk::TOOL => {
-                Box::pin(crate::jobs::bulk::call(services.runs(), &self.start)).await
+                Box::pin(crate::jobs::bulk::call(services, &self.start)).await
             }
             _ => {
                 let (tools, now) = (services.tools.current(), services.clock.now());

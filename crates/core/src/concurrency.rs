@@ -111,7 +111,7 @@ impl Concurrency {
             key @ (Value::Number(_) | Value::Bool(_)) => key.to_string(),
             other => {
                 return Err(format!(
-                    "must give a string or a number, not {}",
+                    "must give a string, a number or a boolean, not {}",
                     kind(&other)
                 ));
             }

@@ -207,7 +207,7 @@ def test_messages_that_the_function_never_got_are_not_lost(server: Server, cance
 
     with server.burst():
         handles = [blocking.start(key := new(program), "a"), blocking.start(key, "b")]
-    handles[1].result()
+    assert [handle.result() for handle in handles] == [["a"], ["a", "b"]]
     assert blocking.run(key, "c") == ["a", "b", "c"]
 
 

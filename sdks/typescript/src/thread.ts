@@ -97,9 +97,17 @@ export class Thread {
     return this.#request('stop', data, async (ask) => (await send(ask)).stopped)
   }
 
-  /** Erases the state and all turns for good. Needs the role `admin`. Returns the run that does it: `wait` for that. */
-  erase(): Promise<Run> {
-    return this.#request('erase', {}, async (ask, errand) => kept(await ask<Run>('POST', ['erase']), errand))
+  /**
+   * Erases the state and all turns for good. Needs the role `admin`. Returns the run that does it: `wait` for that.
+   *
+   * With `turn`, it erases only that turn and the messages that have joined it.
+   */
+  async erase(options: { turn?: RunRef } = {}): Promise<Run> {
+    // A misspelled `turn` would erase all turns.
+    checkOptions(options, ['turn'], `erase of thread "${this.name}"`)
+    const turn = typeof options.turn === 'object' ? options.turn.run_id : options.turn
+    const send = (ask: Ask) => ask<Run>('POST', ['erase'], { turn })
+    return this.#request('erase', { turn }, async (ask, errand) => kept(await send(ask), errand))
   }
 
   /**

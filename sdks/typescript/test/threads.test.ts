@@ -200,9 +200,9 @@ describe('the inbox', { timeout: 60_000 }, () => {
       return taken
     })
     await paused
-    await send('lost')
-    assert.deepEqual(await turn.result(), [])
-    assert.deepEqual(await watch((ctx) => ctx.interrupted.map(({ input }) => input.text)), [['lost']])
+    const returned = await send('returned')
+    assert.deepEqual([await turn.result(), await returned.result()], [[], null])
+    assert.deepEqual(await watch((ctx) => ctx.interrupted), [[]])
   })
 
   it('fails the turn for an invalid message, and the next turn learns what was done', async () => {

@@ -175,11 +175,14 @@ impl Arguments {
             ))
         };
         let failures = results(&report).filter_map(failure);
+        let skipped = report["skipped"].as_u64();
+        let skipped = skipped.map(|count| format!(", {count} skipped as part of another turn"));
         let counts = format!(
-            "{}: {} succeeded, {} failed",
+            "{}: {} succeeded, {} failed{}",
             self.action.as_str(),
             report["succeeded"],
-            report["failed"]
+            report["failed"],
+            skipped.unwrap_or_default()
         );
         match self.output {
             Shape::Json => output::print_json(&report)?,

@@ -60,14 +60,50 @@ impl Turn<'_> {
         }
     }
 
+    /// Erases one run, which may be a turn. Returns whether nothing is left.
+    pub(super) async fn erase_run(&mut self, run: RunId) -> Result<bool, ToolError> {
+        match erasing::line_of(self.services, run).await.map_err(failed)? {
+            Some(line) => self.erase_turn(line, run).await,
+            None => self.erase_runs(&[run]).await,
+        }
+    }
+
+    /// Erases a turn, and the messages that have joined it, since these have its result.
+    pub(super) async fn erase_turn(&mut self, line: RunId, turn: RunId) -> Result<bool, ToolError> {
+        let services = self.services;
+        let joined = erasing::joined(services, line, turn).await;
+        // The turn last, so that another attempt finds the others.
+        for run in joined.map_err(failed)?.into_iter().chain([turn]) {
+            let is_own = erasing::line_of(services, run).await.map_err(failed)? == Some(line);
+            // After retention its forks may be left, or another run may have its id.
+            let is_foreign = !is_own && !self.existing(&[run]).await?.is_empty();
+            if self.is_over() || !is_foreign && !self.erase_runs(&[run]).await? {
+                return Ok(false);
+            }
+            if !is_own {
+                let files = self.forget_turn(line, run).await?;
+                self.release(files).await?;
+            }
+        }
+        Ok(true)
+    }
+
+    async fn forget_turn(&mut self, line: RunId, run: RunId) -> Result<Released, ToolError> {
+        let forgotten = erasing::forget(self.services, line, run).await;
+        let forgotten = forgotten.map_err(failed)?;
+        self.counts.has_left_state |= forgotten.is_some();
+        Ok(forgotten.unwrap_or_default())
+    }
+
     /// Removes what threads keep of these runs. Returns the files that this has named.
     pub(super) async fn forget_turns(&mut self, runs: &[RunId]) -> Result<Released, ToolError> {
         let mut files = Released::new();
         if erasing::has_threads(self.services).await.map_err(failed)? {
             for run in runs {
-                let forgotten = erasing::forget(self.services, *run).await.map_err(failed)?;
-                self.counts.has_left_state |= forgotten.is_some();
-                files.extend(forgotten.into_iter().flatten());
+                let found = erasing::line_of(self.services, *run).await;
+                if let Some(line) = found.map_err(failed)? {
+                    files.extend(self.forget_turn(line, *run).await?);
+                }
             }
         }
         Ok(files)

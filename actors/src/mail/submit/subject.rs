@@ -13,4 +13,6 @@ pub enum Subject {
     Tenant(String),
     /// The thread with this [line](crane_core::concurrency::thread::Thread::line), so that the job does not keep its key.
     Thread(RunId),
+    /// The line of a thread, and the run of one of its turns, which retention may have removed.
+    Turn(RunId, RunId),
 }

@@ -59,6 +59,29 @@ async fn a_thread_expires_after_its_last_turn_but_not_while_one_is_delayed() {
     assert!(rig.keys("file/").await.is_empty());
     rig.node.world.pass(DAY);
     upkeep::remove_expired(&services).await.unwrap();
+    assert_eq!(rig.keys("of/").await.len(), 4, "the head and three ids");
+    assert!(rig.keys("named/").await.is_empty());
+    rig.node.store.retire_ended();
+    rig.node.world.pass(2 * DAY);
+    upkeep::remove_expired(&services).await.unwrap();
+    assert_eq!(rig.keys("").await, [""; 0]);
+}
+
+#[tokio::test]
+async fn erasing_a_thread_that_has_expired_reaches_its_runs() {
+    let rig = Rig::with(json!({ "keep": "10m" }), World::new()).await;
+    let mut runs = Vec::new();
+    for text in ["a", "b"] {
+        runs.push(rig.turn(text).await);
+        rig.settled().await;
+        rig.node.world.pass(DAY);
+        upkeep::remove_expired(&rig.services()).await.unwrap();
+    }
+    let writes = rig.faults.writes.load(SeqCst);
+    upkeep::remove_expired(&rig.services()).await.unwrap();
+    assert_eq!(rig.faults.writes.load(SeqCst), writes);
+    let report = erase(&rig, Subject::Thread(thread().line())).await;
+    assert_eq!(report["runs"], json!(runs.len()));
     assert_eq!(rig.keys("").await, [""; 0]);
 }
 

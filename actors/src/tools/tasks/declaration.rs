@@ -142,7 +142,8 @@ impl DeclaredTool {
     pub(crate) fn refusal_of_calls(&self) -> Option<String> {
         let name = &self.thread.as_ref().and(Some(&self.record.name))?;
         Some(format!(
-            "\"{name}\" has a thread, so nothing may wait for it, or two threads could wait for each other; start it instead"
+            "\"{name}\" has a thread, so nothing may wait for it, or two threads could wait for each other; start it instead, \
+             from the function of a workflow, or with the http tool and POST /api/v1/runs"
         ))
     }
 

@@ -107,12 +107,14 @@ impl ThreadHandle<'_> {
         client.read(&client.repeat(client.with_key(request, None)?).await?.body)
     }
 
-    /// Starts the run that erases it, and returns that at once.
+    /// Starts the run that erases it, or only its `turn`, and returns that at once.
     ///
     /// # Errors
     /// As [`ThreadHandle::get`].
-    pub async fn erase(self) -> Result<Run, Error> {
-        self.client.erase(self.route(&["erase"])).await
+    pub async fn erase(self, turn: Option<RunId>) -> Result<Run, Error> {
+        let mut url = self.route(&["erase"]);
+        add(&mut url, "turn", turn);
+        self.client.erase(url).await
     }
 
     fn route(self, below: &[&str]) -> Url {

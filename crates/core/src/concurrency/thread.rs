@@ -27,6 +27,7 @@ pub struct Thread {
     pub keep_us: u64,
     /// The approvals that a page may be allowed to answer.
     pub confirm: Vec<Arc<str>>,
+    /// What a message does while a turn runs.
     pub(crate) overflow: Overflow,
 }
 

@@ -22,7 +22,7 @@ pub const GATHER_RECHECK: std::time::Duration = std::time::Duration::from_secs(3
 pub const THREAD_FILE_BYTES: usize = 4 << 20;
 /// Limit: messages in the `interrupted` of one turn. The others are left for the next.
 pub const INTERRUPTED_MESSAGES: usize = 1_000;
-/// That list also ends with the message that makes it larger than this.
+/// Limit: bytes of that list. It ends with the message that makes it larger.
 pub const INTERRUPTED_BYTES: usize = 4 << 20;
 /// Most finished steps of one such message, and most unknown outcomes.
 pub const INTERRUPTED_STEPS: usize = 500;
@@ -34,7 +34,9 @@ pub const INTERRUPTED_WORK_BYTES: usize = 512 << 10;
 pub const TURN_ROW_BYTES: usize = 16 << 10;
 /// A change of a thread that has staged more bytes writes them before it stages another turn.
 pub const THREAD_STAGED_BYTES: usize = 256 << 10;
-/// Rows of threads that are read at a time, and the waiting and the delayed turns that a thread shows.
+/// Limit: waiting turns that a thread shows, and delayed ones.
+///
+/// So many rows of threads are read at a time.
 pub const THREAD_PAGE: usize = 100;
 /// Most threads or turns of a page.
 pub const THREAD_PAGE_MAX: usize = 1_000;
@@ -46,3 +48,5 @@ pub const THREAD_LIST_READS: usize = 16;
 pub const THREAD_SORTED_CHARS: usize = 40;
 /// How often the rows of expired threads are deleted.
 pub const THREAD_JANITOR: std::time::Duration = std::time::Duration::from_secs(60);
+/// How often the janitor looks whether retention has removed the runs of an expired thread.
+pub const THREAD_RUNS_CHECK: std::time::Duration = std::time::Duration::from_secs(24 * 3600);

@@ -2,9 +2,9 @@
 
 use crane_actors::erasure::Subject;
 use crane_actors::submit::{self, Derived};
-use crane_core::RunId;
 use crane_core::concurrency::thread::Thread;
 use crane_core::run::view::ValueBudget;
+use crane_core::{RunId, RunStatus};
 use serde_json::json;
 
 use super::{Accepted, Router};
@@ -23,21 +23,13 @@ impl Router {
         by: By,
         wait: Option<Wait>,
     ) -> Result<Accepted, RouteError> {
-        let conflict = |message: String| {
-            Err(RouteError::new(ErrorKind::Conflict, message).with(json!({ "run_id": id })))
-        };
         let summary = self.runtime.summary(id).await?;
-        let status = summary.ok_or_else(|| RouteError::not_found(id))?.status;
-        if !status.is_ended() {
-            let status = status.as_str();
-            return conflict(format!(
-                "the run is {status}; cancel it, or erase it when it has ended"
-            ));
-        }
+        check_ended(id, summary.ok_or_else(|| RouteError::not_found(id))?.status)?;
         if let Some(parent) = self.unfinished_parent(id).await? {
-            return conflict(format!(
+            let message = format!(
                 "the run is a child of run {parent}, which has not ended; erase that run when it has"
-            ));
+            );
+            return Err(conflict(id, message));
         }
         self.start_erasure(Subject::Run(id), None, by, wait).await
     }
@@ -55,20 +47,32 @@ impl Router {
         Ok(summary.filter(|of| !of.status.is_ended()).map(|_| parent))
     }
 
-    /// Submits the job that erases a thread. `wait` as in [`Router::route_submit`].
+    /// Submits the job that erases a thread, or only its `turn`. `wait` as in [`Router::route_submit`].
     ///
     /// # Errors
-    /// No node accepts the job.
+    /// The thread has no such turn, that has not ended, or no node accepts the job.
     pub async fn erase_thread(
         &self,
         thread: &Thread,
+        turn: Option<RunId>,
         by: By,
         wait: Option<Wait>,
     ) -> Result<Accepted, RouteError> {
         if !self.is_alone {
             Box::pin(self.runtime.check_upgraded()).await?;
         }
-        let subject = Subject::Thread(thread.line());
+        let mut subject = Subject::Thread(thread.line());
+        if let Some(id) = turn {
+            if !self.runtime.has_turn(thread, id).await? {
+                let message = format!("the thread has no turn with run {id}; look at its turns");
+                let error = RouteError::new(ErrorKind::NotFound, message);
+                return Err(error.with(json!({ "run_id": id })));
+            }
+            if let Some(summary) = self.runtime.summary(id).await? {
+                check_ended(id, summary.status)?;
+            }
+            subject = Subject::Turn(thread.line(), id);
+        }
         self.start_erasure(subject, None, by, wait).await
     }
 
@@ -131,4 +135,17 @@ impl Router {
         self.runtime.note_erasure(&subject, job.id, by);
         Ok(job)
     }
+}
+
+fn check_ended(id: RunId, status: RunStatus) -> Result<(), RouteError> {
+    if status.is_ended() {
+        return Ok(());
+    }
+    let status = status.as_str();
+    let message = format!("the run is {status}; cancel it, or erase it when it has ended");
+    Err(conflict(id, message))
+}
+
+fn conflict(id: RunId, message: String) -> RouteError {
+    RouteError::new(ErrorKind::Conflict, message).with(json!({ "run_id": id }))
 }

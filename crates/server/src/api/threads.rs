@@ -13,7 +13,7 @@ use crane_api_types::{ErrorType, NewState, Run, StopTurns, StoppedTurns, ThreadP
 use crane_core::concurrency::thread::Thread;
 use crane_core::plan::Finding;
 use crane_core::tenant::Tenant;
-use crane_core::{Json, limits};
+use crane_core::{Json, RunId, limits};
 use crane_router::RouteError;
 use serde_json::{Map, Value, json};
 use utoipa::IntoParams;
@@ -261,7 +261,10 @@ async fn read_state(request: Request) -> Result<Json, ApiError> {
     let (path, message) = match (fields.shift_remove("state"), fields.keys().next()) {
         (Some(state), None) => return Ok(Json::from_value(&state)),
         (_, Some(other)) => (shorten(other), "unknown field; send {\"state\": STATE}"),
-        (None, None) => ("state".to_owned(), "is missing; send {\"state\": STATE}"),
+        (None, None) => (
+            "state".to_owned(),
+            "missing field \"state\"; send {\"state\": STATE}",
+        ),
     };
     let message = message.to_owned();
     Err(ApiError::invalid(&[Finding { path, message }]))
@@ -276,22 +279,36 @@ async fn read_state(request: Request) -> Result<Json, ApiError> {
     params(
         ("name" = String, Path, description = "The name of the thread"),
         KeyAndTenant,
+        ("turn" = Option<String>, Query, format = "uuid",
+            description = "Erase only the turn with this run id and the messages that have joined it, also after retention. The state stays"),
         ("wait" = Option<String>, Query, example = "30s", pattern = r"^([1-9][0-9]{0,2}ms|[1-9]s|[1-5][0-9]s|60s)$",
             description = "Respond when the new run has ended, but after this time (1ms to 60s) at the latest. The default is 10s"),
     ),
     responses(
         (status = ACCEPTED, body = Run, description = "The run that erases", headers(("location" = String, description = "URL path of that run"))),
+        (status = CONFLICT, body = crane_api_types::ApiError, description = "`turn` has not ended"),
     ),
 )]
 async fn post_erase(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
     NamedThread(thread): NamedThread,
-    RawQuery(query): RawQuery,
+    request: Request,
 ) -> Result<Response, ApiError> {
     api.admit()?;
-    let wait = api.wait(wait(query.as_deref())?.unwrap_or(limits::ERASURE_WAIT));
+    let query = request.uri().query();
+    let wait = api.wait(wait(query)?.unwrap_or(limits::ERASURE_WAIT));
+    let [turn] = query::values(query, ["turn"])?;
+    let turn = turn.map(|id| id.parse::<RunId>()).transpose();
+    let turn = turn.map_err(|_| ApiError::parameter("turn", "must be the run id of a turn"))?;
+    // `stop` has its `turn` in the body. Here that mistake would erase the whole thread.
+    let fields: Map<String, Value> = body::read_options(request, api.limits.request_bytes).await?;
+    if let Some(field) = fields.keys().next() {
+        let message = "unknown field; to erase one turn, use ?turn=".to_owned();
+        let path = shorten(field);
+        return Err(ApiError::invalid(&[Finding { path, message }]));
+    }
     let router = api.node.router();
-    let job = Box::pin(router.erase_thread(&thread, caller.name, Some(wait))).await?;
+    let job = Box::pin(router.erase_thread(&thread, turn, caller.name, Some(wait))).await?;
     Ok(respond(job, StatusCode::ACCEPTED))
 }

@@ -43,6 +43,32 @@ def test_shows_and_cancels_delayed_run(site: Site):
     assert not case.events("step_started")
 
 
+@pytest.mark.parametrize("overflow", [None, "refuse", "cancel_running"])
+def test_lets_retried_run_wait_for_its_time_without_its_key(site: Site, overflow: str | None):
+    key = {"concurrency": {"key": uuid.uuid4().hex, "overflow": overflow}} if overflow else {}
+    case, holder = start(site, ECHO | key, delay="3d"), start(site, WAIT | key)
+    case.cancel()
+    case.end("cancelled")
+    case.post("retry")
+    holder.signal("go")
+    holder.end("completed")
+    assert start(site, ECHO | key).result() == {"n": 1}
+    assert (case.get()["waiting_for"]["kind"], case.events("step_started")) == ("time", [])
+    case.post("skip-timer")
+    assert case.result() == {"n": 1}
+
+
+def test_lets_retried_message_wait_for_its_time(chat: Chat):
+    case = chat.send("later", delay="3d")
+    for text in "ab":
+        case.cancel()
+        case.end("cancelled")
+        case.post("retry")
+        assert (chat.say(text), chat.line()) == ([text], (None, [], ["later"]))
+    case.post("skip-timer")
+    assert case.result()["before"] == ["a", "b"]
+
+
 def test_gives_same_run_for_repeated_request_with_delay(site: Site):
     with site.server.client() as client:
         key = uuid.uuid4().hex
@@ -53,6 +79,13 @@ def test_gives_same_run_for_repeated_request_with_delay(site: Site):
 @pytest.mark.parametrize("more", [{"delay": "1s", "at": "2099-01-01T00:00:00Z"}, {"delay": "-1s"}, {"at": "soon"}])
 def test_refuses_invalid_delay(site: Site, more: dict[str, str]):
     assert refusal(site, "POST", "/runs", {"plan": ECHO, **more})[0] in (400, 422)
+
+
+def test_says_why_it_refuses_time_key_or_state(site: Site, chat: Chat):
+    assert "before 9999" in refusal(site, "POST", "/runs", {"plan": ECHO, "at": "9999-12-31T23:59:59Z"})[1]
+    keyed: Any = {"plan": ECHO | {"concurrency": {"key": "${input.key}"}}, "input": {"key": []}}
+    assert "a boolean" in refusal(site, "POST", "/runs", keyed)[1]
+    assert 'missing field "state"' in refusal(site, "PUT", chat.path("/state"), {})[1]
 
 
 def test_starts_timeout_when_run_is_due(chat: Chat):
@@ -72,7 +105,7 @@ def test_takes_concurrency_key_only_when_due_and_then_queues(site: Site, overflo
     delayed = [early, start(site, ECHO | key, delay="3d")]
     for case in delayed:
         case.post("skip-timer")
-        until(lambda case=case: (case.get().get("waiting_for") or {}).get("kind") == "concurrency", case.describe)
+        until(lambda case=case: (why := case.get().get("waiting_for")) and why["kind"] == "concurrency", case.describe)
     holder.signal("go")
     ended = moment(holder.end("completed")["completed_at"])
     for case in delayed:

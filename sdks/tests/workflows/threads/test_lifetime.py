@@ -70,6 +70,10 @@ def test_outlives_retention_of_its_runs(language: str, tmp_path: Path, store: st
         assert (second["status"], "on purpose" in second["error"]) == ("failed", True)
         (message,) = site.api("POST", "/runs?wait=60s", chat.request("c"))["result"]["interrupted"]
         assert (message["run_id"], message["steps"][0]["output"]) == (cases[1].id, "5 cents")
+        with site.server.client() as client:
+            job_result(site, {"run_id": client.thread("chat", chat.key).erase(turn=cases[0].id).run_id})
+        command(tmp_path, "threads", "erase", "chat", chat.key, "--turn", cases[1].id, "--server", site.server.url)
+        assert [turn["input"]["text"] for turn in chat.turns()] == ["c"]
 
 
 def test_expires_after_keep_but_not_while_turn_is_open_or_delayed(site: Site):
@@ -109,6 +113,22 @@ def test_erases_one_turn_and_says_that_state_stays(site: Site, chat: Chat):
     assert (chat.turns(), chat.state(), chat.say("c")) == ([], ["a"], ["c"])
 
 
+@pytest.mark.parametrize("by", ["run", "thread"])
+def test_erases_turn_with_messages_that_have_its_result(site: Site, chat: Chat, by: str):
+    turn, taken = chat.send("a", {"within": "1h", "limit": 1}), chat.send("b")
+    taken.result()
+    later = chat.hold("c")
+    assert refusal(site, "POST", chat.path("/erase", turn=later.id))[0] == 409
+    assert refusal(site, "POST", Chat(site).path("/erase", turn=turn.id))[0] == 404
+    assert refusal(site, "POST", chat.path("/erase", turn=""))[0] == 400
+    assert refusal(site, "POST", chat.path("/erase"), {"turn": turn.id})[0] == 422
+    path = f"{turn.path}/erase" if by == "run" else chat.path("/erase", turn=turn.id)
+    report = job_result(site, site.api("POST", path))
+    assert (report["runs"], "other turns" in report["note"], is_gone(turn), is_gone(taken)) == (2, True, True, True)
+    assert ([one["run_id"] for one in chat.turns()], chat.state()) == ([later.id], ["a", "b"])
+    chat.stop()
+
+
 def test_keeps_file_as_long_as_state_names_it(site: Site):
     """Erasing a run removes the files that nothing else names, without the day that the sweep waits."""
     api, chat = Api(site.server.url), Chat(site, "chat_value")
@@ -146,7 +166,7 @@ def test_separates_tenants_submitters_and_roles(language: str, tmp_path: Path):
         assert (turn.result()["added"], other.result()["added"]) == (["a", "b"], ["c"])
 
         for method, rest, body, weak, strong in (
-            ("PUT", "/state", {"state": []}, "submit", "operate"),
+            ("PUT", "/state", {"state": ["a"]}, "submit", "operate"),
             ("POST", "/stop", None, "submit", "operate"),
             ("POST", "/erase", None, "operate", "admin"),
         ):

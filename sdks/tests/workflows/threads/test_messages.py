@@ -8,7 +8,7 @@ import pytest
 from workflows.provider import Provider
 from workflows.sites import Case, Site, until
 from workflows.test_replay_workers import Replays
-from workflows.threads.chats import MARKS, Chat, refusal
+from workflows.threads.chats import MARKS, Chat, job_result, refusal
 
 pytestmark = MARKS
 ONE = {"within": "1h", "limit": 1}
@@ -41,7 +41,8 @@ def test_gathers_until_limit_quiet_or_within(chat: Chat):
     assert (turn.result()["added"], beyond.result()["added"]) == (["a", "b", "c"], ["d"])
     for options in ({"quiet": "100ms", "within": "1h"}, {"quiet": "1h", "within": "100ms"}, {"within": "100ms"}):
         turn = chat.hold("e", options)
-        chat.send("f"), chat.send("g")
+        chat.send("f")
+        chat.send("g")
         turn.signal("go")
         assert turn.result()["added"] == ["e", "f", "g"]
     assert "within" in str(chat.send("h", {"quiet": "1s"}).end("failed")["error"])
@@ -72,8 +73,9 @@ def test_ends_joined_run_as_its_turn_and_tells_next_turn_what_was_done(site: Sit
     chat.say("before")
     turn, taken = chat.send("a", ONE, "refund", "undoable", "go", "fail"), chat.send("b")
     turn.expect("signal.1", "waiting")
-    code, said = refusal(site, "DELETE", taken.path)
-    assert (code, turn.id in said) == (409, True)
+    for method, rest in (("DELETE", ""), ("POST", "/retry")):
+        code, said = refusal(site, method, taken.path + rest)
+        assert (code, turn.id in said) == (409, True)
     turn.signal("go") if status == "failed" else chat.stop()
     assert (turn.end(status)["status"], taken.end(status)["joined"]) == (status, turn.id)
     assert (chat.state(), turn.notes()) == (["before"], ["refunded", "refunded", "taken back"])
@@ -87,6 +89,24 @@ def test_ends_joined_run_as_its_turn_and_tells_next_turn_what_was_done(site: Sit
     assert refunds == [({"cents": 5}, "5 cents", False), ({"cents": 7}, "7 cents", True)]
     assert (second["joined"], "on purpose" in third["error"]) == (turn.id, True)
     assert (chat.say("e"), chat.state()) == (["e"], ["before", *"abcde"])
+
+
+def test_skips_joined_run_in_bulk_action(site: Site, chat: Chat):
+    labels = {"chat": chat.key}
+    turn, taken = chat.send("a", ONE, "go", labels=labels), chat.send("b", labels=labels)
+    turn.expect("signal.1", "waiting")
+    for action in ("cancel", "retry"):
+        order = {"action": action, "filter": {"labels": labels}, "expect": 2}
+        report = job_result(site, site.api("POST", "/runs/bulk", order))
+        assert (report["succeeded"], report["failed"], report["skipped"]) == (1, 0, 1)
+        taken.end("cancelled")
+
+
+def test_names_question_of_turn_whose_function_is_still_in_its_worker(chat: Chat):
+    turn, behind = chat.send("a", "approve"), chat.send("b")
+    turn.expect("approval.1", "waiting")
+    assert behind.get()["waiting_for"]["turn_waits_for"]["text"] == "Really?"
+    chat.stop(all=True)
 
 
 def test_tells_next_turn_of_unknown_outcome(chat: Chat):
@@ -106,6 +126,13 @@ def test_retries_turn_with_its_state_and_messages_until_later_one_is_admitted(si
     turn.open("mended")
     turn.post("retry")
     assert (turn.result()["before"], turn.result()["added"]) == (["before"], ["lost", "a", "b"])
+    kept = chat.turns()[-1]
+    assert (kept["run_id"], kept["status"], kept["result"], kept["error"]) == (
+        taken.id,
+        "completed",
+        turn.result(),
+        None,
+    )
     assert (chat.say("c"), chat.state()) == (["c"], ["before", "lost", "a", "b", "c"])
 
     failed = chat.send("d", "fail")
@@ -159,7 +186,8 @@ def test_gives_fork_and_replay_the_record_and_neither_line_nor_state(site: Site,
     source, _ = joined(chat, "inbox")
     source.signal("go")
     result = source.result()
-    chat.hold("busy"), chat.send("waits")
+    chat.hold("busy")
+    chat.send("waits")
 
     def seen() -> str:
         # The busy turn begins to wait whenever its function is suspended.
@@ -194,7 +222,7 @@ def test_lets_no_plan_wait_for_turn(site: Site, chat: Chat, more: dict[str, Any]
     site.api("PUT", f"/tools/{name}", {"workflow": {"thread": {"key": "a"}}})
     for request in ({"plan": {"steps": steps}}, {"plan_name": f"of_{name}"}):
         status, said = refusal(site, "POST", "/runs", request)
-        assert (status, "start it instead" in said) == (422, True)
+        assert (status, "start it instead" in said, "http tool" in said) == (422, True, True)
     begun.signal("go")
     assert "start it instead" in str(begun.end("failed")["error"])
 

@@ -25,15 +25,13 @@ pub(crate) enum Kind {
     State,
     /// Another round of a message, under its old number.
     Retry,
-    /// Another round of a run that was cancelled before it was due.
-    Revived,
 }
 
 impl Kind {
     /// That of the next round of a run.
     pub(crate) fn of_retry(run: &Run) -> Self {
         match run.was_never_due() {
-            true => Self::Revived,
+            true => Self::Delayed,
             false => Self::Retry,
         }
     }
@@ -169,7 +167,7 @@ impl<'a> Entry<'a> {
                 None => return Ok(Entered::Refused(self.overtaken(line).await?)),
             },
             kind => {
-                line.write_to(self.thread, !matches!(kind, Kind::State | Kind::Revived));
+                line.write_to(self.thread, kind != Kind::State);
                 kind.has_number().then(|| line.next_number())
             }
         };
@@ -240,6 +238,8 @@ impl<'a> Entry<'a> {
             return Ok(());
         };
         let is_wanted = services.queues.threads.is_coming(self.line, place.run);
+        // Another request for this run may have failed, and have left its append in the store's queue.
+        services.store.probe().await?;
         match state_of(services, self.run).await? {
             RoundState::Missing if is_wanted => {}
             RoundState::Missing => line.give_up(&place).await?,

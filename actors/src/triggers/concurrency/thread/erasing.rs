@@ -5,9 +5,10 @@
 //! ```
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use crane_core::file::FileId;
-use crane_core::{RunId, limits};
+use crane_core::{Run, RunId, limits};
 use crane_store::tables::THREADS;
 use crane_store::{Error, RowQuery};
 
@@ -29,7 +30,7 @@ pub(crate) struct Remains {
 impl Remains {
     pub(crate) fn runs(&self) -> Vec<RunId> {
         let turns = self.turns.iter().map(|(_, run)| run);
-        turns.chain(&self.gone).copied().collect()
+        Vec::from_iter(BTreeSet::from_iter(turns.chain(&self.gone).copied()))
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -91,6 +92,7 @@ pub(crate) async fn remains(services: &Services, line: RunId) -> Result<Remains,
 }
 
 /// Deletes a page of remains. An empty one deletes the head, unless the thread lives on. `job` is the one that erases.
+/// The janitor has none, and keeps the id of each run that exists, for a later job. `None` if it has to wait.
 pub(crate) async fn purge(
     services: &Services,
     (line, job): (RunId, Option<RunId>),
@@ -102,35 +104,78 @@ pub(crate) async fn purge(
         if line.erasing().await?.is_some() && job.is_none() || !line.head.exists() {
             return Ok(None);
         }
-        for (number, _) in &remains.turns {
+        let mut must_wait = false;
+        for run in &remains.gone {
+            match job.is_none() && services.store.summary(*run).await?.is_some() {
+                true => must_wait = remains.turns.is_empty(),
+                false => line.delete(line.gone_key(*run)),
+            }
+        }
+        for (number, run) in &remains.turns {
             if *number <= line.head.cleared {
                 line.delete_turn(*number).await?;
+                if job.is_none() && services.store.summary(*run).await?.is_some() {
+                    line.put(line.gone_key(*run), &())?;
+                }
                 line.make_room().await?;
             }
         }
-        for run in &remains.gone {
-            line.delete(line.gone_key(*run));
-        }
-        if remains.is_empty() && line.remains().await?.is_empty() {
-            let later = services.clock.now().after(line.head.keep());
+        if must_wait {
+            line.look_again(limits::THREAD_RUNS_CHECK);
+        } else if remains.is_empty() && line.remains().await?.is_empty() {
             match line.is_over() {
                 true => line.head = Head::default(),
-                false => line.head.due = later.0,
+                false => line.look_again(line.head.keep()),
             }
         }
         line.commit().await?;
-        Ok(Some(line.released))
+        Ok((!must_wait).then_some(line.released))
     })
     .await
 }
 
-/// Removes the turn of a run that is about to be erased. `None` if no thread keeps one.
-pub(crate) async fn forget(services: &Services, run: RunId) -> Result<Option<Released>, ReadError> {
-    let line = match services.load(run).await.map_err(ReadError::from) {
-        Err(error) if error.is_damage() => None,
-        loaded => loaded?.and_then(|run| Some(run.thread()?.line())),
-    };
-    let Some(line) = line else { return Ok(None) };
+/// The line of a run. `None` if it has no thread, is gone or cannot be read.
+pub(crate) async fn line_of(services: &Services, run: RunId) -> Result<Option<RunId>, ReadError> {
+    let run = readable(services, run).await?;
+    Ok(run.and_then(|run| Some(run.thread()?.line())))
+}
+
+async fn readable(services: &Services, run: RunId) -> Result<Option<Run>, ReadError> {
+    match services.load(run).await.map_err(ReadError::from) {
+        Err(error) if error.is_damage() => Ok(None),
+        run => run,
+    }
+}
+
+/// Whether a thread keeps an ended turn with this run.
+pub(crate) async fn keeps(services: &Services, line: RunId, run: RunId) -> Result<bool, Error> {
+    let line = Line::peek(services, line).await?;
+    Ok(!line.turns_that(|turn| turn.run == run).await?.is_empty())
+}
+
+/// The messages that have ended with a turn, as far as the thread or their runs still say so.
+pub(crate) async fn joined(
+    services: &Services,
+    line: RunId,
+    turn: RunId,
+) -> Result<BTreeSet<RunId>, ReadError> {
+    let line = Line::peek(services, line).await?;
+    let kept = line.turns_that(|kept| kept.joined == Some(turn)).await?;
+    let mut joined: BTreeSet<RunId> = kept.into_iter().map(|(_, run)| run).collect();
+    let taken = (readable(services, turn).await?).map(|run| run.taken_messages());
+    for id in taken.unwrap_or_default() {
+        let run = readable(services, id).await?;
+        joined.extend((run.and_then(|run| run.joined()) == Some(turn)).then_some(id));
+    }
+    Ok(joined)
+}
+
+/// Removes the turn of a run that is gone, or is about to be erased. `None` if the thread keeps none.
+pub(crate) async fn forget(
+    services: &Services,
+    line: RunId,
+    run: RunId,
+) -> Result<Option<Released>, ReadError> {
     let forgotten = change(|| async {
         let mut line = Line::read(services, line).await?;
         if let Some(place) = line.place_of(run).await? {
@@ -141,8 +186,9 @@ pub(crate) async fn forget(services: &Services, run: RunId) -> Result<Option<Rel
         if line.place_of(run).await?.is_some() || !line.head.exists() {
             return Ok(None);
         }
-        let numbers = line.numbers_of(run).await?;
-        for number in &numbers {
+        // An id can be used again after retention.
+        let numbers = line.turns_that(|turn| turn.run == run).await?;
+        for (number, _) in &numbers {
             line.delete_turn(*number).await?;
             line.head.turns = line.head.turns.saturating_sub(1);
         }
@@ -166,6 +212,13 @@ impl Line<'_> {
         head.is_blank() && (head.erasing.is_some() || head.has_expired(self.services.clock.now()))
     }
 
+    /// Has the janitor come again after a pause, or when the thread expires.
+    fn look_again(&mut self, pause: Duration) {
+        let now = self.services.clock.now();
+        let expiry = self.head.expires_at().filter(|at| *at > now);
+        self.head.due = expiry.unwrap_or_else(|| now.after(pause)).0;
+    }
+
     async fn remains(&self) -> Result<Remains, Error> {
         let mut remains = Remains::default();
         if self.head.cleared > 0 {
@@ -182,15 +235,14 @@ impl Line<'_> {
         Ok(remains)
     }
 
-    /// The numbers of the turns with this id, which can be used again after retention. This reads all turns, so that
-    /// no turn needs a second row.
-    async fn numbers_of(&self, run: RunId) -> Result<Vec<u64>, Error> {
+    /// The numbers and runs of some turns. This reads all turns, so that no turn needs a second row.
+    async fn turns_that(&self, fits: impl Fn(&Turn) -> bool) -> Result<Vec<(u64, RunId)>, Error> {
         let (mut numbers, mut after) = (Vec::new(), self.head.cleared);
         loop {
             let page = self.numbered::<Turn>(Numbered::Turn, after, limits::THREAD_PAGE_MAX);
             let page = page.await?;
-            let own = page.iter().filter(|(_, turn)| turn.run == run);
-            numbers.extend(own.map(|(number, _)| *number));
+            let own = page.iter().filter(|(_, turn)| fits(turn));
+            numbers.extend(own.map(|(number, turn)| (*number, turn.run)));
             match page.last() {
                 Some((last, _)) => after = *last,
                 None => return Ok(numbers),

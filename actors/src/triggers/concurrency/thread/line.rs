@@ -234,8 +234,10 @@ impl<'a> Line<'a> {
     fn stage_indexes(&mut self) {
         let (old, new) = (&self.stored.1, &mut self.head);
         // The janitor may come too early, but not too late.
-        new.due = new.expires_at().map_or(new.due, |at| new.due.min(at.0));
-        if old.exists() == new.exists() && old.due == new.due {
+        if let Some(at) = new.expires_at().filter(|at| Some(*at) != old.expires_at()) {
+            new.due = new.due.min(at.0);
+        }
+        if (old.exists(), old.is_blank(), old.due) == (new.exists(), new.is_blank(), new.due) {
             return;
         }
         for (head, value) in [(old, None), (&*new, Some(Json::null()))] {
@@ -244,6 +246,10 @@ impl<'a> Line<'a> {
                 let keys = head.listings(self.id).chain([due]);
                 self.staged.extend(keys.map(|key| (key, value.clone())));
             }
+        }
+        if new.exists() && new.is_blank() {
+            let listing = new.listings(self.id).next();
+            self.staged.extend(listing.map(|key| (key, None)));
         }
     }
 }

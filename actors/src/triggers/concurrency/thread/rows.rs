@@ -7,11 +7,11 @@
 //!   of/LINE/delayed/RUN            that of a run which has no number yet
 //!   of/LINE/turn/N                 what outlives its run; large values are in input/N and result/N
 //!   of/LINE/open/N                 a message that no completed turn has got; its steps are in work/N
-//!   of/LINE/gone/RUN               a run that was cancelled before it was due, for erasing
+//!   of/LINE/gone/RUN               for erasing, a run without a turn: it was never due, or its thread has expired
 //!   spare/RUN                      the place of every run that is not settled; keeps it from retention
 //!   file/FILE/KEY                  the row KEY names this file
-//!   named/NAME/KEY/LINE            for listing
-//!   tenant/HASH/NAME/KEY/LINE      the same for one tenant
+//!   named/NAME/KEY/LINE            for listing, unless it is blank
+//!   tenant/HASH/NAME/KEY/LINE      for listing and erasing the threads of one tenant
 //!   due/TIME/LINE                  when to look whether the thread has expired
 //! ```
 
@@ -105,7 +105,7 @@ impl Head {
         self.expires_at().is_some_and(|at| at <= now)
     }
 
-    /// Its keys in the lists of threads.
+    /// Its keys in the list of all threads, and in that of its tenant.
     pub(super) fn listings(&self, line: RunId) -> impl Iterator<Item = String> + use<> {
         let key: String = self.key.chars().take(limits::THREAD_SORTED_CHARS).collect();
         let rest = format!("{}/{}/{line}", self.name, plain(&key));
@@ -177,6 +177,18 @@ impl Turn {
             created_at: run.created_at,
             completed_at: run.completed_at,
             cost: run.spent(None).and_then(|spent| spent.of(BudgetKind::Usd)),
+        }
+    }
+
+    /// The same message with the end of the turn that has taken it.
+    pub(super) fn taken_by(self, by: &Self) -> Self {
+        Self {
+            status: by.status,
+            result: by.result.clone(),
+            error: by.error.clone(),
+            joined: Some(by.run),
+            completed_at: by.completed_at,
+            ..self
         }
     }
 

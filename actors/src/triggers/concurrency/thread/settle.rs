@@ -23,6 +23,7 @@ pub(super) struct Ended {
     work: Option<Work>,
     was_due: bool,
     was_admitted: bool,
+    /// The messages that end with it. A completed turn releases those that it has not delivered.
     taken: Vec<RunId>,
     /// The messages that have reached it, if it has completed.
     reached: BTreeSet<RunId>,
@@ -36,9 +37,10 @@ impl Ended {
             turn.status = RunStatus::Failed;
         }
         let is_completed = turn.status == RunStatus::Completed;
-        let mut reached = BTreeSet::new();
+        let (mut taken, mut reached) = (run.taken_messages(), BTreeSet::new());
         if is_completed {
             reached.extend(run.delivered_messages());
+            taken.retain(|message| reached.contains(message));
             reached.extend(run.seen_messages().iter().chain([&run.id]));
         }
         Self {
@@ -48,7 +50,7 @@ impl Ended {
             work: (!is_completed && !run.replaces_state()).then(|| work_of(run)),
             was_due: !run.was_never_due(),
             was_admitted: run.was_admitted(),
-            taken: run.taken_messages(),
+            taken,
             reached,
         }
     }
@@ -121,7 +123,10 @@ impl Line<'_> {
             None => None,
         };
         let turn = self.whole_turn(ended.turn.clone()).await?;
-        // These two may need writes of their own. The holder stays until the last, so nothing is admitted in between.
+        // These may need writes of their own. The holder stays until the last, so nothing is admitted in between.
+        if place.round > Round(1) {
+            Box::pin(self.follow_retry(&turn, ended)).await?;
+        }
         for run in &ended.taken {
             self.settle_taken(*run, &turn, ended.reached.contains(run))
                 .await?;
@@ -159,14 +164,7 @@ impl Line<'_> {
         let Some(own) = self.load(run).await?.map(|run| Turn::of(&run)) else {
             return Ok(());
         };
-        let turn = Turn {
-            status: by.status,
-            result: by.result.clone(),
-            error: by.error.clone(),
-            joined: Some(by.run),
-            completed_at: by.completed_at,
-            ..self.whole_turn(own).await?
-        };
+        let turn = self.whole_turn(own).await?.taken_by(by);
         if !has_reached {
             self.keep_open(number, &turn, Work::default()).await?;
         }
@@ -175,6 +173,21 @@ impl Line<'_> {
         place.is_taken = true;
         self.told.push(run);
         Ok(self.put(spare_key(run), &place)?)
+    }
+
+    /// Gives the new end of a turn to the messages that it has taken in earlier rounds. Their runs keep the first.
+    async fn follow_retry(&mut self, by: &Turn, ended: &Ended) -> Result<(), Error> {
+        for (number, open) in self.open(usize::MAX).await? {
+            if open.joined == Some(by.run)
+                && (by.status != RunStatus::Completed || ended.reached.contains(&open.run))
+                && let Some(kept) = self.turn(number).await?
+            {
+                self.keep_turn(number, kept.taken_by(by), ended.round)
+                    .await?;
+                self.make_room().await?;
+            }
+        }
+        Ok(())
     }
 
     /// The first messages that no completed turn has got.

@@ -47,7 +47,7 @@ impl Run {
             }
             (_, Input::Join(turn)) => self.join(turn, decision),
             (_, Input::JoinEnded(turn, end)) => self.end_join(turn, end, decision),
-            (Pending, Input::SkipTimer | Input::TryAllNow) if self.was_never_due() => {
+            (Pending | Running, Input::SkipTimer | Input::TryAllNow) if self.was_never_due() => {
                 self.end_delay(limits, decision)
             }
             (Pending, Input::Start) => self.start_unless_queued(limits, decision),

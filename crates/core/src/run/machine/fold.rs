@@ -136,7 +136,12 @@ impl Run {
                 self.note_place(at);
             }
             Event::RunDelayed { until } => self.facts.queuing.delay = Some(Delay::until(*until)),
-            Event::RunDue => self.facts.queuing.end_delay(),
+            Event::RunDue => {
+                self.facts.queuing.end_delay();
+                if !self.is_queued() {
+                    self.note_place(at);
+                }
+            }
             Event::RunAddressed(thread) => self.address_to(thread),
             Event::TurnAdmitted { state } => self.begin_turn(state.as_ref(), at),
             Event::TurnInterrupted { messages, runs } => self.change_turn(|turn| {

@@ -32,11 +32,10 @@ impl Run {
         Some(schedule.local(tick.or(self.started_at)?))
     }
 
-    /// A round begins without any place.
+    /// A round begins without any place, and waits for a delay that is not over.
     pub(super) fn begin_queuing(&mut self) {
         self.facts.queuing.open_claims = self.claims(self.round).count();
         self.facts.queuing.needs_turn = self.thread().is_some();
-        self.facts.queuing.end_delay();
     }
 
     /// The fold of getting a place. A run that is retried has no `run_started`.

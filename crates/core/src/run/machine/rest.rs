@@ -31,7 +31,7 @@ impl Run {
         let asleep = || self.wake_at().map_or(Rest::UntilTold, Rest::Until);
         match self.phase {
             _ if self.is_queued() => Rest::UntilTold,
-            Phase::Pending if self.was_never_due() => asleep(),
+            Phase::Pending | Phase::Running if self.was_never_due() => asleep(),
             Phase::Running if self.live.requests.need_actor() || self.live.rehearsal.is_some() => {
                 Rest::Busy
             }

@@ -36,7 +36,7 @@ impl Run {
             return;
         };
         self.phase = Phase::Running;
-        self.started_at = self.started_at.or((!self.is_queued()).then_some(at));
+        self.started_at = self.started_at.or((!self.is_kept_back()).then_some(at));
         self.facts.ledger.reopen();
         self.facts.agenda.ready.clear();
         self.facts.agenda.unsettled.clear();

@@ -43,7 +43,8 @@ impl Run {
     /// The end of its delay, while it waits for that.
     pub fn delayed_until(&self) -> Option<Timestamp> {
         let delay = self.facts.queuing.delay?;
-        (!delay.is_over && self.phase == Phase::Pending).then_some(delay.until)
+        let is_open = matches!(self.phase, Phase::Pending | Phase::Running);
+        (is_open && !delay.is_over).then_some(delay.until)
     }
 
     /// Whether it was submitted with a delay.

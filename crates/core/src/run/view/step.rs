@@ -121,7 +121,14 @@ pub struct Waiting<'a> {
 impl Run {
     /// Shows that it waits in its thread behind this turn. Only for readers.
     pub fn show_holder(&mut self, turn: &Self) {
-        let wait = run_waits_for(turn, turn.status()).map(Waiting::brief);
+        // A turn runs as long as its function is in a worker, also while that waits for an answer.
+        let question = || {
+            let mut waiting = turn.steps_that_are(StepStatus::Waiting);
+            let (step, _) = waiting.find(|(_, state)| state.question.is_some())?;
+            waiting_for(turn, step)
+        };
+        let wait = run_waits_for(turn, turn.status()).or_else(question);
+        let wait = wait.map(Waiting::brief);
         let wait = wait.and_then(|wait| serde_json::to_string(&wait).ok());
         self.readers.holder = Some(Box::new((turn.id, wait.map(Json::from_string))));
     }

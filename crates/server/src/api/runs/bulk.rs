@@ -32,7 +32,8 @@ enum RunOrBulkPreview {
 /// Cancels, retries, pauses or resumes all runs that match a filter, tries their steps now, or answers their holds.
 ///
 /// The runs are selected once. A new run then changes them, also over restarts, and can be followed and cancelled like
-/// any other. Its result is `{total, succeeded, failed, results: [{run_id, ok, error}]}`.
+/// any other. Its result is `{total, succeeded, failed, results: [{run_id, ok, error}]}`. Runs that have joined a
+/// turn of their thread are marked and counted as `skipped`.
 #[utoipa::path(
     post, path = "/runs/bulk", tag = "runs", operation_id = "bulk_runs",
     params(

@@ -122,7 +122,7 @@ fn take_delay(fields: &mut Map<String, Value>, findings: &mut Vec<Finding>) -> O
     let at = take(fields, "at").and_then(|given| {
         let at = given.as_str().and_then(|text| text.parse().ok());
         if at.is_none() {
-            let message = "must be a time with its zone, such as \"2027-01-31T09:00:00Z\"";
+            let message = "must be a time with its zone, such as \"2027-01-31T09:00:00Z\", and before 9999-12-30";
             findings.push(finding("at", message.to_owned()));
         }
         at

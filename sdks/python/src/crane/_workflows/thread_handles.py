@@ -84,9 +84,13 @@ class ThreadHandle:
 
         return crane.Run.model_validate(await self._once("set_thread_state", body, send))
 
-    async def erase(self) -> "crane.Run":
-        """Erases its state and its turns for good. Needs the role `admin`. Returns the run that does it."""
-        return crane.Run.model_validate(await self._once("erase_thread", {}, lambda: self._send("POST", ("erase",))))
+    async def erase(self, *, turn: str | None = None) -> "crane.Run":
+        """Erases its state and its turns for good. Needs the role `admin`. Returns the run that does it.
+
+        With `turn`, it erases only the turn with this run id and the messages that have joined it.
+        """
+        job = await self._once("erase_thread", present(turn=turn), lambda: self._send("POST", ("erase",), turn=turn))
+        return crane.Run.model_validate(job)
 
     async def _once(self, name: others.Name, input: dict[str, Any], request: Callable[[], Awaitable[Any]]) -> Any:
         if not (scope := others.recording()):
@@ -139,6 +143,9 @@ class SyncThreadHandle:
         """Replaces the state as a turn of its own, and returns that run. Outside of runs, it waits up to 10 s."""
         return finish(self._handle.set_state(state))
 
-    def erase(self) -> "crane.Run":
-        """Erases its state and its turns for good. Needs the role `admin`. Returns the run that does it."""
-        return finish(self._handle.erase())
+    def erase(self, *, turn: str | None = None) -> "crane.Run":
+        """Erases its state and its turns for good. Needs the role `admin`. Returns the run that does it.
+
+        With `turn`, it erases only the turn with this run id and the messages that have joined it.
+        """
+        return finish(self._handle.erase(turn=turn))

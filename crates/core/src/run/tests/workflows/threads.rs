@@ -78,7 +78,7 @@ fn a_state_counts_only_if_its_turn_completes() {
     assert_eq!(flow.bench.run.new_state(), Some(&Json::null()));
 
     let mut flow = admitted(json!(1));
-    flow.say(json!({"calls": [tool("a", "echo")], "end": {"output": "ok", "state": 2}}));
+    flow.say(json!({"calls": [tool("a", "orders.find")], "end": {"output": "ok", "state": 2}}));
     assert!(names(&flow.last).contains(&"state_set"));
     flow.turn([Input::Abort]);
     assert_eq!(flow.bench.run.new_state(), None);
@@ -235,7 +235,13 @@ fn a_delay_can_be_skipped_or_cancelled_and_a_prompt_is_planned_after_it() {
     flow.turn([Input::Cancel]);
     assert_eq!(flow.bench.run.status(), RunStatus::Cancelled);
     assert!(flow.bench.run.was_never_due());
-    assert_eq!(starts(flow.turn([retry(json!({}))])).count(), 1);
+    assert_eq!(starts(flow.turn([retry(json!({}))])).count(), 0);
+    assert_eq!(timer(&flow.last), delay().at);
+    assert_eq!(timer(flow.crash()), delay().at);
+    let run = &flow.bench.run;
+    assert_eq!((run.status(), run.started_at), (RunStatus::Waiting, None));
+    assert_eq!(starts(flow.pass(60)).count(), 1);
+    assert_eq!(flow.bench.run.started_at, delay().at);
 
     let asks = |turn: &Turn| {
         turn.effects
