@@ -64,9 +64,16 @@ pub struct Tool {
     /// Their free slots.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub slots: Option<usize>,
-    /// Its settings, if it is a workflow.
+    /// Its settings, if it is a workflow. `quiet` and `thread` stand beside them, since earlier clients refuse them here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub workflow: Option<crate::WorkflowSettings>,
+    /// The kinds of warnings that the runs of this workflow do not get.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub quiet: Vec<String>,
+    /// The `thread` that this workflow has declared.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<std::collections::BTreeMap<String, serde_json::Value>>)]
+    pub thread: Option<serde_json::Value>,
 }
 
 /// A host (scheme, name and port) that calls of a tool have reached.

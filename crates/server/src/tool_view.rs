@@ -20,6 +20,7 @@ pub fn tool(view: &ToolView) -> Tool {
     let pauses = hosts
         .chain([&view.own])
         .filter_map(|host| host.paused_until);
+    let settings = record.and_then(|record| record.declaration.workflow.as_ref());
     Tool {
         name: spec.name.to_string(),
         description: spec.description.clone(),
@@ -41,7 +42,9 @@ pub fn tool(view: &ToolView) -> Tool {
         lease_ms: record.map(|record| milliseconds(record.declaration.lease)),
         workers: staffing.map(|staffing| staffing.workers),
         slots: staffing.map(|staffing| staffing.slots),
-        workflow: record.and_then(|record| record.declaration.workflow.as_ref().map(workflow)),
+        workflow: settings.map(workflow),
+        quiet: settings.map(|it| it.quiet.clone()).unwrap_or_default(),
+        thread: settings.and_then(|it| it.thread.clone()),
     }
 }
 
@@ -57,8 +60,7 @@ fn workflow(declared: &Workflow) -> WorkflowSettings {
         concurrency: declared.concurrency.clone(),
         budget: declared.budget.clone(),
         timeout: timeout.map(str::to_owned),
-        quiet: declared.quiet.clone(),
-        thread: declared.thread.clone(),
+        ..WorkflowSettings::default()
     }
 }
 

@@ -32,7 +32,7 @@ impl Tool for DescribedTool {
                 strict: workflow.strict.unwrap_or_default(),
                 budget: workflow.budget.clone(),
                 timeout: workflow.timeout.clone().map(Value::String),
-                quiet: workflow.quiet.clone(),
+                quiet: tool.quiet.clone(),
             }),
             ..ToolSpec::new(&tool.name, &tool.description, tool.input_schema.clone())
         }

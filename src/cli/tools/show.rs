@@ -48,7 +48,7 @@ pub(super) fn describe(tool: &Tool, node: Option<&str>) -> String {
         format!("timeout      {}", timeout(tool)),
     ];
     match &tool.workflow {
-        Some(workflow) => lines.extend(settings(workflow)),
+        Some(workflow) => lines.extend(settings(tool, workflow)),
         None => lines.push(format!("concurrency  {}{each}", tool.concurrency)),
     }
     if let Some(rate) = tool.rate_limit {
@@ -97,14 +97,14 @@ pub(super) fn describe(tool: &Tool, node: Option<&str>) -> String {
 }
 
 /// A line for each setting that a workflow has, but for its timeout.
-fn settings(workflow: &WorkflowSettings) -> impl Iterator<Item = String> {
+fn settings(tool: &Tool, workflow: &WorkflowSettings) -> impl Iterator<Item = String> {
     let strict = workflow.strict.filter(|strict| *strict).map(Value::from);
-    let quiet = Some(&workflow.quiet).filter(|kinds| !kinds.is_empty());
+    let quiet = Some(&tool.quiet).filter(|kinds| !kinds.is_empty());
     let all = [
         ("schedule", workflow.schedule.clone()),
         ("hook", workflow.hook.clone()),
         ("concurrency", workflow.concurrency.clone()),
-        ("thread", workflow.thread.clone()),
+        ("thread", tool.thread.clone()),
         ("budget", workflow.budget.clone()),
         ("strict", strict),
         ("quiet", quiet.map(|kinds| kinds.as_slice().into())),

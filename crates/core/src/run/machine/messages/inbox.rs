@@ -8,7 +8,7 @@ use crate::concurrency::thread::Thread;
 use crate::event::{Accepted, Labels};
 use crate::ids::{Attempt, RunId, StepIndex, ToolName};
 use crate::json::Json;
-use crate::limits::{GATHERED_MESSAGES, GATHER_RECHECK};
+use crate::limits::{GATHER_RECHECK, GATHERED_MESSAGES};
 use crate::run::Run;
 use crate::time::Timestamp;
 

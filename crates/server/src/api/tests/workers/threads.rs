@@ -44,7 +44,9 @@ impl Shop {
 async fn a_thread_shows_its_state_and_its_turns() {
     let shop = Shop::of_workflow(settings()).await;
     let tool = shop.read("/tools/{name}", "/tools/t").await;
-    assert_eq!(tool["workflow"]["thread"], settings()["thread"]);
+    assert_eq!(tool["thread"], settings()["thread"]);
+    // The Rust client of 40949179 refuses an unknown member there.
+    assert_eq!(tool["workflow"].get("thread"), None);
     let empty = shop.read("/threads/{name}", THREAD).await;
     assert_eq!(
         [&empty["turns"], &empty["state"]],

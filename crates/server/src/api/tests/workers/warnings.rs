@@ -53,7 +53,7 @@ async fn warnings_are_stored_without_secrets_and_find_their_run() {
 async fn kinds_of_warnings_are_checked() {
     let shop = Shop::of_workflow(json!({ "quiet": ["misuse"] })).await;
     assert_eq!(
-        shop.get("/tools/t").await.json()["workflow"]["quiet"],
+        shop.get("/tools/t").await.json()["quiet"],
         json!(["misuse"])
     );
     let wrong = json!({ "workflow": { "quiet": ["noise"] } });
