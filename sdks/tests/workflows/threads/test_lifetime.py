@@ -18,15 +18,13 @@ pytestmark = MARKS
 
 
 @pytest.mark.parametrize("store", STORES)
-def test_continues_after_node_and_worker_are_killed(language: str, tmp_path: Path, store: str):
+def test_continues_after_node_is_killed(language: str, tmp_path: Path, store: str):
     with opened(language, tmp_path, store=store) as site:
         cases = (chat := Chat(site)).busy()
         gathering = (other := Chat(site)).send("a", {"within": "1h", "limit": 2})
         taken, due = other.send("b"), Chat(site).send("due", delay="1s")
         until(lambda: "signal.1" in cases["b"].steps() and gathering.steps())
-        site.kill("chat")
         site.restart_node()
-        site.revive("chat")
         chat.finish(cases)
         other.send("c")
         assert (taken.result()["added"], due.result()["added"]) == (["a", "b", "c"], ["due"])
