@@ -129,7 +129,9 @@ impl Runtime {
             let reply = std::mem::replace(&mut submit.reply, sender);
             let answer = this.send_opened(submit, opening, answer).await;
             // Without an answer, the caller sees the same.
-            drop(answer.transpose().map(|answer| reply.send(answer)));
+            if let Some(answer) = answer.transpose() {
+                drop(reply.send(answer));
+            }
         }));
     }
 

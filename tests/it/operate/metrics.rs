@@ -192,6 +192,7 @@ const LOADED: &[(&str, Labels, f64)] = &[
 ];
 
 #[test]
+#[expect(clippy::disallowed_methods, reason = "it bounds a wait")]
 fn metrics_count_what_was_done() {
     let home = Home::new();
     let node = Node::start(&home);

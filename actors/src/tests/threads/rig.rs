@@ -69,7 +69,7 @@ impl Double for Disturbed {
                 faults.holds_rows.swap(false, SeqCst)
             }
             Write::Append(_) => faults.holds_append.swap(false, SeqCst),
-            _ => false,
+            Write::Rows(_) => false,
         };
         match is_held {
             true => faults.held.lock().unwrap().push((write, ack)),
@@ -84,6 +84,7 @@ struct Port(Weak<Runtime>);
 
 type Reached<'a, T> = BoxFuture<'a, Result<T, Unreached>>;
 
+#[expect(clippy::needless_pass_by_value, reason = "it is passed to map_err")]
 fn refused(error: impl ToString) -> Unreached {
     Unreached {
         message: error.to_string(),

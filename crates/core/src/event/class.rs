@@ -22,6 +22,7 @@ pub(crate) enum Class {
 impl Event {
     #[inline]
     #[deny(clippy::wildcard_enum_match_arm)]
+    #[expect(clippy::too_many_lines, reason = "one arm for each event")]
     pub(crate) fn class(&self) -> Class {
         match self {
             Self::RunCompleted { .. } | Self::RunFailed { .. } | Self::RunCancelled => {

@@ -222,6 +222,7 @@ impl Graph {
     /// Adds the steps that a record brings into its run, for a reader that follows the graph and not the whole run.
     /// The graph is only copied if the record changes it. The plan must have [followed](Plan::follow) the run, too.
     #[deny(clippy::wildcard_enum_match_arm)]
+    #[expect(clippy::too_many_lines, reason = "one arm for each event")]
     pub fn follow(graph: &mut Arc<Self>, plan: &Plan, record: &Record) {
         let Some((step, _)) = record.step else { return };
         match &record.event {

@@ -76,7 +76,10 @@ pub async fn large_rows_agree_with_a_model(open: &Open) {
         let row = |number: usize| {
             let bytes = [1, 40, 700, 5_000][number % 7 % 4];
             let text = format!("\"{round} {}\"", "x".repeat(bytes));
-            (key(number * (round + 1)), (number % 3 > 0).then_some(text))
+            (
+                key(number * (round + 1)),
+                (!number.is_multiple_of(3)).then_some(text),
+            )
         };
         let write = large_write((round..round + 200 / (round + 1)).map(row));
         model.extend(write.rows.clone());

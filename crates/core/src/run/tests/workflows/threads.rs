@@ -78,7 +78,8 @@ fn a_state_counts_only_if_its_turn_completes() {
     assert_eq!(flow.bench.run.new_state(), Some(&Json::null()));
 
     let mut flow = admitted(json!(1));
-    flow.say(json!({"calls": [tool("a", "orders.find")], "end": {"output": "ok", "state": 2}}));
+    flow.say(json!({"calls": [tool("a", "orders.find")]}));
+    flow.say(json!({"end": {"output": "ok", "state": 2}}));
     assert!(names(&flow.last).contains(&"state_set"));
     flow.turn([Input::Abort]);
     assert_eq!(flow.bench.run.new_state(), None);
