@@ -157,7 +157,7 @@ def test_is_reached_by_hooks_and_mcp(site: Site, chat: Chat):
 
 def test_is_reached_by_schedule(site: Site):
     tool = site.api("GET", "/tools/chat_daily")
-    settings = {**tool["workflow"], "schedule": {"every": "1s"}}
+    settings = {**tool["workflow"], "thread": tool["thread"], "schedule": {"every": "1s"}}
     site.api("PUT", "/tools/chat_daily", {"input_schema": tool["input_schema"], "workflow": settings})
     chat = Chat(site, "chat_daily", "daily")
     until(lambda: (chat.state() or 0) >= 2)
