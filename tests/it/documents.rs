@@ -121,10 +121,12 @@ fn every_field_test_and_kind_of_error_is_documented() {
 
 #[test]
 fn every_type_of_event_is_documented() {
-    let document = page("events");
-    let (_, events) = document.split_once("\n## Events\n").unwrap();
-    let events = events.split("\n## ").next().unwrap();
-    let rows = events.lines().filter_map(|line| line.strip_prefix("| `"));
+    let documents = ["events", "threads"].map(page);
+    let lines = documents.iter().flat_map(|document| {
+        let (_, events) = document.split_once("\n## Events\n").unwrap();
+        events.split("\n## ").next().unwrap().lines()
+    });
+    let rows = lines.filter_map(|line| line.strip_prefix("| `"));
     let documented: BTreeSet<&str> = rows.filter_map(|row| row.split('`').next()).collect();
     let known: BTreeSet<&str> = Event::NAMES.iter().copied().collect();
     assert_eq!(documented, known);

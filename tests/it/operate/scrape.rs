@@ -180,7 +180,14 @@ fn is_known(label: &str, value: &str) -> bool {
         "source" => among(&["rules", "model", "cache"]),
         "unit" => among(&["request_bytes", "response_bytes"]),
         "to" => among(&["closed", "half_open", "open"]),
-        "class" => among(&["journal", "snapshots", "export", "history", "payloads"]),
+        "class" => among(&[
+            "journal",
+            "snapshots",
+            "export",
+            "history",
+            "payloads",
+            "threads",
+        ]),
         "op" => among(&[
             "journal_space",
             "checkpoint_space",
