@@ -72,6 +72,7 @@ def fill(client, count, size):
         send("PUT", f"/plans/t{n}", {"final_goal": text[:200], "schedule": {"every": "999h"}, "steps": [question]})
         send("PUT", f"/subscriptions/t{n}", {"plan": f"t{n}", "events": ["run.outcome_unknown"]})
         send("POST", "/runs", {"plan": {"steps": [question]}})
+        send("PUT", f"/threads/t0/state?key=k{n}&wait=60s", {"state": text if n == 0 else n})
     steps = [
         {"id": "a", "tool": "agent", "input": {"prompt": text[:30_000], "tools": ["echo"]}},
         {"id": "each", "for_each": list(range(count)), "tool": "echo", "input": {"text": text[:200]}},
@@ -128,6 +129,8 @@ def requests_for(client, values):
         named = named.replace("{id}/case", "{source}/case").replace("{id}/comparison", "{replay}/comparison")
         named = named.replace("/evals/{id}", "/evals/{evaluation}")
         url = str(client.base_url) + named.format(**values, address=address)
+        if "/threads/" in path:
+            url += "?key=k0"
         if path.endswith("/audit"):
             # Each export of a case adds an entry.
             url += "?before=" + client.get(url, params={"limit": 1}).headers["x-next"]
