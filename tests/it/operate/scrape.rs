@@ -108,6 +108,16 @@ const REASONS: &[&str] = &[
     "not_accepted",
 ];
 
+/// The parts of a data directory.
+const CLASSES: &[&str] = &[
+    "journal",
+    "snapshots",
+    "export",
+    "history",
+    "payloads",
+    "threads",
+];
+
 /// How runs, steps, calls and tasks end.
 const OUTCOMES: &[&str] = &[
     "completed",
@@ -180,14 +190,7 @@ fn is_known(label: &str, value: &str) -> bool {
         "source" => among(&["rules", "model", "cache"]),
         "unit" => among(&["request_bytes", "response_bytes"]),
         "to" => among(&["closed", "half_open", "open"]),
-        "class" => among(&[
-            "journal",
-            "snapshots",
-            "export",
-            "history",
-            "payloads",
-            "threads",
-        ]),
+        "class" => among(CLASSES),
         "op" => among(&[
             "journal_space",
             "checkpoint_space",
