@@ -1,0 +1,178 @@
+//! The messages of a chat, in a form that belongs to no protocol.
+
+use serde::Deserialize;
+use serde_json::Value;
+
+use crate::file::FileRef;
+use crate::json::Json;
+use crate::time::Timestamp;
+
+/// A message of a chat.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Message {
+    /// What a page has sent.
+    User(UserMessage),
+    /// What a turn has made of it.
+    Answer(Answer),
+}
+
+/// A message that a page has sent.
+#[derive(Clone, Debug, PartialEq)]
+pub struct UserMessage {
+    /// The id that the page has given it.
+    pub id: String,
+    /// Its text, which may be empty.
+    pub text: String,
+    /// Its files.
+    pub files: Vec<FileRef>,
+}
+
+/// What a turn shows between two messages of the user.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Answer {
+    /// The id of the run. Later answers of the same run add `.2`, `.3` and so on.
+    pub id: String,
+    /// How far it is.
+    pub status: Status,
+    /// Its texts and calls, in the order of their steps.
+    pub parts: Vec<Part>,
+}
+
+/// How far an answer is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Status {
+    /// The turn is at work.
+    Running,
+    /// The turn waits for somebody or something other than the page.
+    Waiting,
+    /// An approval that the page may answer is open, and nothing that is shown is in progress.
+    Asking,
+    /// The turn has completed, or the answer ends with a question.
+    Completed,
+    /// The turn has failed.
+    Failed,
+    /// The turn was cancelled.
+    Stopped,
+}
+
+/// A part of an answer.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Part {
+    /// Words for the user.
+    Text(Text),
+    /// A call of a step or a tool, or an approval.
+    Call(Call),
+}
+
+/// The text of a model call, a step, a question or the result. It is never empty.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Text {
+    /// Its id, which shows no name of a step.
+    pub id: String,
+    /// All that there is of it so far.
+    pub text: String,
+    /// Whether nothing more will be added.
+    pub is_done: bool,
+    /// Whether it follows a call, and all earlier calls of its answer had ended before it began.
+    pub begins_step: bool,
+    /// Within one transcript, it changes whenever `text` does not begin with its earlier value.
+    pub version: u32,
+}
+
+/// A call that a pass shows.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Call {
+    /// Its id, which shows no name of a step.
+    pub id: String,
+    /// Its label or target, as the pass names it.
+    pub name: String,
+    /// The arguments that the page may see. It is never a reference.
+    pub input: Json,
+    /// How far it is.
+    pub state: CallState,
+}
+
+/// How far a call is.
+#[derive(Clone, Debug, PartialEq)]
+pub enum CallState {
+    /// It runs, or waits for something other than the page.
+    Running,
+    /// It waits for an approval that the page may answer.
+    Asking {
+        /// The id of the approval.
+        approval: String,
+        /// When its time is over.
+        until: Option<Timestamp>,
+    },
+    /// It has this output, which is never a reference.
+    Done(Json),
+    /// An approval that the page might have given was refused, or its time was over.
+    Denied,
+    /// It has ended without an output.
+    Failed,
+}
+
+impl Message {
+    /// Its id.
+    pub fn id(&self) -> &str {
+        match self {
+            Self::User(message) => &message.id,
+            Self::Answer(answer) => &answer.id,
+        }
+    }
+}
+
+impl UserMessage {
+    /// The message in the input of a turn. No other member of the input is read.
+    pub fn of_input(id: &str, input: &Json) -> Self {
+        #[derive(Default, Deserialize)]
+        #[serde(default)]
+        struct Sent {
+            text: Value,
+            files: Value,
+        }
+        let Sent { text, files } = serde_json::from_str(input.as_str()).unwrap_or_default();
+        let files = files.as_array().into_iter().flatten();
+        Self {
+            id: id.to_owned(),
+            text: text.as_str().unwrap_or_default().to_owned(),
+            files: Vec::from_iter(files.filter_map(|file| FileRef::of_value(file)?.ok())),
+        }
+    }
+}
+
+impl Status {
+    /// The status as pages read it.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Running => "running",
+            Self::Waiting => "waiting",
+            Self::Asking => "asking",
+            Self::Completed => "completed",
+            Self::Failed => "failed",
+            Self::Stopped => "stopped",
+        }
+    }
+
+    /// Whether it is the page's turn to act, so that a response ends here.
+    pub fn is_at_rest(self) -> bool {
+        !matches!(self, Self::Running | Self::Waiting)
+    }
+}
+
+impl Part {
+    /// Its id.
+    pub fn id(&self) -> &str {
+        match self {
+            Self::Text(text) => &text.id,
+            Self::Call(call) => &call.id,
+        }
+    }
+}
+
+impl CallState {
+    /// Whether the call has ended.
+    pub fn is_final(&self) -> bool {
+        matches!(self, Self::Done(_) | Self::Denied | Self::Failed)
+    }
+}
