@@ -1,0 +1,28 @@
+//! `/chat/`: the routes through which a page with a pass talks to one thread.
+//!
+//! ```text
+//!   page ─pass─> access ──> send, stop ──> the thread's line, the signals of its runs
+//!        <────── AI SDK or AG-UI <── what the page lacks <── transcript <── the run and its live text
+//! ```
+//!
+//! No route here needs a token of the API, and pages of every origin may use them. An error that the runtime has written
+//! reaches a page only through [`refusal`].
+
+mod access;
+mod attachments;
+mod decide;
+mod files;
+mod posted;
+mod refusal;
+mod send;
+mod stop;
+
+use utoipa_axum::router::OpenApiRouter;
+
+use super::state::Api;
+
+pub(super) fn routes() -> OpenApiRouter<Api> {
+    OpenApiRouter::new()
+        .merge(stop::routes())
+        .merge(files::routes())
+}
