@@ -9,6 +9,7 @@ import { type FileValue, isFileValue } from './files/value.js'
 import { type Connection, endpoints, path, query, type Response } from './http.js'
 import { decode } from './json/decode.js'
 import { encode } from './json/encode.js'
+import { type ChatPassOptions, passRequest, sendPass } from './pass.js'
 import { isYaml, readYaml, type YamlPlan } from './plans.js'
 import { clients, start } from './starter.js'
 import { listThreads, Thread, type ThreadFilter, type ThreadScope } from './thread.js'
@@ -16,6 +17,7 @@ import { type Call, Transport } from './transport.js'
 import type { Delta, Duration, Event, Message, OpenWait, Plan, Progress, Run, RunSummary, Step } from './values.js'
 import { type BulkPreview, type ForkPreview, type Schedule, type TextEvent, duration, isPayload } from './values.js'
 import { type Delay, delayOf, type FollowLink, type Priority, type Score, type ThreadSummary } from './values.js'
+import type { ChatPass } from './values.js'
 import { declarationsFor } from './workers.js'
 
 const ENDED = ['completed', 'failed', 'cancelled']
@@ -380,6 +382,11 @@ export class Client extends Administration {
   /** Returns a link by which a browser follows the run without a token: its status, text, questions and result. */
   followLink(run: RunRef, { ttl, ...rest }: FollowOptions = {}): Promise<FollowLink> {
     return this.#json('POST', runPath(run, 'follow'), { data: { ...rest, ttl: duration(ttl) }, repeat: true })
+  }
+
+  /** Returns a pass by which a browser chats with one thread of a workflow. */
+  async chatPass(workflow: string, options: ChatPassOptions = {}): Promise<ChatPass> {
+    return sendPass(this.#transport, passRequest(workflow, options))
   }
 
   /** Keeps a number with a run, in place of an earlier one with this name. `true` is 1, and `false` is 0. */

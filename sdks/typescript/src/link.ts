@@ -28,12 +28,13 @@ import { Borrowed, type Offer, Serving } from './link/serving.js'
 import { checkSettings, checkSlots, defaultName, isSameWorker, placeOf, stayLimits } from './link/settings.js'
 import { type Brief, Summaries } from './link/summaries.js'
 import { Unserved } from './link/unserved.js'
+import { sendPass } from './pass.js'
 import { isReplayWorker, replayConnection, replayGroup, withoutTriggers } from './replay-worker.js'
 import { clients, privateKey } from './starter.js'
 import { Thread, type ThreadScope } from './thread.js'
 import { hidden } from './tokens.js'
 import { Transport } from './transport.js'
-import type { Run } from './values.js'
+import type { ChatPass, Run } from './values.js'
 import type { Running, WorkerOptions } from './worker.js'
 import { refuseEarlyRun, role, serveAsChild, stopFamily } from './worker/child.js'
 import { Instance } from './worker/instance.js'
@@ -319,12 +320,27 @@ export class Link implements Starter {
     if (isReplayWorker()) return this.#serveReplays(definition)
     refuseInBuild(`a run of "${definition.name}"`)
     if (!isInTask() && !this.#test) refuseEarlyRun(definition.name)
-    // The caller may have kept the workflow of an earlier execution of its module.
-    definition = this.workflows.get(definition.name) ?? definition
+    definition = this.#latest(definition)
     const server = await this.#connect()
-    const { summaries, connection, embedded } = server
     const submit = () =>
-      summaries.submit({ ...submission(definition, input, options), key: headerKey(options) ?? privateKey() })
+      server.summaries.submit({ ...submission(definition, input, options), key: headerKey(options) ?? privateKey() })
+    const run = await this.#onceDeclared(server, definition, submit).catch((error) => explainKey(error, options))
+    return this.#handle(server, definition, run.run_id, run)
+  }
+
+  async chatPass(definition: Definition, request: object): Promise<ChatPass> {
+    refuseInBuild(`a chat with "${definition.name}"`)
+    const server = await this.#connect()
+    return this.#onceDeclared(server, this.#latest(definition), () => sendPass(server.summaries.transport, request))
+  }
+
+  /** The caller may have kept the workflow of an earlier execution of its module. */
+  #latest(definition: Definition): Definition {
+    return this.workflows.get(definition.name) ?? definition
+  }
+
+  /** Sends a request that names a workflow, which the server may not know yet. */
+  async #onceDeclared<T>({ connection, embedded }: Server, definition: Definition, send: () => Promise<T>): Promise<T> {
     const declare = () =>
       new Transport(endpoints(connection), 15_000).request('PUT', path('tools', definition.name), {
         data: definition.declaration,
@@ -337,14 +353,14 @@ export class Link implements Starter {
       await declare()
       this.#declared.add(definition)
     }
-    const run = await submit().catch(async (error: unknown) => {
-      if (!(error instanceof ApiError) || ![404, 422].includes(error.status)) return explainKey(error, options)
+    const response = await send().catch(async (error: unknown) => {
+      if (!(error instanceof ApiError) || ![404, 422].includes(error.status)) throw error
       // Another caller may have declared it since the refusal.
       if (!(await isDeclared(connection, definition.name))) await declare().catch(() => Promise.reject(error))
-      return submit()
+      return send()
     })
     if (embedded) await this.#unserved.check(connection, definition.name, () => this.isServing)
-    return this.#handle(server, definition, run.run_id, run)
+    return response
   }
 
   async handle(definition: Definition, run: RunRef): Promise<Handle<unknown>> {

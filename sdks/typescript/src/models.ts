@@ -237,6 +237,7 @@ export interface components {
             waiting_for?: components["schemas"]["Waiting"] | null;
         };
         /** @description A link under which anybody can follow one run. */
+        ChatPass: { expires_at: string; token: string; url: string };
         FollowLink: {
             /**
              * Format: date-time

@@ -33,6 +33,12 @@ export function callingTask(): Task | undefined {
   return currentScope()?.attempt.task ?? currentTool()?.calling
 }
 
+/** Returns these labels, and that of the calling run's tenant unless they name another. */
+export function withTenant(given: Labels | undefined): Labels | undefined {
+  const task = callingTask()
+  return task ? inherited(task, given ?? {}, true) : given
+}
+
 /** Returns what `send` makes of the new run's labels. */
 export async function start<T>(
   transport: Transport,

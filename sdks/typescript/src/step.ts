@@ -19,6 +19,7 @@ import {
   encodeInput,
   make,
   members,
+  stepNames,
   undoOf,
 } from './workflow/requests.js'
 import { keepOutput, lenientReader } from './workflow/results.js'
@@ -179,6 +180,7 @@ function define(name: string, fn: AnyFunction, settings: Settings, origin?: Orig
   }
 
   Object.defineProperties(call, { name: { value: name }, length: { value: fn.length } })
+  stepNames.set(call, settings.name ?? name)
   return Object.assign(call, {
     function: fn,
     options(more: CommonOptions<unknown[]>) {

@@ -129,6 +129,8 @@ export type ForkPreview = Schemas['ForkPreview']
 export type BulkPreview = Schemas['BulkPreview']
 /** A link by which a browser follows a run. */
 export type FollowLink = Schemas['FollowLink']
+/** What lets a browser chat with one thread. */
+export type ChatPass = Schemas['ChatPass']
 /** A number that is kept with a run. */
 export type Score = Schemas['Score']
 /** A tenant with its load, its oldest wait and today's cost. */

@@ -5,8 +5,9 @@ import type { RunRef } from './client.js'
 import { isLaterCopy } from './copies.js'
 import { CraneError, Permanent } from './errors.js'
 import type { Handle } from './link/handle.js'
+import { type ChatPassOptions, passRequest } from './pass.js'
 import type { Thread, ThreadScope } from './thread.js'
-import { type Delay, type Duration, duration, milliseconds, type Priority } from './values.js'
+import { type ChatPass, type Delay, type Duration, duration, milliseconds, type Priority } from './values.js'
 import type { Code } from './workflow/call.js'
 import { Flow } from './workflow/context.js'
 import { adoptCaller } from './workflow/frames.js'
@@ -15,7 +16,7 @@ import { recording } from './workflow/others.js'
 import { rebuild } from './workflow/outputs.js'
 import type { Attempt } from './workflow/attempt.js'
 import { type Budget, budgetOf, CALL_OPTIONS, type CallOptions, checkOptions } from './workflow/requests.js'
-import { make, onlyStart, register, remote, type Target } from './workflow/requests.js'
+import { type Callee, make, namesOf, onlyStart, register, remote, type Target } from './workflow/requests.js'
 import { keepOutput } from './workflow/results.js'
 import { bursts, currentScope, isInTask, outside, preparation } from './workflow/scope.js'
 import { watchTimers } from './workflow/timers.js'
@@ -61,7 +62,7 @@ export interface WorkflowThread {
   /** What happens to a message while a turn is running. Default: 'queue'. */
   overflow?: 'queue' | 'cancel_running' | 'refuse'
   /** The calls whose approvals a chat page may be allowed to answer. */
-  confirm?: string[]
+  confirm?: readonly Callee[]
 }
 
 /** The function and the settings of a workflow. `R` is what the function returns. */
@@ -127,6 +128,8 @@ export interface Runnable<I, O> {
 export interface Workflow<I, O> extends Runnable<I, O> {
   /** Returns one of its threads, by the value of the key. Throws if it has no option `thread`. */
   thread(key: string | number, scope?: ThreadScope): Thread
+  /** Returns a pass by which a browser chats with one of its threads. */
+  chatPass(options?: ChatPassOptions<I>): Promise<ChatPass>
 }
 
 /** A workflow as its worker sees it. */
@@ -146,6 +149,7 @@ export interface Starter {
   start(definition: Definition, input: unknown, options: RunOptions): Promise<Handle<unknown>>
   handle(definition: Definition, run: RunRef): Promise<Handle<unknown>>
   thread(name: string, key: string | number, scope: ThreadScope): Thread
+  chatPass(definition: Definition, request: object): Promise<ChatPass>
 }
 
 type Settings = WorkflowOptions<z.ZodType, unknown> & { output?: z.ZodType }
@@ -240,7 +244,7 @@ function threadOf(name: string, { thread, concurrency }: Settings): WorkflowThre
     throw new TypeError(`invalid overflow "${thread.overflow}" of the thread of ${place}; ${advice}`)
   }
   milliseconds(thread.keep, `option keep of the thread of ${place}`)
-  return { ...thread, keep: duration(thread.keep) }
+  return { ...thread, keep: duration(thread.keep), confirm: namesOf(thread.confirm, `confirm of ${place}`) }
 }
 
 /** Returns the function that stands for a workflow in programs. */
@@ -284,6 +288,15 @@ export function callable(
     thread(key: string | number, scope: ThreadScope = {}) {
       if (thread) return starter().thread(thread, key, scope)
       throw new CraneError(`${place} has no threads; declare it with the option \`thread\``)
+    },
+    async chatPass(more: ChatPassOptions = {}) {
+      const unused = Object.keys(options).find((one) => one !== 'labels')
+      if (unused) {
+        const advice = "set a budget or a timeout in the workflow's settings"
+        throw new TypeError(`"${unused}" is not an option of a chat pass, which takes only labels; ${advice}`)
+      }
+      const labels = { ...options.labels, ...more.labels }
+      return starter().chatPass(definition, passRequest(name, { ...more, labels }))
     },
     async run(input: unknown = {}) {
       check('run')

@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from ._client import Client
     from .models import (
         Cap,
+        ChatPass,
         Event,
         FollowLink,
         OpenWait,
@@ -45,6 +46,7 @@ if TYPE_CHECKING:
 
 _MODELS = (
     "Cap",
+    "ChatPass",
     "Event",
     "FollowLink",
     "OpenWait",
@@ -65,6 +67,7 @@ __all__ = [
     "Approvers",
     "CallFailed",
     "Cap",
+    "ChatPass",
     "Client",
     "Context",
     "Delta",

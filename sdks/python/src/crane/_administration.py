@@ -11,6 +11,7 @@ from pydantic import BaseModel
 from ._http import path
 from ._transport import Repeat, Transport
 from ._values import Duration, duration, encode, present
+from ._workflows.options import form_of
 from .models import Cap, HookResponse, RefusedHook, Run, Subscription, Tenant
 
 EventName = Literal["run.completed", "run.failed", "run.cancelled", "run.outcome_unknown", "wait.opened", "wait.closed"]
@@ -149,10 +150,10 @@ class Administration(ABC):
 def _targets(on: Any) -> list[str]:
     names: list[str] = []
     for one in [on] if isinstance(on, str) or not hasattr(on, "__iter__") else on:
-        callee = getattr(one, "remote", None) or getattr(one, "__crane_step__", [None])[0]
-        if not callee and not isinstance(one, str):
+        form = form_of(one)
+        if not form and not isinstance(one, str):
             raise TypeError(f'invalid target {one!r} of a cap; use a tool, a step, a workflow, or a name as in "crm_*"')
-        names.append(callee.form.target if callee else one)
+        names.append(form.target if form else one)
     return names
 
 

@@ -14,7 +14,7 @@ from urllib.parse import urlencode
 
 from pydantic import BaseModel
 
-from . import _starter, _transfers, models
+from . import _passes, _starter, _transfers, models
 from ._administration import Administration
 from ._channel import AsyncChannel, Channel
 from ._errors import ApiError
@@ -22,6 +22,7 @@ from ._files import File
 from ._http import Embedded, Endpoint, endpoints, path
 from ._instrument.escapes import report_io
 from ._links import follow_link
+from ._passes import Names
 from ._place import Place
 from ._plans import YAML, Plan, YamlPlan, document, read_yaml
 from ._streams import Progress, stream
@@ -30,7 +31,7 @@ from ._transport import Transport
 from ._values import Duration, Priority, duration, encode, present, start_time
 from ._workers import declarations_for
 from ._workflows.thread_handles import ThreadHandle
-from .models import BulkPreview, Event, FollowLink, ForkPreview, OpenWait, Run, RunSummary, Schedule, Score
+from .models import BulkPreview, ChatPass, Event, FollowLink, ForkPreview, OpenWait, Run, RunSummary, Schedule, Score
 
 
 @runtime_checkable
@@ -385,6 +386,22 @@ class Client(Administration):
         step, or all text of a workflow. With `answer`, the browser can also answer questions, but no approvals.
         """
         return await follow_link(self._transport, _id(run), ttl, answer, steps)
+
+    async def chat_pass(
+        self,
+        workflow: str,
+        *,
+        input: Mapping[str, Any] | BaseModel | None = None,
+        labels: Mapping[str, str] | None = None,
+        ttl: Duration | None = None,
+        steps: Names | None = None,
+        tools: Names | None = None,
+        confirm: Names | None = None,
+        regenerate: bool = False,
+    ) -> ChatPass:
+        """Returns a pass by which a browser chats with a thread of this workflow, as `Workflow.chat_pass` does."""
+        body = _passes.request(workflow, input, labels, ttl, steps, tools, confirm, regenerate)
+        return await _passes.send(self._transport, body)
 
     async def score(self, run: RunRef, name: str, value: float, *, comment: str | None = None) -> Score:
         """Keeps a number with a run, in place of an earlier one with this name. `True` is 1, and `False` is 0."""

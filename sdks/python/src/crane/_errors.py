@@ -101,6 +101,8 @@ class ApiError(Error):
         lines = [f"  {error['path']}: {error['message']}" for error in more]
         if _WITHOUT_THREADS.search(self.detail):
             lines.append("  this node is too old for threads and delayed runs; upgrade it")
+        if self.details.get("path") == "/api/v1/passes":
+            lines.append("  this node is too old for chat passes; upgrade it")
         return "\n".join([f"{self.detail} ({self.status} {self.error_type})", *lines])
 
 

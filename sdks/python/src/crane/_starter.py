@@ -49,6 +49,12 @@ async def start(
     return await send(earlier)
 
 
+def with_tenant(given: Labels | None) -> Labels | None:
+    """These labels, and that of the calling run's tenant unless they name another."""
+    task = running_task()
+    return _inherited(task, given or {}, is_shared=True) if task else given
+
+
 def running_task() -> dict[str, Any] | None:
     """The task of the workflow, step or tool that the calling code belongs to."""
     return _starter()[0]

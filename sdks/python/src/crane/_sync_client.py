@@ -79,6 +79,7 @@ class Client:
     pause_schedule = _blocking(_AsyncClient.pause_schedule)
     resume_schedule = _blocking(_AsyncClient.resume_schedule)
     follow_link = _blocking(_AsyncClient.follow_link)
+    chat_pass = _blocking(_AsyncClient.chat_pass)
     score = _blocking(_AsyncClient.score)
     erase = _blocking(_AsyncClient.erase)
     tenants = _blocking(_AsyncClient.tenants)

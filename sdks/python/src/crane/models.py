@@ -120,6 +120,16 @@ class DivergentCall(BaseModel):
     target: Annotated[str, Field(description="What it calls.")]
 
 
+class ChatPass(BaseModel):
+    model_config = ConfigDict(
+        extra="allow",
+        protected_namespaces=(),
+    )
+    expires_at: AwareDatetime
+    token: str
+    url: str
+
+
 class FollowLink(BaseModel):
     """
     A link under which anybody can follow one run.

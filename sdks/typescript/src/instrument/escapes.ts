@@ -64,7 +64,7 @@ function report(scope: Scope, what: string, frames: NodeJS.CallSite[], advice = 
 }
 
 /** The function of a workflow, if the calling code is its own. */
-function outsideOfSteps(): Scope | undefined {
+export function outsideOfSteps(): Scope | undefined {
   const scope = currentScope()
   return scope && !scope.start && !scope.isOver ? scope : undefined
 }

@@ -41,7 +41,7 @@ export class Unserved {
   readonly #warn = (): void => {
     for (const name of this.#pending) {
       this.log(
-        `warning: no process serves the workflow "${name}", so its run waits; call running() when this program starts, ` +
+        `warning: no process serves the workflow "${name}", so its runs wait; call running() when this program starts, ` +
           'or serve() in another one',
       )
     }

@@ -1,5 +1,6 @@
 // The options of calls, and the requests that follow from them.
 
+import { inspect } from 'node:util'
 import type { z } from 'zod'
 import { Permanent } from '../errors.js'
 import { encode, type Rules } from '../json/encode.js'
@@ -110,6 +111,23 @@ export function register(fn: object, target: Target): Target {
 /** Returns what a function stands for, if it is a tool or a workflow. */
 export function targetOf(fn: unknown): Target | undefined {
   return typeof fn === 'function' ? targets.get(fn) : undefined
+}
+
+/** A step, a tool or a workflow, or its name. */
+export type Callee = string | ((...args: never[]) => Promise<unknown>)
+
+/** The label of each step's calls, or else its name. */
+export const stepNames = new WeakMap<object, string>()
+
+/** Returns the names by which the node knows these calls. `place` says which option has them. */
+export function namesOf(callees: readonly Callee[] | undefined, place: string): string[] | undefined {
+  if (callees === undefined) return undefined
+  return [callees].flat().map((one) => {
+    const name = typeof one === 'string' ? one : (stepNames.get(one) ?? targetOf(one)?.name)
+    if (name !== undefined) return name
+    const advice = 'use a step, a tool or a workflow of Crane, or its name'
+    throw new TypeError(`invalid entry ${inspect(one, { depth: 0 })} in ${place}; ${advice}`)
+  })
 }
 
 /** Refuses an option with an unknown name. A misspelled `idempotent` must not go unnoticed in JavaScript. */

@@ -155,6 +155,12 @@ class Form:
         return {"tool": tool.name, "input": input, "with": added}
 
 
+def form_of(callee: Any) -> Form | None:
+    """That of the calls of a step, a tool or a workflow."""
+    found = getattr(callee, "remote", None) or getattr(callee, "__crane_step__", [None])[0]
+    return getattr(found, "form", None)
+
+
 def checked_approvers(approvers: Any, what: str, approve: object = True) -> dict[str, Any]:
     """Returns `Approvers` in the form of the API. A mistake must not leave an approval open to everybody."""
     if not approve or approve == "never":

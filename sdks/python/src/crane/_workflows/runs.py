@@ -5,15 +5,17 @@ import os
 import re
 import threading
 import uuid
-from collections.abc import Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from datetime import datetime, timezone
-from typing import TYPE_CHECKING, Any, NoReturn
+from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 
 from pydantic import TypeAdapter
 from pydantic_core import from_json
 
-from .. import _child, _replay_worker, _starter
+import crane
+
+from .. import _child, _passes, _replay_worker, _starter
 from .._channel import finish
 from .._errors import ApiError, Error
 from .._http import path
@@ -35,6 +37,8 @@ from .serving import serving, serving_async
 if TYPE_CHECKING:
     from .._worker import Worker
     from .workflow import Definition
+
+T = TypeVar("T")
 
 _Arguments = tuple[Any, ...]
 _ADVICE = "pass plain data, a model or a dataclass, since the input of a run is stored"
@@ -103,6 +107,21 @@ class Launch:
         )
         return RunHandle(self, run_id)
 
+    def pass_request(self, input: Mapping[str, Any] | None, labels: Mapping[str, str] | None, *rest: Any) -> bytes:
+        """The body of the request for a chat pass, with the further arguments of `_passes.request`."""
+        if unused := self.options.keys() - {"labels"}:
+            raise TypeError(
+                f'"{min(unused)}" is not an option of a chat pass, which takes only labels; '
+                "set a budget or a timeout in the workflow's decorator"
+            )
+        fixed, _ = self.definition.parameters.encode(dict(input or {}), _ADVICE)
+        labels = {**(self.options.get("labels") or {}), **(labels or {})}
+        return _passes.request(self.definition.name, from_json(fixed), labels, *rest)
+
+    async def chat_pass(self, place: Place, transport: Transport, body: bytes) -> "crane.ChatPass":
+        """Returns a new pass."""
+        return await self._once_declared(place, transport, lambda: _passes.send(transport, body))
+
     def place(self) -> Place:
         """Where the worker is served, or would be."""
         service = service_of(self.worker)
@@ -164,20 +183,25 @@ class Launch:
         return uuid.uuid4().hex
 
     async def _start(self, place: Place, transport: Transport, input: bytes, key: str) -> str:
+        run = await self._once_declared(place, transport, lambda: self._submit(transport, "", input, None, key))
+        return run["run_id"]
+
+    async def _once_declared(self, place: Place, transport: Transport, send: Callable[[], Awaitable[T]]) -> T:
+        """Sends a request that names the workflow, which the server may not know yet."""
         service = service_of(self.worker)
         is_declared = service is not None and service.ready.done()
         if not is_declared and (place.node or (service and service.is_renewing)):
             is_declared = await self._declare(transport)
         try:
-            run = await self._submit(transport, "", input, None, key)
+            response = await send()
         except ApiError as error:
             # A program that only starts runs may be older than the workers, so it replaces no declaration.
             if is_declared or error.status not in (400, 404, 422) or not await self._ensure_declared(transport):
                 raise
-            run = await self._submit(transport, "", input, None, key)
+            response = await send()
         if place.node and not service and not current.get():
             unserved.doubt(self.worker, self.definition.name, place)
-        return run["run_id"]
+        return response
 
     async def _submit(
         self, transport: Transport, query: str, input: bytes, group: str | None, key: str, is_noted: bool = False

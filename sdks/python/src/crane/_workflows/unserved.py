@@ -1,4 +1,4 @@
-"""Warns if a run is started on the embedded node, and no process serves its workflow.
+"""Warns if a run is started or a chat pass is made on the embedded node, and no process serves the workflow.
 
 A program may serve right after its `start`, so the node is asked a moment later, or when the program ends before that.
 """
@@ -55,7 +55,7 @@ def _check(workflow: str) -> None:
         if _doubted.pop(workflow, None) and not is_served:
             _warned.add(workflow)
             log.warning(
-                'no process serves the workflow "%s", so the run that was started waits; call crane.running() in this '
+                'no process serves the workflow "%s", so its runs wait; call crane.running() in this '
                 "program, or crane.serve() in another one in the same folder",
                 workflow,
             )

@@ -18,7 +18,11 @@ from typing import (
     overload,
 )
 
+import crane
+
+from .._channel import finish
 from .._exceptions import hide_frames
+from .._passes import Names, names
 from .._tool import Tool
 from .._values import Duration, Priority, present, start_time
 from . import flow, frames, sync_flow
@@ -81,7 +85,7 @@ class ThreadSettings(_ThreadKey, total=False):
     """How long a thread stays after its last turn. Default: 30 days."""
     overflow: Literal["queue", "cancel_running", "refuse"]
     """What a message does while a turn runs. Default: it queues."""
-    confirm: Sequence[str]
+    confirm: Names
     """The calls whose approvals a chat page may be allowed to answer."""
 
 
@@ -184,7 +188,8 @@ def _checked_thread(thread: Any) -> dict[str, Any]:
     check(thread, ThreadSettings, "the thread of a workflow")
     if thread.get("overflow") not in (None, "queue", "cancel_running", "refuse"):
         raise ValueError(f"invalid overflow {thread['overflow']!r} of a thread; use queue, cancel_running or refuse")
-    return with_durations(present(**thread), "keep")
+    confirm = names(thread.get("confirm"), "confirm of a thread")
+    return with_durations(present(**{**thread, "confirm": confirm}), "keep")
 
 
 def _checked_kinds(kinds: Sequence[str]) -> Sequence[str]:
@@ -296,6 +301,44 @@ class Workflow(Generic[P, R]):
             return (await self._launch.place_async()).asynchronous
 
         return ThreadHandle(connect, self._thread_name(), key, tenant, blocks=False)
+
+    async def chat_pass(
+        self,
+        *,
+        input: Mapping[str, Any] | None = None,
+        labels: Mapping[str, str] | None = None,
+        ttl: Duration | None = None,
+        steps: Names | None = None,
+        tools: Names | None = None,
+        confirm: Names | None = None,
+        regenerate: bool = False,
+    ) -> "crane.ChatPass":
+        """Returns a pass by which a browser chats with one thread, for `ttl` (15 minutes; at most 24 h).
+
+        `input` has all arguments but `text` and `files`, and `labels` are those of each turn. The page can neither read
+        nor change them. It sees the text of `steps`, by default that of the model calls outside of every step, and the
+        calls in `tools`. It may answer the approvals in `confirm`, which the workflow's `thread` must list too. With
+        `regenerate`, it may replace the latest turn.
+        """
+        body = self._launch.pass_request(input, labels, ttl, steps, tools, confirm, regenerate)
+        place = await self._launch.place_async()
+        return await self._launch.chat_pass(place, place.asynchronous, body)
+
+    def chat_pass_sync(
+        self,
+        *,
+        input: Mapping[str, Any] | None = None,
+        labels: Mapping[str, str] | None = None,
+        ttl: Duration | None = None,
+        steps: Names | None = None,
+        tools: Names | None = None,
+        confirm: Names | None = None,
+        regenerate: bool = False,
+    ) -> "crane.ChatPass":
+        """Like `chat_pass`, for code without asyncio."""
+        body = self._launch.pass_request(input, labels, ttl, steps, tools, confirm, regenerate)
+        place = self._launch.place()
+        return finish(self._launch.chat_pass(place, place.blocking, body))
 
     def _thread_name(self) -> str:
         if not (definition := self._launch.definition).has_thread:
