@@ -23,6 +23,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use crate::jobs::services::Services;
+use crate::triggers::concurrency::thread::marks;
 
 pub use crate::mail::submit::subject::Subject;
 pub(crate) use breakers::clear_last_errors;
@@ -100,6 +101,8 @@ pub(crate) async fn call(services: &Services, start: &StartStep) -> Result<Json,
     if start.attempt.0 > 1 {
         turn.finish_files().await?;
     }
+    let marked = Box::pin(marks::set(services, &input.subject, input.job)).await;
+    marked.map_err(turn::failed)?;
     let is_done = match &input.subject {
         Subject::Run(run) => Box::pin(turn.erase_run(*run)).await?,
         Subject::Turn(line, run) => Box::pin(turn.erase_turn(*line, *run)).await?,

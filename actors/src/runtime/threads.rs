@@ -4,17 +4,20 @@ use std::sync::Arc;
 
 use crane_core::bulk::BulkAction;
 use crane_core::concurrency::thread::{Opening, Thread};
+use crane_core::file::FileId;
 use crane_core::run::Input;
 use crane_core::{Round, Run, RunId, limits};
 use crane_store::Error;
 use tokio::sync::oneshot;
 
-use super::{ChangeError, ReadError, Runtime, ThreadPage, ThreadView, TurnPage};
+use super::{
+    ChangeError, EraseMarks, ReadError, Runtime, SentTurn, ThreadPage, ThreadView, TurnPage,
+};
 use crate::mail::shards::ShardMsg;
 use crate::mail::submit::{Submit, SubmitError, read_to_submit};
 use crate::support::background::background;
 use crate::triggers::concurrency::thread::entry::{Entered, Entry, Kind};
-use crate::triggers::concurrency::thread::{erasing, reading, upkeep};
+use crate::triggers::concurrency::thread::{erasing, marks, reading, sent, upkeep};
 
 impl Runtime {
     /// A thread, with the state of every turn that has ended; `None` if it was never written to, or has expired.
@@ -50,6 +53,49 @@ impl Runtime {
         limit: usize,
     ) -> Result<TurnPage, ReadError> {
         Box::pin(reading::turns(&self.services, thread.line(), before, limit)).await
+    }
+
+    /// The latest turn with the message that a page has sent with this id, or the turn whose question that has answered.
+    /// The turn may be open, and retention may have removed its run.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn sent_turn(
+        &self,
+        thread: &Thread,
+        message_id: &str,
+    ) -> Result<Option<SentTurn>, ReadError> {
+        Box::pin(sent::turn(&self.services, thread.line(), message_id)).await
+    }
+
+    /// As [`Runtime::thread_turns`], without the turns that were regenerated or edited. Also returns the `before` of
+    /// the page before this one, if there may be one.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn sent_turns(
+        &self,
+        thread: &Thread,
+        before: Option<u64>,
+        limit: usize,
+    ) -> Result<(Vec<SentTurn>, Option<u64>), ReadError> {
+        Box::pin(sent::turns(&self.services, thread.line(), before, limit)).await
+    }
+
+    /// What shows whether a thread or its tenant is erased after this moment.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn erase_marks(&self, thread: &Thread) -> Result<EraseMarks, ReadError> {
+        Ok(Box::pin(marks::read(&self.services, thread)).await?)
+    }
+
+    /// Whether a thread names a file in a message, a result or its state.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn thread_has_file(&self, thread: &Thread, file: FileId) -> Result<bool, ReadError> {
+        Box::pin(sent::has_file(&self.services, thread.line(), file)).await
     }
 
     /// The turn that holds the line of a thread.
@@ -111,6 +157,7 @@ impl Runtime {
             let mut done = upkeep::remove_expired(&self.services).await;
             if sweep_at <= tokio::time::Instant::now() {
                 done = done.and(upkeep::sweep(&self.services).await);
+                done = done.and(upkeep::remove_marks(&self.services).await);
                 sweep_at += limits::LINE_SWEEP;
             }
             if let Err(error) = done {
@@ -141,7 +188,7 @@ impl Runtime {
         opening: Box<Opening>,
         answer: oneshot::Receiver<Result<Run, SubmitError>>,
     ) -> Result<Option<Run>, SubmitError> {
-        let (id, thread) = (submit.run, opening.thread.clone());
+        let (id, thread, sent) = (submit.run, opening.thread.clone(), opening.sent.clone());
         let kind = match &*opening {
             Opening { at: Some(_), .. } => Kind::Delayed,
             Opening { state: Some(_), .. } => Kind::State,
@@ -154,6 +201,7 @@ impl Runtime {
             let term = self.services.terms.get(id.shard());
             let epoch = term.ok_or(SubmitError::NotOwner(id.shard()))?.epoch();
             let new = Entry::new(&self.services, thread, ((id, Round(1)), epoch), kind);
+            let new = new.sent_as(sent.as_ref());
             match entry.insert(new).enter().await.map_err(read_to_submit)? {
                 Entered::Admitted(with) => submit.opening.push(Input::AdmitTurn(Round(1), with)),
                 Entered::Waits => {}

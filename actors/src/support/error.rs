@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crane_core::concurrency::Claim;
 use crane_core::plan::Finding;
 use crane_core::run::{FoldError, Rejected};
-use crane_core::{RunId, ShardId};
+use crane_core::{RunId, ShardId, limits};
 
 /// Why a stored run could not be loaded.
 #[derive(Debug, thiserror::Error)]
@@ -136,6 +136,42 @@ pub enum ThreadRefusal {
         /// The latest turn, unless the thread has expired.
         turn: Option<RunId>,
     },
+    /// So many messages wait that it takes none of a page.
+    #[error(
+        "{} messages are waiting already; send this one when some of them have been answered",
+        limits::WAITING_MESSAGES
+    )]
+    TooManyMessages,
+    /// It has a message with the id that a page has given this one.
+    #[error("a message with this id was sent before; give each message an id of its own")]
+    KnownMessage,
+    /// The workflow was declared anew, and the message of a page would not go to the thread of its pass.
+    #[error("the workflow has changed, and the pass is for another thread; get a new pass")]
+    OtherThread,
+    /// The turn that a message is to replace has to stay.
+    #[error("the turn cannot be regenerated or edited, since {0}; send a new message")]
+    Irreplaceable(#[from] Irreplaceable),
+}
+
+/// Why a turn cannot be regenerated or edited.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum Irreplaceable {
+    /// It is not the latest turn, or no page has sent it with the same id.
+    #[error("it is not the latest one")]
+    NotLatest,
+    /// The line is not idle.
+    #[error("a turn is running or waiting")]
+    Busy,
+    /// It has taken other messages or the answers of a page, or was taken itself.
+    #[error("it has answered several messages")]
+    Shared,
+    /// It or one of its child runs has begun an at-most-once call.
+    #[error("it has begun something that must not be done twice")]
+    AtMostOnce,
+    /// Its run or one of its child runs is gone, or there are too many of these to read.
+    #[error("its record is not available")]
+    Gone,
 }
 
 /// Why a run was not changed.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use crate::concurrency::thread::Sent;
 use crate::json::kind;
 use crate::limits::{APPROVER_GROUPS, GROUP_CHARS};
 
@@ -19,7 +20,7 @@ pub struct Approvers {
     pub not_submitter: bool,
 }
 
-/// What [`Approvers`] need to know of the sender of a decision, beside its name.
+/// What a run needs to know of the sender of a decision or an answer, beside its name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sender {
     /// The groups of its token.
@@ -28,12 +29,20 @@ pub struct Sender {
     /// Whether it has submitted the run, or the topmost run above it; `None` if the run's owner has not looked.
     #[serde(skip)]
     pub is_submitter: Option<bool>,
+    /// Set if a page answers a question with this message.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub message: Option<Sent>,
 }
 
 impl Sender {
     /// Whether it is in no group.
     pub fn has_no_groups(&self) -> bool {
         self.groups.is_empty()
+    }
+
+    /// Whether there is nothing that another node has to be told.
+    pub(crate) fn is_plain(&self) -> bool {
+        self.has_no_groups() && self.message.is_none()
     }
 }
 

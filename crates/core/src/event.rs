@@ -41,7 +41,7 @@ use strum::{IntoStaticStr, VariantNames};
 
 use crate::approvers::Approvers;
 use crate::budget::{Budget, BudgetKind, OnExhausted};
-use crate::concurrency::thread::Thread;
+use crate::concurrency::thread::{Sent, Thread};
 use crate::ids::{Address, Attempt, Round, RunId, Seq, StepIndex};
 use crate::json::Json;
 use crate::plan::Delivery;
@@ -558,6 +558,10 @@ pub enum Event {
     },
     /// The function did not get the messages of this inbox call, so a later call or turn gets them.
     MessagesReturned,
+    /// A page sent the run's message, or the answer to this step, with a chat pass.
+    ///
+    /// It is stored together with the first event, or with the `signal_received` before it.
+    MessageSent(Arc<Sent>),
 }
 
 /// Numbers of items or turns, one after the other. Users see a list; the store has the first and how many.

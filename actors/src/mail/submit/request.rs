@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crane_core::concurrency::thread::Thread;
+use crane_core::concurrency::thread::{Sent, Thread};
 use crane_core::event::{Labels, ParentOrder};
 use crane_core::run::ChildSource;
 use crane_core::run::RunKind;
@@ -84,6 +84,10 @@ pub struct Terms {
     pub at: Option<Timestamp>,
     /// The run is a turn of this thread, and replaces its state with this one.
     pub state: Option<(Thread, Json)>,
+    /// A page sends the run as this message, and may do so only to the thread with this line. The id of the request is
+    /// that of [`Thread::run_of_message`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub message: Option<(RunId, Sent)>,
 }
 
 /// A run that a node puts together. Its request has no prompt and no plan, so that earlier versions refuse it.
@@ -254,7 +258,11 @@ impl Request {
             canonical["derived"] = json!(fork);
         }
         if let Some(terms) = &self.terms {
-            canonical["terms"] = json!(terms);
+            // The id of the run stands for the message, which may be repeated with another pass.
+            canonical["terms"] = json!(Terms {
+                message: None,
+                ..Terms::clone(terms)
+            });
         }
         canonical.sort_all_objects();
         Json::from_value(&canonical).fingerprint()

@@ -6,7 +6,7 @@ use crane_core::run::Submission;
 
 use super::claims::parameters;
 use crate::mail::submit::{Derived, Request, SubmitError};
-use crate::support::error::finding;
+use crate::support::error::{ThreadRefusal, finding};
 use crate::tools::services::Services;
 
 /// The opening of a checked request; `None` for most runs.
@@ -32,6 +32,21 @@ pub(crate) fn opening(
                 return Err(invalid("state", problem));
             }
             (opening.thread, opening.state) = (Some(thread.clone()), Some(state));
+        }
+        if let Some((line, sent)) = &terms.message {
+            if opening.thread.as_ref().map(Thread::line) != Some(*line) {
+                return Err(ThreadRefusal::OtherThread.into());
+            }
+            let (size, most) = (sent.id.len(), limits::MESSAGE_ID_BYTES);
+            if !(1..=most).contains(&size) {
+                let problem = format!("the id of a message has 1 to {most} bytes, not {size}");
+                return Err(invalid("id", problem));
+            }
+            if opening.at.is_some() || !submission.accepted.claims.is_empty() {
+                let problem = "the message of a page cannot wait for a time or a concurrency key";
+                return Err(invalid("", problem.to_owned()));
+            }
+            opening.sent = Some(sent.clone());
         }
     }
     Ok((opening.thread.is_some() || opening.at.is_some()).then_some(opening))

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::{Claim, Overflow};
-use crate::ids::RunId;
+use crate::ids::{RunId, StepIndex};
 use crate::json::Json;
 use crate::limits;
 use crate::time::{Timestamp, as_milliseconds};
@@ -91,10 +91,64 @@ impl Thread {
         )
     }
 
+    /// The run of the message that a page sends with this id, or of the one that `replaces` an earlier turn with it. No
+    /// idempotency key leads to it, since it has a namespace of its own.
+    pub fn run_of_message(&self, id: &str, replaces: Option<RunId>) -> RunId {
+        Sent::run_in(self.line(), id, replaces)
+    }
+
     /// The terms on which a message gets its place. [`Claim::line`] of these is not [`Thread::line`].
     pub fn claim(&self) -> Claim {
         self.overflow.claim(self.key.clone(), 1)
     }
+}
+
+/// What is known of a message that a page has sent with a chat pass. It is stored as it stands here.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Sent {
+    /// The id that the page has given the message, of at most [`limits::MESSAGE_ID_BYTES`].
+    pub id: Arc<str>,
+    /// The id of the pass.
+    pub pass: Arc<str>,
+    /// The hash of the inputs that the pass fixes.
+    #[serde(default, rename = "_fixed")]
+    pub fixed: u128,
+    /// The turn that it regenerates or edits.
+    #[serde(default)]
+    pub replaces: Option<RunId>,
+}
+
+impl Sent {
+    /// The message with this id.
+    pub fn new(id: &str, pass: &str, fixed: u128, replaces: Option<RunId>) -> Self {
+        Self {
+            id: id.into(),
+            pass: pass.into(),
+            fixed,
+            replaces,
+        }
+    }
+
+    /// As [`Thread::run_of_message`], for the thread with this line.
+    pub fn run_in(line: RunId, id: &str, replaces: Option<RunId>) -> RunId {
+        let replaces = replaces.map(|run| run.to_string()).unwrap_or_default();
+        RunId::from_key("crane.message", &format!("{line}\n{replaces}\n{id}"))
+    }
+}
+
+/// A message of a page that has answered a question of a turn.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SentAnswer {
+    /// The step that has asked.
+    pub step: StepIndex,
+    /// The id of the message.
+    pub id: Arc<str>,
+    /// How many steps the run had then.
+    pub steps_before: usize,
+    /// The answer, which may be a reference. It stays when the step is cancelled, or asks again.
+    pub data: Json,
 }
 
 /// What a new run has beside its request.
@@ -107,6 +161,8 @@ pub struct Opening {
     pub at: Option<Timestamp>,
     /// The new state of that thread, if the run only replaces it.
     pub state: Option<Json>,
+    /// Set if a page has sent it to that thread.
+    pub sent: Option<Sent>,
 }
 
 /// What a line gives the turn that it admits. The values are whole, and never references.

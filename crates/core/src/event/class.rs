@@ -99,6 +99,7 @@ impl Event {
             | Self::SignalPassed { .. }
             | Self::MessagesTaken { .. }
             | Self::MessagesReturned
+            | Self::MessageSent(_)
             | Self::ReplayDiverged(_) => Class::Other,
         }
     }

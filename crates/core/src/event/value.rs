@@ -84,6 +84,7 @@ macro_rules! value_of {
             | Event::SignalPassed { .. }
             | Event::MessagesTaken { .. }
             | Event::MessagesReturned
+            | Event::MessageSent(_)
             | Event::ReplayDiverged(_) => None,
         }
     };
@@ -159,6 +160,7 @@ impl Event {
             Self::RunReplayed(terms) => terms.content_bytes(),
             Self::RunRehearsed { function, key } => function.as_str().len() + key.len(),
             Self::RunAddressed(thread) => thread.name.len() + thread.key.len(),
+            Self::MessageSent(sent) => sent.id.len() + sent.pass.len(),
             Self::TurnInterrupted { runs, .. } | Self::MessagesTaken { runs, .. } => {
                 size_of_val(runs.as_slice())
             }

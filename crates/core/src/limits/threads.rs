@@ -50,3 +50,11 @@ pub const THREAD_SORTED_CHARS: usize = 40;
 pub const THREAD_JANITOR: std::time::Duration = std::time::Duration::from_secs(60);
 /// How often the janitor looks whether retention has removed the runs of an expired thread.
 pub const THREAD_RUNS_CHECK: std::time::Duration = std::time::Duration::from_secs(24 * 3600);
+/// Limit: bytes of the id that a page gives a message.
+pub const MESSAGE_ID_BYTES: usize = 256;
+/// Limit: messages that wait in a thread before it refuses those of pages.
+pub const WAITING_MESSAGES: usize = 20;
+/// Most runs, with all child runs, that are searched for at-most-once calls. A turn with more is not regenerated.
+pub const REGENERATED_RUNS: usize = 256;
+/// How long the mark of an erased thread or tenant stays: longer than any chat pass, also by another node's clock.
+pub const ERASE_MARK: std::time::Duration = std::time::Duration::from_secs(25 * 3600);

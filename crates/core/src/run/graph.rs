@@ -302,6 +302,7 @@ impl Graph {
             | Event::SignalPassed { .. }
             | Event::MessagesTaken { .. }
             | Event::MessagesReturned
+            | Event::MessageSent(_)
             | Event::ReplayDiverged(_) => {}
         }
     }

@@ -65,6 +65,12 @@ impl RouteError {
             ThreadRefusal::Overtaken { turn } => {
                 error(ErrorKind::Conflict).with(json!({ "turn": turn }))
             }
+            ThreadRefusal::TooManyMessages => {
+                error(ErrorKind::TooMany).with(json!({ "limit": limits::WAITING_MESSAGES }))
+            }
+            ThreadRefusal::KnownMessage => {
+                error(ErrorKind::Conflict).with(json!({ "is_known": true }))
+            }
             _ => error(ErrorKind::Conflict),
         }
     }

@@ -39,6 +39,8 @@ fn terms() -> Box<submit::Terms> {
     terms.delay = Some(Duration::from_millis(1_500));
     terms.at = Some(crane_core::Timestamp(1_750_000_000_000_001));
     let thread = crane_core::concurrency::thread::Thread::named("chat", "a/ü", Some("acme"));
+    let sent = crane_core::concurrency::thread::Sent::new("m", "p", u128::MAX, None);
+    terms.message = Some((thread.line(), sent));
     terms.state = Some((thread, Json::from_trusted("null")));
     Box::new(terms)
 }

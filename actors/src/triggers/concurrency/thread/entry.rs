@@ -1,13 +1,13 @@
 //! A run gets its place before it is created or opened again. That fixes its order, and a refusal leaves no run.
 
-use crane_core::concurrency::thread::{Handover, Thread};
+use crane_core::concurrency::thread::{Handover, Sent, Thread};
 use crane_core::{Epoch, Run, RunId};
 use crane_store::Error;
 
 use super::line::{Line, change};
 use super::local::Coming;
 use super::rows::{Head, Place, spare_key};
-use crate::support::error::{ReadError, ThreadRefusal};
+use crate::support::error::{Irreplaceable, ReadError, ThreadRefusal};
 use crate::triggers::concurrency::line::{RoundState, state_of};
 use crate::triggers::concurrency::local::RunRound;
 use crate::triggers::services::Services;
@@ -64,6 +64,8 @@ pub(crate) struct Entry<'a> {
     run: RunRound,
     epoch: Epoch,
     kind: Kind,
+    /// Set if a page sends the message.
+    sent: Option<&'a Sent>,
     coming: Option<Coming<'a>>,
 }
 
@@ -82,8 +84,14 @@ impl<'a> Entry<'a> {
             run,
             epoch,
             kind,
+            sent: None,
             coming: None,
         }
+    }
+
+    /// The same for a message that a page may have sent.
+    pub(crate) fn sent_as(self, sent: Option<&'a Sent>) -> Self {
+        Self { sent, ..self }
     }
 
     /// Gets the place.
@@ -98,9 +106,7 @@ impl<'a> Entry<'a> {
             self.coming = None;
             change(|| async {
                 let mut line = Line::read(self.services, other.line).await?;
-                if let Some(place) = line.place_of(other.run).await? {
-                    line.check(&place).await?;
-                }
+                line.recheck(other.run).await?;
                 Ok(line.commit().await?)
             })
             .await?;
@@ -146,21 +152,29 @@ impl<'a> Entry<'a> {
     }
 
     /// A repeated request keeps the number of the first.
-    async fn renew(&self, line: &mut Line<'_>, old: &Place) -> Result<Entered, Error> {
+    async fn renew(&self, line: &mut Line<'_>, old: &Place) -> Result<Entered, ReadError> {
         if let Some(job) = line.head.erasing {
             return Ok(Entered::Refused(ThreadRefusal::Erasing { job }));
         }
         let mut place = self.place(old.number);
         place.epoch = place.epoch.max(old.epoch);
+        let handover = match self.replacing(line, old.number.unwrap_or_default()).await? {
+            Ok(handover) => handover,
+            Err(why) => return Ok(Entered::Refused(why.into())),
+        };
         let was_holder = line.head.holds(place.run);
         line.remove(old);
-        self.put(line, place, was_holder).await
+        Ok(self.put(line, place, was_holder, handover).await?)
     }
 
-    async fn take_place(&self, line: &mut Line<'_>) -> Result<Entered, Error> {
+    async fn take_place(&self, line: &mut Line<'_>) -> Result<Entered, ReadError> {
         if let Some(refusal) = self.refusal(line).await? {
             return Ok(Entered::Refused(refusal));
         }
+        let handover = match self.replacing(line, line.head.last + 1).await? {
+            Ok(handover) => handover,
+            Err(why) => return Ok(Entered::Refused(why.into())),
+        };
         let number = match self.kind {
             Kind::Retry => match line.number_to_retry(self.run.0).await? {
                 Some(number) => Some(number),
@@ -173,24 +187,51 @@ impl<'a> Entry<'a> {
         };
         let is_free = line.head.holder.is_none() && line.head.waiting == 0;
         let is_new = matches!(self.kind, Kind::Message | Kind::State);
-        self.put(line, self.place(number), is_free && is_new).await
+        let place = self.place(number);
+        Ok(self.put(line, place, is_free && is_new, handover).await?)
     }
 
-    async fn put(&self, line: &mut Line<'_>, place: Place, holds: bool) -> Result<Entered, Error> {
+    /// What the run gets with this number, if it replaces the turn before.
+    async fn replacing(
+        &self,
+        line: &Line<'_>,
+        number: u64,
+    ) -> Result<Result<Option<Handover>, Irreplaceable>, ReadError> {
+        let Some(sent) = self.sent.filter(|sent| sent.replaces.is_some()) else {
+            return Ok(Ok(None));
+        };
+        let handover = line.handover_of_replaced(number.saturating_sub(1), sent);
+        Ok(Box::pin(handover).await?.map(Some))
+    }
+
+    /// A holder gets `given`, or else what the line has.
+    async fn put(
+        &self,
+        line: &mut Line<'_>,
+        place: Place,
+        holds: bool,
+        given: Option<Handover>,
+    ) -> Result<Entered, Error> {
         let Some(number) = place.number.filter(|_| holds) else {
             line.add(&place)?;
             return Ok(Entered::Waits);
         };
         line.seat(place)?;
-        Ok(Entered::Admitted(Box::new(match self.kind {
-            Kind::State => Handover::default(),
-            _ => line.handover(number).await?,
+        Ok(Entered::Admitted(Box::new(match (given, self.kind) {
+            (Some(given), _) => given,
+            (None, Kind::State) => Handover::default(),
+            (None, _) => line.handover(number).await?,
         })))
     }
 
-    async fn refusal(&self, line: &Line<'_>) -> Result<Option<ThreadRefusal>, Error> {
+    async fn refusal(&self, line: &mut Line<'_>) -> Result<Option<ThreadRefusal>, ReadError> {
         if let Some(job) = line.head.erasing {
             return Ok(Some(ThreadRefusal::Erasing { job }));
+        }
+        if let Some(sent) = self.sent
+            && let Some(refusal) = Box::pin(line.refusal_of(sent)).await?
+        {
+            return Ok(Some(refusal));
         }
         let (head, room) = (&line.head, self.thread.claim().max_queued);
         if self.kind == Kind::Delayed || usize::from(head.holder.is_some()) + head.waiting <= room {

@@ -178,10 +178,7 @@ pub(crate) async fn forget(
 ) -> Result<Option<Released>, ReadError> {
     let forgotten = change(|| async {
         let mut line = Line::read(services, line).await?;
-        if let Some(place) = line.place_of(run).await? {
-            line.check(&place).await?;
-        }
-        line.advance().await?;
+        line.recheck(run).await?;
         // It was retried meanwhile. The job stops it, and comes again.
         if line.place_of(run).await?.is_some() || !line.head.exists() {
             return Ok(None);

@@ -141,6 +141,14 @@ impl<'a> Line<'a> {
         Ok(())
     }
 
+    /// Frees the place of a run if that has ended or never comes, and moves up.
+    pub(super) async fn recheck(&mut self, run: RunId) -> Result<(), ReadError> {
+        if let Some(place) = self.place_of(run).await? {
+            self.check(&place).await?;
+        }
+        self.advance().await
+    }
+
     /// Compares a place with its run. [`RoundState::Ended`] means that it has now left the line.
     pub(super) async fn check(&mut self, place: &Place) -> Result<RoundState, ReadError> {
         match state_of(self.services, place.round()).await? {

@@ -102,31 +102,10 @@ pub(crate) async fn turns(
     limit: usize,
 ) -> Result<TurnPage, ReadError> {
     let line = Line::current(services, line).await?;
-    let (limit, cleared) = (limit.clamp(1, limits::THREAD_PAGE_MAX), line.head.cleared);
-    let mut upto = (line.head.last).min(before.map_or(u64::MAX, |it| it.saturating_sub(1)));
-    let (mut turns, mut bytes) = (Vec::new(), 0);
-    // Rows are read in ascending order, but few numbers are missing.
-    while upto > cleared && turns.len() < limit && bytes <= limits::THREAD_PAGE_BYTES {
-        let after = cleared.max(upto.saturating_sub((limit - turns.len()) as u64));
-        let mut window = line.window(after, upto).await?;
-        while upto > after && bytes <= limits::THREAD_PAGE_BYTES {
-            let (place, kept) = window.remove(&upto).unwrap_or_default();
-            let mut turn = match &place {
-                Some(place) => line.open_turn(place).await?,
-                None => None,
-            };
-            if let Some(kept) = kept.filter(|_| turn.is_none()) {
-                let kept = line.with_values(upto, kept).await?;
-                turn = Some(TurnView::of(Some(upto), kept));
-            }
-            bytes += turn.as_ref().map_or(0, TurnView::size);
-            turns.extend(turn);
-            upto -= 1;
-        }
-    }
-    turns.reverse();
+    let (turns, before) = line.latest(before, limit, |_| true).await?;
+    let view = |(number, turn)| TurnView::of(Some(number), turn);
+    let mut turns: Vec<_> = turns.into_iter().map(view).collect();
     add_scores(services, turns.iter_mut().collect()).await?;
-    let before = (upto > cleared).then_some(upto + 1);
     Ok(TurnPage { turns, before })
 }
 
@@ -205,6 +184,39 @@ async fn add_scores(services: &Services, turns: Vec<&mut TurnView>) -> Result<()
 type Window = BTreeMap<u64, (Option<Place>, Option<Turn>)>;
 
 impl Line<'_> {
+    /// The latest turns below `before` that are wanted, oldest first, and the `before` of the page before them.
+    /// `is_wanted` gets the newest first, and may get a turn without its values.
+    pub(super) async fn latest(
+        &self,
+        before: Option<u64>,
+        limit: usize,
+        mut is_wanted: impl FnMut(&Turn) -> bool,
+    ) -> Result<(Vec<(u64, Turn)>, Option<u64>), ReadError> {
+        let (limit, cleared) = (limit.clamp(1, limits::THREAD_PAGE_MAX), self.head.cleared);
+        let mut upto = (self.head.last).min(before.map_or(u64::MAX, |it| it.saturating_sub(1)));
+        let (mut turns, mut bytes) = (Vec::new(), 0);
+        // Rows are read in ascending order, but few numbers are missing.
+        while upto > cleared && turns.len() < limit && bytes <= limits::THREAD_PAGE_BYTES {
+            let after = cleared.max(upto.saturating_sub((limit - turns.len()) as u64));
+            let mut window = self.window(after, upto).await?;
+            while upto > after && bytes <= limits::THREAD_PAGE_BYTES {
+                let (place, kept) = window.remove(&upto).unwrap_or_default();
+                let open = match &place {
+                    Some(place) => self.load(place.run).await?.map(|run| Turn::of(&run)),
+                    None => None,
+                };
+                if let Some(turn) = open.or(kept).filter(&mut is_wanted) {
+                    let turn = self.whole_turn(self.with_values(upto, turn).await?).await?;
+                    bytes += turn.size();
+                    turns.push((upto, turn));
+                }
+                upto -= 1;
+            }
+        }
+        turns.reverse();
+        Ok((turns, (upto > cleared).then_some(upto + 1)))
+    }
+
     /// The turn of a place, as its run stands now.
     async fn open_turn(&self, place: &Place) -> Result<Option<TurnView>, ReadError> {
         let run = self.load(place.run).await?;

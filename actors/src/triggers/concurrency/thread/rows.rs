@@ -7,12 +7,14 @@
 //!   of/LINE/delayed/RUN            that of a run which has no number yet
 //!   of/LINE/turn/N                 what outlives its run; large values are in input/N and result/N
 //!   of/LINE/open/N                 a message that no completed turn has got; its steps are in work/N
+//!   of/LINE/sent/HASH              the number of the turn that has the message of a page with this id
 //!   of/LINE/gone/RUN               for erasing, a run without a turn: it was never due, or its thread has expired
 //!   spare/RUN                      the place of every run that is not settled; keeps it from retention
 //!   file/FILE/KEY                  the row KEY names this file
 //!   named/NAME/KEY/LINE            for listing, unless it is blank
 //!   tenant/HASH/NAME/KEY/LINE      for listing and erasing the threads of one tenant
 //!   due/TIME/LINE                  when to look whether the thread has expired
+//!   erased/ID                      the last job that has erased a thread or a tenant, while a chat pass can be older
 //! ```
 
 use std::sync::Arc;
@@ -30,6 +32,7 @@ use crate::triggers::concurrency::local::RunRound;
 
 pub(super) const LINES: &str = "of/";
 pub(super) const DUE: &str = "due/";
+pub(super) const ERASED: &str = "erased/";
 
 /// The small row of a thread that says all that a change depends on.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -69,6 +72,9 @@ pub(super) struct Head {
     /// Whether any of its rows has ever named a file.
     #[serde(skip_serializing_if = "is_default")]
     pub(super) has_files: bool,
+    /// Whether it has ever had a row `sent`.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(super) has_sent: bool,
     /// The job that erases it. This counts until that job has ended.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) erasing: Option<RunId>,
@@ -159,6 +165,18 @@ pub(super) struct Turn {
     pub(super) completed_at: Option<Timestamp>,
     /// In billionths of a dollar; `None` if a model had no price.
     pub(super) cost: Option<u64>,
+    /// The id of its message, if a page has sent that.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) message: Option<Arc<str>>,
+    /// The ids of the messages of pages that have answered its questions.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) answers: Vec<Arc<str>>,
+    /// The turn before it, if it regenerates or edits that.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) replaces: Option<RunId>,
+    /// Whether such a turn has been settled behind it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) is_replaced: bool,
 }
 
 impl Turn {
@@ -177,6 +195,10 @@ impl Turn {
             created_at: run.created_at,
             completed_at: run.completed_at,
             cost: run.spent(None).and_then(|spent| spent.of(BudgetKind::Usd)),
+            message: run.sent().map(|sent| sent.id.clone()),
+            answers: Vec::from_iter(run.sent_answers().iter().map(|answer| answer.id.clone())),
+            replaces: run.sent().and_then(|sent| sent.replaces),
+            is_replaced: false,
         }
     }
 
@@ -190,6 +212,11 @@ impl Turn {
             completed_at: by.completed_at,
             ..self
         }
+    }
+
+    /// The ids of all messages of pages that it has.
+    pub(super) fn sent(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.message.iter().chain(&self.answers)
     }
 
     pub(super) fn size(&self) -> usize {

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 
+use crane_core::concurrency::thread::Handover;
 use crane_core::event::CallKind;
 use crane_core::run::view::without_credentials;
 use crane_core::{Json, Round, Run, RunId, RunStatus, StepIndex, StepStatus, ToolName, limits};
@@ -27,6 +28,8 @@ pub(super) struct Ended {
     taken: Vec<RunId>,
     /// The messages that have reached it, if it has completed.
     reached: BTreeSet<RunId>,
+    /// What it has got, if it replaces a turn.
+    inherited: Option<Box<Handover>>,
 }
 
 impl Ended {
@@ -43,8 +46,10 @@ impl Ended {
             taken.retain(|message| reached.contains(message));
             reached.extend(run.seen_messages().iter().chain([&run.id]));
         }
+        let inherited = run.handover().filter(|_| turn.replaces.is_some());
         Self {
             round: run.round,
+            inherited: inherited.cloned().map(Box::new),
             turn,
             state: run.new_state().cloned(),
             work: (!is_completed && !run.replaces_state()).then(|| work_of(run)),
@@ -133,6 +138,12 @@ impl Line<'_> {
             self.make_room().await?;
         }
         self.close_reached(&ended.reached).await?;
+        if let Some(number) = place.number {
+            self.note_sent(number, &turn).await?;
+            if let Some(got) = ended.inherited.as_ref().filter(|_| place.round == Round(1)) {
+                Box::pin(self.replace(number, &turn, got)).await?;
+            }
+        }
 
         self.remove(place);
         let number = place.number.unwrap_or_else(|| self.next_number());
@@ -165,6 +176,7 @@ impl Line<'_> {
             return Ok(());
         };
         let turn = self.whole_turn(own).await?.taken_by(by);
+        self.note_sent(number, &turn).await?;
         if !has_reached {
             self.keep_open(number, &turn, Work::default()).await?;
         }
@@ -222,8 +234,9 @@ impl Line<'_> {
         Ok(turn)
     }
 
-    /// Deletes all rows of a number.
+    /// Deletes all rows of a number. Call it only where the line is consistent.
     pub(super) async fn delete_turn(&mut self, number: u64) -> Result<(), Error> {
+        self.forget_sent(number).await?;
         self.close(number).await?;
         for kind in [Numbered::Turn, Numbered::Input, Numbered::Result] {
             self.set(kind.key(self.id, number), None).await?;
@@ -246,7 +259,13 @@ impl Line<'_> {
         self.set(key, Some(row(&turn)?)).await
     }
 
-    async fn keep_open(&mut self, number: u64, of: &Turn, mut work: Work) -> Result<(), ReadError> {
+    /// Notes that the message of a turn has reached no completed one.
+    pub(super) async fn keep_open(
+        &mut self,
+        number: u64,
+        of: &Turn,
+        mut work: Work,
+    ) -> Result<(), ReadError> {
         for step in &mut work.steps {
             self.make_whole(&mut step.output).await?;
         }
@@ -281,7 +300,8 @@ impl Line<'_> {
         Ok(())
     }
 
-    async fn close(&mut self, number: u64) -> Result<(), Error> {
+    /// Takes a message out of those that the next turn gets as interrupted.
+    pub(super) async fn close(&mut self, number: u64) -> Result<(), Error> {
         let key = Numbered::Open.key(self.id, number);
         if number > self.head.cleared && self.text(&key).await?.is_some() {
             self.head.open = self.head.open.saturating_sub(1);
@@ -291,7 +311,7 @@ impl Line<'_> {
     }
 
     /// A value that is lost is left out, so that it does not stop the line. The state is another matter.
-    async fn make_whole(&self, value: &mut Option<Json>) -> Result<(), ReadError> {
+    pub(super) async fn make_whole(&self, value: &mut Option<Json>) -> Result<(), ReadError> {
         if let Some(reference) = value.take_if(|value| value.reference().is_some()) {
             match self.services.payloads.whole(&reference).await {
                 Err(error) if error.is_damage() => {

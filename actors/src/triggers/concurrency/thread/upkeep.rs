@@ -8,7 +8,8 @@ use crane_store::{Error, Row, RowQuery};
 
 use super::erasing::{purge, remains};
 use super::line::{Line, change};
-use super::rows::{self, DUE, Place, parse};
+use super::marks;
+use super::rows::{self, DUE, ERASED, Place, parse};
 use crate::support::error::ReadError;
 use crate::triggers::concurrency::line::{RoundState, state_of};
 use crate::triggers::services::Services;
@@ -30,12 +31,22 @@ pub(crate) async fn sweep(services: &Services) -> Result<(), Error> {
     Ok(())
 }
 
+/// Deletes the erase marks that no chat pass can be older than, of those whose ids are in this node's shards.
+pub(crate) async fn remove_marks(services: &Services) -> Result<(), Error> {
+    let mut pages = Pages::of(services, ERASED);
+    while let Some(page) = pages.next().await? {
+        for row in page {
+            if rows::id_in(&row.key).is_some_and(|id| !services.is_elsewhere(id.shard())) {
+                marks::remove_if_old(services, row).await?;
+            }
+        }
+    }
+    Ok(())
+}
+
 async fn free(services: &Services, place: &Place) -> Result<(), ReadError> {
     let mut line = Line::read(services, place.line).await?;
-    if let Some(place) = line.place_of(place.run).await? {
-        line.check(&place).await?;
-    }
-    line.advance().await?;
+    line.recheck(place.run).await?;
     Ok(line.commit().await?)
 }
 

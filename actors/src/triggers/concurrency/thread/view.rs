@@ -172,3 +172,46 @@ pub struct TurnPage {
     /// The number below which the page before this one ends, if there may be one.
     pub before: Option<u64>,
 }
+
+/// A turn as a chat needs it, also after retention.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct SentTurn {
+    /// Its place in the thread, from 1.
+    pub number: u64,
+    /// Its run, which retention may have removed.
+    pub run: RunId,
+    /// Its workflow; `None` if it only replaces the state.
+    pub workflow: Option<ToolName>,
+    /// The status of its run.
+    pub status: RunStatus,
+    /// The id of its message, if a page has sent that.
+    pub message_id: Option<Arc<str>>,
+    /// The message.
+    pub input: Option<Json>,
+    /// Its result, once completed.
+    pub result: Option<Json>,
+    /// The turn that has taken it.
+    pub joined: Option<RunId>,
+    /// When it was accepted.
+    pub created_at: Timestamp,
+    /// When it ended.
+    pub completed_at: Option<Timestamp>,
+}
+
+impl SentTurn {
+    pub(super) fn of(number: u64, turn: Turn) -> Self {
+        Self {
+            number,
+            run: turn.run,
+            workflow: turn.workflow,
+            status: turn.status,
+            message_id: turn.message,
+            input: turn.input,
+            result: turn.result,
+            joined: turn.joined,
+            created_at: turn.created_at,
+            completed_at: turn.completed_at,
+        }
+    }
+}

@@ -8,7 +8,7 @@ use crate::ids::{Attempt, StepIndex};
 use crate::limits::LONGEST_DURATION;
 use crate::plan::{Delivery, Step};
 use crate::retry::RetryPolicy;
-use crate::run::{Run, StepState};
+use crate::run::{Run, StepState, StepStatus};
 use crate::tool::ToolError;
 
 impl Run {
@@ -20,6 +20,26 @@ impl Run {
             true => Delivery::AtMostOnce,
             false => self.planned_delivery(step).unwrap_or_default(),
         }
+    }
+
+    /// Whether a call that must not be repeated may have had its effect, in any round. Its child runs do not count.
+    pub fn has_begun_at_most_once(&self) -> bool {
+        self.steps.iter().enumerate().any(|(position, state)| {
+            let step = StepIndex::from_position(position);
+            let is_once = || self.delivery(step) == Delivery::AtMostOnce;
+            let is_call = |step: &Step| step.is_call() && !step.is_pure();
+            if state.attempt == Attempt(0) || !self.definition(step).is_some_and(is_call) {
+                return false;
+            }
+            match state.status {
+                // A retry has forgotten which delivery its tool had.
+                _ if state.started_at.is_none() => is_once() || self.lacks_delivery(step),
+                _ if state.is_unanswered => is_once(),
+                // It waited for an approval, or for its tool.
+                StepStatus::Cancelled if state.lease.is_none() => false,
+                _ => state.input.is_some() && is_once(),
+            }
+        })
     }
 
     /// The delivery that the plan sets for a call, if any. In a loop that is `at_most_once`, only pure calls may be

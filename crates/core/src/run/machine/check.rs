@@ -136,6 +136,9 @@ impl Run {
             Event::RunDelayed { .. } => self.phase == Phase::Pending && !self.was_delayed(),
             Event::RunDue => self.delayed_until().is_some(),
             Event::RunAddressed(_) => self.phase == Phase::Pending && !self.has_thread_record(),
+            Event::MessageSent(_) => {
+                self.phase == Phase::Pending && self.thread().is_some() && self.sent().is_none()
+            }
             Event::TurnAdmitted { .. } => {
                 self.queued_for_thread().is_some()
                     || self.has_thread_record() && self.thread().is_none()
@@ -309,6 +312,9 @@ impl Run {
             Event::SignalPassed { .. } => (open || self.phase == Phase::Cancelling) && step.waiting,
             Event::MessagesTaken { .. } => open && step.waiting && self.is_inbox(step.index),
             Event::MessagesReturned => open && self.is_inbox(step.index),
+            Event::MessageSent(_) => {
+                self.thread().is_some() && self.facts.signals.sent_to(step.index).is_some()
+            }
             Event::ApproversNamed(_) => open || self.phase == Phase::Cancelling,
             Event::CodeSuspended { .. }
             | Event::CodeDiverged(_)

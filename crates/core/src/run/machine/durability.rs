@@ -115,6 +115,7 @@ impl Run {
             | Event::SignalPassed { .. }
             | Event::MessagesTaken { .. }
             | Event::MessagesReturned
+            | Event::MessageSent(_)
             | Event::ReplayDiverged(_) => Eager,
         }
     }

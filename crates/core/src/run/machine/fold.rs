@@ -143,6 +143,7 @@ impl Run {
                 }
             }
             Event::RunAddressed(thread) => self.address_to(thread),
+            Event::MessageSent(sent) => self.change_turn(|turn| turn.sent = Some(sent.clone())),
             Event::TurnAdmitted { state } => self.begin_turn(state.as_ref(), at),
             Event::TurnInterrupted { messages, runs } => self.change_turn(|turn| {
                 (turn.handover.interrupted, turn.handover.seen) =

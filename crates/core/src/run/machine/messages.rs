@@ -210,8 +210,8 @@ pub struct Signal {
     /// Which waits it may end.
     #[serde(default)]
     pub kind: SignalKind,
-    /// What approvers need to know of its sender.
-    #[serde(default, skip_serializing_if = "Sender::has_no_groups")]
+    /// What else the run needs to know of its sender.
+    #[serde(default, skip_serializing_if = "Sender::is_plain")]
     pub sender: Sender,
 }
 

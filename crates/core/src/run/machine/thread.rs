@@ -38,6 +38,9 @@ impl Decision {
         }
         if let Some(thread) = opening.thread {
             self.note(Event::RunAddressed(Arc::new(thread)));
+            if let Some(sent) = opening.sent {
+                self.note(Event::MessageSent(Arc::new(sent)));
+            }
             if let state @ Some(_) = opening.state {
                 self.note(Event::StateSet { state });
             }

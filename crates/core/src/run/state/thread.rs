@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::concurrency::thread::{Handover, Thread};
+use crate::concurrency::thread::{Handover, Sent, SentAnswer, Thread};
 use crate::ids::{RunId, StepIndex};
 use crate::json::Json;
 use crate::run::{Phase, Run};
@@ -21,6 +21,9 @@ pub(in crate::run) struct TurnFacts {
     pub(in crate::run) replaces_state: bool,
     /// The turn that takes its message.
     pub(in crate::run) joined: Option<RunId>,
+    /// Set if a page has sent its message.
+    pub(in crate::run) sent: Option<Arc<Sent>>,
+    pub(in crate::run) sent_answers: Vec<SentAnswer>,
 }
 
 impl Run {
@@ -58,6 +61,28 @@ impl Run {
     /// Whether it is a turn that only replaces the state. It gets no messages, and says nothing about `keep`.
     pub fn replaces_state(&self) -> bool {
         self.turn_facts().is_some_and(|turn| turn.replaces_state)
+    }
+
+    /// Set if a page has sent its message; never for a fork or a replay.
+    pub fn sent(&self) -> Option<&Sent> {
+        self.turn_facts()?.sent.as_deref()
+    }
+
+    /// The messages of pages that have answered its questions, oldest first.
+    pub fn sent_answers(&self) -> &[SentAnswer] {
+        self.turn_facts().map_or(&[], |turn| &turn.sent_answers)
+    }
+
+    /// Whether it has the message of a page with this id, as its own or as an answer.
+    pub fn has_sent(&self, id: &str) -> bool {
+        self.sent().is_some_and(|sent| *sent.id == *id)
+            || self.sent_answers().iter().any(|answer| *answer.id == *id)
+    }
+
+    /// What it got when it was admitted. The values may be references.
+    pub fn handover(&self) -> Option<&Handover> {
+        let turn = self.turn_facts().filter(|turn| turn.is_admitted);
+        turn.map(|turn| &turn.handover)
     }
 
     /// The runs whose messages it has got as interrupted ones.
@@ -105,6 +130,8 @@ impl Run {
             new_state: None,
             replaces_state: false,
             joined: None,
+            sent: None,
+            sent_answers: Vec::new(),
         }));
         self.facts.queuing.needs_turn = self.thread().is_some();
     }
@@ -118,6 +145,17 @@ impl Run {
         });
         self.facts.queuing.needs_turn = false;
         self.note_place(at);
+    }
+
+    /// The fold of the `message_sent` of a step.
+    pub(in crate::run) fn note_sent_answer(&mut self, step: StepIndex, sent: &Sent) {
+        let answer = self.facts.signals.sent_to(step).map(|given| SentAnswer {
+            step,
+            id: sent.id.clone(),
+            steps_before: self.steps.len(),
+            data: given.data.clone(),
+        });
+        self.change_turn(|turn| turn.sent_answers.extend(answer));
     }
 
     /// The fold of `state_set`.

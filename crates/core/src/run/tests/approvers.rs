@@ -17,6 +17,7 @@ fn yes(step: &str, kind: SignalKind, groups: &[&str]) -> Signal {
         sender: Sender {
             groups: groups.iter().map(|group| (*group).into()).collect(),
             is_submitter: Some(false),
+            message: None,
         },
     }
 }

@@ -215,6 +215,7 @@ fn event(event: &Event) -> Cow<'_, Event> {
         | Event::SignalPassed { .. }
         | Event::MessagesTaken { .. }
         | Event::MessagesReturned
+        | Event::MessageSent(_)
         | Event::ReplayDiverged(_) => None,
     };
     hidden.map_or(Cow::Borrowed(event), Cow::Owned)

@@ -99,6 +99,7 @@ impl Run {
             workflow: self.plan.as_ref()?.only_workflow().cloned(),
             accepted: self.accepted.clone()?,
             submitter: self.submitter().cloned(),
+            fixed: self.sent().map(|sent| sent.fixed),
         })
     }
 

@@ -258,9 +258,9 @@ impl Run {
         limits: &Limits,
         decision: &mut Decision,
     ) -> Result<(), Rejected> {
-        if signal
-            .key
-            .is_some_and(|key| self.facts.signals.is_known(key))
+        let sent = signal.sender.message.as_ref();
+        if (signal.key).is_some_and(|key| self.facts.signals.is_known(key))
+            || sent.is_some_and(|sent| self.has_sent(&sent.id))
         {
             return Ok(());
         }
@@ -272,7 +272,8 @@ impl Run {
             None => self.early_answer(&place),
         };
         if let Some(answer) = answer {
-            if answer.is(&signal.data) {
+            // Another message with the same words is no repeat, and would be lost.
+            if sent.is_none() && answer.is(&signal.data) {
                 return Ok(());
             }
             return Err(Rejected::Answered {
@@ -297,7 +298,11 @@ impl Run {
             Some((step, attempt)) => event.of(step, attempt),
             None => event.into(),
         };
+        let asked = fact.step.filter(|_| self.thread().is_some());
         decision.note(fact.by(signal.by));
+        if let Some((sent, (step, attempt))) = signal.sender.message.zip(asked) {
+            decision.note(Event::MessageSent(Arc::new(sent)).of(step, attempt));
+        }
         Ok(())
     }
 

@@ -217,7 +217,7 @@ fn kind(caller: &Caller) -> SignalKind {
 fn sender(caller: &Caller) -> Sender {
     Sender {
         groups: caller.groups.as_deref().unwrap_or_default().to_vec(),
-        is_submitter: None,
+        ..Sender::default()
     }
 }
 

@@ -1,6 +1,6 @@
 //! Samples of the events of delays and threads.
 
-use crane_core::concurrency::thread::Thread;
+use crane_core::concurrency::thread::{Sent, Thread};
 use crane_core::{Event, Json, RunId, Timestamp};
 
 pub(super) fn events() -> Vec<Event> {
@@ -28,5 +28,6 @@ pub(super) fn events() -> Vec<Event> {
             latest: Timestamp(300_000),
         },
         Event::MessagesReturned,
+        Event::MessageSent(Sent::new("m-1", "p-1", 1 << 100, Some(run)).into()),
     ]
 }

@@ -142,6 +142,7 @@ impl Run {
             Event::SignalPassed { signal } => self.pass_signal(step, *signal),
             Event::MessagesTaken { runs, latest } => self.take_messages(step, runs, *latest),
             Event::MessagesReturned => _ = self.facts.workflows.inbox.held.remove(&step),
+            Event::MessageSent(sent) => self.note_sent_answer(step, sent),
             // Only views read it.
             Event::ErrorTraced(_) => {}
             Event::ApproversNamed(approvers) => self.name_approvers(step, approvers.clone()),

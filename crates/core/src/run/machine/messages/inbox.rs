@@ -41,6 +41,8 @@ pub struct Gathering {
     pub(in crate::run) workflow: Option<ToolName>,
     pub(in crate::run) accepted: Arc<Accepted>,
     pub(in crate::run) submitter: Option<Arc<str>>,
+    /// The hash of its fixed inputs, if a page has sent the turn's message.
+    pub(in crate::run) fixed: Option<u128>,
 }
 
 /// A message that waits in a thread.
@@ -86,7 +88,8 @@ impl Gathering {
         let accepted = run.accepted.as_ref()?;
         let is_alike = run.plan.as_ref()?.only_workflow() == self.workflow.as_ref()
             && of_sender(&accepted.labels).eq(of_sender(&self.accepted.labels))
-            && run.submitter() == self.submitter.as_ref();
+            && run.submitter() == self.submitter.as_ref()
+            && run.sent().map(|sent| sent.fixed) == self.fixed;
         let is_waiting = run.queued_for_thread().is_some() && !run.was_delayed();
         (is_alike && is_waiting)
             .then(|| InboxMessage::new(run.id, accepted.input.clone(), run.created_at))

@@ -1,0 +1,99 @@
+//! The marks by which erasing a thread or a tenant revokes the chat passes that were made before.
+//!
+//! A pass is not stored, so it carries the marks that it was made under. No clocks are compared to check it.
+
+use std::collections::BTreeMap;
+
+use crane_core::concurrency::thread::Thread;
+use crane_core::{Json, RunId, Timestamp, limits};
+use crane_store::{Error, Row, RowWrite, Write, commit};
+use serde::{Deserialize, Serialize};
+
+use super::rows::{self, ERASED, parse, row};
+use crate::mail::submit::subject::Subject;
+use crate::triggers::services::Services;
+
+/// The jobs that have recently erased a thread, and its tenant.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct EraseMarks {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    thread: Option<RunId>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tenant: Option<RunId>,
+}
+
+impl EraseMarks {
+    /// Whether the thread or its tenant was erased since it had the marks `then`.
+    pub fn revokes(&self, then: &Self) -> bool {
+        let is_new = |now: Option<RunId>, then| now.is_some() && now != then;
+        is_new(self.thread, then.thread) || is_new(self.tenant, then.tenant)
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+struct Mark {
+    job: RunId,
+    at: Timestamp,
+}
+
+/// The marks of a thread as they are now.
+pub(crate) async fn read(services: &Services, thread: &Thread) -> Result<EraseMarks, Error> {
+    let mut marks = EraseMarks::default();
+    if services.store.keeps_large_tables().await? {
+        marks.thread = job_in(services, &key(thread.line())).await?;
+        if let Some(tenant) = &thread.tenant {
+            marks.tenant = job_in(services, &key_of_tenant(tenant)).await?;
+        }
+    }
+    Ok(marks)
+}
+
+/// Marks the thread or the tenant that a job erases, whether or not it has any rows.
+pub(crate) async fn set(services: &Services, subject: &Subject, job: RunId) -> Result<(), Error> {
+    let key = match subject {
+        Subject::Thread(line) => key(*line),
+        Subject::Tenant(name) => key_of_tenant(name),
+        Subject::Run(_) | Subject::Turn(..) => return Ok(()),
+    };
+    // Without that table there are no threads, and so no passes.
+    if !services.store.keeps_large_tables().await? || job_in(services, &key).await? == Some(job) {
+        return Ok(());
+    }
+    let at = services.clock.now();
+    let write = change(key, Some(row(&Mark { job, at })?));
+    commit(services.store.as_ref(), Write::Rows(write)).await
+}
+
+/// Deletes a mark if all passes from before it have expired, unless it has just been replaced.
+pub(super) async fn remove_if_old(services: &Services, row: Row) -> Result<(), Error> {
+    let mark: Mark = parse(&row.value)?;
+    if services.clock.now().since(mark.at) < limits::ERASE_MARK {
+        return Ok(());
+    }
+    let mut write = change(row.key.clone(), None);
+    write.expected.insert(row.key, Some(row.value));
+    match commit(services.store.as_ref(), Write::Rows(write)).await {
+        Err(Error::RowChanged { .. }) => Ok(()),
+        other => other,
+    }
+}
+
+async fn job_in(services: &Services, key: &str) -> Result<Option<RunId>, Error> {
+    let row = services.store.row(&rows::table(), key).await?;
+    let mark: Option<Mark> = row.as_ref().map(parse).transpose()?;
+    Ok(mark.map(|mark| mark.job))
+}
+
+fn change(key: String, value: Option<Json>) -> RowWrite {
+    RowWrite::new(rows::table(), BTreeMap::from([(key, value)]))
+}
+
+fn key(id: RunId) -> String {
+    format!("{ERASED}{id}")
+}
+
+/// It has a hash in place of the name, which is to be erased.
+fn key_of_tenant(name: &str) -> String {
+    key(RunId::from_key("crane.erased", name))
+}
