@@ -1,0 +1,110 @@
+"""The worker in Python: the same shop with Crane's agent and through the model proxy, and workflows for single cases.
+
+Whatever a page must never see contains HIDDEN.
+"""
+
+import json
+import os
+import urllib.request
+
+import crane
+from openai import AsyncOpenAI
+
+MODEL = os.environ["MODEL_URL"]
+OPTIONS = {"thread": {"key": "${input.chat}", "confirm": ["refund", "wire", "go"]}, "lease": os.environ["LEASE"]}
+Files = list[crane.File] | None
+
+crane.instrument()
+openai = AsyncOpenAI(base_url=f"{MODEL}/v1", api_key="none", max_retries=0)
+
+
+def effect(tool, order):
+    urllib.request.urlopen(f"{MODEL}/tool", json.dumps({"tool": tool, "order": order}).encode()).close()
+
+
+def get_order(customer: str, order: str) -> dict[str, str]:
+    """Looks up an order."""
+    effect("get_order", order)
+    return {"item": "teapot"}
+
+
+def refund(customer: str, order: str) -> str:
+    """Pays an order back, after an approval."""
+    effect("refund", order)
+    return "refunded"
+
+
+def wire(customer: str, order: str) -> str:
+    """Pays, after an approval of the group finance."""
+    effect("wire", order)
+    return "wired"
+
+
+def close_account(customer: str, order: str) -> str:
+    """Needs an approval that the workflows do not let a page give."""
+    effect("close_account", order)
+    return "closed"
+
+
+def audit(customer: str, order: str) -> str:
+    """No usual pass lists this tool."""
+    effect("audit", order)
+    return "HIDDEN-output-of-audit"
+
+
+def broken(customer: str, order: str) -> str:
+    """Fails."""
+    raise crane.Permanent("HIDDEN-error-of-a-tool")
+
+
+APPROVALS = {refund: {}, close_account: {}, wire: {"approvers": {"groups": ["finance"]}}}
+FUNCTIONS = [get_order, audit, broken, *APPROVALS]
+TOOLS = {function: crane.tool(idempotent=function not in APPROVALS)(function) for function in FUNCTIONS}
+STEPS = {function.__name__: crane.step(function) for function in FUNCTIONS if function not in APPROVALS} | {
+    function.__name__: crane.step(idempotent=False, approve=True, **more)(function)
+    for function, more in APPROVALS.items()
+}
+SCHEMAS = [
+    {"type": "function", "function": {"name": name, "parameters": {"type": "object", "properties": {"order": {}}}}}
+    for name in STEPS
+]
+
+
+def tools_of(customer):
+    return [tool.for_agent(input={"customer": customer}, **APPROVALS.get(key, {})) for key, tool in TOOLS.items()]
+
+
+@crane.workflow(**OPTIONS)
+async def agent(ctx: crane.Flow, chat: str, customer: str, text: str, files: Files = None) -> str:
+    return await ctx.agent("HIDDEN_reply", prompt=text, files=files, tools=tools_of(customer), continue_=ctx.thread)
+
+
+async def complete(messages):
+    text, calls = "", []
+    async for chunk in await openai.chat.completions.create(model="m", messages=messages, tools=SCHEMAS, stream=True):
+        for choice in chunk.choices:
+            text += choice.delta.content or ""
+            calls += [call.model_dump(exclude={"index"}) for call in choice.delta.tool_calls or []]
+    return {"role": "assistant", "content": text, **({"tool_calls": calls} if calls else {})}
+
+
+@crane.workflow(**OPTIONS)
+async def proxied(ctx: crane.Flow, chat: str, customer: str, text: str, files: Files = None) -> str:
+    messages = [*ctx.state([]), {"role": "user", "content": text}]
+    while True:
+        messages.append(answer := await complete(messages))
+        if "tool_calls" not in answer:
+            ctx.set_state(messages)
+            return answer["content"]
+        for call in answer["tool_calls"]:
+            function = call["function"]
+            try:
+                result = await ctx.call(STEPS[function["name"]], customer, **json.loads(function["arguments"]))
+            except (crane.CallFailed, crane.Permanent) as error:
+                result = f"failed: {error}"
+            messages.append({"role": "tool", "tool_call_id": call["id"], "content": json.dumps(result)})
+
+
+if __name__ == "__main__":
+    crane.configure(grace=0)
+    crane.serve()

@@ -1,0 +1,60 @@
+"""One model, one node and one process of clients for all tests. Each test has its own threads. `.ci/chat` runs them."""
+
+import os
+import zlib
+from contextlib import ExitStack
+
+import pytest
+
+pytest.register_assert_rewrite("pages", "shop")
+
+from model import Model  # noqa: E402
+from pages import CLIENTS, Clients  # noqa: E402
+from shop import Shop, tokens  # noqa: E402
+
+IS_FULL = os.environ.get("CRANE_CHAT_TESTS") == "all"
+AGENTS = ["agent", "proxied"]
+
+
+def pytest_generate_tests(metafunc):
+    """Gives `client` each client and `agent` each agent, unless the test does. In the short form, agents alternate."""
+    given = {name.strip() for mark in metafunc.definition.iter_markers("parametrize") for name in names_of(mark)}
+    wanted = {"client", "agent"} & set(metafunc.fixturenames) - given
+    if len(wanted) == 2 and not IS_FULL:
+        first = zlib.crc32(metafunc.function.__name__.encode())
+        pairs = [(client, AGENTS[number % 2]) for number, client in enumerate(CLIENTS, first)]
+        metafunc.parametrize(("client", "agent"), pairs)
+        return
+    for name in sorted(wanted):
+        metafunc.parametrize(name, CLIENTS if name == "client" else AGENTS)
+
+
+def names_of(mark):
+    return mark.args[0].split(",") if isinstance(mark.args[0], str) else mark.args[0]
+
+
+@pytest.fixture(scope="session")
+def model():
+    with Model() as model:
+        yield model
+
+
+@pytest.fixture(scope="session")
+def clients():
+    with ExitStack() as stack:
+        yield Clients(stack)
+
+
+@pytest.fixture(scope="session")
+def shop(model, clients):
+    """The shared node. A test that kills a node or a worker makes a `Shop` of its own."""
+    with ExitStack() as stack:
+        yield Shop(stack, model, clients, config=tokens() + 'limits.payload_bytes = "1MiB"\n')
+
+
+@pytest.fixture(autouse=True)
+def quiet_console(model, clients):
+    yield
+    warnings = clients.close_pages()
+    model.release()
+    assert warnings == []

@@ -1,0 +1,128 @@
+"""A node with the workers of app.py and app.mjs, and the chats on it."""
+
+import functools
+import os
+import secrets
+import subprocess
+import sys
+from pathlib import Path
+
+import crane
+import httpx
+from pages import SCRIPTS, Page, until
+
+WORKERS = {"python": [sys.executable, Path(__file__).with_name("app.py")], "typescript": ["node", SCRIPTS / "app.mjs"]}
+TENANTS = 'tenants.label = "customer"\n'
+
+
+@functools.cache
+def tokens():
+    """The name of a token is also its text."""
+    roles = {"root": 'role = "admin"', "HIDDEN-shop": 'role = "submit"', "reader": 'role = "read"'}
+    roles["accountant"] = 'role = "submit", groups = ["finance"]'
+    lines = []
+    for name, role in roles.items():
+        command = [crane.testing.binary(), "config", "token", "--stdin"]
+        printed = subprocess.run(command, input=name, capture_output=True, text=True, check=True).stdout
+        digest = next(word for word in printed.replace('"', " ").split() if word.startswith("blake3:"))
+        lines.append(f'api.tokens.{name} = {{ hash = "{digest}", {role} }}\n')
+    return "".join(lines)
+
+
+def bearer(token):
+    return {"authorization": f"Bearer {token}"}
+
+
+class Shop:
+    """`server` can be killed and started again. Pass one, such as a node of a cluster, or get one with `config`.
+
+    A worker starts with the first chat that needs it. `lease` is how long a killed worker keeps its runs.
+    """
+
+    def __init__(self, stack, model, clients, *, config="", server=None, lease="60s"):
+        self.model, self.clients, self.lease = model, clients, lease
+        self.server = server or stack.enter_context(crane.testing.server(config=model.config + TENANTS + config))
+        self.worker_urls = self.server.url
+        """Where workers connect when they start; several addresses have commas between them."""
+        self.http = stack.enter_context(httpx.Client(timeout=60))
+        self.workers = {}
+        stack.callback(self.end)
+
+    def end(self):
+        for language in list(self.workers):
+            self.kill_worker(language)
+        assert '"message":"panic"' not in (self.server.directory / "log").read_text()
+
+    def start_worker(self, language="python"):
+        log = self.server.directory / f"{language}.log"
+        variables = {"CRANE_SERVER": self.worker_urls, "CRANE_TOKEN": "root", "MODEL_URL": self.model.url}
+        environment = {**os.environ, **variables, "LEASE": self.lease}
+        with log.open("w") as output:
+            process = subprocess.Popen(WORKERS[language], env=environment, stdout=output, stderr=output)
+        self.workers[language] = process
+        until(lambda: "serving" in log.read_text() or process.poll() is not None, log.read_text)
+        assert process.poll() is None, log.read_text()
+
+    def kill_worker(self, language="python"):
+        process = self.workers.pop(language)
+        process.kill()
+        process.wait()
+
+    def stop_node(self):
+        """Stops the node as an operator does. `server.start()` starts it again."""
+        self.server._process.terminate()
+        self.server._process.wait(60)
+        self.server.kill()
+
+    def api(self, method, path, token="root", headers=None, **options):
+        headers = {**bearer(token), **(headers or {})}
+        return self.http.request(method, f"{self.server.url}/api/v1{path}", headers=headers, **options)
+
+    def chat(self, workflow="agent", **options):
+        """A new thread of a new tenant. `options` replace the members of the request for its pass."""
+        language = "typescript" if workflow == "vercel" else "python"
+        if language not in self.workers:
+            self.start_worker(language)
+        return Chat(self, workflow, language, options)
+
+
+class Chat:
+    """A thread with a pass. `url` is the node that it asks."""
+
+    def __init__(self, shop, workflow, language, options):
+        self.shop, self.workflow, self.language, self.url = shop, workflow, language, shop.server.url
+        self.request = {
+            "workflow": workflow,
+            "input": {"chat": f"HIDDEN-key-{secrets.token_hex(6)}", "customer": "HIDDEN-customer"},
+            "labels": {"customer": f"HIDDEN-tenant-{secrets.token_hex(6)}"},
+            "tools": ["get_order"],
+            "confirm": ["refund"],
+            **options,
+        }
+        self.thread = {"key": self.request["input"]["chat"], "tenant": self.request["labels"]["customer"]}
+        response = shop.api("POST", "/passes", "HIDDEN-shop", json=self.request)
+        assert response.status_code == 200, response.text
+        self.token = response.json()["token"]
+
+    def with_pass(self, **options):
+        """The same thread with another pass."""
+        return self.shop.chat(**{**self.request, **options})
+
+    def page(self, client, **options):
+        return Page(self.shop.clients, self, client, **options)
+
+    def ask(self, method, path, headers=None, **options):
+        """Sends a request with the pass to a path below /chat."""
+        headers = {**bearer(self.token), **(headers or {})}
+        return self.shop.http.request(method, f"{self.url}/chat{path}", headers=headers, **options)
+
+    def messages(self, format="ai-sdk", **query):
+        response = self.ask("GET", "/messages", params={"format": format, **query})
+        assert response.status_code == 200, response.text
+        return response.json()
+
+    def runs(self):
+        """The runs of the tenant, oldest first, as an operator sees them."""
+        response = self.shop.api("GET", "/runs", params={"label": f"customer={self.thread['tenant']}", "limit": 100})
+        assert response.status_code == 200, response.text
+        return response.json()["runs"][::-1]
