@@ -14,13 +14,11 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use crane_core::event::WaitKind;
 use crane_core::plan::{Finding, nearest};
-use crane_core::run::view::OpenWait;
+use crane_core::run::view::{OpenWait, StepNames};
 use crane_core::{Address, Run, RunId, StepIndex, Timestamp, limits};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-
-use crate::support::error::finding;
 
 /// What the path of a follow link begins with.
 pub const PATH: &str = "/follow/";
@@ -92,36 +90,22 @@ pub fn open_questions(run: &Run) -> Vec<OpenQuestion> {
 impl Grant {
     /// What is wrong with its `steps`.
     pub fn check(&self, run: &Run) -> Vec<Finding> {
-        let steps = self.steps.as_deref().unwrap_or_default();
-        if steps.len() > limits::FOLLOWED_STEPS {
-            let most = limits::FOLLOWED_STEPS;
-            let problem = format!("has more than {most} steps; name a step around them");
-            return vec![finding("steps", problem)];
-        }
-        let wrong = steps.iter().enumerate().filter_map(|(index, step)| {
-            let problem = check_step(run, step).err()?;
-            Some(finding(&format!("steps[{index}]"), problem))
-        });
-        wrong.collect()
+        let steps = StepNames(self.steps.as_deref().unwrap_or_default());
+        steps.check(|step| check_step(run, step))
     }
 
     /// The step with this address if its text is shown, and the entry of `steps` that names it.
     pub fn shows(&self, run: &Run, address: &str) -> Option<(StepIndex, Option<&str>)> {
         let step = run.find(address)?;
         // A summary repeats the results of tools, and an undo is no part of the answer.
-        if run.is_summary(step) || address.contains(":undo") {
+        if run.is_summary(step) || run.is_in_undo(step) {
             return None;
         }
         let Some(named) = &self.steps else {
-            let last = run.plan.as_ref()?.root.steps.last()?;
-            return is_inside(address, last.id.as_str()).then_some((step, None));
+            let last = [run.plan.as_ref()?.root.steps.last()?.id.as_str().to_owned()];
+            return StepNames(&last).around(run, address).map(|_| (step, None));
         };
-        let in_workflow =
-            workflow_of(run).and_then(|id| address.strip_prefix(id)?.strip_prefix('.'));
-        let names = |name: &&String| {
-            is_inside(address, name) || in_workflow.is_some_and(|rest| is_inside(rest, name))
-        };
-        Some((step, Some(named.iter().find(names)?.as_str())))
+        Some((step, Some(StepNames(named).around(run, address)?)))
     }
 
     /// What allows answering an open question; `None` for an approval, and for a link that only shows.
@@ -174,14 +158,8 @@ impl QuestionGrant {
 }
 
 fn check_step(run: &Run, address: &str) -> Result<(), String> {
-    let most = limits::FOLLOWED_STEP_BYTES;
-    if address.len() > most || address.split('.').any(str::is_empty) {
-        return Err(format!(
-            "must be the address of a step, such as reply or page.*.draft, of at most {most} bytes"
-        ));
-    }
     // The steps of a workflow, and of a plan that is still being made, are not known yet.
-    let Some(plan) = run.plan.as_ref().filter(|_| workflow_of(run).is_none()) else {
+    let Some(plan) = run.plan.as_ref().filter(|_| run.only_workflow().is_none()) else {
         return Ok(());
     };
     let first = address.split('.').next().unwrap_or_default();
@@ -195,25 +173,6 @@ fn check_step(run: &Run, address: &str) -> Result<(), String> {
     }
 }
 
-/// The id of the plan's only step, if that is a workflow.
-fn workflow_of(run: &Run) -> Option<&str> {
-    match run.plan.as_ref()?.root.steps.as_slice() {
-        [only] if run.executor(StepIndex(0)).keeps_a_record() => Some(only.id.as_str()),
-        _ => None,
-    }
-}
-
-/// Whether an address is that of the step `outer` or of one inside of it. A `*` in `outer` stands for any word.
-fn is_inside(address: &str, outer: &str) -> bool {
-    let mut words = address.split(['.', ':']);
-    let mut wanted = outer.split(['.', ':']);
-    wanted.all(|wanted| {
-        words
-            .next()
-            .is_some_and(|word| wanted == "*" || wanted == word)
-    })
-}
-
 /// A grant as a part of a URL.
 pub(crate) fn encode(grant: &impl Serialize) -> String {
     URL_SAFE_NO_PAD.encode(serde_json::to_vec(grant).unwrap_or_default())
@@ -221,25 +180,4 @@ pub(crate) fn encode(grant: &impl Serialize) -> String {
 
 pub(crate) fn decode<T: DeserializeOwned>(text: &str) -> Option<T> {
     serde_json::from_slice(&URL_SAFE_NO_PAD.decode(text).ok()?).ok()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_name_covers_whole_words_of_an_address() {
-        for (address, outer, wanted) in [
-            ("reply", "reply", true),
-            ("reply.1", "reply", true),
-            ("chat:code", "chat", true),
-            ("page.3.draft", "page.*.draft", true),
-            ("page.3.check", "page.*.draft", false),
-            ("reply_notes", "reply", false),
-            ("reply", "reply.1", false),
-            ("notes.reply", "reply", false),
-        ] {
-            assert_eq!(is_inside(address, outer), wanted, "{address} {outer}");
-        }
-    }
 }

@@ -58,3 +58,5 @@ pub const WAITING_MESSAGES: usize = 20;
 pub const REGENERATED_RUNS: usize = 256;
 /// How long the mark of an erased thread or tenant stays: longer than any chat pass, also by another node's clock.
 pub const ERASE_MARK: std::time::Duration = std::time::Duration::from_secs(25 * 3600);
+/// Limit: the arguments or the output of a call that a chat shows. A page cannot approve a call with larger arguments.
+pub const CHAT_VALUE_BYTES: usize = 256 << 10;

@@ -16,6 +16,7 @@ mod replay;
 mod search;
 mod spans;
 mod step;
+mod step_names;
 mod summary;
 mod values;
 mod wait;
@@ -49,6 +50,7 @@ pub use step::{
     LoopProgress, StepView, Waiting, any_step_view, run_waits_for, step_view, waiting_for,
     without_credentials,
 };
+pub use step_names::StepNames;
 use summary::Footer;
 pub use summary::{SummaryView, goal, outcome_view, summary_view};
 pub use values::ValueBudget;

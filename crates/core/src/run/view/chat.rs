@@ -1,5 +1,28 @@
 //! A turn of a thread as the page of a chat sees it.
+//!
+//! ```text
+//!   sight ── which steps are shown ──┐
+//!   run ──── their states, values ───┼──> entries ── order, answers, status ──> messages
+//!   deltas ─ their text so far ──────┘
+//! ```
+//!
+//! Architecture Invariant: nothing of a run is passed on whole. Each member of a message is built here, so what is added
+//! to runs stays hidden. No message has the text of an error, an unlisted tool or a fixed argument.
+//!
+//! Architecture Invariant: the messages depend only on the run, the live texts and the sight. They are the same for a
+//! run from the store and for one that follows the event stream, and however often they were updated on the way.
 
+mod calls;
+mod ids;
 mod message;
+mod progress;
+mod sight;
+mod texts;
+mod turn;
+mod values;
 
+pub use ids::run_of_id;
 pub use message::{Answer, Call, CallState, Message, Part, Status, Text, UserMessage};
+pub use sight::{Sight, open_question};
+pub use turn::TurnMessages;
+pub use values::{ProxiedText, Wanted};

@@ -123,20 +123,28 @@ impl Message {
 }
 
 impl UserMessage {
-    /// The message in the input of a turn. No other member of the input is read.
-    pub fn of_input(id: &str, input: &Json) -> Self {
+    /// The message in the JSON text of a turn's input. No other member of the input is read.
+    pub fn of_input(id: &str, input: &str) -> Self {
         #[derive(Default, Deserialize)]
         #[serde(default)]
         struct Sent {
             text: Value,
             files: Value,
         }
-        let Sent { text, files } = serde_json::from_str(input.as_str()).unwrap_or_default();
+        let Sent { text, files } = serde_json::from_str(input).unwrap_or_default();
         let files = files.as_array().into_iter().flatten();
         Self {
             id: id.to_owned(),
             text: text.as_str().unwrap_or_default().to_owned(),
             files: Vec::from_iter(files.filter_map(|file| FileRef::of_value(file)?.ok())),
+        }
+    }
+
+    pub(super) fn of_text(id: &str, text: String) -> Self {
+        Self {
+            id: id.to_owned(),
+            text,
+            files: Vec::new(),
         }
     }
 }

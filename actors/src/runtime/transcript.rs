@@ -1,0 +1,81 @@
+//! The messages of a turn, with the values that only the store and the providers' wires can give.
+
+use std::sync::Arc;
+
+use crane_core::delta::StepDelta;
+use crane_core::model;
+use crane_core::proxy::{Exchange, StoredAnswer};
+use crane_core::run::view::chat::{Answer, Message, Sight, TurnMessages, UserMessage};
+use crane_core::{Json, Run};
+
+use super::{ReadError, Runtime, SentTurn};
+
+/// What a page sees of one turn. It is given the same run each time, with more and more events.
+#[derive(Debug)]
+pub struct Transcript {
+    runtime: Runtime,
+    view: TurnMessages,
+}
+
+impl Transcript {
+    /// One without messages, until its first update.
+    pub fn new(runtime: Runtime, sight: Arc<Sight>) -> Self {
+        let view = TurnMessages::new(sight);
+        Self { runtime, view }
+    }
+
+    /// Follows the run. Each reference in it must name a payload of the store. Dropping the future loses nothing.
+    ///
+    /// # Errors
+    /// When the store fails, or has lost a payload.
+    pub async fn update(&mut self, run: &Run) -> Result<(), ReadError> {
+        let Self { runtime, view } = self;
+        loop {
+            let updated = view.update(run, &|route, answer| proxied_text(runtime, route, answer));
+            let Err(wanted) = updated else {
+                return Ok(());
+            };
+            let bytes = Box::pin(runtime.payloads().range(&wanted.value, 0..wanted.bytes)).await?;
+            // The start of a payload may end within a character.
+            let text = String::from_utf8(bytes)
+                .unwrap_or_else(|cut| String::from_utf8_lossy(cut.as_bytes()).into_owned());
+            view.lend(&wanted, text);
+        }
+    }
+
+    /// Takes a piece of live text. If the run has events that no update has seen, it appears with the next one.
+    pub fn add_text(&mut self, run: &Run, piece: &StepDelta) {
+        self.view.add_text(run, piece);
+    }
+
+    /// The user's message if a pass has sent it, and then the answers with the messages between them.
+    pub fn messages(&self) -> &[Message] {
+        self.view.messages()
+    }
+}
+
+/// The messages of a turn whose run is gone: its text, its files and its result.
+pub fn of_kept(turn: &SentTurn) -> Vec<Message> {
+    let sent = turn.message_id.as_ref().zip(turn.input.as_ref());
+    let sent = sent.map(|(id, input)| UserMessage::of_input(id, input.as_str()));
+    let answer = (turn.joined.is_none() && turn.workflow.is_some())
+        .then(|| Answer::of_result(turn.run, turn.status, turn.result.as_ref()));
+    let sent = sent.map(Message::User).into_iter();
+    sent.chain(answer.map(Message::Answer)).collect()
+}
+
+/// The text in a provider's response, as its followers have got it.
+fn proxied_text(runtime: &Runtime, route: &str, answer: StoredAnswer) -> String {
+    let exchange = Exchange {
+        route: route.into(),
+        head: Json::null(),
+        messages: Vec::new(),
+        answer: Some(answer),
+    };
+    let conversation = runtime.wires().map(|wires| wires.conversation(&[exchange]));
+    match conversation.and_then(|mut conversation| conversation.messages.pop()) {
+        // The record hides a secret within each block, and the live text also one that spans two.
+        Some(model::Message::Assistant(reply)) => runtime.services.secrets.mask_text(reply.text),
+        Some(_) | None => String::new(),
+    }
+}

@@ -1,0 +1,221 @@
+//! A call as a page sees it: its arguments, and how far it is.
+
+use serde_json::{Map, Value, json};
+
+use super::ids;
+use super::message::CallState;
+use super::progress::is_dormant;
+use super::sight::Sight;
+use super::values::{Values, Wanted};
+use crate::ids::StepIndex;
+use crate::json::Json;
+use crate::limits::CHAT_VALUE_BYTES;
+use crate::model::conversation::arguments;
+use crate::run::values::hide;
+use crate::run::{Run, StepStatus};
+use crate::tool::ErrorKind;
+
+/// What stands in place of a large value.
+const TOO_LARGE: &str = r#"{"note":"This value is too large to show."}"#;
+/// The member in which the SDKs name the class of a value.
+const CLASS: &str = "$class";
+
+/// A step that a sight lists as a call.
+#[derive(Debug)]
+pub(super) struct ShownCall {
+    pub(super) name: String,
+    /// Its arguments, once they are known.
+    pub(super) input: Option<Json>,
+    /// The value of the run from which they were made.
+    source: Option<Json>,
+    /// Set once it has completed, unless it is an approval whose default has said no.
+    output: Option<Json>,
+}
+
+impl ShownCall {
+    /// That of a step, if the sight lists it.
+    pub(super) fn of(sight: &Sight, run: &Run, step: StepIndex) -> Option<Self> {
+        Some(Self {
+            name: sight.name_of(run, step)?.to_owned(),
+            input: None,
+            source: None,
+            output: None,
+        })
+    }
+
+    /// Follows a change of its step.
+    pub(super) fn update(
+        &mut self,
+        sight: &Sight,
+        run: &Run,
+        step: StepIndex,
+        values: &mut Values,
+    ) -> Result<(), Wanted> {
+        if run.is_wait(step) {
+            return self.update_approval(sight, run, step, values);
+        }
+        let source = source_of_input(run, step);
+        if source != self.source.as_ref() {
+            let input = source.map(|source| input(run, step, source, values));
+            self.input = input.transpose()?.map(|input| shown_input(sight, input));
+            self.source = source.cloned();
+        }
+        self.output = match run.output(step) {
+            Some(output) if output.size() > CHAT_VALUE_BYTES => Some(Json::from_trusted(TOO_LARGE)),
+            Some(output) => {
+                let mut output: Value = values.read(output)?;
+                if run.executor(step).is_inline() {
+                    drop_classes(&mut output);
+                }
+                Some(Json::from_value(&output))
+            }
+            None => None,
+        };
+        Ok(())
+    }
+
+    /// An approval that stands alone shows neither who has answered nor their comment.
+    fn update_approval(
+        &mut self,
+        sight: &Sight,
+        run: &Run,
+        step: StepIndex,
+        values: &Values,
+    ) -> Result<(), Wanted> {
+        let question = run.step(step).and_then(|state| state.question.as_deref());
+        let question = question.filter(|_| sight.may_confirm(run, step));
+        self.input = question.map(|text| Json::from_value(&json!({ "text": text })));
+        let said = run.output(step).map(|output| values.read::<Value>(output));
+        let is_yes = |said: &Value| *said == true || said["approved"] == true;
+        let yes = said.transpose()?.filter(is_yes);
+        self.output = yes.map(|_| Json::from_trusted(r#"{"approved":true}"#));
+        Ok(())
+    }
+
+    /// How far it is; `id` is that of its part.
+    pub(super) fn state(&self, sight: &Sight, run: &Run, step: StepIndex, id: &str) -> CallState {
+        let Some(state) = run.step(step) else {
+            return CallState::Failed;
+        };
+        // A call that has begun fails with the same kind if something inside of it is rejected.
+        let is_refused = || {
+            let kind = state.error.as_ref().map(|error| error.kind);
+            kind == Some(ErrorKind::Rejected) && state.input.is_none()
+                || kind == Some(ErrorKind::Timeout) && run.is_wait(step)
+        };
+        match state.status {
+            StepStatus::Completed => {
+                (self.output.clone()).map_or(CallState::Denied, CallState::Done)
+            }
+            StepStatus::Failed if is_refused() && sight.may_confirm(run, step) => CallState::Denied,
+            StepStatus::Failed | StepStatus::Cancelled | StepStatus::Skipped => CallState::Failed,
+            _ if run.status().is_ended() || is_dormant(run, step) => CallState::Failed,
+            StepStatus::Waiting if sight.asks(run, step) => CallState::Asking {
+                approval: ids::of_approval(id, state.attempted_at),
+                until: state.until,
+            },
+            StepStatus::Pending | StepStatus::Running | StepStatus::Waiting => CallState::Running,
+        }
+    }
+}
+
+/// The value that has the arguments of a call. For an agent it is a person's edit, or else the answer of its model.
+fn source_of_input(run: &Run, step: StepIndex) -> Option<&Json> {
+    match (run.recorded_call(step), asked_in(run, step)) {
+        (Some(call), _) => Some(&call.input),
+        (None, Some((turn, _))) => edit_of(run, step).or_else(|| run.output(turn)),
+        (None, None) => run.step(step)?.input.as_ref(),
+    }
+}
+
+/// The turn of an agent in which its model has asked for a call, and the position of the call in that answer.
+fn asked_in(run: &Run, step: StepIndex) -> Option<(StepIndex, usize)> {
+    let graph = &run.facts.graph;
+    let part = graph.part(graph.part_of(step))?;
+    let turn = graph.added_at(run.agent_of(step)?, part.number, 0)?;
+    Some((turn, (part.call as usize).checked_sub(1)?))
+}
+
+fn edit_of(run: &Run, step: StepIndex) -> Option<&Json> {
+    run.facts.calls.approved.get(&step)?.as_ref()
+}
+
+/// The arguments of a call without those that its agent has fixed; `None` if they are too large.
+fn input(
+    run: &Run,
+    step: StepIndex,
+    source: &Json,
+    values: &mut Values,
+) -> Result<Option<Value>, Wanted> {
+    let Some(((turn, position), agent)) = asked_in(run, step).zip(run.agent_of(step)) else {
+        if source.size() > CHAT_VALUE_BYTES {
+            return Ok(None);
+        }
+        let mut input: Value = values.read(source)?;
+        match input.as_object_mut() {
+            // The entries of its tools have their names and their fixed arguments.
+            Some(input) if run.is_agent(step) => _ = input.shift_remove("tools"),
+            // The TypeScript SDK adds it for the context that a framework has passed.
+            Some(input) if run.executor(step).is_inline() => _ = input.shift_remove("tool_call_id"),
+            Some(_) | None => {}
+        }
+        return Ok(Some(input));
+    };
+    let written = match edit_of(run, step) {
+        Some(edit) => values.read(edit)?,
+        None => {
+            let reply = values.reply(run, turn)?;
+            let call = reply.and_then(|reply| reply.calls.get(position));
+            let written = call.and_then(|call| arguments(&call.arguments).ok());
+            written.unwrap_or_else(|| json!({}))
+        }
+    };
+    let tool = run.facts.graph.call(step).map(|call| call.name.as_str());
+    let terms = values.terms(run, agent)?;
+    let input = match terms.and_then(|terms| terms.fixed.get(tool?)) {
+        Some(fixed) => fixed.strip(written),
+        None => written,
+    };
+    Ok((Json::from_value(&input).size() <= CHAT_VALUE_BYTES).then_some(input))
+}
+
+fn shown_input(sight: &Sight, input: Option<Value>) -> Json {
+    let Some(input) = input else {
+        return Json::from_trusted(TOO_LARGE);
+    };
+    // The event stream has no credentials, so both sides are compared without them.
+    let mut input = hide::input(&input).into_owned();
+    let fixed = Value::Object(sight.fixed.clone());
+    if let Value::Object(fixed) = &*hide::input(&fixed) {
+        drop_fixed(&mut input, fixed);
+    }
+    Json::from_value(&input)
+}
+
+/// Removes the members that repeat a fixed input, at any depth.
+fn drop_fixed(value: &mut Value, fixed: &Map<String, Value>) {
+    match value {
+        Value::Object(members) => {
+            members.retain(|name, member| fixed.get(name) != Some(&*member));
+            (members.values_mut()).for_each(|member| drop_fixed(member, fixed));
+        }
+        Value::Array(items) => items.iter_mut().for_each(|item| drop_fixed(item, fixed)),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
+    }
+}
+
+/// Puts its content in place of each value that an SDK has stored with the name of its class.
+fn drop_classes(value: &mut Value) {
+    match value {
+        Value::Object(members) if members.get(CLASS).is_some_and(Value::is_string) => {
+            let content = members.iter_mut().find(|(name, _)| *name != CLASS);
+            *value = content
+                .map(|(_, content)| content.take())
+                .unwrap_or_default();
+            drop_classes(value);
+        }
+        Value::Object(members) => members.values_mut().for_each(drop_classes),
+        Value::Array(items) => items.iter_mut().for_each(drop_classes),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
+    }
+}

@@ -1,0 +1,56 @@
+//! The ids that a page gets. Each begins with that of its run, and none shows the name of a step.
+//!
+//! ```text
+//!   RUN, RUN.2       the answers of a turn
+//!   RUN-HASH         a part
+//!   RUN-HASH-SINCE   the approval of a call
+//! ```
+
+use crate::ids::{Address, RunId};
+use crate::proxy::fingerprint;
+use crate::time::Timestamp;
+
+/// The length of a run's id.
+const RUN_CHARS: usize = 36;
+
+/// The run of an answer, a part or an approval.
+pub fn run_of_id(id: &str) -> Option<RunId> {
+    let (run, rest) = id.split_at_checked(RUN_CHARS)?;
+    let is_own = rest.is_empty() || rest.starts_with(['.', '-']);
+    run.parse().ok().filter(|_| is_own)
+}
+
+/// That of the answer which follows so many others of its run.
+pub(super) fn of_answer(run: RunId, earlier: usize) -> String {
+    match earlier {
+        0 => run.to_string(),
+        _ => format!("{run}.{}", earlier + 1),
+    }
+}
+
+pub(super) fn of_text(run: RunId, step: &Address) -> String {
+    of_part(run, &format!("text {step}"))
+}
+
+pub(super) fn of_call(run: RunId, step: &Address) -> String {
+    of_part(run, &format!("call {step}"))
+}
+
+pub(super) fn of_result(run: RunId) -> String {
+    of_part(run, "result")
+}
+
+fn of_part(run: RunId, what: &str) -> String {
+    let hash = fingerprint(format!("{run} {what}").as_bytes()) >> 64;
+    format!("{run}-{hash:016x}")
+}
+
+pub(super) fn of_approval(call: &str, since: Timestamp) -> String {
+    format!("{call}-{}", since.0)
+}
+
+/// The id of the call in that of an approval, and when it has asked.
+pub(super) fn in_approval(id: &str) -> Option<(&str, Timestamp)> {
+    let (call, since) = id.rsplit_once('-')?;
+    Some((call, Timestamp(since.parse().ok()?)))
+}

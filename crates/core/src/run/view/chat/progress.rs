@@ -1,0 +1,83 @@
+//! What is in progress in a turn, and the status that follows from that.
+
+use std::collections::BTreeSet;
+
+use super::message::Status;
+use super::sight::{Sight, open_question};
+use crate::ids::StepIndex;
+use crate::run::state::workflows::Stage;
+use crate::run::{Run, RunStatus, StepStatus};
+
+/// Whether the step, or a call around it, does nothing unless its function asks for it again.
+pub(super) fn is_dormant(run: &Run, step: StepIndex) -> bool {
+    let mut calls = run
+        .outward_steps(step)
+        .filter_map(|step| run.call_state(step));
+    calls.any(|call| call.stage == Stage::Dormant)
+}
+
+/// Whether the step, or a call around it, has given its place in the record to another.
+pub(super) fn is_replaced(run: &Run, step: StepIndex) -> bool {
+    let is_gone = |step| run.recorded_call(step).is_some() && run.call_state(step).is_none();
+    run.outward_steps(step).any(is_gone)
+}
+
+/// Whether the step runs or is about to, so that a page may expect more of it soon.
+pub(super) fn is_at_work(run: &Run, step: StepIndex) -> bool {
+    let Some(state) = run.step(step).filter(|_| !run.status().is_ended()) else {
+        return false;
+    };
+    match state.status {
+        StepStatus::Running => state.waiting.is_none() && !is_dormant(run, step),
+        // After a crash, a function need not ask for a lost call again.
+        StepStatus::Pending if run.executor(step).starts_on_request() => {
+            let code = run.record_around(step).and_then(|record| record.code);
+            !state.was_lost
+                && !is_dormant(run, step)
+                && !code.is_some_and(|code| run.is_resting_code(code))
+        }
+        StepStatus::Pending => run.added_by(step).is_some() && !is_dormant(run, step),
+        StepStatus::Waiting
+        | StepStatus::Completed
+        | StepStatus::Failed
+        | StepStatus::Skipped
+        | StepStatus::Cancelled => false,
+    }
+}
+
+/// The status of the last answer of a turn. `at_work` has the steps that are shown and [at work](is_at_work).
+pub(super) fn status(sight: &Sight, run: &Run, at_work: &[StepIndex]) -> Status {
+    let status = Status::of(run.status());
+    if status.is_at_rest() {
+        return status;
+    }
+    let open = || run.open_waits().map(|(step, _)| step);
+    // A call that waits for an answer inside of it is not in progress, though its step runs.
+    let around = |step| run.outward_steps(step).chain(run.awaited_by(step));
+    let blocked = BTreeSet::from_iter(open().flat_map(around));
+    let is_busy = !run.is_paused() && at_work.iter().any(|step| !blocked.contains(step));
+    if is_busy {
+        Status::Running
+    } else if open().any(|step| sight.asks(run, step)) {
+        Status::Asking
+    } else if open_question(run).is_some() {
+        Status::Completed
+    } else if !blocked.is_empty() {
+        Status::Waiting
+    } else {
+        status
+    }
+}
+
+impl Status {
+    /// That of a turn of which no more is known than this.
+    pub(super) fn of(status: RunStatus) -> Self {
+        match status {
+            RunStatus::Pending | RunStatus::Running => Self::Running,
+            RunStatus::Waiting => Self::Waiting,
+            RunStatus::Completed => Self::Completed,
+            RunStatus::Failed => Self::Failed,
+            RunStatus::Cancelled => Self::Stopped,
+        }
+    }
+}

@@ -1,0 +1,164 @@
+//! What a pass lets a page see and confirm.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+
+use super::ids;
+use crate::event::{CallKind, WaitKind};
+use crate::ids::{Address, StepIndex};
+use crate::limits;
+use crate::plan::{Finding, WaitFor};
+use crate::run::view::StepNames;
+use crate::run::{Hold, Phase, Run};
+use crate::time::Timestamp;
+
+/// What a page may see of a turn. Passes in use have it as it stands here.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Sight {
+    /// The steps whose text is shown; `None` for the model calls outside of every step.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub steps: Option<Vec<String>>,
+    /// The targets and labels of the calls that are shown.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub tools: Vec<String>,
+    /// Those of the calls whose approvals the page may answer. They are shown, too.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub confirm: Vec<String>,
+    /// The inputs that the pass fixes. No call shows an argument with the name and the value of one.
+    #[serde(skip_serializing_if = "Map::is_empty")]
+    pub fixed: Map<String, Value>,
+}
+
+impl Sight {
+    /// What is wrong with its names.
+    pub fn check(&self) -> Vec<Finding> {
+        let steps = StepNames(self.steps.as_deref().unwrap_or_default());
+        let mut findings = steps.check(|_| Ok(()));
+        let most = limits::TARGET_BYTES;
+        for (list, names) in [("tools", &self.tools), ("confirm", &self.confirm)] {
+            let is_wrong = |name: &String| !(1..=most).contains(&name.len());
+            findings.extend(names.iter().position(is_wrong).map(|index| Finding {
+                path: format!("{list}[{index}]"),
+                message: format!("must be the name or the label of a call, of 1 to {most} bytes"),
+            }));
+        }
+        findings
+    }
+
+    /// The step that has asked for the approval with this id and when, if the page may answer it. It may be decided
+    /// already, or stale.
+    pub fn approval(&self, run: &Run, id: &str) -> Option<(Address, Timestamp)> {
+        let (call, since) = ids::in_approval(id)?;
+        let steps = (0..run.steps.len()).map(StepIndex::from_position);
+        let mut steps = (steps.filter(|step| self.may_confirm(run, *step)))
+            .filter_map(|step| Some((step, run.address(step)?)));
+        let (step, address) = steps.find(|(_, address)| ids::of_call(run.id, address) == call)?;
+        // A call also asks for a higher budget. No time that a page makes up may be that of such a question.
+        let latest = run.step(step)?.attempted_at;
+        let asks_for_more = run.hold(step).is_some_and(|hold| hold != Hold::Approval);
+        (since < latest || since == latest && !asks_for_more).then_some((address, since))
+    }
+
+    /// The open approvals that the page may answer, each with the time at which it has opened.
+    pub fn open_approvals(&self, run: &Run) -> Vec<(Address, Timestamp)> {
+        let open = run.open_waits().filter(|(step, _)| self.asks(run, *step));
+        open.filter_map(|(step, _)| asked(run, step)).collect()
+    }
+
+    /// Whether the step waits for an approval that the page may answer.
+    pub(super) fn asks(&self, run: &Run, step: StepIndex) -> bool {
+        is_asking(run, step, WaitKind::Approval)
+            && run.hold(step).is_none_or(|hold| hold == Hold::Approval)
+            && self.may_confirm(run, step)
+    }
+
+    /// Whether an approval of this step is the page's to answer.
+    pub(super) fn may_confirm(&self, run: &Run, step: StepIndex) -> bool {
+        let allowed = run.thread().map_or(&[][..], |thread| &thread.confirm);
+        let is_allowed = |name: &str| allowed.iter().any(|known| **known == *name);
+        let has_approvers = || {
+            let planned = run.definition(step).and_then(|step| step.approvers());
+            planned.is_some() || run.facts.signals.approvers.contains_key(&step)
+        };
+        // The question for an agent's call has its arguments, so no payload is needed to know their size.
+        let bytes = || match run.recorded_call(step).filter(|_| !run.is_wait(step)) {
+            Some(call) => call.input.size(),
+            None => {
+                (run.step(step).and_then(|state| state.question.as_deref())).map_or(0, str::len)
+            }
+        };
+        names(run, step).any(|name| has(&self.confirm, name) && is_allowed(name))
+            && !has_approvers()
+            && bytes() <= limits::CHAT_VALUE_BYTES
+            && !run.is_in_undo(step)
+    }
+
+    /// The name under which the step is listed as a call.
+    pub(super) fn name_of<'a>(&self, run: &'a Run, step: StepIndex) -> Option<&'a str> {
+        names(run, step).find(|name| has(&self.tools, name) || has(&self.confirm, name))
+    }
+}
+
+/// The oldest open question that a message of a page answers, and when it has opened.
+pub fn open_question(run: &Run) -> Option<(Address, Timestamp)> {
+    let mut open = run.open_waits().map(|(step, _)| step);
+    let step = open.find(|step| {
+        is_asking(run, *step, WaitKind::Ask) && takes_words(run, *step) && !run.is_in_undo(*step)
+    })?;
+    asked(run, step)
+}
+
+/// Whether the step is a question whose answer may be a string.
+pub(super) fn takes_words(run: &Run, step: StepIndex) -> bool {
+    let wait = run.wait(step).filter(|_| run.is_wait(step));
+    let question = wait.filter(|wait| matches!(wait.on, WaitFor::Answer(_)));
+    question.is_some_and(|wait| wait.schema.as_ref().is_none_or(admits_string))
+}
+
+fn admits_string(schema: &Value) -> bool {
+    let kinds = &schema["type"];
+    let has = |member: &Value, fits: fn(&Value) -> bool| {
+        member.as_array().is_some_and(|all| all.iter().any(fits))
+    };
+    kinds == "string"
+        || has(kinds, |kind| kind == "string")
+        || has(&schema["anyOf"], admits_string)
+        || schema.as_object().is_some_and(Map::is_empty)
+}
+
+fn is_asking(run: &Run, step: StepIndex, kind: WaitKind) -> bool {
+    run.phase == Phase::Running
+        && run.facts.agenda.asking.get(&step) == Some(&kind)
+        && run.is_open(step)
+}
+
+fn asked(run: &Run, step: StepIndex) -> Option<(Address, Timestamp)> {
+    Some((run.address(step)?, run.step(step)?.attempted_at))
+}
+
+fn has(list: &[String], name: &str) -> bool {
+    list.iter().any(|listed| listed == name)
+}
+
+/// The target and the label of a step that is a call to a page.
+fn names(run: &Run, step: StepIndex) -> impl Iterator<Item = &str> {
+    let (target, label) = match (run.recorded_call(step), run.facts.graph.call(step)) {
+        // The workflow is the turn itself.
+        _ if step == StepIndex(0) || run.begins_turn(step) => (None, None),
+        (recorded, _) if run.is_wait(step) => {
+            let name = match recorded {
+                Some(call) => Some(call.name.as_deref().unwrap_or(call.target.as_str())),
+                None => run.definition(step).map(|step| step.id.as_str()),
+            };
+            let wait = run.wait(step);
+            let is_approval = wait.is_some_and(|wait| matches!(wait.on, WaitFor::Approval(_)));
+            (name.filter(|_| is_approval), None)
+        }
+        (Some(call), _) if matches!(call.kind, CallKind::Model | CallKind::Invalid) => (None, None),
+        (Some(call), _) => (Some(call.target.as_str()), call.name.as_deref()),
+        (None, Some(call)) => (Some(call.name.as_str()), None),
+        (None, None) => (run.tool(step).map(|tool| tool.as_str()), None),
+    };
+    target.into_iter().chain(label)
+}

@@ -1,0 +1,161 @@
+//! The text of a step: what it has streamed while it runs, and then what is recorded.
+
+use super::sight::{Sight, takes_words};
+use super::values::{ProxiedText, Values, Wanted};
+use crate::delta::StepDelta;
+use crate::ids::{Address, Attempt, StepIndex};
+use crate::plan::Step;
+use crate::proxy::StoredAnswer;
+use crate::run::view::StepNames;
+use crate::run::{Run, StepStatus};
+
+/// Where the record has the text of a step.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Source {
+    /// In the response of a provider.
+    Proxied,
+    /// In the answer of a model, whose task is the input of this step: the agent, or the `llm` call itself.
+    Model(StepIndex),
+    /// In its output, if that is a string.
+    Output,
+    /// In its question.
+    Question,
+}
+
+/// A step whose text a sight selects.
+#[derive(Debug)]
+pub(super) struct ShownText {
+    source: Source,
+    /// Whether its model answers with data, and not with words.
+    has_schema: bool,
+    pub(super) text: String,
+    /// The attempt that has streamed `text`, and how many characters that has; `None` for a recorded text.
+    streamed: Option<(Attempt, usize)>,
+    pub(super) version: u32,
+}
+
+impl ShownText {
+    /// That of a step, if the sight selects it.
+    pub(super) fn of(sight: &Sight, run: &Run, step: StepIndex, address: &Address) -> Option<Self> {
+        let (executor, definition) = (run.executor(step), run.definition(step)?);
+        let named = sight.steps.as_deref().map(StepNames);
+        let source = if takes_words(run, step) {
+            Source::Question
+        } else if executor.stores_a_request() || Step::is_model_call(definition) {
+            let caller = run.agent_of(step).unwrap_or(step);
+            let is_selected = match named {
+                Some(named) => named.around(run, address.as_str()).is_some(),
+                None => is_outside_steps(run, caller),
+            };
+            is_selected.then_some(match executor.stores_a_request() {
+                true => Source::Proxied,
+                false => Source::Model(caller),
+            })?
+        } else {
+            let is_call = definition.is_call() && !executor.is_body_of_parent();
+            (is_call && named?.name_exactly(run, step, address.as_str()))
+                .then_some(Source::Output)?
+        };
+        Some(Self {
+            source,
+            has_schema: false,
+            text: String::new(),
+            streamed: None,
+            version: 0,
+        })
+    }
+
+    /// Whether it is a question.
+    pub(super) fn is_question(&self) -> bool {
+        self.source == Source::Question
+    }
+
+    /// Whether it is a text for the page, as far as is known by now.
+    pub(super) fn is_shown(&self, run: &Run, step: StepIndex) -> bool {
+        match self.source {
+            Source::Proxied | Source::Question => true,
+            // A summary repeats the results of tools.
+            Source::Model(_) => !self.has_schema && !run.is_summary(step),
+            Source::Output => {
+                let call = run.record_around(step).zip(run.recorded_call(step));
+                call.is_none_or(|(record, call)| !record.parents.contains(&call.id))
+            }
+        }
+    }
+
+    /// Whether nothing more will be added.
+    pub(super) fn is_done(&self) -> bool {
+        self.streamed.is_none()
+    }
+
+    /// Follows a change of its step.
+    pub(super) fn update(
+        &mut self,
+        run: &Run,
+        step: StepIndex,
+        values: &mut Values,
+        proxied: ProxiedText<'_>,
+    ) -> Result<(), Wanted> {
+        let Some(state) = run.step(step) else {
+            return Ok(());
+        };
+        if let Source::Model(caller) = self.source {
+            self.has_schema = values.terms(run, caller)?.is_some_and(|it| it.has_schema);
+        }
+        let is_streaming = |(attempt, _): (Attempt, usize)| {
+            state.status == StepStatus::Running && state.attempt == attempt
+        };
+        if self.streamed.is_some_and(is_streaming) {
+            return Ok(());
+        }
+        let output = run.output(step).filter(|_| self.is_shown(run, step));
+        let text = match (self.source, output, run.recorded_call(step)) {
+            (Source::Question, ..) => state.question.as_deref().unwrap_or_default().to_owned(),
+            (Source::Proxied, Some(output), Some(call)) => {
+                let route = values.route(&call.input)?;
+                let answer: Option<StoredAnswer> = values.read(output)?;
+                answer.map_or_else(String::new, |answer| proxied(&route, answer))
+            }
+            (Source::Model(_), Some(_), _) => {
+                let reply = values.reply(run, step)?;
+                reply.map_or_else(String::new, |reply| reply.text.clone())
+            }
+            (Source::Output, Some(output), _) => values.string(output)?,
+            (Source::Proxied | Source::Model(_) | Source::Output, ..) => String::new(),
+        };
+        self.replace(text);
+        self.streamed = None;
+        Ok(())
+    }
+
+    /// Takes a piece of the running attempt. Returns whether it has only been appended.
+    pub(super) fn add(&mut self, piece: &StepDelta) -> bool {
+        let own = self.streamed.filter(|(of, _)| *of == piece.attempt);
+        let known = own.map_or(0, |(_, chars)| chars);
+        if piece.from > known {
+            // What lies between is lost, so the rest has to come from the record.
+            return false;
+        }
+        let is_appended = own.is_some() && piece.from == known;
+        if is_appended {
+            self.text.push_str(&piece.text);
+        } else {
+            // A reader that connects again gets the text from its start, and a new owner has only its later pieces.
+            let kept = self.text.chars().take(piece.from);
+            self.replace(kept.chain(piece.text.chars()).collect());
+        }
+        self.streamed = Some((piece.attempt, piece.from + piece.text.chars().count()));
+        is_appended
+    }
+
+    fn replace(&mut self, text: String) {
+        self.version += u32::from(!text.starts_with(&self.text));
+        self.text = text;
+    }
+}
+
+/// Whether the function of the turn's own workflow has made this call itself.
+fn is_outside_steps(run: &Run, step: StepIndex) -> bool {
+    let call = run.recorded_call(step);
+    call.is_some_and(|call| call.parent.is_none()) && run.added_by(step) == Some(StepIndex(0))
+}

@@ -1,0 +1,366 @@
+//! Keeps the messages of a turn current: it reads the steps that have changed, and puts their parts in order.
+
+use std::sync::Arc;
+
+use super::calls::ShownCall;
+use super::ids;
+use super::message::{Answer, Call, Message, Part, Status, Text, UserMessage};
+use super::progress::{self, is_at_work, is_replaced};
+use super::sight::Sight;
+use super::texts::ShownText;
+use super::values::{ProxiedText, Values, Wanted};
+use crate::delta::StepDelta;
+use crate::ids::{Attempt, RunId, Seq, StepIndex};
+use crate::json::Json;
+use crate::run::{Phase, Run, RunStatus, StepStatus};
+use crate::time::Timestamp;
+
+/// The messages of one turn for one sight.
+#[derive(Debug)]
+pub struct TurnMessages {
+    sight: Arc<Sight>,
+    /// In the order of their steps.
+    entries: Vec<Entry>,
+    /// How many steps were looked at for them.
+    scanned: usize,
+    /// How many of them are current at this event.
+    updated: (Seq, usize),
+    values: Values,
+    /// The message that has started the turn, if a pass has sent it.
+    sent: Option<UserMessage>,
+    /// Those that have answered its questions.
+    answers: Vec<UserMessage>,
+    /// The result, if it is a string.
+    result: String,
+    messages: Vec<Message>,
+    /// The event of the run that `messages` shows.
+    shown: Option<Seq>,
+}
+
+/// A step that may be a part.
+#[derive(Debug)]
+struct Entry {
+    step: StepIndex,
+    id: String,
+    /// The state of the step when it was read last. No value of it changes unless one of these does.
+    read: Option<(StepStatus, Attempt, Timestamp, bool)>,
+    content: Content,
+}
+
+#[derive(Debug)]
+enum Content {
+    Text(ShownText),
+    Call(ShownCall),
+}
+
+impl TurnMessages {
+    /// One that has seen nothing yet.
+    pub fn new(sight: Arc<Sight>) -> Self {
+        Self {
+            sight,
+            entries: Vec::new(),
+            scanned: 0,
+            updated: (Seq(0), 0),
+            values: Values::default(),
+            sent: None,
+            answers: Vec::new(),
+            result: String::new(),
+            messages: Vec::new(),
+            shown: None,
+        }
+    }
+
+    /// The messages as of the last update, with the text that was added since.
+    pub fn messages(&self) -> &[Message] {
+        &self.messages
+    }
+
+    /// Follows the run, which may have any number of new events.
+    ///
+    /// # Errors
+    /// A payload that it needs first. [Lend](TurnMessages::lend) it, and call this again.
+    pub fn update(&mut self, run: &Run, proxied: ProxiedText<'_>) -> Result<(), Wanted> {
+        if self.shown == Some(run.seq) {
+            return Ok(());
+        }
+        self.scan(run);
+        if self.updated.0 != run.seq {
+            self.updated = (run.seq, 0);
+        }
+        while let Some(entry) = self.entries.get_mut(self.updated.1) {
+            entry.update(&self.sight, run, &mut self.values, proxied)?;
+            self.values.give_back();
+            self.updated.1 += 1;
+        }
+        self.read_words(run)?;
+        self.values.give_back();
+        self.arrange(run);
+        Ok(())
+    }
+
+    /// Gives it the bytes that it has wanted, as text.
+    pub fn lend(&mut self, wanted: &Wanted, text: String) {
+        self.values.lend(wanted, text);
+    }
+
+    /// Takes a piece of live text. If the run has events that no update has seen, it appears with the next one.
+    pub fn add_text(&mut self, run: &Run, piece: &StepDelta) {
+        let is_running = |step: &StepIndex| {
+            let state = run.step(*step);
+            state.is_some_and(|it| it.status == StepStatus::Running && it.attempt == piece.attempt)
+        };
+        let Some(step) = run.find(piece.step.as_str()).filter(is_running) else {
+            return;
+        };
+        self.scan(run);
+        let behind = self.entries.partition_point(|entry| entry.step <= step);
+        let entry = self.entries[..behind].last_mut();
+        let Some(Entry {
+            id,
+            content: Content::Text(text),
+            ..
+        }) = entry.filter(|entry| entry.step == step)
+        else {
+            return;
+        };
+        let (was_empty, is_appended) = (text.text.is_empty(), text.add(piece));
+        if self.shown != Some(run.seq) {
+            return;
+        }
+        if !is_appended || was_empty {
+            self.arrange(run);
+        } else if let Some(part) = find_text(&mut self.messages, id) {
+            part.text.push_str(&piece.text);
+        }
+    }
+
+    /// Makes the entries of new steps. The text of a step comes behind its call.
+    fn scan(&mut self, run: &Run) {
+        for step in (self.scanned..run.steps.len()).map(StepIndex::from_position) {
+            let Some(address) = run.address(step).filter(|_| !run.is_in_undo(step)) else {
+                continue;
+            };
+            let call = ShownCall::of(&self.sight, run, step);
+            let call = call.map(|call| (ids::of_call(run.id, &address), Content::Call(call)));
+            let text = ShownText::of(&self.sight, run, step, &address);
+            let text = text.map(|text| (ids::of_text(run.id, &address), Content::Text(text)));
+            let entries = call.into_iter().chain(text).map(|(id, content)| Entry {
+                step,
+                id,
+                read: None,
+                content,
+            });
+            self.entries.extend(entries);
+        }
+        self.scanned = self.scanned.max(run.steps.len());
+    }
+
+    /// Reads what pages have sent, and the result.
+    fn read_words(&mut self, run: &Run) -> Result<(), Wanted> {
+        if let (None, Some(sent), Some(accepted)) = (&self.sent, run.sent(), &run.accepted) {
+            let input = self.values.whole(&accepted.input)?;
+            self.sent = Some(UserMessage::of_input(&sent.id, input));
+        }
+        for answer in run.sent_answers().iter().skip(self.answers.len()) {
+            let text = self.values.string(&answer.data)?;
+            self.answers.push(UserMessage::of_text(&answer.id, text));
+        }
+        let result = run
+            .result
+            .as_ref()
+            .filter(|_| run.phase == Phase::Completed);
+        self.result = match result.filter(|_| run.joined().is_none()) {
+            Some(result) => self.values.string(result)?,
+            None => String::new(),
+        };
+        Ok(())
+    }
+
+    fn arrange(&mut self, run: &Run) {
+        self.shown = Some(run.seq);
+        self.messages.clear();
+        self.messages.extend(self.sent.clone().map(Message::User));
+        let has_begun = run.was_admitted() || run.status().is_ended();
+        if !has_begun || run.joined().is_some() || run.replaces_state() {
+            return;
+        }
+        let (mut drafts, at_work) = self.drafts(run);
+        if !is_said(&self.result, &drafts)
+            && let Some(last) = drafts.last_mut()
+        {
+            last.parts.push(Part::Text(Text {
+                begins_step: last.ends_with_call(),
+                ..result_text(run.id, self.result.clone())
+            }));
+        }
+        let mut replies = self.answers.iter();
+        for (earlier, draft) in drafts.into_iter().enumerate() {
+            let reply = replies.next();
+            self.messages.push(Message::Answer(Answer {
+                id: ids::of_answer(run.id, earlier),
+                status: match reply {
+                    Some(_) => Status::Completed,
+                    None => progress::status(&self.sight, run, &at_work),
+                },
+                parts: draft.parts,
+            }));
+            self.messages.extend(reply.cloned().map(Message::User));
+        }
+    }
+
+    /// The parts of each answer, and the steps among the entries that are at work.
+    fn drafts(&self, run: &Run) -> (Vec<Draft>, Vec<StepIndex>) {
+        let answers = run.sent_answers().iter();
+        let ends = Vec::from_iter(answers.map(|answer| answer.steps_before));
+        let mut drafts = Vec::from_iter((0..=ends.len()).map(|_| Draft::new()));
+        let mut at_work = Vec::new();
+        for Entry {
+            step, id, content, ..
+        } in &self.entries
+        {
+            let Some(state) = run.step(*step).filter(|_| !is_replaced(run, *step)) else {
+                continue;
+            };
+            let draft = &mut drafts[ends.partition_point(|end| *end <= step.position())];
+            match content {
+                Content::Call(call) => {
+                    let Some(input) = call.input.clone() else {
+                        continue;
+                    };
+                    let call = Call {
+                        id: id.clone(),
+                        name: call.name.clone(),
+                        input,
+                        state: call.state(&self.sight, run, *step, id),
+                    };
+                    draft.add_call(call, state.completed_at);
+                    at_work.extend(is_at_work(run, *step).then_some(*step));
+                }
+                Content::Text(text) if text.is_shown(run, *step) => {
+                    let is_coming = !text.is_question() && is_at_work(run, *step);
+                    at_work.extend(is_coming.then_some(*step));
+                    if !text.text.is_empty() {
+                        let part = Text {
+                            id: id.clone(),
+                            text: text.text.clone(),
+                            is_done: text.is_done(),
+                            begins_step: false,
+                            version: text.version,
+                        };
+                        draft.add_text(part, state.attempted_at);
+                    } else if is_coming {
+                        // A stream cannot put a part in front of one that it has sent.
+                        break;
+                    }
+                }
+                Content::Text(_) => {}
+            }
+        }
+        (drafts, at_work)
+    }
+}
+
+impl Entry {
+    fn update(
+        &mut self,
+        sight: &Sight,
+        run: &Run,
+        values: &mut Values,
+        proxied: ProxiedText<'_>,
+    ) -> Result<(), Wanted> {
+        let is_approved = run.is_call_approved(self.step);
+        let state = run.step(self.step);
+        let state = state.map(|it| (it.status, it.attempt, it.attempted_at, is_approved));
+        if state != self.read {
+            match &mut self.content {
+                Content::Text(text) => text.update(run, self.step, values, proxied)?,
+                Content::Call(call) => call.update(sight, run, self.step, values)?,
+            }
+            self.read = state;
+        }
+        Ok(())
+    }
+}
+
+/// An answer while its parts are gathered.
+struct Draft {
+    parts: Vec<Part>,
+    /// When the last of its calls has ended; `None` if one has not.
+    calls_ended: Option<Timestamp>,
+}
+
+impl Draft {
+    fn new() -> Self {
+        Self {
+            parts: Vec::new(),
+            calls_ended: Some(Timestamp::default()),
+        }
+    }
+
+    fn ends_with_call(&self) -> bool {
+        matches!(self.parts.last(), Some(Part::Call(_)))
+    }
+
+    fn add_call(&mut self, call: Call, ended: Option<Timestamp>) {
+        self.calls_ended = self.calls_ended.zip(ended).map(|(a, b)| a.max(b));
+        self.parts.push(Part::Call(call));
+    }
+
+    fn add_text(&mut self, mut text: Text, began: Timestamp) {
+        text.begins_step =
+            self.ends_with_call() && self.calls_ended.is_some_and(|ended| ended <= began);
+        self.parts.push(Part::Text(text));
+    }
+}
+
+impl Answer {
+    /// That of a turn whose run is gone. The result is no reference.
+    pub fn of_result(run: RunId, status: RunStatus, result: Option<&Json>) -> Self {
+        let result = result.filter(|_| status == RunStatus::Completed);
+        let text = result.and_then(|result| serde_json::from_str::<String>(result.as_str()).ok());
+        let text = text.filter(|text| !text.trim().is_empty());
+        Self {
+            id: ids::of_answer(run, 0),
+            status: Status::of(status),
+            parts: Vec::from_iter(text.map(|text| Part::Text(result_text(run, text)))),
+        }
+    }
+}
+
+fn result_text(run: RunId, text: String) -> Text {
+    Text {
+        id: ids::of_result(run),
+        text,
+        is_done: true,
+        begins_step: false,
+        version: 0,
+    }
+}
+
+/// Whether the result is one of the texts, or the end of all of them together. White space does not count.
+fn is_said(result: &str, drafts: &[Draft]) -> bool {
+    fn letters(text: &str) -> impl DoubleEndedIterator<Item = char> {
+        text.chars().filter(|letter| !letter.is_whitespace())
+    }
+    let texts = || {
+        let parts = drafts.iter().flat_map(|draft| &draft.parts);
+        parts.filter_map(|part| match part {
+            Part::Text(text) => Some(text.text.as_str()),
+            Part::Call(_) => None,
+        })
+    };
+    let mut backward = texts().flat_map(letters).rev();
+    (letters(result).rev()).all(|letter| backward.next() == Some(letter))
+        || texts().any(|text| letters(text).eq(letters(result)))
+}
+
+fn find_text<'a>(messages: &'a mut [Message], id: &str) -> Option<&'a mut Text> {
+    let answers = messages.iter_mut().filter_map(|message| match message {
+        Message::Answer(answer) => Some(&mut answer.parts),
+        Message::User(_) => None,
+    });
+    answers.flatten().rev().find_map(|part| match part {
+        Part::Text(text) if text.id == id => Some(text),
+        Part::Text(_) | Part::Call(_) => None,
+    })
+}

@@ -1,0 +1,135 @@
+//! Reads the values of a run. Its caller lends it those that are stored apart, one entry at a time.
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+
+use crate::ids::StepIndex;
+use crate::json::Json;
+use crate::model::grant::Grant;
+use crate::model::{FixedArguments, Reply};
+use crate::payload::PayloadHash;
+use crate::proxy::StoredAnswer;
+use crate::run::Run;
+
+/// So many bytes at the start of a stored request contain its route.
+const ROUTE_BYTES: usize = 1 << 10;
+
+/// Gives the text of a provider's answer to a request on this route.
+pub type ProxiedText<'a> = &'a dyn Fn(&str, StoredAnswer) -> String;
+
+/// A payload that a view needs before it can go on.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Wanted {
+    /// Its reference.
+    pub value: Json,
+    /// How many of its first bytes are needed.
+    pub bytes: usize,
+}
+
+/// What a view has read, and may need again.
+#[derive(Debug, Default)]
+pub(super) struct Values {
+    lent: BTreeMap<(PayloadHash, usize), String>,
+    /// Those of each `llm` or `agent` step.
+    terms: BTreeMap<StepIndex, Terms>,
+    /// The output that was read last of an agent's turn. Its text and all of its calls are in there.
+    reply: Option<(Json, Reply)>,
+}
+
+/// What counts here of a model's task.
+#[derive(Debug, Default)]
+pub(super) struct Terms {
+    pub(super) has_schema: bool,
+    /// The fixed arguments of each tool that has any.
+    pub(super) fixed: BTreeMap<String, FixedArguments>,
+}
+
+impl Values {
+    pub(super) fn lend(&mut self, wanted: &Wanted, text: String) {
+        if let Some(payload) = wanted.value.reference() {
+            self.lent.insert((payload.hash, wanted.bytes), text);
+        }
+    }
+
+    /// Drops what was lent.
+    pub(super) fn give_back(&mut self) {
+        self.lent.clear();
+    }
+
+    /// The JSON text of a value.
+    pub(super) fn whole<'a>(&'a self, value: &'a Json) -> Result<&'a str, Wanted> {
+        self.start(value, value.size())
+    }
+
+    /// At least so many of its first bytes.
+    fn start<'a>(&'a self, value: &'a Json, bytes: usize) -> Result<&'a str, Wanted> {
+        let Some(payload) = value.reference() else {
+            return Ok(value.as_str());
+        };
+        let lent = self.lent.get(&(payload.hash, bytes));
+        lent.map(String::as_str).ok_or_else(|| Wanted {
+            value: value.clone(),
+            bytes,
+        })
+    }
+
+    /// A value in this form, or the default if it has another.
+    pub(super) fn read<T: Default + for<'de> Deserialize<'de>>(
+        &self,
+        value: &Json,
+    ) -> Result<T, Wanted> {
+        Ok(serde_json::from_str(self.whole(value)?).unwrap_or_default())
+    }
+
+    /// The string that a value is; empty if it is something else, which is not read then.
+    pub(super) fn string(&self, value: &Json) -> Result<String, Wanted> {
+        match self.start(value, 1)?.starts_with('"') {
+            true => self.read(value),
+            false => Ok(String::new()),
+        }
+    }
+
+    /// The route of a proxied call, without a look at the conversation behind it.
+    pub(super) fn route(&self, request: &Json) -> Result<String, Wanted> {
+        let text = self
+            .start(request, ROUTE_BYTES)?
+            .strip_prefix(r#"{"route":"#);
+        let mut rest = serde_json::Deserializer::from_str(text.unwrap_or_default());
+        Ok(String::deserialize(&mut rest).unwrap_or_default())
+    }
+
+    /// The terms of an `llm` or `agent` step; `None` before it has begun.
+    pub(super) fn terms(&mut self, run: &Run, step: StepIndex) -> Result<Option<&Terms>, Wanted> {
+        #[derive(Default, Deserialize)]
+        #[serde(default)]
+        struct Task {
+            schema: Option<IgnoredAny>,
+            tools: Vec<Grant>,
+        }
+        let input = run.step(step).and_then(|state| state.input.as_ref());
+        if let Some(input) = input.filter(|_| !self.terms.contains_key(&step)) {
+            let task: Task = self.read(input)?;
+            let tools = task.tools.into_iter().filter(|tool| !tool.input.is_empty());
+            let terms = Terms {
+                has_schema: task.schema.is_some(),
+                fixed: tools.map(|tool| (tool.name, tool.input)).collect(),
+            };
+            self.terms.insert(step, terms);
+        }
+        Ok(self.terms.get(&step))
+    }
+
+    /// The answer of a model step; `None` unless that has completed.
+    pub(super) fn reply(&mut self, run: &Run, step: StepIndex) -> Result<Option<&Reply>, Wanted> {
+        let Some(output) = run.output(step) else {
+            return Ok(None);
+        };
+        if self.reply.as_ref().is_none_or(|(read, _)| read != output) {
+            self.reply = Some((output.clone(), self.read(output)?));
+        }
+        Ok(self.reply.as_ref().map(|(_, reply)| reply))
+    }
+}
