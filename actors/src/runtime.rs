@@ -16,6 +16,7 @@ mod load;
 mod models;
 mod observing;
 mod owning;
+mod passes;
 mod plans;
 mod replaying;
 mod resetting;
@@ -58,10 +59,11 @@ use crate::workers::{catalog, service::TaskService, sweeper::Sweeper};
 pub use crate::node::error::StartError;
 pub use crate::observe::metrics::planner::PlannerFigures;
 pub use crate::ports::options::{Options, Owning, Restore};
-pub use crate::support::error::{ChangeError, Occupied, ReadError, ThreadRefusal};
+pub use crate::support::error::{ChangeError, Irreplaceable, Occupied, ReadError, ThreadRefusal};
 pub use crate::support::lease::Leased;
+pub use crate::triggers::concurrency::thread::marks::EraseMarks;
 pub use crate::triggers::concurrency::thread::view::{
-    ThreadPage, ThreadSummary, ThreadView, TurnPage, TurnView,
+    SentTurn, ThreadPage, ThreadSummary, ThreadView, TurnPage, TurnView,
 };
 pub use evaluations::EvaluationProgress;
 pub use journals::{Journal, JournalError};

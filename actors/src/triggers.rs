@@ -3,6 +3,7 @@
 pub(crate) mod concurrency;
 pub mod hooks;
 pub mod notify;
+pub mod passes;
 pub mod schedules;
 pub(crate) mod services;
 pub(crate) mod source;

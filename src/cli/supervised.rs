@@ -191,8 +191,8 @@ impl SupervisedWorkers {
         let (commands, until) = (self.commands.clone(), Instant::now() + limits::WORKER_START);
         router.layer(map_request(move |request: Request| {
             let path = request.uri().path();
-            let has_plan =
-                !request.method().is_safe() && (path.ends_with("/runs") || path.contains("/plans"));
+            let has_plan = !request.method().is_safe()
+                && (path.ends_with("/runs") || path.ends_with("/passes") || path.contains("/plans"));
             let commands = commands.clone();
             async move {
                 if has_plan && Instant::now() < until {

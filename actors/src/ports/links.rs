@@ -11,6 +11,7 @@
 //! (`links/hide.rs`).
 
 mod hide;
+mod seal;
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -195,19 +196,23 @@ impl Links {
         else {
             return Ok(None);
         };
-        let known = match self.key.get() {
-            Some(key) => Some(*key),
-            // A request never makes the first key.
-            None => stored(store).await?,
-        };
+        let known = self.known_key(store).await?;
         let (Some(key), Ok(proof)) = (known, u128::from_str_radix(proof, 16)) else {
             return Ok(None);
         };
-        // Another request may have read the same meanwhile.
-        let _ = self.key.set(key);
-        let mac = mac(&key, purpose).chain_update(text);
+        let mac = mac(key, purpose).chain_update(text);
         let is_own = mac.verify_truncated_left(&proof.to_be_bytes()).is_ok();
         Ok(is_own.then_some(text))
+    }
+
+    /// The key, if the store has one. A request with a token never makes the first key.
+    async fn known_key(&self, store: &dyn RunStore) -> Result<Option<&Key>, Error> {
+        if self.key.get().is_none()
+            && let Some(key) = stored(store).await?
+        {
+            return Ok(Some(self.key.get_or_init(|| std::future::ready(key)).await));
+        }
+        Ok(self.key.get())
     }
 }
 

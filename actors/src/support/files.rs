@@ -135,6 +135,15 @@ impl Files {
         Ok(content)
     }
 
+    /// Removes files that were stored for a request which was then refused. Those that a run names stay.
+    ///
+    /// # Errors
+    /// When the store fails; a sweep removes them then.
+    pub async fn discard(&self, unwanted: &[FileId]) -> Result<(), FileError> {
+        files::remove_unnamed(self.store.as_ref(), unwanted, &Default::default()).await?;
+        Ok(())
+    }
+
     /// Whether a run has named a file, or the file was made for it.
     ///
     /// # Errors

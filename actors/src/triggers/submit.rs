@@ -3,7 +3,9 @@
 mod checker;
 mod claims;
 mod opening;
+mod pass;
 mod workflow;
 
 pub(crate) use checker::{Checker, check};
 pub(crate) use opening::opening;
+pub(crate) use pass::{check_pass, takes};

@@ -55,6 +55,8 @@ pub struct SkippedTick {
 /// A request to run a stored plan now.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
+// In the document, `PlanRun` is the body of `POST /runs` that has a plan.
+#[schema(as = StoredPlanOptions)]
 pub struct PlanRun {
     /// Values that replace those of the plan's `input`.
     #[schema(value_type = Option<BTreeMap<String, Value>>)]

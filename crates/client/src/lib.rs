@@ -49,6 +49,7 @@ mod hooks;
 mod models;
 mod operate;
 mod outage;
+mod passes;
 mod plans;
 mod request;
 mod runs;
@@ -75,7 +76,7 @@ use reqwest::Url;
 use reqwest::header::HeaderMap;
 
 pub use bench::BenchConnection;
-pub use crane_api_types::{Cap, CapSettings, CodeVersion};
+pub use crane_api_types::{Cap, CapSettings, ChatPass, CodeVersion, NewChatPass};
 pub use crane_api_types::{
     Divergence, DivergentCall, Event, FollowLink, HookResponse, HookSample, Message, NewFollowLink,
     NewRun, OpenWait, PlanRun, RefusedHook, Run, RunPlan, RunSummary, RunWarning, Schedule,

@@ -18,6 +18,7 @@ mod auth;
 mod backups;
 mod body;
 mod caps;
+mod chat;
 mod cluster;
 mod compression;
 mod console;
@@ -48,6 +49,7 @@ mod nodes;
 mod openapi;
 mod operate;
 mod outgoing;
+mod passes;
 mod plans;
 mod proxy;
 mod query;
@@ -94,6 +96,7 @@ pub fn router(api: Api) -> Router {
         .merge(identity::routes())
         .merge(runs::routes())
         .merge(threads::routes())
+        .merge(passes::routes())
         .merge(erasure::routes())
         .merge(evaluations::routes())
         .merge(events::routes())
@@ -114,6 +117,7 @@ pub fn router(api: Api) -> Router {
         .merge(docs::root_routes())
         .merge(links::routes())
         .merge(follow_links::routes())
+        .merge(chat::routes())
         .merge(hooks::routes())
         .split_for_parts();
     match openapi::text(&document, &api, !api.config.tokens.is_empty()) {

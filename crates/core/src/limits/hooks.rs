@@ -25,3 +25,15 @@ pub const FOLLOWED_QUESTIONS: usize = 20;
 pub const FOLLOWED_VALUE_BYTES: usize = 256;
 /// The pause of a browser before it opens a follow link again.
 pub const FOLLOW_RETRY: Duration = Duration::from_secs(1);
+/// How long a chat pass is valid by default.
+pub const PASS_TTL: Duration = Duration::from_secs(15 * 60);
+/// Limit: the life of a chat pass.
+pub const LONGEST_PASS_TTL: Duration = Duration::from_secs(24 * 3600);
+/// Limit: bytes of the token of a chat pass, which holds its fixed inputs and its labels.
+pub const PASS_BYTES: usize = 4 << 10;
+/// Limit: files in one message of a page.
+pub const POSTED_FILES: usize = 32;
+/// Limit: answers to approvals in one request of a page.
+pub const POSTED_DECISIONS: usize = 256;
+/// How often a page's request looks at its thread again when another request has changed that meanwhile.
+pub const POSTED_TRIES: usize = 5;

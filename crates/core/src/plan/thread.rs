@@ -10,6 +10,7 @@ use super::findings::{Findings, Place};
 use super::{Finding, Plan};
 use crate::concurrency::Concurrency;
 use crate::concurrency::thread::Thread;
+use crate::expr::InputNames;
 use crate::json::Json;
 use crate::limits;
 
@@ -18,6 +19,8 @@ use crate::limits;
 pub struct ThreadSpec {
     name: Arc<str>,
     line: Concurrency,
+    /// What the key reads of the input.
+    inputs: InputNames,
     keep: Duration,
     confirm: Vec<Arc<str>>,
 }
@@ -44,12 +47,24 @@ impl ThreadSpec {
         if findings.count() > 0 {
             return Err(findings.into_list());
         }
+        let (line, inputs) = line(fields)?;
         Ok(Self {
             name: name.into(),
-            line: line(fields)?,
+            line,
+            inputs,
             keep,
             confirm,
         })
+    }
+
+    /// Whether its key may depend on this member of the input.
+    pub fn key_reads(&self, name: &str) -> bool {
+        self.inputs.may_use(name)
+    }
+
+    /// The approvals that a page may be allowed to answer.
+    pub fn confirm(&self) -> &[Arc<str>] {
+        &self.confirm
     }
 
     /// The thread of a message with this input and this value of `run.tenant`.
@@ -69,7 +84,7 @@ impl ThreadSpec {
 }
 
 /// `key` and `overflow` are those of a concurrency key, and are read as in a plan.
-fn line(fields: &Map<String, Value>) -> Result<Concurrency, Vec<Finding>> {
+fn line(fields: &Map<String, Value>) -> Result<(Concurrency, InputNames), Vec<Finding>> {
     let plan = json!({
         "concurrency": { "key": fields.get("key"), "overflow": fields.get("overflow") },
         "steps": [{ "id": "turn", "tool": "echo" }],
@@ -79,7 +94,7 @@ fn line(fields: &Map<String, Value>) -> Result<Concurrency, Vec<Finding>> {
         ..found
     };
     match Plan::load(&Json::from_value(&plan)) {
-        Ok(plan) => plan.concurrency.map(|line| *line).ok_or_else(Vec::new),
+        Ok(plan) => Ok((*plan.concurrency.ok_or_else(Vec::new)?, plan.inputs)),
         Err(findings) => Err(findings.into_iter().map(rename).collect()),
     }
 }

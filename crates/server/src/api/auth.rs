@@ -44,7 +44,7 @@ impl Access {
         }
         let route = request.extensions().get::<MatchedPath>();
         let need = roles::need(request.method(), route.map_or("", MatchedPath::as_str));
-        if need == Need::Nothing {
+        if matches!(need, Need::Nothing | Need::Pass) {
             return Ok(None);
         }
         let (caller, also_works) = match request.extensions().get() {
@@ -67,7 +67,7 @@ impl Access {
             Need::Role(role) | Need::RoleOrWork(role) => permit(role)?,
             Need::Approver if caller.groups.is_some() => permit(Role::Submit)?,
             Need::Approver => permit(Role::Operate)?,
-            Need::Nothing | Need::Token => {}
+            Need::Nothing | Need::Pass | Need::Token => {}
         }
         Ok(Some(caller.clone()))
     }
@@ -82,13 +82,17 @@ pub(super) fn is_health(path: &str) -> bool {
 }
 
 fn admit<'t>(tokens: &'t Tokens, headers: &HeaderMap) -> Result<&'t Known, &'static str> {
+    let known = tokens.find(token_of(headers)?);
+    known.ok_or("the token is not known to this node")
+}
+
+/// The bearer token of a request, or what is wrong with its header.
+pub(super) fn token_of(headers: &HeaderMap) -> Result<&[u8], &'static str> {
     let mut given = headers.get_all(header::AUTHORIZATION).iter();
     let (Some(value), None) = (given.next(), given.next()) else {
         return Err("one header is needed: Authorization: Bearer TOKEN");
     };
-    let token = bearer(value.as_bytes()).ok_or("it must be: Authorization: Bearer TOKEN")?;
-    let known = tokens.find(token);
-    known.ok_or("the token is not known to this node")
+    bearer(value.as_bytes()).ok_or("it must be: Authorization: Bearer TOKEN")
 }
 
 /// The token of a header's value; the scheme is written in any case.

@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
-use axum::http::{HeaderName, HeaderValue, Method, header};
-use tower_http::cors::{AllowOrigin, CorsLayer};
+use axum::http::{HeaderName, HeaderValue, Method};
+use tower_http::cors::{AllowHeaders, AllowOrigin, CorsLayer};
+
+use super::any_origin;
 
 /// The layer for these origins (`*` is all of them); `None` for an empty list.
 pub(super) fn layer(origins: &[String]) -> Option<CorsLayer> {
@@ -13,35 +15,18 @@ pub(super) fn layer(origins: &[String]) -> Option<CorsLayer> {
         // The configuration has seen to it that they are values of a header.
         some => {
             let listed = Vec::from_iter(some.iter().filter_map(|o| HeaderValue::from_str(o).ok()));
-            // This layer answers all preflight requests, also those for follow links.
+            // This layer answers all preflight requests, also those for follow links and chats.
             AllowOrigin::predicate(move |origin, request| {
-                listed.contains(origin) || super::any_origin::is_open(request.uri.path())
+                listed.contains(origin) || any_origin::is_open(request.uri.path())
             })
         }
     };
     let layer = CorsLayer::new()
         .allow_origin(allowed)
         .allow_methods([Method::GET, Method::POST, Method::PUT, Method::DELETE])
-        .allow_headers([
-            header::ACCEPT,
-            header::AUTHORIZATION,
-            header::CACHE_CONTROL,
-            header::CONTENT_TYPE,
-            HeaderName::from_static("idempotency-key"),
-            HeaderName::from_static("last-event-id"),
-            HeaderName::from_static("mcp-method"),
-            HeaderName::from_static("mcp-name"),
-            HeaderName::from_static("mcp-protocol-version"),
-            HeaderName::from_static("traceparent"),
-            HeaderName::from_static("x-request-id"),
-        ])
-        .expose_headers([
-            header::RETRY_AFTER,
-            HeaderName::from_static("x-total-count"),
-            HeaderName::from_static(crane_api_types::NEXT),
-            HeaderName::from_static("x-request-id"),
-        ])
-        .max_age(Duration::from_secs(600));
+        .allow_headers(AllowHeaders::mirror_request())
+        .expose_headers(any_origin::EXPOSED.map(HeaderName::from_static))
+        .max_age(Duration::from_secs(any_origin::PREFLIGHT_SECONDS));
     Some(layer)
 }
 
@@ -49,7 +34,7 @@ pub(super) fn layer(origins: &[String]) -> Option<CorsLayer> {
 mod tests {
     use axum::Router;
     use axum::body::Body;
-    use axum::http::{Request, Response};
+    use axum::http::{Request, Response, header};
     use axum::routing::get;
     use tower::ServiceExt;
 

@@ -6,7 +6,7 @@
 //!
 //! ```text
 //!   GET, HEAD, OPTIONS ────────────────────────────────> passes: changes nothing
-//!   the link to a question of a follow link ───────────> passes: it is a proof of its own
+//!   the link to a question of a follow link; /chat/ ───> passes: it has a proof of its own
 //!   Sec-Fetch-Site: same-origin, none ─────────────────> passes
 //!   Sec-Fetch-Site: other     Origin in cors_origins ──> passes, otherwise 403
 //!   Origin alone              in cors_origins, own ────> passes, otherwise 403

@@ -1,6 +1,6 @@
 //! Files: uploads and downloads, both as streams, and who may make them.
 
-mod media;
+pub(super) mod media;
 mod response;
 
 use axum::Extension;
@@ -63,7 +63,7 @@ async fn post_file(
 ) -> Result<Response, ApiError> {
     let (parts, mut body) = request.into_parts();
     let [name, task, tenant] = query::values(parts.uri.query(), ["name", "task", "tenant"])?;
-    let name = valid_name(name)?;
+    let name = valid_name(name).map_err(|problem| ApiError::parameter("name", problem))?;
     let files = api.node.runtime().files();
     if announced(&parts.headers).is_some_and(|bytes| bytes > files.limit() as u64) {
         return Err(FileError::TooLarge(files.limit()).into());
@@ -223,18 +223,17 @@ async fn permit_task(api: &Api, caller: &Caller, task: &str, file: FileId) -> Re
         .with(json!({ "needed": Role::Read, "file": file })))
 }
 
-fn valid_name(name: Option<String>) -> Result<String, ApiError> {
+/// The name of a new file, or what is wrong with it.
+pub(super) fn valid_name(name: Option<String>) -> Result<String, String> {
     let Some(name) = name.filter(|name| !name.is_empty()) else {
         return Ok("file".to_owned());
     };
     if name.len() > limits::FILE_NAME_BYTES {
         let (bytes, most) = (name.len(), limits::FILE_NAME_BYTES);
-        let detail = format!("has {bytes} bytes, and the limit is {most}");
-        return Err(ApiError::parameter("name", detail));
+        return Err(format!("has {bytes} bytes, and the limit is {most}"));
     }
     if name.contains(char::is_control) {
-        let detail = "must not contain control characters, such as a line break";
-        return Err(ApiError::parameter("name", detail));
+        return Err("must not contain control characters, such as a line break".to_owned());
     }
     Ok(name)
 }

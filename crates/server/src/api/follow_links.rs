@@ -6,6 +6,8 @@
 mod stream;
 mod viewer;
 
+use std::time::Duration;
+
 use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, StatusCode};
@@ -50,20 +52,11 @@ async fn post_follow(
     request: Request,
 ) -> Result<Response, ApiError> {
     let asked: NewFollowLink = body::read_options(request, api.limits.request_bytes).await?;
-    let ttl = asked
-        .ttl
-        .as_deref()
-        .map_or(Ok(limits::FOLLOW_TTL), parse_duration);
-    let ttl = ttl.and_then(
-        |ttl| match ttl.is_zero() || ttl > limits::LONGEST_FOLLOW_TTL {
-            true => Err("must be more than 0s, and at most 24h".to_owned()),
-            false => Ok(ttl),
-        },
-    );
-    let ttl = ttl.map_err(|message| {
-        let path = "ttl".to_owned();
-        ApiError::invalid(&[Finding { path, message }])
-    })?;
+    let ttl = ttl(
+        asked.ttl.as_deref(),
+        limits::FOLLOW_TTL,
+        limits::LONGEST_FOLLOW_TTL,
+    )?;
     let runtime = api.node.runtime();
     let grant = Grant {
         run: id,
@@ -83,6 +76,24 @@ async fn post_follow(
     })?;
     let expires_at = grant.until;
     answer::json(StatusCode::OK, &FollowLink { url, expires_at })
+}
+
+/// The `ttl` of a link or a pass.
+pub(super) fn ttl(
+    given: Option<&str>,
+    default: Duration,
+    longest: Duration,
+) -> Result<Duration, ApiError> {
+    let message = match given.map_or(Ok(default), parse_duration) {
+        Ok(ttl) if !ttl.is_zero() && ttl <= longest => return Ok(ttl),
+        Ok(_) => format!(
+            "must be more than 0s, and at most {}h",
+            longest.as_secs() / 3600
+        ),
+        Err(problem) => problem,
+    };
+    let path = "ttl".to_owned();
+    Err(ApiError::invalid(&[Finding { path, message }]))
 }
 
 /// A server-sent event of a follow link.

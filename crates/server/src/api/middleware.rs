@@ -19,7 +19,7 @@ use std::time::Duration;
 use axum::extract::{MatchedPath, Request};
 use axum::http::{HeaderValue, Method, header};
 use axum::response::{IntoResponse, Response};
-use crane_actors::Runtime;
+use crane_actors::{Runtime, passes};
 use crane_core::limits;
 use futures_util::future::{BoxFuture, Either};
 use pin_project_lite::pin_project;
@@ -27,7 +27,7 @@ use tokio::time::Instant;
 use tower::{Layer, Service};
 use utoipa::openapi::OpenApi;
 
-use super::any_origin;
+use super::any_origin::AnyOrigin;
 use super::auth::{self, Access};
 use super::error::Failure;
 use super::files;
@@ -182,7 +182,7 @@ where
             begun: Instant::now(),
             id: request_id::of(request.headers()),
             method: request.method().clone(),
-            is_for_any_origin: any_origin::is_open(request.uri().path()),
+            any_origin: AnyOrigin::of(&request),
             route,
         };
         let response = match checked {
@@ -211,9 +211,11 @@ where
     }
 }
 
-/// Nothing behind this layer can log a token. At the model proxy, the header has a client's key for its provider.
+/// Nothing behind this layer can log a token. At the model proxy, the header has a client's key for its provider, and in
+/// a chat it has the pass.
 fn hide_authorization(request: &mut Request) {
-    if proxy::address(request.uri().path()).is_none() {
+    let path = request.uri().path();
+    if proxy::address(path).is_none() && !path.starts_with(passes::PATH) {
         request.headers_mut().remove(header::AUTHORIZATION);
     } else if let Some(key) = request.headers_mut().get_mut(header::AUTHORIZATION) {
         key.set_sensitive(true);
@@ -250,7 +252,7 @@ struct Record {
     begun: Instant,
     id: HeaderValue,
     method: Method,
-    is_for_any_origin: bool,
+    any_origin: Option<AnyOrigin>,
     route: Arc<Route>,
 }
 
@@ -276,8 +278,8 @@ impl Record {
         }
         let headers = response.headers_mut();
         headers.insert(request_id::HEADER, self.id.clone());
-        if self.is_for_any_origin {
-            any_origin::allow(headers);
+        if let Some(any_origin) = &self.any_origin {
+            any_origin.allow(headers);
         }
         // A page of another origin cannot load a response as a script.
         headers.insert(

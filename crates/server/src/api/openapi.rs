@@ -72,6 +72,7 @@ pub(super) fn under_base<S>(
     tags(
         (name = "runs", description = "Submit, read and change runs"),
         (name = "threads", description = "Lines of runs that hand on a state, such as conversations"),
+        (name = "chat", description = "Passes, and what the page of a chat does with one"),
         (name = "files", description = "Files that inputs and outputs name"),
         (name = "plans", description = "Plans that are stored under a name, to start runs with them"),
         (name = "subscriptions", description = "Be notified when runs end or ask a person"),
@@ -132,15 +133,42 @@ pub(super) fn text(
             for (method, operation) in item.as_object_mut().into_iter().flatten() {
                 let method = Method::try_from(method.to_ascii_uppercase().as_str());
                 let need = roles::need(&method.unwrap_or_default(), path);
+                if need == Need::Pass {
+                    needs_pass(operation);
+                }
                 complete(path, operation, Some(need).filter(|_| secured));
             }
         }
     }
+    let schemes = &mut document["components"]["securitySchemes"];
     if secured {
-        document["components"]["securitySchemes"] =
-            json!({ "token": { "type": "http", "scheme": "bearer" } });
+        schemes["token"] = json!({ "type": "http", "scheme": "bearer" });
     }
+    schemes["pass"] =
+        json!({ "type": "http", "scheme": "bearer", "description": "The token of a chat pass" });
     serde_json::to_vec(&document).map(Bytes::from)
+}
+
+/// Adds to an operation of a chat that it needs a pass, which holds also on a node without tokens.
+fn needs_pass(operation: &mut Value) {
+    operation["security"] = json!([{ "pass": [] }]);
+    for (status, description) in [
+        ("401", "The pass is missing, wrong or expired"),
+        (
+            "410",
+            "The thread or its tenant was erased after the pass was made",
+        ),
+    ] {
+        operation["responses"][status] = error(description);
+    }
+}
+
+/// A response that is an error.
+fn error(description: &str) -> Value {
+    json!({
+        "description": description,
+        "content": { "application/json": { "schema": { "$ref": "#/components/schemas/ApiError" } } },
+    })
 }
 
 /// Adds to an operation the errors that follow from what it takes, and where there are tokens, the role
@@ -172,6 +200,8 @@ fn complete(path: &str, operation: &mut Value, need: Option<Need>) {
         "/work",
         "/answer",
         "/follow",
+        "/passes",
+        "/chat",
     ]
     .iter()
     .any(|part| path.contains(part))
@@ -205,7 +235,7 @@ fn complete(path: &str, operation: &mut Value, need: Option<Need>) {
 /// The roles that a token must have, as OpenAPI lists them; `None` if no token is needed.
 fn roles_of(need: Need) -> Option<Vec<&'static str>> {
     match need {
-        Need::Nothing => None,
+        Need::Nothing | Need::Pass => None,
         Need::Token => Some(Vec::new()),
         Need::Approver => Some(vec![crane_api_types::Role::Operate.as_str()]),
         Need::Role(role) | Need::RoleOrWork(role) => Some(vec![role.as_str()]),
@@ -238,10 +268,7 @@ fn errors() -> Value {
         ),
     ];
     let responses = all.into_iter().map(|(status, description)| {
-        let mut response = json!({
-            "description": description,
-            "content": { "application/json": { "schema": { "$ref": "#/components/schemas/ApiError" } } },
-        });
+        let mut response = error(description);
         if status == "503" {
             response["headers"] = json!({
                 "retry-after": { "description": "Seconds to wait before the next attempt", "schema": { "type": "integer", "minimum": 0 } },

@@ -21,6 +21,8 @@ use crate::token::Caller;
 pub(super) enum Need {
     /// No token: a page without data, or a link that is a proof of its own.
     Nothing,
+    /// No token, but a chat pass. The handler checks that, also on a node without tokens.
+    Pass,
     /// Any token.
     Token,
     /// A token with this role, or with one that includes it.
@@ -47,6 +49,12 @@ const TABLE: &[(&str, &str, Need)] = &[
     ("POST", "/answer/{token}", Need::Nothing),
     ("GET", "/follow/{token}", Need::Nothing),
     ("POST", "/hooks/{name}", Need::Nothing),
+    ("POST", "/chat/ai-sdk", Need::Pass),
+    ("GET", "/chat/ai-sdk/{id}/stream", Need::Pass),
+    ("POST", "/chat/ag-ui", Need::Pass),
+    ("GET", "/chat/messages", Need::Pass),
+    ("POST", "/chat/stop", Need::Pass),
+    ("GET", "/chat/files/{id}", Need::Pass),
     ("GET", "/me", Need::Token),
     ("POST", "/files", Need::RoleOrWork(Role::Submit)),
     // Its handler limits the role `work` to the files of its tasks.
@@ -56,6 +64,7 @@ const TABLE: &[(&str, &str, Need)] = &[
     ("POST", "/runs", SUBMIT),
     ("POST", "/runs/{id}/fork", SUBMIT),
     ("POST", "/runs/{id}/follow", SUBMIT),
+    ("POST", "/passes", SUBMIT),
     ("PUT", "/runs/{id}/scores/{name}", SUBMIT),
     // One that approves needs more: its handler checks that.
     ("POST", "/runs/{id}/signals/{name}", SUBMIT),
@@ -124,7 +133,11 @@ pub(super) fn need(method: &Method, route: &str) -> Need {
     let name = if only_reads { "GET" } else { method.as_str() };
     let route = without_base(route);
     let mut lines = TABLE.iter();
-    let line = lines.find(|(known, pattern, _)| *known == name && is_same(pattern, route));
+    let line = lines.find(|(known, pattern, need)| {
+        // A browser asks without the pass whether it may send one.
+        let is_preflight = *need == Need::Pass && method == Method::OPTIONS;
+        (*known == name || is_preflight) && is_same(pattern, route)
+    });
     match line {
         Some((_, _, need)) => *need,
         None if only_reads => READ,
@@ -186,7 +199,7 @@ pub(super) fn needs_work(need: Need, role: Role) -> bool {
     match need {
         Need::Role(needed) => needed == Role::Work && !includes(role, needed),
         Need::RoleOrWork(needed) => !includes(role, needed),
-        Need::Nothing | Need::Token | Need::Approver => false,
+        Need::Nothing | Need::Pass | Need::Token | Need::Approver => false,
     }
 }
 
@@ -223,6 +236,8 @@ mod tests {
             (Method::GET, "", READ),
             (Method::HEAD, "/docs", Need::Nothing),
             (Method::GET, "/api/v1/docs", Need::Nothing),
+            (Method::OPTIONS, "/chat/stop", Need::Pass),
+            (Method::OPTIONS, "/api/v1/passes", READ),
             (Method::GET, "/api/v1/me", Need::Token),
             (Method::POST, "/api/v1/runs", SUBMIT),
             (Method::POST, "/api/v1/runs/{run}/retry", OPERATE),

@@ -62,28 +62,37 @@ pub(super) fn type_of(headers: &HeaderMap, name: &str) -> Result<String, ApiErro
     }
     let given = headers.get(header::CONTENT_TYPE);
     let given = String::from_utf8_lossy(given.map_or(&[][..], |given| given.as_bytes()));
-    let essence = essence(&given);
-    let parts = essence.split_once('/');
-    match essence.as_str() {
-        // What clients send that were not told a type.
-        "" | BYTES | "application/x-www-form-urlencoded" => Ok(by_name(name).to_owned()),
-        "multipart/form-data" => refuse(
+    if essence(&given) == "multipart/form-data" {
+        return refuse(
             "a form is not supported; send the content of the file as the body, as curl --data-binary @FILE does"
                 .to_owned(),
-        ),
-        _ if given.len() <= limits::FILE_NAME_BYTES
-            && parts.is_some_and(|(group, kind)| is_token(group) && is_token(kind)) =>
-        {
-            Ok(match charset(&given) {
-                Some(charset) => format!("{essence}; charset={charset}"),
-                None => essence.clone(),
-            })
-        }
-        _ => refuse(format!(
+        );
+    }
+    match normalized(&given, name) {
+        Some(media_type) => Ok(media_type),
+        None => refuse(format!(
             "invalid content-type \"{}\"; use one such as application/pdf or image/png",
             shorten(&given)
         )),
     }
+}
+
+/// The same for a type that was `given` in another way; `None` if it is malformed.
+pub(in crate::api) fn normalized(given: &str, name: &str) -> Option<String> {
+    let essence = essence(given);
+    // What clients send that were not told a type.
+    if matches!(
+        essence.as_str(),
+        "" | BYTES | "application/x-www-form-urlencoded"
+    ) {
+        return Some(by_name(name).to_owned());
+    }
+    let (group, kind) = essence.split_once('/')?;
+    let is_valid = given.len() <= limits::FILE_NAME_BYTES && is_token(group) && is_token(kind);
+    is_valid.then(|| match charset(given) {
+        Some(charset) => format!("{essence}; charset={charset}"),
+        None => essence.clone(),
+    })
 }
 
 /// The type under which a file is sent. A page or a script would keep its power in a `blob:` address or a `<script>`,

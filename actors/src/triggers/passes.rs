@@ -1,0 +1,137 @@
+//! Chat passes: what a page without a token of the API may do with one thread, and for how long.
+//!
+//! A pass is stored nowhere. Its token holds all of it, encrypted, since the page must not read its inputs and labels.
+
+use std::sync::Arc;
+
+use crane_core::concurrency::thread::{Sent, Thread};
+use crane_core::event::Labels;
+use crane_core::run::view::chat::Sight;
+use crane_core::{Json, Run, RunId, Timestamp};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::concurrency::thread::marks::EraseMarks;
+use crate::mail::submit::{Request, Terms, WorkflowRun};
+
+/// What the paths that a pass opens begin with.
+pub const PATH: &str = "/chat/";
+/// The parameter of a workflow that gets the text of a message.
+pub const TEXT: &str = "text";
+/// The parameter that gets its files.
+pub const FILES: &str = "files";
+
+/// A pass as its maker asks for it, before any check.
+#[derive(Clone, Debug)]
+pub struct Order {
+    /// The name of the maker's token, if it has one.
+    pub maker: Option<Arc<str>>,
+    /// The workflow that gets the messages.
+    pub workflow: Arc<str>,
+    /// The labels of their runs.
+    pub labels: Labels,
+    /// What the page sees, and the fixed inputs.
+    pub sight: Sight,
+    /// Whether the page may have the latest message answered anew.
+    pub regenerate: bool,
+    /// When the pass expires.
+    pub until: Timestamp,
+}
+
+/// What a pass allows. Tokens in use have it as it stands here: new fields need `#[serde(default)]`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Pass {
+    /// Names it in the record, and opens nothing.
+    pub id: Arc<str>,
+    /// The name of the token that has made it, which is also the submitter of its runs.
+    pub maker: Option<Arc<str>>,
+    /// The workflow that gets its messages.
+    pub workflow: Arc<str>,
+    /// The thread that its inputs and labels lead to.
+    pub thread: Thread,
+    /// The labels of its runs.
+    pub labels: Labels,
+    /// What the page sees, and the fixed inputs.
+    pub sight: Arc<Sight>,
+    /// Whether the page may have the latest message answered anew.
+    pub regenerate: bool,
+    /// When it expires.
+    pub until: Timestamp,
+    /// The erasures of its thread and its tenant that had begun before it was made.
+    pub marks: EraseMarks,
+}
+
+/// What the link to one file of a thread allows. Links in use have it as it stands here.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct FileGrant {
+    /// The thread that must name the file.
+    pub thread: Thread,
+    /// When the pass expires for which the link was made.
+    pub until: Timestamp,
+    /// The marks of that pass.
+    pub marks: EraseMarks,
+}
+
+impl Pass {
+    /// Its name as the sender of an answer or an order.
+    pub fn name(&self) -> Arc<str> {
+        match &self.maker {
+            Some(maker) => format!("pass {} of {maker}", self.id).into(),
+            None => format!("pass {}", self.id).into(),
+        }
+    }
+
+    /// Whether a run is a message for its thread and its workflow.
+    pub fn covers(&self, run: &Run) -> bool {
+        let workflow = run.plan.as_ref().and_then(|plan| plan.same_as_workflow());
+        workflow.is_some_and(|name| name.as_str() == &*self.workflow)
+            && run.thread().map(Thread::line) == Some(self.thread.line())
+    }
+
+    /// What the record says of its message with this id.
+    pub fn sent(&self, message: &str, replaces: Option<RunId>) -> Sent {
+        let mut fixed = Value::Object(self.sight.fixed.clone());
+        fixed.sort_all_objects();
+        let fixed = Json::from_value(&fixed).fingerprint();
+        Sent::new(message, &self.id, fixed, replaces)
+    }
+
+    /// The request for the turn of a message; `files` are values that name files.
+    pub fn request(&self, sent: Sent, text: &str, files: Vec<Value>) -> Request {
+        let mut input = self.sight.fixed.clone();
+        input.insert(TEXT.to_owned(), text.into());
+        if !files.is_empty() {
+            input.insert(FILES.to_owned(), files.into());
+        }
+        let id = self.thread.run_of_message(&sent.id, sent.replaces);
+        let key = sent.id.to_string();
+        let terms = Terms {
+            message: Some((self.thread.line(), sent)),
+            ..Terms::default()
+        };
+        Request {
+            id: Some(id),
+            // With it, another content for this id is refused.
+            key: Some(key),
+            by: self.maker.clone(),
+            terms: Some(Box::new(terms)),
+            ..request(&self.workflow, &self.labels, input.into())
+        }
+    }
+}
+
+/// A request for a run of a workflow.
+pub(crate) fn request(workflow: &str, labels: &Labels, input: Value) -> Request {
+    let workflow = WorkflowRun {
+        name: workflow.to_owned(),
+        ..WorkflowRun::default()
+    };
+    Request {
+        workflow: Some(Box::new(workflow)),
+        input: Some(input),
+        labels: labels.clone(),
+        ..Request::default()
+    }
+}

@@ -1,0 +1,86 @@
+//! `POST /passes`: a backend makes the pass with which its page uses [`super::chat`].
+
+use axum::Extension;
+use axum::extract::{Request, State};
+use axum::http::StatusCode;
+use axum::response::Response;
+use crane_actors::passes::Order;
+use crane_api_types::{ChatPass, ErrorType, NewChatPass};
+use crane_core::limits;
+use crane_core::plan::Finding;
+use crane_core::run::view::chat::Sight;
+use crane_router::RouteError;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::error::ApiError;
+use super::follow_links::ttl;
+use super::openapi::under_base;
+use super::state::Api;
+use super::{answer, body};
+use crate::token::Caller;
+
+pub(super) fn routes() -> OpenApiRouter<Api> {
+    OpenApiRouter::new().routes(under_base(routes!(post_pass)))
+}
+
+/// Makes a pass with which a page of any origin chats with one thread.
+///
+/// The pass fixes the workflow, the labels and all inputs but `text` and `files`. It is stored nowhere, and only erasing
+/// its thread or its tenant revokes it before it expires.
+#[utoipa::path(
+    post, path = "/passes", tag = "chat", operation_id = "create_chat_pass",
+    request_body = NewChatPass,
+    responses(
+        (status = OK, body = ChatPass, description = "The pass"),
+        (status = CONFLICT, body = crane_api_types::ApiError, description = "The tenant is being erased"),
+    ),
+)]
+async fn post_pass(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    request: Request,
+) -> Result<Response, ApiError> {
+    let asked: NewChatPass = body::read_options(request, api.limits.request_bytes).await?;
+    if asked.workflow.is_empty() {
+        let path = "workflow".to_owned();
+        let message = "is missing; name the workflow that gets the messages".to_owned();
+        return Err(ApiError::invalid(&[Finding { path, message }]));
+    }
+    let ttl = ttl(
+        asked.ttl.as_deref(),
+        limits::PASS_TTL,
+        limits::LONGEST_PASS_TTL,
+    )?;
+    let runtime = api.node.runtime();
+    let expires_at = runtime.now().after(ttl);
+    let order = Order {
+        maker: caller.name,
+        workflow: asked.workflow.into(),
+        labels: asked.labels.unwrap_or_default(),
+        sight: Sight {
+            steps: asked.steps,
+            tools: asked.tools.unwrap_or_default(),
+            confirm: asked.confirm.unwrap_or_default(),
+            fixed: asked.input.unwrap_or_default(),
+        },
+        regenerate: asked.regenerate.unwrap_or(false),
+        until: expires_at,
+    };
+    let token = Box::pin(runtime.make_pass(order)).await;
+    let pass = ChatPass {
+        token: token.map_err(RouteError::from)?,
+        url: public_url(&api).await?,
+        expires_at,
+    };
+    answer::json(StatusCode::OK, &pass)
+}
+
+/// Where pages reach this node.
+pub(super) async fn public_url(api: &Api) -> Result<String, ApiError> {
+    let url = api.node.runtime().public_url().await;
+    url.as_deref().map(str::to_owned).ok_or_else(|| {
+        let detail = "no page could use the pass, since this node does not listen; use a server (crane serve)";
+        ApiError::new(ErrorType::Unavailable, detail)
+    })
+}
