@@ -76,6 +76,12 @@ pub mod caps {
     pub use crate::admission::caps::*;
 }
 
+/// What the page of a chat sees of a turn.
+pub mod chat {
+    pub use crate::runtime::transcript::*;
+    pub use crane_core::run::view::chat::*;
+}
+
 /// The model proxy: requests in a provider's own format become model calls of a workflow.
 pub mod proxy {
     pub use crate::models::proxy::*;

@@ -29,6 +29,7 @@ mod tenant_label;
 mod tenants;
 mod threads;
 mod tools;
+pub(crate) mod transcript;
 mod waits;
 
 use std::collections::BTreeMap;

@@ -192,7 +192,9 @@ impl SupervisedWorkers {
         router.layer(map_request(move |request: Request| {
             let path = request.uri().path();
             let has_plan = !request.method().is_safe()
-                && (path.ends_with("/runs") || path.ends_with("/passes") || path.contains("/plans"));
+                && (path.ends_with("/runs")
+                    || path.ends_with("/passes")
+                    || path.contains("/plans"));
             let commands = commands.clone();
             async move {
                 if has_plan && Instant::now() < until {

@@ -27,7 +27,7 @@ impl Runtime {
     pub async fn make_pass(&self, order: Order) -> Result<String, SubmitError> {
         let thread = check_pass(&self.services, &order).map_err(SubmitError::Invalid)?;
         // In this order, no pass has the mark of an erasure of its tenant that is still in progress.
-        let marks = self.erase_marks(&thread).await.map_err(read_to_submit)?;
+        let marks = self.marks_for_pass(&thread).await.map_err(read_to_submit)?;
         let random = self.random_id();
         self.check_erasure(random, &order.labels).await?;
         let random = random.to_string();

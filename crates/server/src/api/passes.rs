@@ -67,6 +67,9 @@ async fn post_pass(
         regenerate: asked.regenerate.unwrap_or(false),
         until: expires_at,
     };
+    if api.node.router().runs_move() {
+        runtime.check_upgraded().await.map_err(RouteError::from)?;
+    }
     let token = Box::pin(runtime.make_pass(order)).await;
     let pass = ChatPass {
         token: token.map_err(RouteError::from)?,
