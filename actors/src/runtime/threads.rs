@@ -82,7 +82,15 @@ impl Runtime {
         Box::pin(sent::turns(&self.services, thread.line(), before, limit)).await
     }
 
-    /// What shows whether a thread or its tenant is erased after this moment.
+    /// The marks that a new pass carries, so that erasing its thread or its tenant revokes it.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn marks_for_pass(&self, thread: &Thread) -> Result<EraseMarks, ReadError> {
+        Ok(Box::pin(marks::watch(&self.services, thread)).await?)
+    }
+
+    /// The marks of a thread now, to be compared with those of [`Runtime::marks_for_pass`].
     ///
     /// # Errors
     /// When the store fails.

@@ -2,7 +2,9 @@
 
 mod faults;
 mod removing;
+mod replacing;
 mod rig;
+mod sent;
 
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;

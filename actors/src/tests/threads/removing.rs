@@ -14,14 +14,14 @@ use crate::runtime::ThreadRefusal;
 use crate::tests::world::World;
 use crate::triggers::concurrency::thread::{erasing, upkeep};
 
-const DAY: Duration = Duration::from_secs(24 * 3600);
+pub(super) const DAY: Duration = Duration::from_secs(24 * 3600);
 
-fn file(number: usize) -> Value {
+pub(super) fn file(number: usize) -> Value {
     json!({ "$file": { "id": format!("{number:032x}") } })
 }
 
 /// Returns the report of the job.
-async fn erase(rig: &Rig, subject: Subject) -> Value {
+pub(super) async fn erase(rig: &Rig, subject: Subject) -> Value {
     let request = Request {
         derived: Some(Box::new(Derived::Erase(subject))),
         ..Request::default()

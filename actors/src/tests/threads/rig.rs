@@ -136,12 +136,16 @@ impl Runs for Port {
         unreachable!()
     }
 
-    fn order_child(&self, _: Box<ChildOrder>) -> Reached<'_, ChildReport> {
-        unreachable!()
+    fn order_child(&self, order: Box<ChildOrder>) -> Reached<'_, ChildReport> {
+        Box::pin(async move {
+            let runtime = self.0.upgrade().ok_or_else(|| refused("gone"))?;
+            runtime.order_child(&order).await.map_err(refused)
+        })
     }
 
-    fn notify_parent(&self, _: RunId, _: Address) -> Reached<'_, ()> {
-        unreachable!()
+    fn notify_parent(&self, parent: RunId, step: Address) -> Reached<'_, ()> {
+        let runtime = self.0.upgrade().ok_or_else(|| refused("gone"));
+        Box::pin(async move { runtime.map(|runtime| runtime.notify_parent(parent, step)) })
     }
 
     fn standing(&self, _: RunId) -> Reached<'_, Standing> {
@@ -408,8 +412,17 @@ impl Function<'_> {
 
     /// Makes a call, and waits until the run has recorded its output.
     pub(super) async fn call(&mut self, call: Value) -> Value {
+        self.begin(call).await;
+        self.output().await
+    }
+
+    pub(super) async fn begin(&mut self, call: Value) {
         let answer = self.enter(json!({ "calls": [call] })).await;
         assert_eq!(answer["status"], "ok");
+    }
+
+    /// Waits for the output of the last call.
+    pub(super) async fn output(&mut self) -> Value {
         let mut output = None;
         until(async || {
             let run = self.rig.runtime.load(self.run()).await.unwrap().unwrap();

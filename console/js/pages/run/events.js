@@ -16,6 +16,7 @@ const PAGE = 100;
 const DETAILS = {
   run_delayed: ({ until }) => `until ${new Date(until).toLocaleString()}`,
   run_addressed: ({ name, key }) => `to the thread ${key} of ${name}`,
+  message_sent: ({ pass, replaces }) => `with the pass ${pass}${replaces ? `, in place of the turn ${replaces}` : ""}`,
   run_joined: ({ turn }) => `the turn ${turn}`,
   run_released: () => "to wait for a turn of its own",
   turn_interrupted: () => "gets the messages that no turn has completed",

@@ -1,6 +1,8 @@
 //! The marks by which erasing a thread or a tenant revokes the chat passes that were made before.
 //!
 //! A pass is not stored, so it carries the marks that it was made under. No clocks are compared to check it.
+//!
+//! The first row of threads locks older releases out of a store, so erasing leaves no mark before the first pass.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +11,7 @@ use crane_core::{Json, RunId, Timestamp, limits};
 use crane_store::{Error, Row, RowWrite, Write, commit};
 use serde::{Deserialize, Serialize};
 
-use super::rows::{self, ERASED, parse, row};
+use super::rows::{self, ERASED, PASSES, parse, row};
 use crate::mail::submit::subject::Subject;
 use crate::triggers::services::Services;
 
@@ -49,6 +51,15 @@ pub(crate) async fn read(services: &Services, thread: &Thread) -> Result<EraseMa
     Ok(marks)
 }
 
+/// The marks for a new pass. From now on, erasing leaves marks in this store.
+pub(crate) async fn watch(services: &Services, thread: &Thread) -> Result<EraseMarks, Error> {
+    if !has_passes(services).await? {
+        let write = change(PASSES.to_owned(), Some(Json::null()));
+        commit(services.store.as_ref(), Write::Rows(write)).await?;
+    }
+    read(services, thread).await
+}
+
 /// Marks the thread or the tenant that a job erases, whether or not it has any rows.
 pub(crate) async fn set(services: &Services, subject: &Subject, job: RunId) -> Result<(), Error> {
     let key = match subject {
@@ -56,8 +67,7 @@ pub(crate) async fn set(services: &Services, subject: &Subject, job: RunId) -> R
         Subject::Tenant(name) => key_of_tenant(name),
         Subject::Run(_) | Subject::Turn(..) => return Ok(()),
     };
-    // Without that table there are no threads, and so no passes.
-    if !services.store.keeps_large_tables().await? || job_in(services, &key).await? == Some(job) {
+    if !has_passes(services).await? || job_in(services, &key).await? == Some(job) {
         return Ok(());
     }
     let at = services.clock.now();
@@ -77,6 +87,11 @@ pub(super) async fn remove_if_old(services: &Services, row: Row) -> Result<(), E
         Err(Error::RowChanged { .. }) => Ok(()),
         other => other,
     }
+}
+
+async fn has_passes(services: &Services) -> Result<bool, Error> {
+    let store = &services.store;
+    Ok(store.keeps_large_tables().await? && store.row(&rows::table(), PASSES).await?.is_some())
 }
 
 async fn job_in(services: &Services, key: &str) -> Result<Option<RunId>, Error> {

@@ -14,6 +14,7 @@
 //!   named/NAME/KEY/LINE            for listing, unless it is blank
 //!   tenant/HASH/NAME/KEY/LINE      for listing and erasing the threads of one tenant
 //!   due/TIME/LINE                  when to look whether the thread has expired
+//!   passes                         a chat pass has been made, so erasing leaves the rows below
 //!   erased/ID                      the last job that has erased a thread or a tenant, while a chat pass can be older
 //! ```
 
@@ -33,6 +34,7 @@ use crate::triggers::concurrency::local::RunRound;
 pub(super) const LINES: &str = "of/";
 pub(super) const DUE: &str = "due/";
 pub(super) const ERASED: &str = "erased/";
+pub(super) const PASSES: &str = "passes";
 
 /// The small row of a thread that says all that a change depends on.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

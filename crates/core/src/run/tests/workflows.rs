@@ -14,6 +14,7 @@ mod random;
 mod rehearsals;
 mod replays;
 mod rounds;
+mod sent;
 mod signals;
 mod threads;
 mod traces;

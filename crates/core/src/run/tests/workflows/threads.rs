@@ -207,7 +207,7 @@ fn a_delayed_run_rests_until_its_time_also_after_a_crash() {
         let mut flow = opened(Opening {
             at: Some(at),
             thread,
-            state: None,
+            ..Opening::default()
         });
         assert_eq!(timer(&flow.last), Some(at));
         assert_eq!(timer(flow.crash()), Some(at));
