@@ -3,10 +3,10 @@
 import sys
 
 from crane_client import Client
-from crane_client.api.plans import put_plan
+from crane_client.api.plans import put_plan, run_plan
 from crane_client.api.runs import get_run, submit_run
 from crane_client.api.workers import declare_tool, work
-from crane_client.models import PlanDocument, PlanRun, PromptRun, Run, StoredPlanRun
+from crane_client.models import PlanDocument, PlanRun, PromptRun, Run, StoredPlanOptions, StoredPlanRun
 from crane_client.models import TaskResult, ToolDeclaration, VersionedTool, WorkRequest
 
 client = Client(base_url=sys.argv[1], raise_on_unexpected_status=True)
@@ -29,6 +29,8 @@ assert (run.status, run.result) == ("completed", 2.0), run
 put_plan.sync("sum", client=client, body=plan)
 run = submit(StoredPlanRun(plan_name="sum"))
 assert (run.status, run.result) == ("completed", 2.0), run
+again = run_plan.sync("sum", client=client, body=StoredPlanOptions.from_dict({"input": {"n": 2}}), wait="30s")
+assert isinstance(again, Run) and again.result == 3.0, again
 
 read = get_run.sync(run.run_id, client=client)
 assert isinstance(read, Run) and read.plan.steps[0].timeout == "5s", read

@@ -1,7 +1,6 @@
 """Ordinary HTTP clients. Each gets a list of requests, and returns a Received for each.
 
-A request is a URL, the type that it accepts, and whether its response is endless. Of such a response a client reads
-the first event.
+A request is a URL, its headers, and whether its response is endless. Of such a response a client reads the first event.
 """
 
 import base64
@@ -32,15 +31,16 @@ def read(pieces, endless):
     return body
 
 
-def headers(accept, gzip):
+def headers(given, gzip):
     """Leaves it to the client which encodings it accepts by default."""
-    return {"accept": accept} | ({} if gzip else {"accept-encoding": "identity"})
+    return given | ({} if gzip else {"accept-encoding": "identity"})
 
 
 def by_curl(asked, authority, gzip, http2):
-    for url, accept, endless in asked:
+    for url, given, endless in asked:
         with tempfile.NamedTemporaryFile("r") as head:
-            command = ["curl", "-sSN", "-m", "60", "--cacert", authority, "-D", head.name, "-H", f"accept: {accept}"]
+            command = ["curl", "-sSN", "-m", "60", "--cacert", authority, "-D", head.name]
+            command += [word for name, value in given.items() for word in ("-H", f"{name}: {value}")]
             version = "--http2" if url.startswith("https") else "--http2-prior-knowledge"
             command += [version if http2 else "--http1.1", *["--compressed"] * gzip, url]
             with subprocess.Popen(command, stdout=subprocess.PIPE) as curl:
@@ -54,8 +54,8 @@ def by_curl(asked, authority, gzip, http2):
 
 def by_requests(asked, authority, gzip, _http2):
     with requests.Session() as session:
-        for url, accept, endless in asked:
-            with session.get(url, headers=headers(accept, gzip), verify=authority, stream=True, timeout=60) as got:
+        for url, given, endless in asked:
+            with session.get(url, headers=headers(given, gzip), verify=authority, stream=True, timeout=60) as got:
                 body = read(got.iter_content(None), endless)
                 yield Received(got.status_code, "content-encoding" in got.headers, got.raw.version == 20, body)
 
@@ -63,15 +63,15 @@ def by_requests(asked, authority, gzip, _http2):
 def by_httpx(asked, authority, gzip, http2):
     trusted = ssl.create_default_context(cafile=authority)
     with httpx.Client(http1=not http2, http2=http2, verify=trusted, timeout=60) as client:
-        for url, accept, endless in asked:
-            with client.stream("GET", url, headers=headers(accept, gzip)) as got:
+        for url, given, endless in asked:
+            with client.stream("GET", url, headers=headers(given, gzip)) as got:
                 body = read(got.iter_bytes(), endless)
                 yield Received(got.status_code, "content-encoding" in got.headers, got.http_version == "HTTP/2", body)
 
 
 def by_fetch(asked, authority, gzip, http2):
     job = {"authority": Path(authority).read_text(), "http2": http2}
-    job["asked"] = [(url, headers(accept, gzip), endless) for url, accept, endless in asked]
+    job["asked"] = [(url, headers(given, gzip), endless) for url, given, endless in asked]
     program = Path(__file__).with_name("fetch.mjs")
     for line in subprocess.check_output(["node", program], input=json.dumps(job), text=True, timeout=120).splitlines():
         *head, body = json.loads(line)

@@ -3,6 +3,7 @@
 CRANE_BIN is the program. The routes come from its OpenAPI document, so a new one cannot be forgotten.
 """
 
+import base64
 import json
 import os
 import random
@@ -95,7 +96,23 @@ def fill(client, count, size):
     # A comparison has each value several times, so it gets a smaller run.
     source = send("POST", "/runs?wait=60s", {"plan": {"steps": plan["steps"][2:]}, "input": {"text": text[:20_000]}})
     evaluation = send("POST", "/evals?wait=60s", {"runs": [source["run_id"]]})
-    return {**values, **evaluation["result"]["cases"][0], "follow": follow, "evaluation": evaluation["run_id"]}
+    values |= {**evaluation["result"]["cases"][0], "follow": follow, "evaluation": evaluation["run_id"]}
+    send("PUT", "/tools/chat", {"workflow": {"thread": {"key": "k"}}})
+    token = send("POST", "/passes", {"workflow": "chat", "ttl": "1h"})["token"]
+    return {**values, "pass": token, "attachment": chat(client, token, text)}
+
+
+def chat(client, token, text):
+    """Sends a message with a file, and stops its turn, which has no worker. Returns the id of the file."""
+    headers = {"authorization": f"Bearer {token}"}
+    content = "data:text/plain;base64," + base64.b64encode(text.encode()).decode()
+    parts = [{"type": "file", "mediaType": "text/plain", "url": content}, {"type": "text", "text": text}]
+    body = {"message": {"id": "m", "role": "user", "parts": parts}}
+    with client.stream("POST", "/chat/ai-sdk", json=body, headers=headers) as response:
+        assert client.post("/chat/stop", json={"turn": "m"}, headers=headers).json() == {"stopped": True}
+        assert response.read().endswith(b"data: [DONE]\n\n")
+    messages = client.get("/chat/messages?format=ai-sdk", headers=headers)
+    return re.search(r"/chat/files/(\w+)", messages.text)[1]
 
 
 @contextmanager
@@ -125,23 +142,30 @@ def requests_for(client, values):
     paths = client.get(f"{API}/openapi.json").json()["paths"]
     for path in [*(path for path, methods in paths.items() if "get" in methods), "/", "/console/js/main.js"]:
         address = "a" if path.endswith("/messages") else "b"
-        named = path.replace("/files/{id}", "/files/{file}").replace("/follow/{token}", "/follow/{follow}")
+        named = path.replace("/chat/files/{id}", "/chat/files/{attachment}")
+        named = named.replace("/files/{id}", "/files/{file}").replace("/follow/{token}", "/follow/{follow}")
         named = named.replace("{id}/case", "{source}/case").replace("{id}/comparison", "{replay}/comparison")
         named = named.replace("/evals/{id}", "/evals/{evaluation}")
         url = str(client.base_url) + named.format(**values, address=address)
+        given = {"accept": "*/*"}
+        if path.startswith("/chat/"):
+            given["authorization"] = f"Bearer {values['pass']}"
+        if path == "/chat/messages":
+            yield f"{url}?format=ag-ui", given, False
+            url += "?format=ai-sdk"
         if "/threads/" in path:
             url += "?key=k0"
         if path.endswith("/audit"):
             # Each export of a case adds an entry.
             url += "?before=" + client.get(url, params={"limit": 1}).headers["x-next"]
         if path.endswith("/runs/events"):
-            yield url, "*/*", True
+            yield url, given, True
             continue
-        yield url, "*/*", False
+        yield url, given, False
         if path.endswith("/events"):
-            yield url, "application/json", False
+            yield url, {"accept": "application/json"}, False
         if path.endswith(("/runs", "/waits")):
-            yield f"{url}?limit=100", "*/*", False
+            yield f"{url}?limit=100", given, False
 
 
 def comparable(url, body):
@@ -156,8 +180,8 @@ def compare(asked, authority, tls):
         expected = list(by_requests(asked, authority, False, False))
     for ask, gzip, http2 in variants(tls):
         received = list(ask(asked, authority, gzip, http2))
-        for (url, accept, _), got, plain in zip(asked, received, expected, strict=True):
-            what = f"{url} as {accept}, {ask.__name__}, {gzip=}, {http2=}"
+        for (url, given, _), got, plain in zip(asked, received, expected, strict=True):
+            what = f"{url} as {given['accept']}, {ask.__name__}, {gzip=}, {http2=}"
             assert (got.status, got.is_http2) == (200, http2), what
             is_equal = comparable(url, got.body) == comparable(url, plain.body)
             assert is_equal, what

@@ -88,7 +88,9 @@ class Routes:
 
     def __init__(self, node: Node) -> None:
         paths = node.api("GET", "/openapi.json")["paths"]
-        self.routes = {route: methods["get"] for route, methods in paths.items() if "get" in methods}
+        # The routes of chats take no token of the API, and show only a part of what those of threads and runs do.
+        readable = (route for route in paths if "get" in paths[route] and not route.startswith("/chat/"))
+        self.routes = {route: paths[route]["get"] for route in readable}
         self.queries = dict(QUERIES)
         self.steps: dict[str, set[str]] = {}
         # The runs that have no events any more, and those that a test adds because they are older than its marker.

@@ -74,6 +74,8 @@ const ALL: &[(&str, &str, &str, &str, u16)] = &[
         r#"{"state":1}"#,
         201,
     ),
+    // tests/chat has workflows with threads.
+    ("POST", "/passes", "/passes", r#"{"workflow":"w"}"#, 422),
     ("GET", "/threads", "/threads", "", 200),
     ("GET", "/threads/{name}", "/threads/chat?key=a", "", 200),
     (
@@ -399,7 +401,8 @@ fn no_operation_of_the_document_is_left_out_here() {
             let status = match path.as_str() {
                 "/docs" | "/metrics" => 200,
                 "/answer/{token}" | "/follow/{token}" => 404,
-                "/hooks/{name}" => 405,
+                "/hooks/{name}" | "/chat/ai-sdk" | "/chat/ag-ui" | "/chat/stop" => 405,
+                "/chat/ai-sdk/{id}/stream" | "/chat/messages" | "/chat/files/{id}" => 401,
                 other => panic!("{other} is not tried here"),
             };
             assert_eq!(serving.ask("GET", path, "", b"").status, status);

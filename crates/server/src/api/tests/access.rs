@@ -10,6 +10,7 @@ const CHANGES: &[(&str, &str, Role)] = &[
     ("post", "/runs", Role::Submit),
     ("post", "/runs/{id}/fork", Role::Submit),
     ("post", "/runs/{id}/follow", Role::Submit),
+    ("post", "/passes", Role::Submit),
     ("put", "/runs/{id}/scores/{name}", Role::Submit),
     ("post", "/files", Role::Submit),
     ("post", "/runs/bulk", Role::Operate),
@@ -218,6 +219,10 @@ async fn each_operation_needs_its_role() {
         // The stream of all runs never ends; its handler refuses this query.
         let path = path.replace("/runs/events", "/runs/events?status=none");
         for (method, operation) in item.as_object().unwrap() {
+            if route.starts_with("/chat/") {
+                needs_a_pass(&bench, method, &path, operation).await;
+                continue;
+            }
             let needed = needed(method, route);
             for role in Role::ALL {
                 let answer = ask(&bench, role, method, &path).await;
@@ -243,6 +248,18 @@ async fn each_operation_needs_its_role() {
             }
         }
     }
+}
+
+/// No token of the API opens a route of chats, and a browser needs none to ask whether it may send a pass.
+async fn needs_a_pass(bench: &Bench, method: &str, path: &str, operation: &Value) {
+    assert_eq!(operation["security"], json!([{ "pass": [] }]), "{path}");
+    for role in Role::ALL {
+        let answer = ask(bench, role, method, path).await;
+        answer.refused(401, "unauthorized");
+        assert!(answer.text.contains("not a pass"), "{answer:?}");
+    }
+    let preflight = Request::options(path).body(Body::empty()).unwrap();
+    assert_eq!(bench.call(preflight).await.status, 204, "{path}");
 }
 
 #[tokio::test]

@@ -8,6 +8,7 @@ mod inbox;
 mod leases;
 mod long_runs;
 mod memory;
+mod passes;
 mod spreading;
 mod tasks;
 mod threads;
