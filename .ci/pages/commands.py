@@ -88,7 +88,8 @@ def run(page, text):
     if not pieces:
         return True, "", counts
     with tempfile.TemporaryDirectory() as folder:
-        shutil.copytree(ROOT / "examples", f"{folder}/examples", ignore=shutil.ignore_patterns("crane-data"))
+        generated = shutil.ignore_patterns("crane-data", "node_modules")
+        shutil.copytree(ROOT / "examples", f"{folder}/examples", ignore=generated)
         whole = "\n".join([shlex.join([".", str(HERE / "setup.bash"), page]), *(lines for _, lines in pieces)])
         command = [ROOT / ".ci/isolated", "120", "bash", "-euo", "pipefail", "-c", whole]
         ended = subprocess.run(

@@ -1,51 +1,51 @@
-"""A shop's chat. It streams its answers, sees only the orders of its customer, and asks before a refund."""
+"""A shop's chat with OpenAI Agents. It sees only the orders of its customer, and asks before a refund."""
 
-from typing import Annotated
+from typing import Annotated, Any
 
+import agents
 import crane
 import shop
-from fastapi import Body, Depends, FastAPI, HTTPException
+from fastapi import Depends, FastAPI
 from fastapi.staticfiles import StaticFiles
+from openai import AsyncOpenAI
 
-client = crane.Client()
+crane.instrument()
+agents.set_tracing_disabled(True)
+
+
+@agents.function_tool(description_override="Returns the orders of the customer.")
+@crane.step(pure=True)
+def orders(customer: agents.RunContextWrapper[str]) -> list[dict[str, str | int]]:
+    return shop.orders(customer.context)  # The model neither sees the context nor can set it.
+
+
+@agents.function_tool(description_override="Pays an order back.", failure_error_function=lambda _, error: str(error))
+@crane.step(idempotent=False, approve=True)
+def refund(customer: agents.RunContextWrapper[str], order: str) -> str:
+    return shop.refund(customer.context, order)
+
+
+model = agents.OpenAIChatCompletionsModel("assistant", AsyncOpenAI(base_url="http://127.0.0.1:8092/v1", api_key="none"))
+desk = agents.Agent[str](name="desk", instructions="Help with orders.", model=model, tools=[orders, refund])
 app = FastAPI(lifespan=lambda _: crane.running())
-orders, refund = crane.tool(shop.orders), crane.tool(idempotent=False)(shop.refund)
-Customer = Annotated[str, Depends(shop.signed_in)]
 
 
-@crane.workflow(thread={"key": "${input.customer}"}, budget={"usd": 0.50})
+@crane.workflow(thread={"key": "${input.customer}", "confirm": ["refund"]}, budget={"usd": 0.50})
 async def chat(ctx: crane.Flow, customer: str, text: str) -> str:
-    own = {"customer": customer}  # The model neither sees this argument nor can set it.
-    tools = [orders.for_agent(input=own), refund.for_agent(input=own, approve="always", approve_timeout="1h")]
-    # A turn that has failed or was stopped has left nothing in the conversation, although it may have refunded.
+    # A turn that has failed or was stopped has left nothing in the state, although it may have refunded.
     notes = [f"Unanswered: {one.input['text']} Done: {one.steps} Unsure: {one.unknown}" for one in ctx.interrupted]
-    return await ctx.agent(
-        "reply", instructions="Help with orders.", messages=notes, prompt=text, tools=tools, continue_=ctx.thread
-    )
+    history: list[Any] = [*ctx.state([]), *({"role": "user", "content": one} for one in [*notes, text])]
+    result = agents.Runner.run_streamed(desk, history, context=customer)
+    async for _ in result.stream_events():
+        pass  # The page gets the text from Crane.
+    ctx.set_state(result.to_input_list())
+    return result.final_output
 
 
-@app.post("/messages")
-async def send(customer: Customer, text: Annotated[str, Body()]) -> None:
-    await chat.options(labels={"customer": customer}).start_async(customer, text)
+@app.post("/pass")
+async def chat_pass(customer: Annotated[str, Depends(shop.signed_in)]) -> crane.ChatPass:
+    own = {"customer": customer}
+    return await chat.chat_pass(input=own, labels=own, tools=["orders"], confirm=["refund"], regenerate=True)
 
 
-@app.get("/messages/last")
-async def follow(customer: Customer) -> dict[str, object] | None:
-    """Returns the last message, and the link under which the page follows its run."""
-    for run in await client.list(labels={"customer": customer}, limit=1):
-        return {"input": run.input, "link": (await client.follow_link(run)).url}
-
-
-@app.get("/approvals")
-async def approvals(customer: Customer) -> dict[str, str | None]:
-    return {f"{wait.run_id}/{wait.step}": wait.text for wait in await client.waits(labels={"customer": customer})}
-
-
-@app.post("/approvals/{run}/{step}")
-async def decide(customer: Customer, run: str, step: str, approved: Annotated[bool, Body()]) -> None:
-    if f"{run}/{step}" not in await approvals(customer):
-        raise HTTPException(404, "This question is not open.")
-    await (client.approve if approved else client.reject)(run, step)
-
-
-app.mount("/", StaticFiles(directory="page", html=True))
+app.mount("/", StaticFiles(directory="page/dist", html=True))

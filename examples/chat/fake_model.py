@@ -1,5 +1,6 @@
 """Stands for a language model, and speaks OpenAI's Chat Completions. It goes by a few words of the last message."""
 
+import ast
 import json
 import re
 import time
@@ -28,7 +29,7 @@ def reply(messages: list[dict[str, Any]]) -> str | tuple[str, dict[str, str]]:
 def report(result: str) -> str:
     """Returns the result of a tool in words."""
     if result.startswith("[{"):
-        items = [f"{one['item']} for {one['euros']} EUR ({one['order']})" for one in json.loads(result)]
+        items = [f"{one['item']} for {one['euros']} EUR ({one['order']})" for one in ast.literal_eval(result)]
         return f"You have ordered {' and '.join(items)}. For a refund, tell me the number of the order."
     if result == "[]":
         return "You have no orders."
@@ -53,7 +54,8 @@ class Model(BaseHTTPRequestHandler):
                     time.sleep(SECONDS_A_WORD)
             else:
                 function = {"name": answer[0], "arguments": json.dumps(answer[1])}
-                self.send_chunk({"delta": {"tool_calls": [{"index": 0, "id": "call", "function": function}]}})
+                call = {"index": 0, "id": f"call-{len(messages)}", "function": function}
+                self.send_chunk({"delta": {"tool_calls": [call]}})
             usage = {"prompt_tokens": len(json.dumps(messages)) // 4, "completion_tokens": 25}
             self.send_chunk({"delta": {}, "finish_reason": "stop" if isinstance(answer, str) else "tool_calls"}, usage)
             self.wfile.write(b"data: [DONE]\n\n")

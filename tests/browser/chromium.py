@@ -6,12 +6,14 @@ import os
 import time
 import urllib.error
 import urllib.request
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, TypeVar
 
 T = TypeVar("T")
 PATIENCE = 90
+TAB, ENTER, SHIFT = "\ue004", "\ue007", "\ue008"
 HTTP = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 ARGUMENTS = [
     "--headless=new",
@@ -88,6 +90,24 @@ class Browser:
 
     def fill(self, selector: str, value: str) -> None:
         self.until(f"({element(selector, '')}.value = {json.dumps(value)})")
+
+    def press(self, keys: str, holding: str = "") -> None:
+        """Types into the element that has the focus."""
+        strokes = [{"type": kind, "value": key} for key in keys for kind in ("keyDown", "keyUp")]
+        if holding:
+            strokes = [{"type": "keyDown", "value": holding}, *strokes, {"type": "keyUp", "value": holding}]
+        self.send("/actions", {"actions": [{"type": "key", "id": "keyboard", "actions": strokes}]})
+
+    @contextmanager
+    def another_tab(self) -> Iterator[None]:
+        """Works in a new tab, and closes it."""
+        first = self.send("/window")
+        self.send("/window", {"handle": self.send("/window/new", {"type": "tab"})["handle"]})
+        try:
+            yield
+        finally:
+            self.send("/window", method="DELETE")
+            self.send("/window", {"handle": first})
 
     def downloaded(self, name: str) -> bytes:
         """Waits for a download, and removes it."""

@@ -1,0 +1,36 @@
+import { Chat, useChat } from '@ai-sdk/react'
+import { DefaultChatTransport, lastAssistantMessageIsCompleteWithApprovalResponses as sendAutomaticallyWhen } from 'ai'
+import { asks, type Message, mount, View } from './view'
+
+async function crane(path: RequestInfo | URL, request?: RequestInit) {
+  const { url, token } = await (await fetch('/pass', { method: 'POST' })).json() // a new one, so none expires
+  const headers = { authorization: `Bearer ${token}`, 'content-type': 'application/json' }
+  const response = await fetch(url + path, { ...request, headers })
+  return response.ok ? response : Promise.reject(new Error(await response.text(), { cause: response.status }))
+}
+
+// Replaces the messages with Crane's, and follows the current turn. A message that has not arrived is sent again.
+async function catchUp(error?: Error) {
+  const stored: Message[] = await (await crane('/chat/messages')).json()
+  await chat.stop() // closes the connection, and cancels nothing
+  const lost = chat.messages.slice(-1).find((last) => last.role === 'user' && !stored.some(({ id }) => id === last.id))
+  chat.messages = stored
+  await (!lost || Number(error?.cause) < 500 ? chat.resumeStream() : chat.sendMessage(lost)) // but not a refused one
+}
+
+const retry = (error?: Error): unknown => setTimeout(() => catchUp(error).catch(() => retry(error)), 500)
+
+function refreshOldQuestion({ message, messages }: { message: Message; messages: Message[] }) {
+  if (message.metadata && messages.some((one) => asks(one) && one.id !== message.id)) catchUp().catch(retry)
+}
+
+const transport = new DefaultChatTransport<Message>({
+  api: '/chat/ai-sdk',
+  fetch: crane,
+  prepareSendMessagesRequest: ({ messages, trigger }) => ({ body: { trigger, message: messages.at(-1) } }),
+})
+const chat = new Chat({ transport, sendAutomaticallyWhen, onError: retry, onFinish: refreshOldQuestion })
+const stop = () => crane('/chat/stop', { method: 'POST', body: JSON.stringify({ turn: chat.lastMessage?.id }) })
+
+mount(() => <View {...useChat({ chat })} stop={stop} />)
+catchUp().catch(retry)

@@ -1,0 +1,37 @@
+"""The workflow of test_chat_page.py. Some messages choose a case, and an agent answers all others."""
+
+import crane
+
+worker = crane.Worker()
+
+
+@worker.tool(idempotent=False)
+def refund(chat: str, order: str) -> str:
+    print(f"refunded {order} in {chat}.", flush=True)
+    return "9 EUR are on their way back to you."
+
+
+@worker.workflow(thread={"key": "${input.chat}", "confirm": ["refund", "approval"]})
+async def desk(ctx: crane.Flow, chat: str, text: str, files: list[crane.File] | None = None) -> str:
+    if files:
+        return f"{files[0].name} has {files[0].size} bytes."
+    if text == "Ask":
+        return f"See you on {await ctx.ask('Which day?', str)}."
+    if text == "Fail":
+        raise ValueError("a hidden reason")
+    if text == "Manager":
+        await ctx.approve("a hidden sum?", name="manager")
+        return "The manager agrees."
+    if text == "Insist":
+        try:
+            await ctx.approve("Shall I?")
+        except crane.Rejected:
+            await ctx.approve("Really not?")
+        return "Agreed."
+    if text == "Gather":
+        return f"You have added {(await ctx.inbox(within='1h', limit=1))[0]['text']}."
+    tools = [refund.for_agent(input={"chat": chat}, approve="always")]
+    return await ctx.agent("reply", prompt=text, tools=tools, continue_=ctx.thread)
+
+
+worker.run()
