@@ -59,7 +59,7 @@ def broken(customer: str, order: str) -> str:
 
 APPROVALS = {refund: {}, close_account: {}, wire: {"approvers": {"groups": ["finance"]}}}
 FUNCTIONS = [get_order, audit, broken, *APPROVALS]
-TOOLS = {function: crane.tool(idempotent=function not in APPROVALS)(function) for function in FUNCTIONS}
+TOOLS = {function: crane.tool(idempotent=function not in APPROVALS, timeout="5m")(function) for function in FUNCTIONS}
 STEPS = {function.__name__: crane.step(function) for function in FUNCTIONS if function not in APPROVALS} | {
     function.__name__: crane.step(idempotent=False, approve=True, **more)(function)
     for function, more in APPROVALS.items()
@@ -103,6 +103,80 @@ async def proxied(ctx: crane.Flow, chat: str, customer: str, text: str, files: F
             except (crane.CallFailed, crane.Permanent) as error:
                 result = f"failed: {error}"
             messages.append({"role": "tool", "tool_call_id": call["id"], "content": json.dumps(result)})
+
+
+@crane.workflow(**OPTIONS)
+async def steered(ctx: crane.Flow, chat: str, customer: str, text: str) -> str:
+    return await ctx.agent("HIDDEN_reply", prompt=text, tools=tools_of(customer), continue_=ctx.thread, steer=True)
+
+
+@crane.workflow(**OPTIONS, budget={"model_calls": 1})
+async def frugal(ctx: crane.Flow, chat: str, customer: str, text: str) -> str:
+    return await ctx.agent("HIDDEN_reply", prompt=text, tools=tools_of(customer))
+
+
+@crane.step
+async def research(ticket: str) -> str:
+    return (await complete([{"role": "user", "content": ticket}]))["content"]
+
+
+@crane.workflow(**OPTIONS)
+async def nested(ctx: crane.Flow, chat: str, customer: str, text: str) -> str:
+    inner, outer = text.split()
+    await research(inner)
+    return await ctx.llm("HIDDEN_answer", prompt=outer)
+
+
+@crane.workflow(**OPTIONS)
+async def booking(ctx: crane.Flow, chat: str, customer: str, text: str) -> str:
+    day = await ctx.ask("Which day?", str)
+    return f"Booked for {day}."
+
+
+@crane.workflow(**OPTIONS)
+async def interview(ctx: crane.Flow, chat: str, customer: str, text: str) -> str:
+    await ctx.llm("HIDDEN_greeting", prompt=text)
+    return await ctx.llm("HIDDEN_answer", prompt=await ctx.ask("Which order?", str))
+
+
+@crane.workflow(**OPTIONS)
+async def gate(ctx: crane.Flow, chat: str, customer: str, text: str) -> str:
+    try:
+        decision = await ctx.approve("Go on?", name="go")
+    except crane.Rejected:
+        return "Stayed."
+    return "Gone." if decision else "No answer."
+
+
+@crane.step
+def shout(file: crane.File) -> crane.File:
+    return crane.File.from_bytes(file.read().upper(), "loud.txt")
+
+
+@crane.workflow(**OPTIONS)
+def echo(ctx: crane.sync.Flow, chat: str, customer: str, text: str, files: Files = None) -> str | dict[str, str]:
+    if text == "raise":
+        raise RuntimeError("HIDDEN-error-of-the-workflow")
+    if text == "object":
+        return {"note": "HIDDEN-result"}
+    if text == "shout":
+        shout(files[0])
+    return f"Echo: {text.removeprefix('HIDDEN-')}"
+
+
+@crane.workflow(thread={"name": "echo", "key": "${input.chat}"})
+def sibling(chat: str, customer: str, text: str) -> str:
+    return "HIDDEN-result-of-a-sibling"
+
+
+@crane.workflow(thread={"key": "${input.chat}", "overflow": "refuse"})
+async def one_at_a_time(ctx: crane.Flow, chat: str, customer: str, text: str) -> str:
+    return await ctx.llm("HIDDEN_answer", prompt=text)
+
+
+@crane.workflow(thread={"key": "${input.text}"})
+def keyed_by_text(text: str) -> str:
+    return text
 
 
 if __name__ == "__main__":

@@ -29,6 +29,14 @@ def pytest_generate_tests(metafunc):
         metafunc.parametrize(name, CLIENTS if name == "client" else AGENTS)
 
 
+def pytest_configure(config):
+    config.addinivalue_line("markers", "long: runs only with CRANE_CHAT_TESTS=all")
+
+
+def pytest_collection_modifyitems(items):
+    items[:] = [item for item in items if IS_FULL or not item.get_closest_marker("long")]
+
+
 def names_of(mark):
     return mark.args[0].split(",") if isinstance(mark.args[0], str) else mark.args[0]
 
@@ -48,13 +56,14 @@ def clients():
 @pytest.fixture(scope="session")
 def shop(model, clients):
     """The shared node. A test that kills a node or a worker makes a `Shop` of its own."""
+    config = 'limits.payload_bytes = "1MiB"\nbudgets.labels.payer.usd_per_day = 0.005\n'
     with ExitStack() as stack:
-        yield Shop(stack, model, clients, config=tokens() + 'limits.payload_bytes = "1MiB"\n')
+        yield Shop(stack, model, clients, config=tokens() + config)
 
 
 @pytest.fixture(autouse=True)
-def quiet_console(model, clients):
+def no_warnings_and_no_leaks(model, clients):
     yield
-    warnings = clients.close_pages()
+    found = clients.close_pages()
     model.release()
-    assert warnings == []
+    assert found == []

@@ -26,6 +26,7 @@ class Reply:
 
 ANSWER = (Reply(),)
 LOOKUP = (Reply(2, ("get_order",)), Reply())
+ONE_REFUND = (Reply(1, ("refund",)), Reply())
 REFUND = (Reply(2, ("get_order",)), Reply(2, ("refund",)), Reply())
 
 

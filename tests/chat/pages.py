@@ -39,10 +39,14 @@ class Clients:
         return answer["value"]
 
     def close_pages(self):
-        """Returns what the clients have written to the console."""
+        """Returns what the clients have written to the console, and the responses that contain HIDDEN."""
+        leaks = []
         while self.pages:
-            self.pages.pop().close()
-        return self.ask("warnings")
+            page = self.pages.pop()
+            page.close()
+            responses = (f"{request.get('headers')} {request['text']}" for request in page.traffic())
+            leaks += [response for response in responses if "HIDDEN" in response and not page.chat.may_leak]
+        return self.ask("warnings") + leaks
 
 
 class Page:
@@ -116,6 +120,31 @@ class Page:
     def traffic(self):
         """Each request with `method`, `url`, `body`, `status`, `headers`, and the `text` of its response so far."""
         return self.do("traffic")
+
+    def received(self):
+        """All that the responses have contained so far."""
+        return "".join(request["text"] for request in self.traffic())
+
+    def refusals(self):
+        return [refusal["status"] for refusal in self.look()["refusals"]]
+
+    def outcomes(self):
+        """For each call that has ended, its output, "failed" or "denied"."""
+        messages = self.look()["messages"]
+        words = {"The call has failed.": "failed", "The call was denied.": "denied"}
+        results = [message["content"] for message in messages if message["role"] == "tool"]
+        ends = {"output-error": "failed", "output-denied": "denied", "output-available": None}
+        parts = [part for message in messages for part in message.get("parts", []) if part.get("state") in ends]
+        return [words.get(text) or json.loads(text) for text in results] + [
+            ends[part["state"]] or part["output"] for part in parts
+        ]
+
+    def inputs(self):
+        """The arguments of each call."""
+        messages = self.look()["messages"]
+        calls = [call for message in messages for call in message.get("toolCalls", [])]
+        parts = [part for message in messages for part in message.get("parts", []) if "toolCallId" in part]
+        return [json.loads(call["function"]["arguments"]) for call in calls] + [part["input"] for part in parts]
 
     def describe(self):
         requests = (f"{one['method']} {one['url']} {one['status']}\n{one['text']}" for one in self.traffic()[-4:])

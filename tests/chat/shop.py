@@ -86,8 +86,25 @@ class Shop:
         return Chat(self, workflow, language, options)
 
 
+def message(text, id=None, parts=()):
+    """A user's message in the form of the AI SDK."""
+    return {"id": id or secrets.token_hex(6), "role": "user", "parts": [*parts, {"type": "text", "text": text}]}
+
+
+def refusal(response):
+    """The status of an error, which must have the API's usual form."""
+    assert response.status_code >= 400, response.status_code
+    assert response.json()["error_type"] and response.json()["detail"], response.text
+    return response.status_code
+
+
 class Chat:
-    """A thread with a pass. `url` is the node that it asks."""
+    """A thread with a pass. `url` is the node that it asks.
+
+    No response to it or to its pages may contain HIDDEN, unless a control sets `may_leak`.
+    """
+
+    may_leak = False
 
     def __init__(self, shop, workflow, language, options):
         self.shop, self.workflow, self.language, self.url = shop, workflow, language, shop.server.url
@@ -114,7 +131,25 @@ class Chat:
     def ask(self, method, path, headers=None, **options):
         """Sends a request with the pass to a path below /chat."""
         headers = {**bearer(self.token), **(headers or {})}
-        return self.shop.http.request(method, f"{self.url}/chat{path}", headers=headers, **options)
+        return self.checked(self.shop.http.request(method, f"{self.url}/chat{path}", headers=headers, **options))
+
+    def post(self, body, path="/ai-sdk"):
+        """Hangs up as soon as the request is accepted."""
+        with self.shop.http.stream("POST", f"{self.url}/chat{path}", headers=bearer(self.token), json=body) as response:
+            if response.is_error:
+                response.read()
+                self.checked(response)
+            return response
+
+    def say(self, text, id=None):
+        """Sends a message, and returns the whole response."""
+        response = self.ask("POST", "/ai-sdk", json={"messages": [message(text, id)]})
+        assert response.status_code == 200, response.text
+        return response
+
+    def checked(self, response):
+        assert self.may_leak or "HIDDEN" not in f"{response.headers.multi_items()} {response.text}", response.text
+        return response
 
     def messages(self, format="ai-sdk", **query):
         response = self.ask("GET", "/messages", params={"format": format, **query})
@@ -125,4 +160,37 @@ class Chat:
         """The runs of the tenant, oldest first, as an operator sees them."""
         response = self.shop.api("GET", "/runs", params={"label": f"customer={self.thread['tenant']}", "limit": 100})
         assert response.status_code == 200, response.text
-        return response.json()["runs"][::-1]
+        return response.json()[::-1]
+
+    def statuses(self):
+        return [run["status"] for run in self.runs()]
+
+    def submit(self, text, workflow=None, token="HIDDEN-shop", headers=None):
+        """Sends a message as the shop's own server does, without the pass."""
+        body = {"workflow": workflow or self.workflow, "input": {**self.request["input"], "text": text}}
+        response = self.shop.api("POST", "/runs", token, headers, json={**body, "labels": self.request["labels"]})
+        assert response.is_success, response.text
+        return response.json()["run_id"]
+
+    def result(self, run_id):
+        run = self.shop.api("GET", f"/runs/{run_id}?wait=60s").json()
+        assert run["status"] == "completed", run
+        return run["result"]
+
+    def question(self):
+        """Waits until a run asks for something, and returns that wait."""
+        query = {"label": f"customer={self.thread['tenant']}"}
+        return until(lambda: self.shop.api("GET", "/waits", params=query).json())[0]
+
+    def approve(self, token="root"):
+        """Approves it through the API."""
+        wait = self.question()
+        response = self.shop.api("POST", f"/runs/{wait['run_id']}/steps/{wait['step']}/approve", token, json={})
+        assert response.is_success, response.text
+
+    def erase(self, what):
+        """Erases the "thread" or the "tenant", and waits for the job."""
+        path = f"/threads/{self.workflow}" if what == "thread" else f"/tenants/{self.thread['tenant']}"
+        response = self.shop.api("POST", f"{path}/erase", params=self.thread if what == "thread" else None)
+        assert response.is_success, response.text
+        self.result(response.json()["run_id"])
