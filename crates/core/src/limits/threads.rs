@@ -60,3 +60,25 @@ pub const REGENERATED_RUNS: usize = 256;
 pub const ERASE_MARK: std::time::Duration = std::time::Duration::from_secs(25 * 3600);
 /// Limit: the arguments or the output of a call that a chat shows. A page cannot approve a call with larger arguments.
 pub const CHAT_VALUE_BYTES: usize = 256 << 10;
+/// Turns of a page of a chat's messages, unless it asks for another number.
+pub const CHAT_PAGE: usize = 50;
+/// Most turns of such a page, and of a snapshot.
+pub const CHAT_PAGE_MAX: usize = 200;
+/// Such a page ends with the turn that makes its texts and values larger than this. Clients of AG-UI take 10 MiB an event.
+pub const CHAT_PAGE_BYTES: usize = 4 << 20;
+/// Reads for the turns of such a page, some of which may be those of other workflows.
+pub const CHAT_PAGE_READS: usize = 16;
+/// Runs that are loaded at a time for such a page.
+pub const CHAT_PAGE_LOADS: usize = 4;
+/// Ended turns that a resumed stream sends before the current one.
+pub const CHAT_RESUMED_TURNS: usize = 20;
+/// How soon the stream of a waiting message looks again if it has found no holder of its line.
+pub const CHAT_HOLDER_PAUSE: std::time::Duration = std::time::Duration::from_millis(500);
+/// A stream loads its run anew, with references for large values, after so many bytes of events.
+pub const CHAT_FOLDED_BYTES: usize = 256 << 10;
+/// So many more bytes for each step of the run, so that loading costs no more than the events do.
+pub const CHAT_FOLDED_STEP_BYTES: usize = 4 << 10;
+/// Bytes of an id that a stream only returns to its client.
+pub const CHAT_ECHOED_BYTES: usize = 1 << 10;
+/// Messages of a client whose order a stream remembers.
+pub const CHAT_ORDERED_IDS: usize = 4_096;
