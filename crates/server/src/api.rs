@@ -32,6 +32,7 @@ mod events;
 mod fallback;
 mod files;
 mod follow_links;
+mod followed;
 mod health;
 mod hooks;
 mod identity;

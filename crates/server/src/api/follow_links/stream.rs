@@ -11,11 +11,9 @@ use tokio::time::{Instant, sleep_until};
 
 use super::viewer::Viewer;
 use crate::api::events::Subscriber;
+use crate::api::followed::COMMENT;
 use crate::api::state::Api;
 use crate::life::{Life, Phase};
-
-/// Sent from time to time, so that no proxy closes an idle stream.
-const COMMENT: &str = ": still here\n\n";
 
 /// What each stream begins with: how soon a browser is to connect again.
 pub(super) fn opening() -> String {

@@ -13,16 +13,16 @@ use crane_actors::follow_links::{Grant, OpenQuestion, open_questions};
 use crane_api_types::{FollowMessage, FollowedQuestion};
 use crane_core::delta::StepDelta;
 use crane_core::event::{CallKind, WaitKind};
-use crane_core::payload::{Payload, is_left_out};
-use crane_core::run::read::record_of;
-use crane_core::{Event, Record, Run, RunId, RunStatus, Seq, limits};
+use crane_core::{Event, Record, Run, RunId, RunStatus, Seq};
 use crane_router::RouteError;
+
+use crate::api::followed::{Followed, Frames};
 
 /// Turns the event stream of a run into the messages of a follow link.
 pub(super) struct Viewer {
     runtime: Runtime,
     grant: Grant,
-    run: Run,
+    followed: Followed,
     /// The reader knows the status after this event.
     seen: Seq,
     /// The last status and questions that this stream has sent.
@@ -32,60 +32,38 @@ pub(super) struct Viewer {
 impl Viewer {
     pub(super) fn new(runtime: Runtime, grant: Grant, run: Run, seen: Seq) -> Self {
         Self {
+            followed: Followed::new(runtime.clone(), run, is_needed),
             runtime,
             grant,
-            run,
             seen,
             shown: None,
         }
     }
 
     pub(super) fn run(&self) -> RunId {
-        self.run.id
+        self.followed.run.id
     }
 
     /// Reads frames of the run's event stream, and adds the messages that follow from them.
     pub(super) async fn read(&mut self, frames: &[u8], out: &mut String) -> Result<(), RouteError> {
-        let frames = str::from_utf8(frames).map_err(RouteError::internal)?;
-        for frame in frames.split("\n\n") {
-            let field = |name: &str| frame.split('\n').find_map(|line| line.strip_prefix(name));
-            let Some(data) = field("data: ") else {
-                continue;
-            };
-            if let Some(seq) = field("id: ").and_then(|id| id.parse().ok()) {
-                self.apply(Seq(seq), data).await?;
-            } else if field("event: ") == Some(StepDelta::NAME) {
-                let delta = serde_json::from_str(data).map_err(RouteError::internal)?;
-                self.show_status(out).await?;
-                self.show_text(delta, out)?;
-            }
+        let mut frames = Frames::of(frames)?;
+        while let Some(delta) = self.followed.fold(&mut frames).await? {
+            self.show_status(out).await?;
+            self.show_text(delta, out)?;
         }
         self.show_status(out).await
     }
 
-    /// Folds an event. The store has what the event lacks, such as a result that is too large for the stream.
-    async fn apply(&mut self, seq: Seq, event: &str) -> Result<(), RouteError> {
-        if seq <= self.run.seq {
-            return Ok(());
-        }
-        let record = record_of(&self.run, event).ok();
-        let record = record.and_then(|record| without_large_value(&self.run, record));
-        if record.is_some_and(|record| self.run.apply(&record).is_ok()) {
-            return Ok(());
-        }
-        let stored = self.runtime.folded(self.run.id).await?;
-        let stored = stored.filter(|run| run.seq >= seq);
-        self.run = stored.ok_or_else(|| RouteError::not_found(self.grant.run))?;
-        Ok(())
-    }
-
     /// Adds the status of the run, unless the reader knows it.
     pub(super) async fn show_status(&mut self, out: &mut String) -> Result<(), RouteError> {
-        if self.run.seq <= self.seen {
+        if self.followed.run.seq <= self.seen {
             return Ok(());
         }
-        self.seen = self.run.seq;
-        let current = (self.run.status(), open_questions(&self.run));
+        self.seen = self.followed.run.seq;
+        let current = (
+            self.followed.run.status(),
+            open_questions(&self.followed.run),
+        );
         if self.shown.as_ref() == Some(&current) {
             return Ok(());
         }
@@ -93,7 +71,7 @@ impl Viewer {
         for open in &current.1 {
             questions.push(self.question(open).await?);
         }
-        let result = match &self.run.result {
+        let result = match &self.followed.run.result {
             Some(result) if current.0 == RunStatus::Completed => {
                 Some(self.runtime.payloads().whole(result).await?)
             }
@@ -116,7 +94,7 @@ impl Viewer {
             Some(grant) => self.runtime.question_url(&grant).await?,
             None => None,
         };
-        let wait = self.run.wait(open.step);
+        let wait = self.followed.run.wait(open.step);
         let asked = wait.filter(|_| open.kind == WaitKind::Ask);
         Ok(FollowedQuestion {
             id: format!("{}-{}", open.step.0, open.since.0),
@@ -129,7 +107,7 @@ impl Viewer {
     }
 
     fn show_text(&self, delta: StepDelta, out: &mut String) -> Result<(), RouteError> {
-        let Some((step, named)) = self.grant.shows(&self.run, delta.step.as_str()) else {
+        let Some((step, named)) = self.grant.shows(&self.followed.run, delta.step.as_str()) else {
             return Ok(());
         };
         let message = FollowMessage {
@@ -144,24 +122,15 @@ impl Viewer {
     }
 }
 
-/// The event with a reference in place of a call's input or output, which a follower does not need to keep. `None` if
-/// the stream has left out a value that it does need.
-fn without_large_value(run: &Run, mut record: Record) -> Option<Record> {
+/// Whether a follower needs the value of an event. It does not need the input or the output of a call.
+fn is_needed(run: &Run, record: &Record) -> bool {
     let definition = record.step.and_then(|(step, _)| run.definition(step));
-    let is_needed = match &record.event {
+    match &record.event {
         Event::StepStarted { .. } => definition.is_none_or(|step| !step.is_call()),
         Event::StepCompleted { .. } => false,
         Event::CallAdded(call) => call.kind != CallKind::Step,
         _ => true,
-    };
-    match record.event.value_mut() {
-        Some(value) if is_needed && is_left_out(value) => return None,
-        Some(value) if !is_needed && value.size() > limits::FOLLOWED_VALUE_BYTES => {
-            *value = Payload::of(value.clone()).reference();
-        }
-        Some(_) | None => {}
     }
-    Some(record)
 }
 
 fn write(message: &FollowMessage, out: &mut String) -> Result<(), RouteError> {
