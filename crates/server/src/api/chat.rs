@@ -9,13 +9,20 @@
 //! reaches a page only through [`refusal`].
 
 mod access;
+mod ag_ui;
+mod ai_sdk;
 mod attachments;
 mod decide;
+mod difference;
+mod encoder;
 mod files;
+mod history;
+mod member;
 mod posted;
 mod refusal;
 mod send;
 mod stop;
+mod stream;
 
 use utoipa_axum::router::OpenApiRouter;
 
@@ -23,6 +30,9 @@ use super::state::Api;
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new()
+        .merge(ai_sdk::routes())
+        .merge(ag_ui::routes())
+        .merge(history::routes())
         .merge(stop::routes())
         .merge(files::routes())
 }

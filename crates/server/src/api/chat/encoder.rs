@@ -1,0 +1,74 @@
+//! What a stream asks of a protocol.
+
+use std::fmt::Write as _;
+
+use crane_core::run::view::chat::Answer;
+use serde_json::Value;
+
+use super::difference::Change;
+
+/// Stands for the error of a call, whose own text a page never gets.
+pub(super) const FAILED: &str = "The call has failed.";
+
+/// How much one response can tell its client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Reach {
+    /// One answer.
+    Answer,
+    /// Any number of answers, each from its start.
+    Answers,
+    /// Also snapshots of so many turns, which replace all that the client has.
+    Snapshots(usize),
+}
+
+/// Why a response ends early. The client is to connect again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Cut {
+    Retracted,
+    /// The page lacks an answer that this response cannot carry.
+    More,
+    Stopping,
+    Expired,
+    /// The run is gone, or cannot be read now.
+    Lost,
+}
+
+impl Cut {
+    pub(super) fn as_str(self) -> &'static str {
+        match self {
+            Self::Retracted => "the answer has changed",
+            Self::More => "another answer follows",
+            Self::Stopping => "the node is stopping",
+            Self::Expired => "the pass has expired",
+            Self::Lost => "the turn cannot be read now",
+        }
+    }
+}
+
+/// Writes the events of one response.
+pub(super) trait Encoder: Send + Sync {
+    fn reach(&self) -> Reach;
+
+    /// What the response begins with.
+    fn open(&mut self, _out: &mut String) {}
+
+    /// The changes that follow are those of this answer.
+    fn begin(&mut self, _answer: &Answer, _out: &mut String) {}
+
+    fn change(&mut self, change: Change<'_>, out: &mut String);
+
+    /// This response has no more changes of the answer.
+    fn rest(&mut self, answer: &Answer, out: &mut String);
+
+    /// Replaces the client's messages; called only with [`Reach::Snapshots`].
+    fn snapshot(&mut self, _messages: Vec<Value>, _out: &mut String) {}
+
+    /// What the response ends with.
+    fn close(&mut self, cut: Option<Cut>, out: &mut String);
+}
+
+/// Adds a server-sent event.
+pub(super) fn write(event: &Value, out: &mut String) {
+    // Writing to a string cannot fail.
+    let _ = write!(out, "data: {event}\n\n");
+}
