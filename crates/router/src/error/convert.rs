@@ -307,6 +307,19 @@ mod tests {
         }
     }
 
+    #[test]
+    fn only_a_full_thread_tells_a_page_to_wait() {
+        let unsafe_to_repeat = crane_actors::runtime::Irreplaceable::AtMostOnce;
+        for (refusal, kind) in [
+            (ThreadRefusal::TooManyMessages, ErrorKind::TooMany),
+            (ThreadRefusal::KnownMessage, ErrorKind::Conflict),
+            (ThreadRefusal::OtherThread, ErrorKind::Conflict),
+            (unsafe_to_repeat.into(), ErrorKind::Conflict),
+        ] {
+            assert_eq!(RouteError::from(SubmitError::Thread(refusal)).kind, kind);
+        }
+    }
+
     /// What users see of an error whose cause names a path: not that.
     #[track_caller]
     fn seen(error: &RouteError) -> String {

@@ -168,7 +168,10 @@ fn questions_arrive_as_they_were_sent() {
             by: Some("anna".into()),
             key: Some(u128::MAX),
             kind: SignalKind::Data,
-            sender: Default::default(),
+            sender: crane_core::approvers::Sender {
+                message: terms().message.map(|(_, sent)| sent),
+                ..Default::default()
+            },
         })),
         Request::Signal(Box::new(Signal {
             to: SignalTo::Step(Address::new("page.3.ask")),
