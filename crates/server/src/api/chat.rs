@@ -23,6 +23,8 @@ mod refusal;
 mod send;
 mod stop;
 mod stream;
+#[cfg(test)]
+mod tests;
 
 use utoipa_axum::router::OpenApiRouter;
 

@@ -1,5 +1,7 @@
 //! Making chat passes, and what the node does with the requests that have one. tests/chat has the real clients.
 
+mod streams;
+
 use crane_store::RowQuery;
 
 use super::super::documents::{document, fits};
