@@ -6,7 +6,7 @@ from contextlib import ExitStack
 
 import pytest
 
-pytest.register_assert_rewrite("pages", "shop")
+pytest.register_assert_rewrite("pages", "shop", "visits")
 
 from model import Model  # noqa: E402
 from pages import CLIENTS, Clients  # noqa: E402
