@@ -1,16 +1,16 @@
 """A shop's chat with OpenAI Agents. It sees only the orders of its customer, and asks before a refund."""
 
-from typing import Annotated, Any
-
 import agents
 import crane
 import shop
-from fastapi import Depends, FastAPI
+from fastapi import FastAPI
 from fastapi.staticfiles import StaticFiles
 from openai import AsyncOpenAI
 
 crane.instrument()
 agents.set_tracing_disabled(True)
+model = agents.OpenAIChatCompletionsModel("assistant", AsyncOpenAI(base_url="http://127.0.0.1:8092/v1", api_key="none"))
+app = FastAPI(lifespan=lambda _: crane.running())
 
 
 @agents.function_tool(description_override="Returns the orders of the customer.")
@@ -25,17 +25,13 @@ def refund(customer: agents.RunContextWrapper[str], order: str) -> str:
     return shop.refund(customer.context, order)
 
 
-model = agents.OpenAIChatCompletionsModel("assistant", AsyncOpenAI(base_url="http://127.0.0.1:8092/v1", api_key="none"))
-desk = agents.Agent[str](name="desk", instructions="Help with orders.", model=model, tools=[orders, refund])
-app = FastAPI(lifespan=lambda _: crane.running())
-
-
 @crane.workflow(thread={"key": "${input.customer}", "confirm": ["refund"]}, budget={"usd": 0.50})
 async def chat(ctx: crane.Flow, customer: str, text: str) -> str:
+    desk = agents.Agent[str](name="desk", instructions="Help with orders.", model=model, tools=[orders, refund])
     # A turn that has failed or was stopped has left nothing in the state, although it may have refunded.
     notes = [f"Unanswered: {one.input['text']} Done: {one.steps} Unsure: {one.unknown}" for one in ctx.interrupted]
-    history: list[Any] = [*ctx.state([]), *({"role": "user", "content": one} for one in [*notes, text])]
-    result = agents.Runner.run_streamed(desk, history, context=customer)
+    said: list[agents.TResponseInputItem] = [{"role": "user", "content": one} for one in [*notes, text]]
+    result = agents.Runner.run_streamed(desk, [*ctx.state([]), *said], context=customer)
     async for _ in result.stream_events():
         pass  # The page gets the text from Crane.
     ctx.set_state(result.to_input_list())
@@ -43,7 +39,7 @@ async def chat(ctx: crane.Flow, customer: str, text: str) -> str:
 
 
 @app.post("/pass")
-async def chat_pass(customer: Annotated[str, Depends(shop.signed_in)]) -> crane.ChatPass:
+async def chat_pass(customer: shop.Customer) -> crane.ChatPass:
     own = {"customer": customer}
     return await chat.chat_pass(input=own, labels=own, tools=["orders"], confirm=["refund"], regenerate=True)
 

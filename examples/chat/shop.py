@@ -2,7 +2,7 @@
 
 from typing import Annotated
 
-from fastapi import Cookie, HTTPException
+from fastapi import Cookie, Depends, HTTPException
 
 ORDERS: dict[str, dict[str, tuple[str, int]]] = {
     "ada": {"A-17": ("a teapot", 42), "A-18": ("green tea", 9)},
@@ -15,6 +15,9 @@ def signed_in(user: Annotated[str, Cookie()] = "ada") -> str:
     if user not in ORDERS:
         raise HTTPException(401, "Please sign in.")
     return user
+
+
+Customer = Annotated[str, Depends(signed_in)]
 
 
 def orders(customer: str) -> list[dict[str, str | int]]:

@@ -18,11 +18,13 @@ TOKEN = "a-token-that-only-the-tests-have"
 
 
 def build_pages(folder: Path) -> None:
-    """Bundles the script with AI SDK 7 and 6, and, as a control, without its handling of errors."""
-    script, seven = (PAGE / "chat.tsx").read_text(), Path(os.environ["CHAT_PACKAGES"])
+    """Bundles the example's script and the plain one with AI SDK 7 and 6, and a control that ignores errors."""
+    script, plain = (PAGE / "chat.tsx").read_text(), (HERE / "chat_plain.tsx").read_text()
+    seven, six = Path(os.environ["CHAT_PACKAGES"]), Path(os.environ["CHAT_PACKAGES_6"])
     careless = script.replace("onError: retry, ", "")
     assert careless != script
-    pages = {"7": (script, seven), "6": (script, Path(os.environ["CHAT_PACKAGES_6"])), "careless": (careless, seven)}
+    pages = {"7": (script, seven), "6": (script, six), "careless": (careless, seven)}
+    pages |= {"plain-7": (plain, seven), "plain-6": (plain, six)}
     for name, (source, packages) in pages.items():
         page = folder / name
         page.mkdir()

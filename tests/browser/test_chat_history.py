@@ -51,8 +51,9 @@ def application(source: str, folder: Path, monkeypatch: pytest.MonkeyPatch) -> I
     Pausing.reset()
     with serving(Pausing) as url:
         app.write_text(SOURCES[source].replace(MODEL, url))
+        defined = runpy.run_path(str(app))
         with crane.testing.server(config=(EXAMPLE / "crane.toml").read_text().replace(MODEL, url)):
-            yield runpy.run_path(str(app))
+            yield defined
 
 
 @pytest.mark.parametrize("source", SOURCES)

@@ -18,6 +18,8 @@ ASKING = f"{REFUND} needs your approval Approve Decline"
 PAID = f"{REFUND} done 1. 9 EUR are on their way back to you."
 DECLINED = f"{REFUND} declined 1. All right, I have refunded nothing."
 both_versions = pytest.mark.parametrize("version", ["7", "6"])
+# The example's script loads the messages again after an error. The plain one has only the stream to go by.
+both_scripts = pytest.mark.parametrize("version", ["7", "6", "plain-7", "plain-6"])
 
 
 @pytest.fixture(scope="module")
@@ -58,7 +60,7 @@ def press(page: Page, label: str) -> None:
     page.browser.click("button:enabled", label)
 
 
-@both_versions
+@both_scripts
 def test_text_streams_and_survives_reloads(page: Page, version: str) -> None:
     begin_text(page, version)
     page.open(version)
@@ -71,11 +73,15 @@ def test_text_streams_and_survives_reloads(page: Page, version: str) -> None:
     page.ends_with("Hi", f"1. {HELLO}")
     say(page.browser, "What came first?")
     page.ends_with("Hi", f"1. {HELLO}", "What came first?", "2. Your first message was “Hi”.")
-    assert page.browser.run("return posted") == [{"trigger": "submit-message", "message": page.messages()[2]}]
+    [posted] = page.browser.run("return posted")
+    if version.startswith("plain"):
+        assert posted["messages"] == page.messages()[:3]
+    else:
+        assert posted == {"trigger": "submit-message", "message": page.messages()[2]}
     assert page.errors() == []
 
 
-@both_versions
+@both_scripts
 def test_text_starts_over_after_a_kill_of_the_node(page: Page, site: Site, version: str) -> None:
     begin_text(page, version)
     site.node.stop(signal.SIGKILL)
@@ -120,7 +126,7 @@ def test_an_approval_survives_a_kill_and_pays_once(page: Page, site: Site, versi
     assert site.refunds() == 1
 
 
-@both_versions
+@both_scripts
 @pytest.mark.parametrize("button, answer, refunds", [("Approve", PAID, 1), ("Decline", DECLINED, 0)], ids=["yes", "no"])
 def test_a_decision_continues_the_answer(page: Page, version: str, button: str, answer: str, refunds: int) -> None:
     begin_refund(page, version)
