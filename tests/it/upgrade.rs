@@ -6,6 +6,7 @@
 )]
 
 mod applications;
+mod chats;
 mod customers;
 mod evaluations;
 pub(crate) mod format1;
