@@ -4,6 +4,7 @@ mod approvers;
 mod arguments;
 mod calls;
 mod changes;
+mod chat;
 mod client;
 mod faults;
 mod function;

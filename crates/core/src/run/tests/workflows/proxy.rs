@@ -151,7 +151,7 @@ impl Flow {
     }
 
     /// A request of `order` with an id of its own.
-    fn request(&mut self, digest: RequestDigest) -> ProxyInput {
+    pub(super) fn request(&mut self, digest: RequestDigest) -> ProxyInput {
         let step = self.bench.index("order:code");
         self.n += 1;
         ProxyInput {
@@ -185,7 +185,7 @@ impl Flow {
 
     /// Sends a request that must start a call.
     #[track_caller]
-    fn begin(&mut self, request: &ProxyInput) -> ProxiedCall {
+    pub(super) fn begin(&mut self, request: &ProxyInput) -> ProxiedCall {
         let ProxyAnswer::Running(call) = self.send(request) else {
             panic!("{:?}", self.last);
         };
