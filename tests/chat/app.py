@@ -8,6 +8,7 @@ import os
 import urllib.request
 
 import crane
+import httpx
 from openai import AsyncOpenAI
 
 MODEL = os.environ["MODEL_URL"]
@@ -75,7 +76,7 @@ def tools_of(customer):
 
 
 @crane.workflow(**OPTIONS)
-async def agent(ctx: crane.Flow, chat: str, customer: str, text: str, files: Files = None) -> str:
+async def native(ctx: crane.Flow, chat: str, customer: str, text: str, files: Files = None) -> str:
     return await ctx.agent("HIDDEN_reply", prompt=text, files=files, tools=tools_of(customer), continue_=ctx.thread)
 
 
@@ -148,23 +149,29 @@ async def gate(ctx: crane.Flow, chat: str, customer: str, text: str) -> str:
     return "Gone." if decision else "No answer."
 
 
+@crane.workflow(**OPTIONS)
+async def any_wire(chat: str, customer: str, text: str) -> None:
+    async with httpx.AsyncClient() as client:
+        (await client.post(**json.loads(text))).raise_for_status()
+
+
 @crane.step
 def shout(file: crane.File) -> crane.File:
     return crane.File.from_bytes(file.read().upper(), "loud.txt")
 
 
 @crane.workflow(**OPTIONS)
-def echo(ctx: crane.sync.Flow, chat: str, customer: str, text: str, files: Files = None) -> str | dict[str, str]:
+def parrot(ctx: crane.sync.Flow, chat: str, customer: str, text: str, files: Files = None) -> str | dict[str, str]:
     if text == "raise":
         raise RuntimeError("HIDDEN-error-of-the-workflow")
     if text == "object":
         return {"note": "HIDDEN-result"}
     if text == "shout":
-        shout(files[0])
+        ctx.set_state(shout(files[0]))
     return f"Echo: {text.removeprefix('HIDDEN-')}"
 
 
-@crane.workflow(thread={"name": "echo", "key": "${input.chat}"})
+@crane.workflow(thread={"name": "parrot", "key": "${input.chat}"})
 def sibling(chat: str, customer: str, text: str) -> str:
     return "HIDDEN-result-of-a-sibling"
 

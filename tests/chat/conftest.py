@@ -13,7 +13,7 @@ from pages import CLIENTS, Clients  # noqa: E402
 from shop import Shop, tokens  # noqa: E402
 
 IS_FULL = os.environ.get("CRANE_CHAT_TESTS") == "all"
-AGENTS = ["agent", "proxied"]
+AGENTS = ["native", "proxied"]
 
 
 def pytest_generate_tests(metafunc):

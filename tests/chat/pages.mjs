@@ -259,7 +259,7 @@ class AgUiPage extends Page {
       },
       onRunErrorEvent: ({ event }) => {
         if (event.code === 'failed') this.turnStatus = 'failed'
-        else failure = new Error(event.message)
+        else if (event.code !== 'abort') failure = new Error(event.message)
       },
       onRunFinishedEvent: ({ event }) => {
         const status = { cancelled: 'stopped', interrupt: 'asking' }[event.outcome?.type]

@@ -78,7 +78,7 @@ class Shop:
         headers = {**bearer(token), **(headers or {})}
         return self.http.request(method, f"{self.server.url}/api/v1{path}", headers=headers, **options)
 
-    def chat(self, workflow="agent", **options):
+    def chat(self, workflow="native", **options):
         """A new thread of a new tenant. `options` replace the members of the request for its pass."""
         language = "typescript" if workflow == "vercel" else "python"
         if language not in self.workers:

@@ -102,7 +102,7 @@ def test_a_page_cannot_make_up_the_id_of_an_approval(shop, model, agent, tool):
     chat.post({"messages": [message(script.ticket)]})
     since = chat.question()["since"]
     call = until(lambda: [part for part in chat.messages()[-1]["parts"] if "toolCallId" in part])[0]
-    approval = f"{call['toolCallId']}-{round(datetime.fromisoformat(since).timestamp() * 1000)}"
+    approval = f"{call['toolCallId']}-{round(datetime.fromisoformat(since).timestamp() * 1e6)}"
     response = chat.ask("POST", "/ag-ui", json=resumed(approval))
     if tool == "refund":
         assert (response.status_code, script.effects) == (200, ["refund"])

@@ -45,12 +45,12 @@ def test_a_file_reaches_the_model_and_comes_back_after_a_reload(shop, model, cli
 
 
 def test_a_message_may_have_only_a_file(shop, client):
-    page = shop.chat("echo").page(client).send("", [attachment()])
+    page = shop.chat("parrot").page(client).send("", [attachment()])
     assert page.settle() == [("user", ""), ("text", "Echo: ")]
 
 
 def test_a_message_with_a_file_that_is_sent_again_starts_nothing(shop):
-    chat = shop.chat("echo")
+    chat = shop.chat("parrot")
     body = {"messages": [message("look", "same", [part(attachment()["url"])])]}
     for _ in range(2):
         assert "Echo: look" in chat.ask("POST", "/ai-sdk", json=body).text
@@ -59,17 +59,17 @@ def test_a_message_with_a_file_that_is_sent_again_starts_nothing(shop):
     assert (refusal(chat.post(other)), len(chat.runs())) == (403, 1)
 
 
-def test_a_page_gets_the_file_that_a_shown_call_has_made(shop, client):
-    chat = shop.chat("echo", tools=["shout"])
+def test_a_page_gets_a_file_that_a_call_has_made_and_the_state_keeps(shop, client):
+    chat = shop.chat("parrot", tools=["shout"])
     page = chat.page(client).send("shout", [attachment(b"a note", "note.txt", "text/plain")])
     page.settle()
     file = page.outcomes()[0]["$file"]["id"]
     assert chat.ask("GET", f"/files/{file}").content == b"A NOTE"
-    assert refusal(chat.with_pass(tools=[]).ask("GET", f"/files/{file}")) == 404
+    assert refusal(shop.chat("parrot", labels=chat.request["labels"]).ask("GET", f"/files/{file}")) == 404
 
 
 def test_a_file_is_never_served_as_a_page(shop):
-    chat = shop.chat("echo")
+    chat = shop.chat("parrot")
     script = attachment(b"<script>alert(1)</script>", "page.html", "text/html")
     chat.ask("POST", "/ai-sdk", json={"messages": [message("look", parts=[part(script["url"], "text/html")])]})
     headers = shop.http.get(urls(chat.messages())[0]).headers
@@ -78,13 +78,13 @@ def test_a_file_is_never_served_as_a_page(shop):
 
 
 def test_only_data_counts_as_a_file(shop, model, client):
-    chat = shop.chat("echo")
+    chat = shop.chat("parrot")
     page = chat.page(client).send("look", [{**attachment(), "url": f"{model.url}/image.png"}])
     assert (page.settle(), page.refusals(), chat.runs()) == ([], [422], [])
 
 
 def test_a_pass_reaches_no_file_of_another_thread(shop):
-    owner = shop.chat("echo")
+    owner = shop.chat("parrot")
     owner.ask("POST", "/ai-sdk", json={"messages": [message("look", parts=[part(attachment()["url"])] * 2)]})
     url, second = urls(owner.messages())
     address, proof = url.split("?")
@@ -95,7 +95,10 @@ def test_a_pass_reaches_no_file_of_another_thread(shop):
     assert refusal(shop.http.get(f"{second.split('?')[0]}?{proof}")) == 401
     assert refusal(owner.ask("GET", "/messages", headers={"authorization": f"Bearer {proof[6:]}"})) == 401
 
-    for stranger in (shop.chat("echo", labels=owner.request["labels"]), shop.chat("echo", input=owner.request["input"])):
+    for stranger in (
+        shop.chat("parrot", labels=owner.request["labels"]),
+        shop.chat("parrot", input=owner.request["input"]),
+    ):
         for named in (part(value), part(url), {**part("data:,"), **value}, {"type": "file", **value}):
             response = stranger.post({"messages": [message("look", parts=[named])]})
             assert named.get("url") == "data:," or refusal(response) == 422
@@ -105,7 +108,7 @@ def test_a_pass_reaches_no_file_of_another_thread(shop):
 
 
 def test_files_are_stored_for_the_tenant(shop):
-    chat = shop.chat("echo")
+    chat = shop.chat("parrot")
     chat.ask("POST", "/ai-sdk", json={"messages": [message("look", parts=[part(attachment()["url"])])]})
     file = shop.api("GET", f"/runs/{chat.runs()[0]['run_id']}").json()["input"]["files"][0]["$file"]["id"]
     assert shop.api("GET", f"/files/{file}").content == IMAGE
@@ -120,7 +123,7 @@ def test_a_workflow_without_files_refuses_them(shop, client):
 
 
 def test_a_long_chat_comes_in_pages(shop):
-    chat, count = shop.chat("echo"), 230 if IS_FULL else 53
+    chat, count = shop.chat("parrot"), 230 if IS_FULL else 53
     for number in range(count):
         chat.say(str(number))
     whole = [one for number in range(count) for one in [("user", str(number)), ("text", f"Echo: {number}")]]
@@ -149,7 +152,7 @@ def aged(model, clients):
     """For each agent, a chat whose only run retention has removed, its script, and its messages from before."""
     with ExitStack() as stack:
         shop = Shop(stack, model, clients)
-        chats = {agent: (shop.chat(agent, regenerate=True), model.script(LOOKUP)) for agent in ("agent", "proxied")}
+        chats = {agent: (shop.chat(agent, regenerate=True), model.script(LOOKUP)) for agent in ("native", "proxied")}
         for chat, script in chats.values():
             body = {"messages": [message(script.ticket, "old", [part(attachment()["url"])])]}
             chat.ask("POST", "/ai-sdk", json=body)

@@ -74,7 +74,7 @@ def test_the_text_of_a_model_call_inside_a_step_needs_steps(shop, model, client)
 
 
 def test_a_page_sees_only_its_workflow_the_texts_of_passes_and_results_that_are_strings(shop, client):
-    chat = shop.chat("echo")
+    chat = shop.chat("parrot")
     page = chat.page(client).send("object")
     page.settle()
     page.send("raise").settle()
@@ -83,7 +83,7 @@ def test_a_page_sees_only_its_workflow_the_texts_of_passes_and_results_that_are_
     chat.result(chat.submit("HIDDEN-text", "sibling"))
 
     assert page.reload().settle() == [("user", "object"), ("user", "raise"), ("text", "Echo: reminder")]
-    turns = shop.api("GET", "/threads/echo/turns", params=chat.thread).text
+    turns = shop.api("GET", "/threads/parrot/turns", params=chat.thread).text
     assert all(f"HIDDEN-{word}" in turns for word in ("result", "error-of-the-workflow", "reminder", "text"))
 
 
@@ -95,7 +95,7 @@ def test_a_token_shows_nothing(shop):
 
 
 def test_a_body_sets_no_input_no_label_and_no_thread(shop):
-    chat, other = shop.chat("echo"), shop.chat("echo")
+    chat, other = shop.chat("parrot"), shop.chat("parrot")
     other.say("private")
     claims = {**other.request, **other.request["input"], **other.thread, "customer": "mallory", "priority": "high"}
     claims |= {"id": other.thread["key"], "threadId": other.thread["key"], "regenerate": True}
@@ -141,12 +141,12 @@ def test_a_pass_reaches_no_other_thread(shop, model, agent, shared):
 
 
 def test_an_idempotency_key_cannot_reach_a_message(shop):
-    chat = shop.chat("echo")
+    chat = shop.chat("parrot")
     early = chat.submit("same", headers={"idempotency-key": "first"})
     chat.say("same", "first")
     chat.say("same", "second")
     run = chat.messages()[-1]["id"]
-    keys = ["second", run, f"{chat.thread['key']}/second", f"echo/{chat.thread['key']}/second"]
+    keys = ["second", run, f"{chat.thread['key']}/second", f"parrot/{chat.thread['key']}/second"]
     later = {chat.submit("same", headers={"idempotency-key": key}) for key in keys}
     assert len(later | {early, run}) == 6
     assert len(chat.runs()) == 7
@@ -158,10 +158,10 @@ def test_an_idempotency_key_cannot_reach_a_message(shop):
 
 
 def test_only_a_genuine_pass_opens_a_chat(shop):
-    chat = shop.chat("echo")
+    chat = shop.chat("parrot")
     token, middle = chat.token, len(chat.token) // 2
     changed = token[:middle] + ("A" if token[middle] != "A" else "B") + token[middle + 1 :]
-    for forged in (changed, token[:-4], token + "AAAA", token[:middle] + shop.chat("echo").token[middle:], "root", "x"):
+    for forged in (changed, token[:-4], token + "AAAA", token[:middle] + shop.chat("parrot").token[middle:], "root", "x"):
         assert statuses_of_all_routes(chat, bearer(forged)) == {401}
     assert statuses_of_all_routes(chat, {"authorization": f"Basic {token}"}) == {401}
     assert refusal(shop.http.get(f"{chat.url}/chat/messages", params={"token": token, "proof": token})) == 401
@@ -170,7 +170,7 @@ def test_only_a_genuine_pass_opens_a_chat(shop):
 
 
 def test_a_pass_is_no_token_of_the_api(shop):
-    chat = shop.chat("echo")
+    chat = shop.chat("parrot")
     for method, path, body in [("GET", "/runs", None), ("GET", "/threads", None), ("POST", "/passes", chat.request)]:
         assert refusal(shop.api(method, path, chat.token, json=body)) == 401
         assert shop.api(method, path, "HIDDEN-shop", json=body).status_code == 200
@@ -178,7 +178,7 @@ def test_a_pass_is_no_token_of_the_api(shop):
 
 
 def test_a_pass_is_refused_if_a_page_could_choose_its_thread(shop):
-    request = shop.chat("echo").request
+    request = shop.chat("parrot").request
     changes = [
         {"workflow": "keyed_by_text", "input": {}, "confirm": []},
         {"input": {"customer": "ada"}},
@@ -206,8 +206,8 @@ def test_an_expired_pass_opens_nothing_and_a_new_one_continues(shop, model, clie
 
 @pytest.mark.parametrize("what", ["thread", "tenant"])
 def test_an_erase_revokes_the_earlier_passes(shop, what):
-    chat, neighbor = shop.chat("echo"), shop.chat("echo")
-    unused = shop.chat("echo", labels=chat.request["labels"])
+    chat, neighbor = shop.chat("parrot"), shop.chat("parrot")
+    unused = shop.chat("parrot", labels=chat.request["labels"])
     file = {"type": "file", "mediaType": "text/plain", "url": "data:text/plain,private"}
     chat.ask("POST", "/ai-sdk", json={"messages": [message("private", "hello", [file])]})
     url = chat.messages()[0]["parts"][0]["url"]
@@ -234,9 +234,12 @@ def test_an_erase_ends_an_open_response(shop, model, client):
 
 
 def test_any_origin_may_ask(shop):
-    chat = shop.chat("echo")
+    chat = shop.chat("parrot")
     for method, path in [("POST", "/ai-sdk"), ("GET", "/ai-sdk/a/stream"), ("POST", "/ag-ui"), ("GET", "/messages")]:
-        asked = {"access-control-request-method": method, "access-control-request-headers": "authorization,content-type"}
+        asked = {
+            "access-control-request-method": method,
+            "access-control-request-headers": "authorization,content-type",
+        }
         headers = {"origin": "https://shop.example", **asked}
         response = shop.http.options(f"{chat.url}/chat{path}", headers=headers)
         assert (response.is_success, response.headers["access-control-allow-origin"]) == (True, "*")
@@ -274,18 +277,18 @@ MALFORMED = {
 
 @pytest.mark.parametrize("path", MALFORMED)
 def test_a_malformed_body_gets_a_clear_error_and_creates_nothing(shop, path):
-    chat = shop.chat("echo")
+    chat = shop.chat("parrot")
     bodies = NOT_JSON + [json.dumps({**AG_UI, "messages": messages}).encode() for messages in MALFORMED[path]]
     for body in bodies:
         response = chat.ask("POST", path, {"content-type": "application/json"}, content=body)
         assert response.is_error and refusal(response) in (400, 422), (body[:200], response.text)
         assert len(response.text) < 1000
     assert chat.runs() == []
-    assert shop.api("GET", "/threads/echo", params=chat.thread).status_code == 404
+    assert shop.api("GET", "/threads/parrot", params=chat.thread).status_code == 404
 
 
 def test_an_oversized_body_gets_a_clear_error_and_creates_nothing(shop, client):
-    chat = shop.chat("echo")
+    chat = shop.chat("parrot")
     page = chat.page(client).send("x" * 2**20)
     assert (page.settle(), page.refusals(), chat.runs()) == ([], [413], [])
     assert "limits.payload_bytes" in page.look()["refusals"][0]["message"]

@@ -6,7 +6,7 @@ from pages import outline, until
 from shop import message
 
 
-@pytest.mark.parametrize("agent", ["agent", "proxied", "vercel"])
+@pytest.mark.parametrize("agent", ["native", "proxied", "vercel"])
 def test_a_turn_streams_its_texts_and_calls_and_goes_on_after_an_approval(shop, model, client, agent):
     script = model.script(REFUND, hold="reply 0, word 1")
     page = shop.chat(agent).page(client).send(script.ticket)
@@ -99,7 +99,7 @@ def test_resuming_alone_replaces_a_partial_answer_also_when_the_turn_has_ended(s
 
 
 def test_only_an_empty_thread_has_nothing_to_resume(shop, client):
-    chat = shop.chat("echo")
+    chat = shop.chat("parrot")
     assert chat.page(client).load().settle() == []
     assert chat.ask("GET", "/ai-sdk/any/stream").status_code == 204
     chat.say("hello")
@@ -191,4 +191,4 @@ def test_calls_side_by_side_and_one_that_fails(shop, model, client, agent):
 
 def test_text_stays_text(shop, client):
     text = 'data: [DONE]\n\n${input.customer} secret://KEY {"$file": 1} \u2028\r\x00 \U0001f9a9 <b>'
-    assert shop.chat("echo").page(client).send(text).settle() == [("user", text), ("text", f"Echo: {text}")]
+    assert shop.chat("parrot").page(client).send(text).settle() == [("user", text), ("text", f"Echo: {text}")]

@@ -152,7 +152,7 @@ def test_a_failed_turn_can_be_regenerated(shop, model, client, agent):
 
 
 def test_regenerating_and_editing_need_a_pass_that_allows_them(shop, client):
-    chat = shop.chat("echo")
+    chat = shop.chat("parrot")
     page = chat.page(client).send("old")
     old = page.settle()
     assert page.regenerate().settle() == old
@@ -208,7 +208,7 @@ def test_the_21st_waiting_message_is_refused(shop, model, client):
 
     chat.ask("POST", "/stop", json={"turn": "0"})
     until(lambda: chat.post({"messages": [message(others.ticket, "21")]}).status_code == 200)
-    assert shop.api("POST", "/threads/agent/stop", params=chat.thread, json={"all": True}).is_success
+    assert shop.api("POST", "/threads/native/stop", params=chat.thread, json={"all": True}).is_success
 
 
 def test_a_thread_that_refuses_a_second_message_does_not_name_its_key(shop, model):
