@@ -5,7 +5,8 @@ use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use crane_core::model::{Completion, Conversation, ModelFailure};
+use crane_core::Json;
+use crane_core::model::{Completion, Conversation, Message, ModelFailure, Reply};
 use crane_core::proxy::{Exchange, RequestDigest, StoredAnswer};
 use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
@@ -38,6 +39,20 @@ pub trait Wires: fmt::Debug + Send + Sync + 'static {
 
     /// The conversation of a call as people see it; earlier calls that it continues come first.
     fn conversation(&self, exchanges: &[Exchange]) -> Conversation;
+
+    /// What a model has said in a stored response to a request on this route. The default lacks the ids of its calls.
+    fn reply(&self, route: &str, answer: &StoredAnswer) -> Option<Reply> {
+        let exchange = Exchange {
+            route: route.into(),
+            head: Json::from_trusted("{}"),
+            messages: Vec::new(),
+            answer: Some(answer.clone()),
+        };
+        let Message::Assistant(reply) = self.conversation(&[exchange]).messages.pop()? else {
+            return None;
+        };
+        Some(reply)
+    }
 }
 
 /// A request, and the prefix with which the next one of its conversation will probably begin.

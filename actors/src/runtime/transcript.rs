@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
+use crane_core::Run;
 use crane_core::delta::StepDelta;
-use crane_core::model;
-use crane_core::proxy::{Exchange, StoredAnswer};
+use crane_core::model::Reply;
+use crane_core::proxy::StoredAnswer;
 use crane_core::run::view::chat::{Answer, Message, Sight, TurnMessages, UserMessage};
-use crane_core::{Json, Run};
 
 use super::{ReadError, Runtime, SentTurn};
 
@@ -31,7 +31,7 @@ impl Transcript {
     pub async fn update(&mut self, run: &Run) -> Result<(), ReadError> {
         let Self { runtime, view } = self;
         loop {
-            let updated = view.update(run, &|route, answer| proxied_text(runtime, route, answer));
+            let updated = view.update(run, &|route, answer| proxied_reply(runtime, route, answer));
             let Err(wanted) = updated else {
                 return Ok(());
             };
@@ -64,18 +64,10 @@ pub fn of_kept(turn: &SentTurn) -> Vec<Message> {
     sent.chain(answer.map(Message::Answer)).collect()
 }
 
-/// The text in a provider's response, as its followers have got it.
-fn proxied_text(runtime: &Runtime, route: &str, answer: StoredAnswer) -> String {
-    let exchange = Exchange {
-        route: route.into(),
-        head: Json::null(),
-        messages: Vec::new(),
-        answer: Some(answer),
-    };
-    let conversation = runtime.wires().map(|wires| wires.conversation(&[exchange]));
-    match conversation.and_then(|mut conversation| conversation.messages.pop()) {
-        // The record hides a secret within each block, and the live text also one that spans two.
-        Some(model::Message::Assistant(reply)) => runtime.services.secrets.mask_text(reply.text),
-        Some(_) | None => String::new(),
-    }
+/// The answer in a provider's response, with the text that its followers have got.
+fn proxied_reply(runtime: &Runtime, route: &str, answer: &StoredAnswer) -> Option<Reply> {
+    let reply = runtime.wires()?.reply(route, answer)?;
+    // The record hides a secret within each block, and the live text also one that spans two.
+    let text = runtime.services.secrets.mask_text(reply.text);
+    Some(Reply { text, ..reply })
 }

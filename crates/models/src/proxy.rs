@@ -24,7 +24,7 @@ mod spelling;
 mod times;
 
 use crane_actors::proxy::{Continued, ParsedRequest, ProxyRequest, Wires};
-use crane_core::model::Conversation;
+use crane_core::model::{Conversation, Reply};
 use crane_core::proxy::{Exchange, StoredAnswer};
 use serde_json::Value;
 
@@ -58,6 +58,10 @@ impl Wires for ProviderWires {
 
     fn conversation(&self, exchanges: &[Exchange]) -> Conversation {
         conversation::of(exchanges)
+    }
+
+    fn reply(&self, route: &str, answer: &StoredAnswer) -> Option<Reply> {
+        conversation::reply(&Route::of(route.split('?').next()?)?, answer)
     }
 }
 

@@ -25,4 +25,4 @@ pub use ids::run_of_id;
 pub use message::{Answer, Call, CallState, Message, Part, Status, Text, UserMessage};
 pub use sight::{Sight, open_question};
 pub use turn::TurnMessages;
-pub use values::{ProxiedText, Wanted};
+pub use values::{ProxiedReply, Wanted};

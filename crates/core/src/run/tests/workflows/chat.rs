@@ -6,6 +6,7 @@ mod texts;
 use super::*;
 use crate::concurrency::thread::{Handover, JoinEnd, Opening, Sent, Thread};
 use crate::delta::StepDelta;
+use crate::model::{Reply, ToolCall};
 use crate::proxy::StoredAnswer;
 use crate::run::view::chat::{
     self, CallState, Message, Part, Sight, Status, TurnMessages, open_question, run_of_id,
@@ -49,17 +50,25 @@ fn ask(id: &str, schema: Value) -> Value {
     json!({"id": id, "wait": {"ask": format!("{id}?"), "schema": schema}})
 }
 
-/// The answer of the provider is its body, if the route has been found.
-fn proxied_text(route: &str, answer: StoredAnswer) -> String {
-    assert_eq!(route, "chat");
-    answer.body
+/// The text of a provider is its body, and it calls a tool with the argument `order`.
+fn proxied_reply(route: &str, answer: &StoredAnswer) -> Option<Reply> {
+    let call = ToolCall {
+        id: "7".to_owned(),
+        name: "find".to_owned(),
+        arguments: r#"{"order":"7"}"#.to_owned(),
+    };
+    (route == "chat").then(|| Reply {
+        text: answer.body.clone(),
+        calls: vec![call],
+        opaque: None,
+    })
 }
 
 /// The messages of a page that loads the stored run, and how many payloads were read for them.
 fn loaded(flow: &Flow, sight: &Arc<Sight>) -> (TurnMessages, usize) {
     let (mut view, run) = (TurnMessages::new(sight.clone()), flow.bench.replayed());
     let mut reads = 0;
-    while let Err(wanted) = view.update(&run, &proxied_text) {
+    while let Err(wanted) = view.update(&run, &proxied_reply) {
         let whole = flow.bench.store.read(&wanted.value);
         let start = &whole.as_str()[..wanted.bytes.min(whole.size())];
         view.lend(&wanted, start.to_owned());
@@ -91,7 +100,7 @@ impl Page {
             let event = event_view(&flow.bench.run, record, self.run.round);
             let read = record_of(&self.run, &serde_json::to_string(&event).unwrap());
             self.run.apply(&read.unwrap()).unwrap();
-            self.view.update(&self.run, &proxied_text).unwrap();
+            self.view.update(&self.run, &proxied_reply).unwrap();
         }
     }
 
@@ -276,7 +285,7 @@ fn a_payload_is_read_only_if_it_is_shown_and_only_once() {
 
     let (mut view, _) = loaded(&flow, &Page::with(json!({"tools": ["find"]})).sight);
     flow.run_local(local("b", "other"));
-    assert_eq!(view.update(&flow.bench.replayed(), &proxied_text), Ok(()));
+    assert_eq!(view.update(&flow.bench.replayed(), &proxied_reply), Ok(()));
     assert!(matches!(view.messages(), [_, Message::Answer(answer)]
         if answer.parts.len() == 20 && answer.status == Status::Running));
 }

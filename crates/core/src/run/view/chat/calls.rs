@@ -6,10 +6,11 @@ use super::ids;
 use super::message::CallState;
 use super::progress::is_dormant;
 use super::sight::Sight;
-use super::values::{Values, Wanted};
+use super::values::{ProxiedReply, Values, Wanted};
 use crate::ids::StepIndex;
 use crate::json::Json;
-use crate::limits::CHAT_VALUE_BYTES;
+use crate::limits::{ANSWER_CALLS, CHAT_VALUE_BYTES};
+use crate::model::ToolCall;
 use crate::model::conversation::arguments;
 use crate::run::values::hide;
 use crate::run::{Run, StepStatus};
@@ -50,13 +51,14 @@ impl ShownCall {
         run: &Run,
         step: StepIndex,
         values: &mut Values,
+        proxied: ProxiedReply<'_>,
     ) -> Result<(), Wanted> {
         if run.is_wait(step) {
             return self.update_approval(sight, run, step, values);
         }
         let source = source_of_input(run, step);
         if source != self.source.as_ref() {
-            let input = source.map(|source| input(run, step, source, values));
+            let input = source.map(|source| input(run, step, source, values, proxied));
             self.input = input.transpose()?.map(|input| shown_input(sight, input));
             self.source = source.cloned();
         }
@@ -146,6 +148,7 @@ fn input(
     step: StepIndex,
     source: &Json,
     values: &mut Values,
+    proxied: ProxiedReply<'_>,
 ) -> Result<Option<Value>, Wanted> {
     let Some(((turn, position), agent)) = asked_in(run, step).zip(run.agent_of(step)) else {
         if source.size() > CHAT_VALUE_BYTES {
@@ -155,8 +158,12 @@ fn input(
         match input.as_object_mut() {
             // The entries of its tools have their names and their fixed arguments.
             Some(input) if run.is_agent(step) => _ = input.shift_remove("tools"),
-            // The TypeScript SDK adds it for the context that a framework has passed.
-            Some(input) if run.executor(step).is_inline() => _ = input.shift_remove("tool_call_id"),
+            Some(input) if run.executor(step).is_inline() => {
+                let asking =
+                    answer_before(run, step).map(|asking| values.reply(run, asking, proxied));
+                let reply = asking.transpose()?.flatten();
+                drop_context(input, reply.map_or(&[], |reply| &reply.calls));
+            }
             Some(_) | None => {}
         }
         return Ok(Some(input));
@@ -164,7 +171,7 @@ fn input(
     let written = match edit_of(run, step) {
         Some(edit) => values.read(edit)?,
         None => {
-            let reply = values.reply(run, turn)?;
+            let reply = values.reply(run, turn, proxied)?;
             let call = reply.and_then(|reply| reply.calls.get(position));
             let written = call.and_then(|call| arguments(&call.arguments).ok());
             written.unwrap_or_else(|| json!({}))
@@ -177,6 +184,29 @@ fn input(
         None => written,
     };
     Ok((Json::from_value(&input).size() <= CHAT_VALUE_BYTES).then_some(input))
+}
+
+/// The latest proxied call that had its answer when a function made this call.
+fn answer_before(run: &Run, step: StepIndex) -> Option<StepIndex> {
+    let added = run.call_state(step)?.added;
+    let earlier = run.record_around(step)?.calls.range(..step).rev();
+    let (answered, _) = earlier.take(ANSWER_CALLS).find(|(step, call)| {
+        let is_answered = || run.output(**step).is_some() && call.ended < added;
+        run.executor(**step).stores_a_request() && is_answered()
+    })?;
+    Some(*answered)
+}
+
+/// Removes what stands for the context that a framework passes to a tool: the id of the model's call. TypeScript records
+/// it as `tool_call_id`, and Python under the name of the parameter.
+fn drop_context(input: &mut Map<String, Value>, asked: &[ToolCall]) {
+    input.retain(|name, value| {
+        let is_written = |call: &ToolCall| {
+            arguments(&call.arguments).is_ok_and(|written| written.get(name).is_some())
+        };
+        let mut calls = asked.iter().filter(|call| !call.id.is_empty());
+        name != "tool_call_id" && !calls.any(|call| *value == *call.id && !is_written(call))
+    });
 }
 
 fn shown_input(sight: &Sight, input: Option<Value>) -> Json {

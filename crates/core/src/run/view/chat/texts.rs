@@ -1,11 +1,9 @@
 //! The text of a step: what it has streamed while it runs, and then what is recorded.
 
 use super::sight::{Sight, takes_words};
-use super::values::{ProxiedText, Values, Wanted};
+use super::values::{ProxiedReply, Values, Wanted};
 use crate::delta::StepDelta;
 use crate::ids::{Address, Attempt, StepIndex};
-use crate::plan::Step;
-use crate::proxy::StoredAnswer;
 use crate::run::view::StepNames;
 use crate::run::{Run, StepStatus};
 
@@ -41,7 +39,7 @@ impl ShownText {
         let named = sight.steps.as_deref().map(StepNames);
         let source = if takes_words(run, step) {
             Source::Question
-        } else if executor.stores_a_request() || Step::is_model_call(definition) {
+        } else if executor.stores_a_request() || definition.is_model_call() {
             let caller = run.agent_of(step).unwrap_or(step);
             let is_selected = match named {
                 Some(named) => named.around(run, address.as_str()).is_some(),
@@ -94,7 +92,7 @@ impl ShownText {
         run: &Run,
         step: StepIndex,
         values: &mut Values,
-        proxied: ProxiedText<'_>,
+        proxied: ProxiedReply<'_>,
     ) -> Result<(), Wanted> {
         let Some(state) = run.step(step) else {
             return Ok(());
@@ -109,19 +107,14 @@ impl ShownText {
             return Ok(());
         }
         let output = run.output(step).filter(|_| self.is_shown(run, step));
-        let text = match (self.source, output, run.recorded_call(step)) {
-            (Source::Question, ..) => state.question.as_deref().unwrap_or_default().to_owned(),
-            (Source::Proxied, Some(output), Some(call)) => {
-                let route = values.route(&call.input)?;
-                let answer: Option<StoredAnswer> = values.read(output)?;
-                answer.map_or_else(String::new, |answer| proxied(&route, answer))
-            }
-            (Source::Model(_), Some(_), _) => {
-                let reply = values.reply(run, step)?;
+        let text = match (self.source, output) {
+            (Source::Question, _) => state.question.as_deref().unwrap_or_default().to_owned(),
+            (_, None) => String::new(),
+            (Source::Proxied | Source::Model(_), Some(_)) => {
+                let reply = values.reply(run, step, proxied)?;
                 reply.map_or_else(String::new, |reply| reply.text.clone())
             }
-            (Source::Output, Some(output), _) => values.string(output)?,
-            (Source::Proxied | Source::Model(_) | Source::Output, ..) => String::new(),
+            (Source::Output, Some(output)) => values.string(output)?,
         };
         self.replace(text);
         self.streamed = None;

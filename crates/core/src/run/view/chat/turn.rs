@@ -8,7 +8,7 @@ use super::message::{Answer, Call, Message, Part, Status, Text, UserMessage};
 use super::progress::{self, is_at_work, is_replaced};
 use super::sight::Sight;
 use super::texts::ShownText;
-use super::values::{ProxiedText, Values, Wanted};
+use super::values::{ProxiedReply, Values, Wanted};
 use crate::delta::StepDelta;
 use crate::ids::{Attempt, RunId, Seq, StepIndex};
 use crate::json::Json;
@@ -79,7 +79,7 @@ impl TurnMessages {
     ///
     /// # Errors
     /// A payload that it needs first. [Lend](TurnMessages::lend) it, and call this again.
-    pub fn update(&mut self, run: &Run, proxied: ProxiedText<'_>) -> Result<(), Wanted> {
+    pub fn update(&mut self, run: &Run, proxied: ProxiedReply<'_>) -> Result<(), Wanted> {
         if self.shown == Some(run.seq) {
             return Ok(());
         }
@@ -266,7 +266,7 @@ impl Entry {
         sight: &Sight,
         run: &Run,
         values: &mut Values,
-        proxied: ProxiedText<'_>,
+        proxied: ProxiedReply<'_>,
     ) -> Result<(), Wanted> {
         let is_approved = run.is_call_approved(self.step);
         let state = run.step(self.step);
@@ -274,7 +274,7 @@ impl Entry {
         if state != self.read {
             match &mut self.content {
                 Content::Text(text) => text.update(run, self.step, values, proxied)?,
-                Content::Call(call) => call.update(sight, run, self.step, values)?,
+                Content::Call(call) => call.update(sight, run, self.step, values, proxied)?,
             }
             self.read = state;
         }

@@ -16,8 +16,8 @@ use crate::run::Run;
 /// So many bytes at the start of a stored request contain its route.
 const ROUTE_BYTES: usize = 1 << 10;
 
-/// Gives the text of a provider's answer to a request on this route.
-pub type ProxiedText<'a> = &'a dyn Fn(&str, StoredAnswer) -> String;
+/// Reads a provider's answer to a request on this route.
+pub type ProxiedReply<'a> = &'a dyn Fn(&str, &StoredAnswer) -> Option<Reply>;
 
 /// A payload that a view needs before it can go on.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,7 +35,7 @@ pub(super) struct Values {
     lent: BTreeMap<(PayloadHash, usize), String>,
     /// Those of each `llm` or `agent` step.
     terms: BTreeMap<StepIndex, Terms>,
-    /// The output that was read last of an agent's turn. Its text and all of its calls are in there.
+    /// The output that was read last of a model step. Its text and all of its calls are in there.
     reply: Option<(Json, Reply)>,
 }
 
@@ -93,7 +93,7 @@ impl Values {
     }
 
     /// The route of a proxied call, without a look at the conversation behind it.
-    pub(super) fn route(&self, request: &Json) -> Result<String, Wanted> {
+    fn route(&self, request: &Json) -> Result<String, Wanted> {
         let text = self
             .start(request, ROUTE_BYTES)?
             .strip_prefix(r#"{"route":"#);
@@ -123,12 +123,26 @@ impl Values {
     }
 
     /// The answer of a model step; `None` unless that has completed.
-    pub(super) fn reply(&mut self, run: &Run, step: StepIndex) -> Result<Option<&Reply>, Wanted> {
+    pub(super) fn reply(
+        &mut self,
+        run: &Run,
+        step: StepIndex,
+        proxied: ProxiedReply<'_>,
+    ) -> Result<Option<&Reply>, Wanted> {
         let Some(output) = run.output(step) else {
             return Ok(None);
         };
         if self.reply.as_ref().is_none_or(|(read, _)| read != output) {
-            self.reply = Some((output.clone(), self.read(output)?));
+            let call = run.recorded_call(step);
+            let reply = match call.filter(|_| run.executor(step).stores_a_request()) {
+                Some(call) => {
+                    let route = self.route(&call.input)?;
+                    let answer: Option<StoredAnswer> = self.read(output)?;
+                    (answer.and_then(|answer| proxied(&route, &answer))).unwrap_or_default()
+                }
+                None => self.read(output)?,
+            };
+            self.reply = Some((output.clone(), reply));
         }
         Ok(self.reply.as_ref().map(|(_, reply)| reply))
     }

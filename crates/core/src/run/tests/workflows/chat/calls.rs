@@ -90,6 +90,19 @@ fn arguments_have_no_fixed_input_and_no_credential_and_outputs_no_class() {
 }
 
 #[test]
+fn the_id_that_stands_for_the_context_of_a_framework_is_no_argument() {
+    let find = |id| json!({"id": id, "step": "find", "input": {"ctx": "7", "order": "7"}});
+    let mut flow = turn();
+    flow.say(json!({"proxy": proxy::opening("key1", 0), "calls": [find("a")]}));
+    let request = flow.request(proxy::digest("Help.", &["Where is it?"]));
+    flow.begin(&request);
+    flow.report("order.model.1", proxy::reply_with("", 5, |_| ()));
+    flow.say(json!({"calls": [find("b")]}));
+    let wanted = "<Hi> running[find{ctx:7,order:7}|find{order:7}]";
+    assert_eq!(seen(&flow, json!({"tools": ["find"]})), wanted);
+}
+
+#[test]
 fn an_agent_shows_no_fixed_argument_also_after_an_edit_and_its_approval_expires() {
     let (mut flow, sight) = (
         turn(),
