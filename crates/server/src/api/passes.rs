@@ -44,7 +44,7 @@ async fn post_pass(
     let asked: NewChatPass = body::read_options(request, api.limits.request_bytes).await?;
     if asked.workflow.is_empty() {
         let path = "workflow".to_owned();
-        let message = "is missing; name the workflow that gets the messages".to_owned();
+        let message = "no workflow is given; name the one that gets the messages".to_owned();
         return Err(ApiError::invalid(&[Finding { path, message }]));
     }
     let ttl = ttl(

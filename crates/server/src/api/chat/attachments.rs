@@ -2,6 +2,8 @@
 //!
 //! A page sends contents. The node fetches no address for it, and takes no file that the page merely names.
 
+use std::borrow::Cow;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 use crane_actors::files::{FileError, Files, NewFile};
@@ -130,7 +132,7 @@ async fn is_same(
 
 fn read(file: PostedFile) -> Result<Attachment, String> {
     let (type_in_url, content) = match &file.content {
-        Content::Base64(text) => ("", base64(text.as_bytes().to_vec())?),
+        Content::Base64(text) => ("", base64(text.as_bytes())?),
         Content::Url(url) => match url.split_at_checked("data:".len()) {
             Some((scheme, rest)) if scheme.eq_ignore_ascii_case("data:") => data_url(rest)?,
             _ => {
@@ -160,25 +162,25 @@ fn read(file: PostedFile) -> Result<Attachment, String> {
 /// The media type and the content of what follows `data:` (RFC 2397).
 fn data_url(rest: &str) -> Result<(&str, Vec<u8>), String> {
     let (head, data) = rest.split_once(',').ok_or(ONLY_DATA)?;
-    let bytes = percent_decode_str(data).collect();
+    let bytes = Cow::from(percent_decode_str(data));
     match head.rsplit_once(';') {
         Some((media_type, last)) if last.trim().eq_ignore_ascii_case("base64") => {
-            Ok((media_type, base64(bytes)?))
+            Ok((media_type, base64(&bytes)?))
         }
-        Some(_) | None => Ok((head, bytes)),
+        Some(_) | None => Ok((head, bytes.into_owned())),
     }
 }
 
 /// As in browsers, white space does not count, and padding is optional.
-fn base64(mut text: Vec<u8>) -> Result<Vec<u8>, String> {
-    text.retain(|byte| !byte.is_ascii_whitespace());
-    let padding = text
-        .iter()
-        .rev()
-        .take(2)
-        .take_while(|byte| **byte == b'=')
-        .count();
-    let decoded = STANDARD_NO_PAD.decode(&text[..text.len() - padding]);
+fn base64(text: &[u8]) -> Result<Vec<u8>, String> {
+    let decode = |text: &[u8]| {
+        let unpadded = text.strip_suffix(b"==").or(text.strip_suffix(b"="));
+        STANDARD_NO_PAD.decode(unpadded.unwrap_or(text))
+    };
+    let decoded = decode(text).or_else(|_| {
+        let letters = text.iter().filter(|byte| !byte.is_ascii_whitespace());
+        decode(&Vec::from_iter(letters.copied()))
+    });
     decoded.map_err(|_| {
         "its content is not valid base64; encode it with the standard alphabet".to_owned()
     })

@@ -22,8 +22,9 @@ pub(super) fn of(error: impl Into<RouteError>) -> ApiError {
             ErrorType::Conflict,
             "the chat cannot take that now; reload it, and try again when its answer is complete",
         ),
+        // In a chat, 410 means that the pass is revoked.
         ErrorKind::Gone => (
-            ErrorType::Gone,
+            ErrorType::Conflict,
             "the message with this id was erased; send it with a new id",
         ),
         ErrorKind::TooMany => (

@@ -22,7 +22,7 @@ use crane_core::{Address, Json, RunId, Timestamp, ToolName, limits};
 use crane_router::{ErrorKind, RouteError, View};
 use serde_json::json;
 
-use super::access::{covered, holder_of};
+use super::access::{check_valid, covered, holder_of};
 use super::attachments::Attachments;
 use super::posted::{Posted, PostedMessage, Target};
 use super::{decide, refusal};
@@ -35,6 +35,8 @@ pub(super) async fn act(
     pass: &Pass,
     posted: Posted,
 ) -> Result<Option<Target>, ApiError> {
+    // The thread may have been erased while a long body arrived.
+    check_valid(api, &pass.thread, pass.until, &pass.marks).await?;
     decide::check(&posted.decisions)?;
     let decided = Box::pin(decide::answer(api, pass, &posted.decisions)).await?;
     let target = match (decided, posted.message) {
