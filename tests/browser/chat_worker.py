@@ -14,7 +14,7 @@ def refund(chat: str, order: str) -> str:
 @worker.workflow(thread={"key": "${input.chat}", "confirm": ["refund", "approval"]})
 async def desk(ctx: crane.Flow, chat: str, text: str, files: list[crane.File] | None = None) -> str:
     if files:
-        return f"{files[0].name} has {files[0].size} bytes."
+        return f"{files[0].name} has {files[0].bytes} bytes."
     if text == "Ask":
         return f"See you on {await ctx.ask('Which day?', str)}."
     if text == "Fail":

@@ -18,7 +18,8 @@ fake_model.SECONDS_A_WORD = 0
 def say(browser: Browser, text: str) -> None:
     """Types a message into the input, which must have the focus."""
     browser.see(READY)
-    browser.press(text + ENTER)
+    browser.devtools("Input.insertText", text=text)
+    browser.press(ENTER)
     browser.see(".user", text)
 
 

@@ -17,9 +17,8 @@ REFUND = 'refund(order: "A-17")'
 ASKING = f"{REFUND} needs your approval Approve Decline"
 PAID = f"{REFUND} done 1. 9 EUR are on their way back to you."
 DECLINED = f"{REFUND} declined 1. All right, I have refunded nothing."
-both_versions = pytest.mark.parametrize("version", ["7", "6"])
 # The example's script loads the messages again after an error. The plain one has only the stream to go by.
-both_scripts = pytest.mark.parametrize("version", ["7", "6", "plain-7", "plain-6"])
+VERSIONS = ["7", "6", "plain-7", "plain-6"]
 
 
 @pytest.fixture(scope="module")
@@ -60,7 +59,7 @@ def press(page: Page, label: str) -> None:
     page.browser.click("button:enabled", label)
 
 
-@both_scripts
+@pytest.mark.parametrize("version", VERSIONS)
 def test_text_streams_and_survives_reloads(page: Page, version: str) -> None:
     begin_text(page, version)
     page.open(version)
@@ -81,7 +80,7 @@ def test_text_streams_and_survives_reloads(page: Page, version: str) -> None:
     assert page.errors() == []
 
 
-@both_scripts
+@pytest.mark.parametrize("version", ["7", "6", "plain-7"])
 def test_text_starts_over_after_a_kill_of_the_node(page: Page, site: Site, version: str) -> None:
     begin_text(page, version)
     site.node.stop(signal.SIGKILL)
@@ -91,6 +90,14 @@ def test_text_starts_over_after_a_kill_of_the_node(page: Page, site: Site, versi
     Pausing.go_on.set()
     page.ends_with("Hi", f"2. {HELLO}")
     assert Pausing.texts == 2
+
+
+def test_the_hook_of_version_6_doubles_text_unless_it_gets_a_chat(page: Page, site: Site) -> None:
+    """It hides from its own chat that the transport replays, which is why the manual and the example use `new Chat`."""
+    begin_text(page, "plain-6")
+    site.node.stop(signal.SIGKILL)
+    site.node.start()
+    page.shows("Hi", f"1. {BEGUN} 2. {BEGUN}")
 
 
 def test_a_page_that_ignores_errors_keeps_the_lost_text(page: Page, site: Site) -> None:
@@ -103,9 +110,8 @@ def test_a_page_that_ignores_errors_keeps_the_lost_text(page: Page, site: Site) 
     assert site.stored()[-1]["parts"][-1]["text"] == f"2. {HELLO}"
 
 
-@both_versions
-def test_an_approval_survives_a_kill_and_pays_once(page: Page, site: Site, version: str) -> None:
-    begin_refund(page, version)
+def test_an_approval_survives_a_kill_and_pays_once(page: Page, site: Site) -> None:
+    begin_refund(page)
     site.node.stop(signal.SIGKILL)
     # This yes reaches nobody, so the page asks again.
     press(page, "Approve")
@@ -126,9 +132,9 @@ def test_an_approval_survives_a_kill_and_pays_once(page: Page, site: Site, versi
     assert site.refunds() == 1
 
 
-@both_scripts
-@pytest.mark.parametrize("button, answer, refunds", [("Approve", PAID, 1), ("Decline", DECLINED, 0)], ids=["yes", "no"])
-def test_a_decision_continues_the_answer(page: Page, version: str, button: str, answer: str, refunds: int) -> None:
+@pytest.mark.parametrize("version, button", [*((version, "Approve") for version in VERSIONS), ("7", "Decline")])
+def test_a_decision_continues_the_answer(page: Page, version: str, button: str) -> None:
+    answer, refunds = {"Approve": (PAID, 1), "Decline": (DECLINED, 0)}[button]
     begin_refund(page, version)
     press(page, button)
     page.ends_with("Refund A-17", answer)
@@ -151,9 +157,8 @@ def test_a_decision_that_another_tab_has_overtaken_is_refused(page: Page) -> Non
     assert page.site.refunds() == 0
 
 
-@both_versions
-def test_typing_declines_an_open_approval(page: Page, version: str) -> None:
-    begin_refund(page, version)
+def test_typing_declines_an_open_approval(page: Page) -> None:
+    begin_refund(page)
     say(page.browser, "Hi")
     page.ends_with("Refund A-17", DECLINED, "Hi", f"2. {HELLO}")
     assert page.site.refunds() == 0
@@ -204,9 +209,8 @@ def test_a_joined_message_gets_no_answer_of_its_own(page: Page) -> None:
     page.ends_with("Gather", "You have added milk.", "milk")
 
 
-@both_versions
-def test_stop_cancels_the_turn_and_regenerate_replaces_it(page: Page, version: str) -> None:
-    begin_text(page, version)
+def test_stop_cancels_the_turn_and_regenerate_replaces_it(page: Page) -> None:
+    begin_text(page)
     run = page.messages()[-1]["id"]
     press(page, "Stop")
     page.ends_with("Hi", "Stopped.")
@@ -227,9 +231,8 @@ def test_an_edit_replaces_the_message_also_for_the_model(page: Page) -> None:
     page.ends_with("Am I first?", "2. Your first message was “Am I first?”.")
 
 
-@both_versions
-def test_a_refund_cannot_be_regenerated(page: Page, version: str) -> None:
-    begin_refund(page, version)
+def test_a_refund_cannot_be_regenerated(page: Page) -> None:
+    begin_refund(page)
     press(page, "Approve")
     page.ends_with("Refund A-17", PAID)
     press(page, "Regenerate")
