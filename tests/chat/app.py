@@ -142,11 +142,33 @@ async def interview(ctx: crane.Flow, chat: str, customer: str, text: str) -> str
 
 @crane.workflow(**OPTIONS)
 async def gate(ctx: crane.Flow, chat: str, customer: str, text: str) -> str:
+    if text == "ask":
+        await ctx.ask("Where to?", str)
+        await ctx.ask("When?", str)
     try:
-        decision = await ctx.approve("Go on?", name="go")
+        decision = await ctx.approve("Go on?", name="go", timeout="1h", default=False)
     except crane.Rejected:
         return "Stayed."
     return "Gone." if decision else "No answer."
+
+
+@crane.step
+def compose(order: str) -> str:
+    ctx = crane.sync.current()
+    ctx.text("Dear ")
+    effect("compose", order)
+    ctx.text("Ada")
+    return "Dear Ada"
+
+
+@crane.workflow(**OPTIONS)
+def letter(chat: str, customer: str, text: str) -> str:
+    return compose(text)
+
+
+@crane.workflow(thread={"key": "${input.chat}", "overflow": "cancel_running"})
+async def impatient(ctx: crane.Flow, chat: str, customer: str, text: str) -> str:
+    return await ctx.llm("HIDDEN_answer", prompt=text)
 
 
 @crane.workflow(**OPTIONS)

@@ -41,6 +41,8 @@ class Script(Account):
     def __init__(self, replies, stop_at):
         super().__init__(stop_at)
         self.replies = replies
+        self.breaks_at = None
+        """The point in a reply at which the provider hangs up, once."""
         self.texts = {}
         """The whole text of each reply's latest attempt."""
 
@@ -63,8 +65,8 @@ class Model(ThreadingHTTPServer):
     def __init__(self):
         super().__init__(("127.0.0.1", 0), Handler)
         self.url = f"http://127.0.0.1:{self.server_port}"
-        price = "price = { input = 1, output = 1 }"
-        self.config = f'models.m = {{ wire = "openai", url = "{self.url}/v1", model = "m", {price} }}\n'
+        more = "max_output = 1000, price = { input = 1, output = 1 }"
+        self.config = f'models.m = {{ wire = "openai", url = "{self.url}/v1", model = "m", {more} }}\n'
         self.scripts = {}
         threading.Thread(target=self.serve_forever, args=[0.05], daemon=True).start()
 
@@ -132,7 +134,10 @@ class Handler(BaseHTTPRequestHandler):
         self.begin(200, "text/event-stream")
         self.send({"role": "assistant"})
         for index, word in enumerate(words):
-            script.reach(f"reply {number}, word {index}")
+            script.reach(point := f"reply {number}, word {index}")
+            if script.breaks_at == point:
+                script.breaks_at = None
+                return
             self.send({"content": word})
         script.reach(f"reply {number}, end")
         for index, tool in enumerate(reply.calls):

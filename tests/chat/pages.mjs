@@ -138,7 +138,7 @@ class Page {
 
   look() {
     const { messages, errors, refusals, approvals, turnStatus } = this
-    return { messages, errors, refusals, approvals, status: turnStatus, isBusy: this.isBusy }
+    return { messages, errors, refusals, approvals, status: turnStatus ?? null, isBusy: this.isBusy }
   }
 
   traffic() {
@@ -221,7 +221,10 @@ class AiSdkPage extends Page {
     this.begin(() => this.chat.sendMessage({ ...(text && { text }), files: parts, messageId: replaces ?? undefined }))
   }
 
+  /** The client submits only an approval in the last message. Messages that wait behind it come back afterward. */
   decide({ decisions }) {
+    const isAsked = (part) => part.approval?.id === decisions[0].id
+    this.messages = this.messages.slice(0, this.messages.findIndex(({ parts }) => parts.some(isAsked)) + 1)
     this.begin(async () => {
       for (const decision of decisions) await this.chat.addToolApprovalResponse(decision)
       await setImmediate()
@@ -250,7 +253,7 @@ class AgUiPage extends Page {
     this.agent = new HttpAgent({ url: `${this.url}/chat/ag-ui`, fetch })
   }
 
-  /** Reconnecting is the same request again. A failed turn is no reason for it. */
+  /** Reconnecting is another run with the same messages and answers. A failed turn is no reason for it. */
   async run(parameters = {}) {
     let failure
     const subscriber = {
@@ -275,7 +278,7 @@ class AgUiPage extends Page {
     const resume = parameters.resume ?? this.approvals.map((interruptId) => ({ interruptId, status: 'cancelled' }))
     const all = { ...parameters, ...(resume.length > 0 && { resume }) }
     await this.agent.runAgent(all, subscriber)
-    if (failure) this.recover(failure, (isRefusal) => (isRefusal ? this.catchUp() : this.run(all)))
+    if (failure) this.recover(failure, (isRefusal) => (isRefusal ? this.catchUp() : this.run({ resume })))
   }
 
   async catchUp() {

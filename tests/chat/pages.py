@@ -166,8 +166,12 @@ class Page:
         messages = self.rest()["messages"]
         recorded = self.chat.messages(self.format)
         assert comparable(messages) == comparable(recorded), self.describe()
-        self.do("validate", messages=messages)
         self.do("validate", messages=recorded)
+        # No part of a stream can tell AI SDK 6 how an approval was decided, so a replayed denial lacks that member.
+        for part in (part for message in messages for part in message.get("parts", [])):
+            if part.get("state") == "output-denied":
+                part["approval"].setdefault("approved", False)
+        self.do("validate", messages=messages)
         return outline(messages)
 
 

@@ -44,7 +44,8 @@ class Shop:
         self.server = server or stack.enter_context(crane.testing.server(config=model.config + TENANTS + config))
         self.worker_urls = self.server.url
         """Where workers connect when they start; several addresses have commas between them."""
-        self.http = stack.enter_context(httpx.Client(timeout=60))
+        # A node closes the connection of a request that it refuses without reading its body.
+        self.http = stack.enter_context(httpx.Client(timeout=60, limits=httpx.Limits(max_keepalive_connections=0)))
         self.workers = {}
         stack.callback(self.end)
 

@@ -2,6 +2,7 @@
 
 from datetime import datetime
 
+import crane
 import pytest
 from decisions import approval_of, asking, decided, resumed
 from model import ONE_REFUND, REFUND, Reply
@@ -208,3 +209,37 @@ def test_the_answer_of_an_operator_is_not_shown(shop, client):
     assert shop.api("POST", f"/runs/{wait['run_id']}/steps/{wait['step']}/answer", json="Monday").is_success
     chat.result(wait["run_id"])
     assert page.resume().settle()[1:] == [("text", "Which day?"), ("text", "Booked for Monday.")]
+
+
+def test_two_questions_and_an_approval_follow_each_other_in_one_run(shop, client):
+    chat = shop.chat("gate", confirm=["go"])
+    page = chat.page(client)
+    for text in ("ask", "Rome", "Rome"):
+        page.send(text).settle()
+    whole = page.decide().settle()
+    assert [text for _, text in whole] == ["ask", "Where to?", "Rome", "When?", "Rome", "go", "Gone."]
+    assert (page.look()["errors"], page.reload().settle(), chat.statuses()) == ([], whole, ["completed"])
+
+
+def test_a_page_that_approves_after_the_timeout_catches_up(shop, client):
+    chat = shop.chat("gate", confirm=["go"])
+    page = chat.page(client).send("hello")
+    page.settle()
+    run = chat.runs()[0]["run_id"]
+    with crane.sync.Client(shop.server.url, "root") as operator:
+        operator.skip_timer(run)
+    assert chat.result(run) == "No answer."
+    assert (page.decide().settle()[-1], page.refusals()) == (("text", "No answer."), [409])
+    assert page.outcomes() != [{"approved": True}]
+
+
+def test_a_page_learns_what_an_operator_has_approved_in_its_place(shop, model, client):
+    chat, script, corrected = shop.chat(), model.script(ONE_REFUND), model.script()
+    page = chat.page(client).send(script.ticket)
+    page.settle()
+    wait = chat.question()
+    with crane.sync.Client(shop.server.url, "root") as operator:
+        operator.approve(wait["run_id"], wait["step"], input={"order": corrected.ticket})
+    chat.result(wait["run_id"])
+    assert page.decide().settle()[-1] == ("text", script.texts[1])
+    assert (page.inputs(), script.effects, corrected.effects) == ([{"order": corrected.ticket}], [], ["refund"])

@@ -88,7 +88,7 @@ def test_a_page_sees_only_its_workflow_the_texts_of_passes_and_results_that_are_
 
 
 def test_a_token_shows_nothing(shop):
-    token = shop.chat().token
+    token = shop.chat().token.removeprefix("pass.")
     for shift in range(4):
         decoded = base64.urlsafe_b64decode(token[shift:][: (len(token) - shift) // 4 * 4])
         assert not any(word in token.encode() + decoded for word in (b"HIDDEN", b"customer", b"get_order"))
@@ -103,8 +103,9 @@ def test_a_body_sets_no_input_no_label_and_no_thread(shop):
     bodies = {"/ai-sdk": {"messages": [{**message("hello"), "metadata": claims}]}, "/ag-ui": ag_ui("hello")}
     chat.may_leak = True  # AG-UI repeats the client's `threadId`.
     for path, body in bodies.items():
-        response = chat.ask("POST", path, json={**body, **claims, **nested}, params=other.thread)
+        response = chat.ask("POST", path, json={**body, **claims, **nested})
         assert "Echo: hello" in response.text and "private" not in response.text
+        assert refusal(chat.ask("POST", path, json=body, params=other.thread)) == 400
 
     for listed in chat.runs():
         run = shop.api("GET", f"/runs/{listed['run_id']}").json()
@@ -161,10 +162,18 @@ def test_only_a_genuine_pass_opens_a_chat(shop):
     chat = shop.chat("parrot")
     token, middle = chat.token, len(chat.token) // 2
     changed = token[:middle] + ("A" if token[middle] != "A" else "B") + token[middle + 1 :]
-    for forged in (changed, token[:-4], token + "AAAA", token[:middle] + shop.chat("parrot").token[middle:], "root", "x"):
+    for forged in (
+        changed,
+        token[:-4],
+        token + "AAAA",
+        token[:middle] + shop.chat("parrot").token[middle:],
+        "root",
+        "x",
+    ):
         assert statuses_of_all_routes(chat, bearer(forged)) == {401}
     assert statuses_of_all_routes(chat, {"authorization": f"Basic {token}"}) == {401}
-    assert refusal(shop.http.get(f"{chat.url}/chat/messages", params={"token": token, "proof": token})) == 401
+    assert refusal(shop.http.get(f"{chat.url}/chat/messages")) == 401
+    assert refusal(shop.http.get(f"{chat.url}/chat/files/{'0' * 32}", params={"proof": token})) == 401
     assert chat.runs() == []
     assert statuses_of_all_routes(chat) == OPEN
 
@@ -190,17 +199,18 @@ def test_a_pass_is_refused_if_a_page_could_choose_its_thread(shop):
 
 def test_an_expired_pass_opens_nothing_and_a_new_one_continues(shop, model, client):
     chat, script = shop.chat(), model.script(REFUND, hold="reply 0, word 1")
-    chat.post({"messages": [message(script.ticket)]})
+    page = chat.page(client).send(script.ticket)
     script.held()
-    brief = chat.with_pass(ttl="2s")
-    page = brief.page(client).load()
+    page.wait_for_text(script.words(0, 1))
+    brief = chat.with_pass(ttl="1s")
+    page.set(token=brief.token)
+    page.cut()
     page.rest()
     assert statuses_of_all_routes(brief) == {401}
     assert (page.traffic()[-1]["status"], len(chat.runs())) == (401, 1)
 
     script.release()
     page.set(token=chat.token)
-    page.chat = chat
     assert page.resume().settle()[-2:] == [("text", script.texts[1]), ("call", "refund")]
 
 
@@ -284,7 +294,7 @@ def test_a_malformed_body_gets_a_clear_error_and_creates_nothing(shop, path):
         assert response.is_error and refusal(response) in (400, 422), (body[:200], response.text)
         assert len(response.text) < 1000
     assert chat.runs() == []
-    assert shop.api("GET", "/threads/parrot", params=chat.thread).status_code == 404
+    assert (chat.messages(), shop.api("GET", "/threads/parrot/turns", params=chat.thread).json()["turns"]) == ([], [])
 
 
 def test_an_oversized_body_gets_a_clear_error_and_creates_nothing(shop, client):

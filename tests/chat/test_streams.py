@@ -1,5 +1,7 @@
 """What a page gets while a turn runs, and after a reload or a broken connection."""
 
+from concurrent.futures import ThreadPoolExecutor
+
 import pytest
 from model import LOOKUP, REFUND, Reply
 from pages import outline, until
@@ -192,3 +194,38 @@ def test_calls_side_by_side_and_one_that_fails(shop, model, client, agent):
 def test_text_stays_text(shop, client):
     text = 'data: [DONE]\n\n${input.customer} secret://KEY {"$file": 1} \u2028\r\x00 \U0001f9a9 <b>'
     assert shop.chat("parrot").page(client).send(text).settle() == [("user", text), ("text", f"Echo: {text}")]
+
+
+def test_the_text_of_a_call_that_breaks_off_is_taken_back(shop, model, client):
+    script = model.script(LOOKUP, hold="reply 1, word 2")
+    script.breaks_at = "reply 1, word 2"
+    page = shop.chat().page(client).send(script.ticket)
+    script.held()
+    page.wait_for_text(lost := script.words(1, 2))
+    script.release()
+    assert page.settle()[1:] == [("text", script.texts[0]), ("call", "get_order"), ("text", script.texts[1])]
+    assert (script.paid, script.texts[1].startswith(lost)) == (["reply 0", "reply 1", "reply 1"], False)
+    assert ("MESSAGES_SNAPSHOT" if client == "ag-ui" else '"type":"error"') in page.traffic()[0]["text"]
+
+
+def test_a_named_step_streams_its_own_text(shop, model, client):
+    script = model.script(hold="compose begins")
+    page = shop.chat("letter", steps=["compose"]).page(client).send(script.ticket)
+    page.wait_for_text("Dear ")
+    script.release()
+    assert (page.settle()[1:], page.look()["errors"]) == ([("text", "Dear Ada")], [])
+
+
+def test_a_text_that_is_stored_apart_from_its_event_is_shown_once(shop, model, agent):
+    script = model.script([Reply(1800)])
+    page = shop.chat(agent).page("ai7").send(script.ticket)
+    assert (page.settle()[1:], page.look()["errors"]) == ([("text", script.texts[0])], [])
+    assert len(script.texts[0]) > 16 * 1024
+
+
+def test_copies_of_a_message_that_arrive_together_make_one_turn(shop, model, agent):
+    chat, script = shop.chat(agent), model.script()
+    with ThreadPoolExecutor(8) as threads:
+        responses = list(threads.map(lambda _: chat.say(script.ticket, "same"), range(8)))
+    assert all(script.texts[0].split()[-1] in response.text for response in responses)
+    assert (len(chat.runs()), script.paid) == (1, ["reply 0"])

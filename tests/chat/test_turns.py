@@ -234,3 +234,38 @@ def test_the_daily_budget_of_the_labels_applies(shop, model, agent):
     assert (chat.statuses()[0], chat.statuses()[-1]) == ("completed", "failed")
     assert len(script.paid) == chat.statuses().count("completed")
     assert outline(chat.messages())[-1] == ("user", script.ticket)
+
+
+def test_a_page_follows_a_failed_turn_that_an_operator_retries(shop, model, client):
+    chat, script = shop.chat(), model.script([Reply(2, ("get_order",)), Reply(status=400)])
+    page = chat.page(client).send(script.ticket)
+    failed = page.settle()
+    script.replies = LOOKUP
+    assert shop.api("POST", f"/runs/{chat.runs()[0]['run_id']}/retry", json={}).is_success
+    assert page.resume().settle() == [*failed, ("text", script.texts[1])]
+    assert (page.look()["status"], script.effects) == ("completed", ["get_order"])
+
+
+def test_a_message_may_cancel_the_running_turn(shop, model, client):
+    chat, first, second = shop.chat("impatient", confirm=[]), model.script(hold="reply 0, word 1"), model.script()
+    page = chat.page(client).send(first.ticket)
+    first.held()
+    page.wait_for_text(first.words(0, 1))
+    page.do("abort")
+    page.rest()
+    assert outline(page.send(second.ticket).rest()["messages"])[-1] == ("text", second.texts[0])
+    assert page.resume().settle() == [("user", first.ticket), ("user", second.ticket), ("text", second.texts[0])]
+    assert chat.statuses() == ["cancelled", "completed"]
+
+
+def test_stopping_a_joined_message_stops_the_turn_that_has_taken_it(shop, model):
+    chat, first = shop.chat("steered"), model.script(LOOKUP, hold="get_order begins")
+    second = model.script(hold="reply 0, word 1")
+    chat.post({"messages": [message(first.ticket)]})
+    first.held()
+    chat.post({"messages": [message(second.ticket, "joined")]})
+    until(lambda: chat.runs()[1].get("waiting_for"))
+    first.release()
+    second.held()
+    assert chat.ask("POST", "/stop", json={"turn": "joined"}).json() == {"stopped": True}
+    until(lambda: chat.statuses() == ["cancelled", "cancelled"], chat.statuses)
