@@ -102,6 +102,18 @@ export interface components {
              */
             waiting_tenants?: number | null;
         };
+        /** @description A pass with which a page talks to one thread. */
+        ChatPass: {
+            /**
+             * Format: date-time
+             * @description When it stops working.
+             */
+            expires_at: string;
+            /** @description The page sends it as `Authorization: Bearer TOKEN`. */
+            token: string;
+            /** @description The public address of the node, to which the page adds a path such as `/chat/ai-sdk`. */
+            url: string;
+        };
         /** @description Why a workflow is held: its code does not make the calls that it has recorded. */
         Divergence: {
             call?: components["schemas"]["DivergentCall"] | null;
@@ -237,7 +249,6 @@ export interface components {
             waiting_for?: components["schemas"]["Waiting"] | null;
         };
         /** @description A link under which anybody can follow one run. */
-        ChatPass: { expires_at: string; token: string; url: string };
         FollowLink: {
             /**
              * Format: date-time

@@ -105,6 +105,22 @@ class Cap(BaseModel):
     ] = None
 
 
+class ChatPass(BaseModel):
+    """
+    A pass with which a page talks to one thread.
+    """
+
+    model_config = ConfigDict(
+        extra="allow",
+        protected_namespaces=(),
+    )
+    expires_at: Annotated[AwareDatetime, Field(description="When it stops working.")]
+    token: Annotated[str, Field(description="The page sends it as `Authorization: Bearer TOKEN`.")]
+    url: Annotated[
+        str, Field(description="The public address of the node, to which the page adds a path such as `/chat/ai-sdk`.")
+    ]
+
+
 class DivergentCall(BaseModel):
     """
     One side of a divergence.
@@ -118,16 +134,6 @@ class DivergentCall(BaseModel):
     name: Annotated[str | None, Field(description="Its label.")] = None
     step: Annotated[str | None, Field(description="The address of a recorded call.")] = None
     target: Annotated[str, Field(description="What it calls.")]
-
-
-class ChatPass(BaseModel):
-    model_config = ConfigDict(
-        extra="allow",
-        protected_namespaces=(),
-    )
-    expires_at: AwareDatetime
-    token: str
-    url: str
 
 
 class FollowLink(BaseModel):
