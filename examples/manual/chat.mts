@@ -7,7 +7,7 @@ import { type ChatPass, running, tool, workflow } from 'crane-runtime'
 import { z } from 'zod'
 
 /** Stands for the application's own login. */
-const signedIn = (_: Request): string => 'ada'
+const signedIn = (request: Request): string => request.headers.get('x-user') ?? 'ada'
 
 const findOrder = tool('find_order', {
   input: z.object({ order: z.number() }),
