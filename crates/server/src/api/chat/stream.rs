@@ -138,7 +138,11 @@ impl Stream {
         let Some(wanted) = self.plan.turns.pop_front() else {
             self.refresh().await?;
             self.is_over = true;
-            return Ok(());
+            return self
+                .plan
+                .lacks_earlier
+                .then_some(Cut::More)
+                .map_or(Ok(()), Err);
         };
         if self.has_answered && self.encoder.reach() == Reach::Answer {
             return Err(Cut::More);
@@ -148,6 +152,7 @@ impl Stream {
             (self.plan.baseline, self.is_stale) = (None, true);
             return is_continued.then_some(Cut::Lost).map_or(Ok(()), Err);
         };
+        self.plan.lacks_earlier &= turn.has_waited();
         let is_waiting = turn.answers().next().is_none();
         if is_waiting {
             self.refresh().await?;
@@ -168,6 +173,7 @@ impl Stream {
         if is_waiting {
             let asking = self.holder.asking(&self.api, &self.pass, turn.wanted.run);
             if let Some(holder) = Box::pin(asking).await? {
+                self.plan.lacks_earlier = false;
                 self.plan.turns.push_front(turn.wanted);
                 self.plan.turns.push_front(Wanted::new(holder, Which::Last));
                 return Ok(());
@@ -290,13 +296,16 @@ impl Stream {
         self.is_stale = false;
         if let Some(turn) = current {
             let (run, messages) = (turn.run, turn.messages.to_vec());
-            match page.turns.iter_mut().find(|(other, _)| *other == run) {
-                Some(recorded) => recorded.1 = messages,
+            let found = page.turns.iter().position(|(other, _)| *other == run);
+            match found {
+                Some(position) => page.turns[position].1 = messages,
                 None if turn.has_ended => {}
                 None => page.turns.insert(0, (run, messages)),
             }
+            let behind = page.turns.get(found.unwrap_or(0) + 1..).unwrap_or_default();
+            self.plan.add_unfinished(behind);
             // The client appends new parts behind the messages that wait.
-            self.is_stale = !turn.has_ended && page.turns.last().is_some_and(|it| it.0 != run);
+            self.is_stale = !turn.has_ended && !behind.is_empty();
         }
         let messages = page.encode(&self.api, &self.pass, Format::AgUi).await?;
         self.encoder.snapshot(messages, &mut self.out);

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 
 use crane_actors::passes::Pass;
 use crane_actors::runtime::SentTurn;
+use crane_core::run::view::chat::{Message, Status};
 use crane_core::{RunId, limits};
 
 use crate::api::chat::difference::Baseline;
@@ -22,6 +23,8 @@ pub(in crate::api::chat) struct Plan {
     pub(in crate::api::chat) baseline: Option<Baseline>,
     /// Whether the page has answered approvals. The messages that have waited for that have no response any more.
     pub(in crate::api::chat) has_decided: bool,
+    /// Whether an earlier answer on the page goes on because of the message, and only a resume can bring that.
+    pub(in crate::api::chat) lacks_earlier: bool,
 }
 
 /// A turn that a response is to follow.
@@ -69,6 +72,20 @@ impl Wanted {
             run: turn.run,
             number: Some(turn.number),
             answer,
+        }
+    }
+}
+
+impl Plan {
+    /// Adds the unfinished ones of these turns, which a snapshot shows behind the current one.
+    pub(super) fn add_unfinished(&mut self, turns: &[(RunId, Vec<Message>)]) {
+        let is_finished = |message: &Message| matches!(message, Message::Answer(it) if it.status.is_at_rest() && it.status != Status::Asking);
+        let latest = turns.len().saturating_sub(limits::CHAT_RESUMED_TURNS);
+        for (run, messages) in &turns[latest..] {
+            let is_planned = self.turns.iter().any(|turn| turn.run == *run);
+            if !is_planned && !messages.last().is_some_and(is_finished) {
+                self.turns.push_back(Wanted::new(*run, Which::First));
+            }
         }
     }
 }
