@@ -6,8 +6,18 @@ from crane_client import Client
 from crane_client.api.plans import put_plan, run_plan
 from crane_client.api.runs import get_run, submit_run
 from crane_client.api.workers import declare_tool, work
-from crane_client.models import PlanDocument, PlanRun, PromptRun, Run, StoredPlanOptions, StoredPlanRun
-from crane_client.models import TaskResult, ToolDeclaration, VersionedTool, WorkRequest
+from crane_client.models import (
+    PlanDocument,
+    PlanRun,
+    PromptRun,
+    Run,
+    StoredPlanOptions,
+    StoredPlanRun,
+    TaskResult,
+    ToolDeclaration,
+    VersionedTool,
+    WorkRequest,
+)
 
 client = Client(base_url=sys.argv[1], raise_on_unexpected_status=True)
 
