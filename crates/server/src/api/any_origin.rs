@@ -1,5 +1,6 @@
-//! What pages of every origin may use: follow links, the links to their questions, and the routes of chats. Each request
-//! has a proof of its own, and a browser adds no credentials to it, so a foreign page can do only what its holder can.
+//! What pages of every origin may use: follow links, the links to their questions, and the routes of chats. Each
+//! request has a proof of its own, and a browser adds no credentials to it, so a foreign page can do only what the
+//! holder of that proof can.
 
 use axum::http::{HeaderMap, HeaderValue, Request, header};
 use crane_actors::follow_links::{PATH, QUESTION};

@@ -211,8 +211,8 @@ where
     }
 }
 
-/// Nothing behind this layer can log a token. At the model proxy, the header has a client's key for its provider, and in
-/// a chat it has the pass.
+/// Nothing behind this layer can log a token. At the model proxy, the header has a client's key for its provider,
+/// and in a chat it has the pass.
 fn hide_authorization(request: &mut Request) {
     let path = request.uri().path();
     if proxy::address(path).is_none() && !path.starts_with(passes::PATH) {

@@ -26,8 +26,8 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
 
 /// Makes a pass with which a page of any origin chats with one thread.
 ///
-/// The pass fixes the workflow, the labels and all inputs but `text` and `files`. It is stored nowhere, and only erasing
-/// its thread or its tenant revokes it before it expires.
+/// The pass fixes the workflow, the labels and all inputs but `text` and `files`. It is stored nowhere, and only
+/// erasing its thread or its tenant revokes it before it expires.
 #[utoipa::path(
     post, path = "/passes", tag = "chat", operation_id = "create_chat_pass",
     request_body = NewChatPass,

@@ -40,12 +40,19 @@ pub(super) async fn act(
     decide::check(&posted.decisions)?;
     let decided = Box::pin(decide::answer(api, pass, &posted.decisions)).await?;
     let target = match (decided, posted.message) {
-        (Some(run), _) => Some(Target { run, message: None }),
+        (Some(run), _) => Some(Target {
+            run,
+            message: None,
+            has_passed_over: false,
+        }),
         (None, Some(message)) => {
             let mut sending = Sending::new(api, pass, message)?;
             let run = Box::pin(sending.deliver(posted.regenerate)).await?;
-            let message = Some(sending.id);
-            Some(Target { run, message })
+            Some(Target {
+                run,
+                message: Some(sending.id),
+                has_passed_over: sending.has_passed_over,
+            })
         }
         (None, None) => None,
     };
@@ -64,6 +71,7 @@ struct Sending<'a> {
     id: String,
     text: String,
     files: Attachments,
+    has_passed_over: bool,
 }
 
 impl<'a> Sending<'a> {
@@ -88,6 +96,7 @@ impl<'a> Sending<'a> {
             id,
             text,
             files,
+            has_passed_over: false,
         })
     }
 
@@ -133,7 +142,7 @@ impl<'a> Sending<'a> {
         if is_equal && !regenerate {
             // The first request may have been cut off before it got so far.
             if !turn.status.is_ended() && holder != Some(turn.run) {
-                decide::pass_over(api, pass, turn.run).await?;
+                self.has_passed_over |= decide::pass_over(api, pass, turn.run).await?;
             }
             return Ok(Some(turn.run));
         }
@@ -169,7 +178,7 @@ impl<'a> Sending<'a> {
         Ok(own(transcript.messages()))
     }
 
-    /// Ends the turn that is to be replaced. Its line has the last word, but a turn that cannot be replaced is not stopped.
+    /// Ends the turn that is to be replaced. Its line repeats these checks, but only when the turn has been stopped.
     async fn make_way(&self, turn: &SentTurn, holder: Option<RunId>) -> Result<(), ApiError> {
         let (api, pass) = (self.api, self.pass);
         let refuse = |why| {
@@ -219,7 +228,7 @@ impl<'a> Sending<'a> {
     }
 
     /// The thread has not had the message.
-    async fn first(&self, holder: Option<RunId>) -> Result<Option<RunId>, ApiError> {
+    async fn first(&mut self, holder: Option<RunId>) -> Result<Option<RunId>, ApiError> {
         if let Some(run) = covered(self.api, self.pass, holder).await? {
             if run.has_sent(&self.id) {
                 return Ok(Some(run.id));
@@ -232,7 +241,7 @@ impl<'a> Sending<'a> {
         let run = self.submit(None).await?;
         // A turn that has come since has no approval that the user could have seen.
         if let Some((run, _)) = run.zip(holder) {
-            decide::pass_over(self.api, self.pass, run).await?;
+            self.has_passed_over |= decide::pass_over(self.api, self.pass, run).await?;
         }
         Ok(run)
     }

@@ -62,7 +62,7 @@ impl Shop {
     }
 
     /// The status of a message; its stream is not read.
-    async fn say(&self, pass: &str, body: &Value) -> u16 {
+    async fn tell(&self, pass: &str, body: &Value) -> u16 {
         let request = with_pass(pass, "POST", "/chat/ai-sdk", Some(body));
         self.send(request).await.status().as_u16()
     }
@@ -152,7 +152,7 @@ async fn a_refused_message_leaves_no_run_and_no_file_and_shows_no_key() {
     shop.declare(declaration(settings, parameters())).await;
     let (pass, file) = (shop.pass(json!({})).await, Some("data:,content"));
     for _ in 0..2 {
-        assert_eq!(shop.say(&pass, &message("a", "Hi", file)).await, 200);
+        assert_eq!(shop.tell(&pass, &message("a", "Hi", file)).await, 200);
         assert_eq!(shop.holdings().await, (1, 1));
     }
     for (body, status) in [
@@ -178,7 +178,7 @@ async fn the_words_of_a_page_reach_the_function_as_they_are() {
     let shop = Shop::of_chat(Config::default()).await;
     let text = "${input.chat} secret://KEY answer://a";
     let pass = shop.pass(json!({})).await;
-    assert_eq!(shop.say(&pass, &message("a", text, None)).await, 200);
+    assert_eq!(shop.tell(&pass, &message("a", text, None)).await, 200);
     let task = shop.take_function("s").await;
     assert_eq!(task["input"], json!({ "chat": "hidden", "text": text }));
 }
@@ -192,7 +192,7 @@ async fn a_file_opens_for_its_thread_until_the_pass_expires_or_is_revoked() {
     );
     let other = shop.pass(json!({ "input": { "chat": "other" } })).await;
     assert_eq!(
-        shop.say(&pass, &message("a", "", Some("data:,content")))
+        shop.tell(&pass, &message("a", "", Some("data:,content")))
             .await,
         200
     );
