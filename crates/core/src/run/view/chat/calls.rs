@@ -18,7 +18,9 @@ use crate::tool::ErrorKind;
 
 /// What stands in place of a large value.
 const TOO_LARGE: &str = r#"{"note":"This value is too large to show."}"#;
-/// The member in which the SDKs name the class of a value.
+/// The only member of an output that an SDK has stored with the names of its classes.
+const PACKED: &str = "$packed";
+/// The member in which it names the class of a value.
 const CLASS: &str = "$class";
 
 /// A step that a sight lists as a call.
@@ -66,7 +68,8 @@ impl ShownCall {
             Some(output) if output.size() > CHAT_VALUE_BYTES => Some(Json::from_trusted(TOO_LARGE)),
             Some(output) => {
                 let mut output: Value = values.read(output)?;
-                if run.executor(step).is_inline() {
+                if let Some(packed) = output.get_mut(PACKED) {
+                    output = packed.take();
                     drop_classes(&mut output);
                 }
                 Some(Json::from_value(&output))
@@ -239,9 +242,16 @@ fn drop_classes(value: &mut Value) {
     match value {
         Value::Object(members) if members.get(CLASS).is_some_and(Value::is_string) => {
             let content = members.iter_mut().find(|(name, _)| *name != CLASS);
-            *value = content
-                .map(|(_, content)| content.take())
-                .unwrap_or_default();
+            let mut content = content.map(|(_, it)| it.take()).unwrap_or_default();
+            // Python keeps what else it needs to build the value beside its fields or items.
+            let wrappers = [("fields", "given"), ("items", "most"), ("items", "factory")];
+            let mut wrappers = wrappers.into_iter();
+            *value = match wrappers
+                .find(|(own, more)| content.get(own).and(content.get(more)).is_some())
+            {
+                Some((own, _)) => content[own].take(),
+                None => content,
+            };
             drop_classes(value);
         }
         Value::Object(members) => members.values_mut().for_each(drop_classes),

@@ -72,7 +72,8 @@ fn arguments_have_no_fixed_input_and_no_credential_and_outputs_no_class() {
         "customer": "ada", "to": {"customer": "ada"}, "cc": {"customer": "bob"},
         "headers": {"cookie": "hunter2"}, "tool_call_id": "call_1",
     });
-    let output = json!([{"$class": "shop:Order", "value": {"id": 7}}, {"$class": "undefined"}]);
+    let order = json!({"$class": "shop:Order", "value": {"fields": {"id": 7}, "given": null}});
+    let output = json!({"$packed": [order, {"$class": "undefined"}]});
     flow.say(json!({"calls": [{"id": "a", "step": "find", "input": input}]}));
     flow.say(json!({"results": [{"id": "a", "attempt": 1, "output": output}]}));
     let rest = "cc:{customer:bob},headers:{cookie:***}}=[{id:7},null]]";
@@ -135,7 +136,9 @@ fn an_agent_shows_no_fixed_argument_also_after_an_edit_and_its_approval_expires(
     flow.pass(3_600);
     let ended = "orders.refund{id:2}=paid|orders.refund{id:1} denied";
     assert!(page.sees(&flow).contains(ended));
-    assert!(flow.view().to_string().contains("north"));
+    let made = page.run.step(flow.bench.index("order.agent.1.1.1"));
+    let recorded = made.unwrap().input.as_ref().unwrap();
+    assert_eq!(recorded.to_value(), json!({"id": 2, "shop": "north"}));
 }
 
 #[test]
