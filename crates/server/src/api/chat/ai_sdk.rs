@@ -67,14 +67,14 @@ async fn post_message(
     Holder(pass): Holder,
     request: Request,
 ) -> Result<Response, ApiError> {
-    let input = request::parse(&member::read(&api, request).await?)?;
-    let target = Box::pin(send::act(&api, &pass, input.posted)).await?;
+    let (posted, decided) = request::parse(&member::read(&api, request).await?)?;
+    let target = Box::pin(send::act(&api, &pass, posted)).await?;
     let mut plan = Plan {
-        lacks_earlier: input.passes_over,
+        lacks_earlier: target.as_ref().is_some_and(|it| it.has_passed_over),
         ..Plan::default()
     };
     plan.turns.extend(target.map(Wanted::from));
-    if let (Some((answer, baseline)), Some(turn)) = (input.decided, plan.turns.front_mut()) {
+    if let (Some((answer, baseline)), Some(turn)) = (decided, plan.turns.front_mut()) {
         turn.answer = Which::Named(answer);
         (plan.baseline, plan.has_decided) = (Some(baseline), true);
     }

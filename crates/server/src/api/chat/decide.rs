@@ -113,16 +113,17 @@ pub(super) async fn give_up(
 }
 
 /// Rejects the approvals that the user has passed over by typing the message of this run, while that waits.
-pub(super) async fn pass_over(api: &Api, pass: &Pass, message: RunId) -> Result<(), ApiError> {
+/// Returns whether there were any.
+pub(super) async fn pass_over(api: &Api, pass: &Pass, message: RunId) -> Result<bool, ApiError> {
     let holder = holder_of(api, pass)
         .await?
         .filter(|holder| *holder != message);
     let Some(run) = covered(api, pass, holder).await? else {
-        return Ok(());
+        return Ok(false);
     };
     let mut open = pass.sight.open_approvals(&run);
     if open.is_empty() {
-        return Ok(());
+        return Ok(false);
     }
     let summary = api
         .node
@@ -133,6 +134,7 @@ pub(super) async fn pass_over(api: &Api, pass: &Pass, message: RunId) -> Result<
     let waiting = summary.filter(|summary| !summary.status.is_ended());
     let typed_at = waiting.map(|summary| summary.created_at);
     open.retain(|(_, since)| typed_at.is_some_and(|typed_at| *since <= typed_at));
+    let has_any = !open.is_empty();
     reject(
         api,
         pass,
@@ -140,7 +142,8 @@ pub(super) async fn pass_over(api: &Api, pass: &Pass, message: RunId) -> Result<
         open,
         "The user has sent a new message instead.",
     )
-    .await
+    .await?;
+    Ok(has_any)
 }
 
 /// Rejects those of the approvals that are still open.

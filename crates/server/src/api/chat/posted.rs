@@ -56,4 +56,6 @@ pub(super) struct Target {
     pub(super) run: RunId,
     /// The user's message whose answer is sent from its start; `None` after answers to approvals.
     pub(super) message: Option<String>,
+    /// Whether the message has rejected approvals, so that an earlier answer goes on.
+    pub(super) has_passed_over: bool,
 }

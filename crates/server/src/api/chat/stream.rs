@@ -152,7 +152,6 @@ impl Stream {
             (self.plan.baseline, self.is_stale) = (None, true);
             return is_continued.then_some(Cut::Lost).map_or(Ok(()), Err);
         };
-        self.plan.lacks_earlier &= turn.has_waited();
         let is_waiting = turn.answers().next().is_none();
         if is_waiting {
             self.refresh().await?;

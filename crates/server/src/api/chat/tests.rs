@@ -86,9 +86,9 @@ fn approved(answer: &Answer) -> Baseline {
     message["parts"][1]["state"] = "approval-responded".into();
     message["parts"][1]["approval"]["approved"] = true.into();
     let body = json!({ "messages": [message, { "role": "user" }], "messageId": "run" });
-    let input = ai_sdk::request::parse(body.to_string().as_bytes()).unwrap();
-    assert_eq!(input.posted.decisions[0].approval, "c-1");
-    input.decided.unwrap().1
+    let (posted, had) = ai_sdk::request::parse(body.to_string().as_bytes()).unwrap();
+    assert_eq!(posted.decisions[0].approval, "c-1");
+    had.unwrap().1
 }
 
 #[test]

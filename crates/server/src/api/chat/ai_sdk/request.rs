@@ -1,24 +1,15 @@
 //! Reads what the AI SDK posts. Only one message counts: the user's last one, or the answer whose approvals the page has
 //! decided.
 
-use crane_core::run::view::chat::Status;
-
 use crate::api::chat::difference::{Baseline, Stage, digest};
 use crate::api::chat::member::Object;
 use crate::api::chat::posted::{Content, Decision, Posted, PostedFile, PostedMessage};
 use crate::api::error::ApiError;
 
-/// All that counts in a body.
-#[derive(Debug, Default)]
-pub(in crate::api::chat) struct Input {
-    pub(in crate::api::chat) posted: Posted,
-    /// With decisions, the id of their answer and what the page has of that.
-    pub(in crate::api::chat) decided: Option<(String, Baseline)>,
-    /// Whether the user has typed the message while the page's latest answer asks for an approval.
-    pub(in crate::api::chat) passes_over: bool,
-}
-
-pub(in crate::api::chat) fn parse(bytes: &[u8]) -> Result<Input, ApiError> {
+/// What a body asks for. With decisions it also has the id of their answer, and what the page has of that.
+pub(in crate::api::chat) fn parse(
+    bytes: &[u8],
+) -> Result<(Posted, Option<(String, Baseline)>), ApiError> {
     let body = Object::of_body(bytes)?;
     let regenerate = match body.optional_string("trigger")?.as_deref() {
         None | Some("submit-message") => false,
@@ -29,18 +20,18 @@ pub(in crate::api::chat) fn parse(bytes: &[u8]) -> Result<Input, ApiError> {
         }
     };
     let message = subject(&body, regenerate)?;
-    let mut input = Input::default();
-    input.posted.regenerate = regenerate;
+    let mut posted = Posted {
+        regenerate,
+        ..Posted::default()
+    };
     match message.string("role")?.as_str() {
         "user" => {
-            input.posted.message = Some(user_message(&message)?);
-            input.passes_over = is_asking(&body).unwrap_or(false);
-            Ok(input)
+            posted.message = Some(user_message(&message)?);
+            Ok((posted, None))
         }
         "assistant" if !regenerate => {
-            let baseline = read_answer(&message, &mut input.posted.decisions)?;
-            input.decided = Some((message.string("id")?, baseline));
-            Ok(input)
+            let baseline = read_answer(&message, &mut posted.decisions)?;
+            Ok((posted, Some((message.string("id")?, baseline))))
         }
         _ => Err(message.refuse("role", "must be \"user\"; send the user's message last")),
     }
@@ -70,24 +61,6 @@ fn subject<'a>(body: &Object<'a>, regenerate: bool) -> Result<Object<'a>, ApiErr
     }
     let last = messages.objects().next_back();
     last.unwrap_or_else(|| Err(body.refuse("messages", "is empty; send the user's message")))
-}
-
-/// Whether the latest answer in a history has the status `asking`; `None` if the body does not tell.
-fn is_asking(body: &Object<'_>) -> Option<bool> {
-    let messages = body.get("messages")?.list().ok()?;
-    let is_answer = |it: &Object<'_>| it.string("role").is_ok_and(|role| role == "assistant");
-    let answer = messages
-        .objects()
-        .rev()
-        .map_while(Result::ok)
-        .find(is_answer)?;
-    let status = answer
-        .get("metadata")?
-        .object()
-        .ok()?
-        .string("status")
-        .ok()?;
-    Some(status == Status::Asking.as_str())
 }
 
 fn user_message(message: &Object<'_>) -> Result<PostedMessage, ApiError> {

@@ -77,7 +77,7 @@ async fn a_response_a_resume_and_the_pages_show_the_same_answers() {
 async fn a_waiting_message_gets_the_question_of_the_turn_ahead() {
     let shop = Shop::of_chat(Config::default()).await;
     let pass = shop.pass(json!({})).await;
-    assert_eq!(shop.say(&pass, &message("a", "Hi", None)).await, 200);
+    assert_eq!(shop.tell(&pass, &message("a", "Hi", None)).await, 200);
     let task = shop.take_function("s").await;
     let waiting = shop.ask_chat(&pass, &message("b", "Hello?", None)).await;
     let ask = json!({ "calls": [{ "id": "a", "wait": { "ask": "Which one?" } }] });
@@ -100,4 +100,24 @@ async fn a_response_tells_the_page_to_resume_when_the_pass_expires_or_the_node_s
     let (stopped, ()) = tokio::join!(events(resumed), stop);
     assert_eq!(all(&stopped, "errorText"), ["resume: the node is stopping"]);
     assert!(all(&stopped, "finishReason").is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_message_in_place_of_an_approval_makes_the_page_resume() {
+    let shop = Shop::of_chat(Config::default()).await;
+    for (chat, confirm, errors) in [("k", json!(["pay"]), 1), ("control", json!([]), 0)] {
+        let order = json!({ "input": { "chat": chat }, "confirm": confirm });
+        let pass = shop.pass(order).await;
+        assert_eq!(shop.tell(&pass, &message("a", "Hi", None)).await, 200);
+        let task = shop.take_function("s").await;
+        let ask = json!({ "id": "a", "name": "pay", "wait": { "approval": "Pay?" } });
+        shop.entry(&task["task"], json!({ "calls": [ask] })).await;
+        let typed = shop.ask_chat(&pass, &message("b", "No", None)).await;
+        shop.end_turn(&task, "first").await;
+        shop.end_turn(&shop.take_function("s").await, "second")
+            .await;
+        let typed = events(typed).await;
+        assert_eq!(all(&typed, "delta"), ["second"]);
+        assert_eq!(all(&typed, "errorText").len(), errors);
+    }
 }
