@@ -37,7 +37,6 @@ mod metrics;
 mod model;
 mod names;
 mod operate;
-mod pass;
 mod plan;
 mod proxy;
 mod replication;
@@ -90,10 +89,10 @@ pub use hook::{HookResponse, HookSample, RefusedHook};
 pub use metrics::{ExecutionSummary, MetricsSummary, PlannerSummary, RunsSummary, ToolsSummary};
 pub use model::{LanguageModel, ModelPrice, ModelPrompt, ModelTokens, ModelTrial};
 pub use operate::{Draining, LogLevel};
-pub use pass::{ChatPass, NewChatPass};
 pub use plan::{StoredPlan, StoredPlanSummary};
 pub use proxy::{ProxyOpening, ProxyProvider, ProxyProviders};
 pub use replication::{ChangedMember, NewMember, Replica, Replication};
+pub use run::pass::{ChatPass, NewChatPass};
 pub use run::thread::{
     InterruptedMessage, InterruptedStep, NewState, RunThread, StopTurns, StoppedTurns, TaskThread,
     Thread, ThreadPage, ThreadSummary, Turn, TurnPage,

@@ -49,7 +49,6 @@ mod hooks;
 mod models;
 mod operate;
 mod outage;
-mod passes;
 mod plans;
 mod request;
 mod runs;

@@ -4,8 +4,8 @@
 //!   token = base64url( nonce(24) || XChaCha20-Poly1305(content, aad = purpose) )
 //! ```
 //!
-//! The cipher's key and the nonce are HMACs with the key of links, the nonce one of the purpose and the content. So equal
-//! contents give equal tokens, and different ones never share a nonce.
+//! The cipher's key and the nonce are HMACs with the key of links, the nonce one of the purpose and the content. So
+//! equal contents give equal tokens, and different ones never share a nonce.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
