@@ -6,7 +6,7 @@ use super::ids;
 use super::message::CallState;
 use super::progress::is_dormant;
 use super::sight::Sight;
-use super::values::{ProxiedReply, Values, Wanted};
+use super::values::{ProxiedReply, Values, Wanted, conversation_of, is_conversation};
 use crate::ids::StepIndex;
 use crate::json::Json;
 use crate::limits::{ANSWER_CALLS, CHAT_VALUE_BYTES};
@@ -137,7 +137,7 @@ fn source_of_input(run: &Run, step: StepIndex) -> Option<&Json> {
 fn asked_in(run: &Run, step: StepIndex) -> Option<(StepIndex, usize)> {
     let graph = &run.facts.graph;
     let part = graph.part(graph.part_of(step))?;
-    let turn = graph.added_at(run.agent_of(step)?, part.number, 0)?;
+    let turn = graph.added_at(conversation_of(run, step)?, part.number, 0)?;
     Some((turn, (part.call as usize).checked_sub(1)?))
 }
 
@@ -153,14 +153,15 @@ fn input(
     values: &mut Values,
     proxied: ProxiedReply<'_>,
 ) -> Result<Option<Value>, Wanted> {
-    let Some(((turn, position), agent)) = asked_in(run, step).zip(run.agent_of(step)) else {
+    let Some(((turn, position), agent)) = asked_in(run, step).zip(conversation_of(run, step))
+    else {
         if source.size() > CHAT_VALUE_BYTES {
             return Ok(None);
         }
         let mut input: Value = values.read(source)?;
         match input.as_object_mut() {
             // The entries of its tools have their names and their fixed arguments.
-            Some(input) if run.is_agent(step) => _ = input.shift_remove("tools"),
+            Some(input) if is_conversation(run, step) => _ = input.shift_remove("tools"),
             Some(input) if run.executor(step).is_inline() => {
                 let asking =
                     answer_before(run, step).map(|asking| values.reply(run, asking, proxied));

@@ -1,7 +1,7 @@
 //! The text of a step: what it has streamed while it runs, and then what is recorded.
 
 use super::sight::{Sight, takes_words};
-use super::values::{ProxiedReply, Values, Wanted};
+use super::values::{ProxiedReply, Values, Wanted, conversation_of};
 use crate::delta::StepDelta;
 use crate::ids::{Address, Attempt, StepIndex};
 use crate::run::view::StepNames;
@@ -40,7 +40,7 @@ impl ShownText {
         let source = if takes_words(run, step) {
             Source::Question
         } else if executor.stores_a_request() || definition.is_model_call() {
-            let caller = run.agent_of(step).unwrap_or(step);
+            let caller = conversation_of(run, step).unwrap_or(step);
             let is_selected = match named {
                 Some(named) => named.around(run, address.as_str()).is_some(),
                 None => is_outside_steps(run, caller),

@@ -147,3 +147,13 @@ impl Values {
         Ok(self.reply.as_ref().map(|(_, reply)| reply))
     }
 }
+
+/// Whether the steps that this one adds are the turns of a model, and the calls that it asks for.
+pub(super) fn is_conversation(run: &Run, step: StepIndex) -> bool {
+    run.driver(step).is_some_and(|it| it.has_conversation())
+}
+
+/// The step of that kind which has added this one.
+pub(super) fn conversation_of(run: &Run, step: StepIndex) -> Option<StepIndex> {
+    run.added_by(step).filter(|by| is_conversation(run, *by))
+}
