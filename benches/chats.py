@@ -310,7 +310,10 @@ async def pages(_: Any) -> None:
         yield text
 
     async with started() as ((node,), _):
-        url, tokens = f"{node.url}/chat/messages?format=ai-sdk", {k: await make_pass(node, "own_agent", k) for k in lengths}
+        url, tokens = (
+            f"{node.url}/chat/messages?format=ai-sdk",
+            {k: await make_pass(node, "own_agent", k) for k in lengths},
+        )
         for key, turns in lengths.items():
             for prompt in map(str, range(turns)):
                 answers[prompt] = answer()

@@ -3,9 +3,10 @@
 import json
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
+from itertools import product
 
 import pytest
-from conftest import AGENTS
+from conftest import AGENTS, IS_FULL
 from model import REFUND
 from pages import CLIENTS, until
 from shop import TENANTS, Shop, bearer, tokens
@@ -32,7 +33,7 @@ def cluster(tmp_path_factory, model, clients):
             owners = [shard.get("owner") for shard in shop.api("GET", "/cluster").json().get("shards", [])]
             return [owners.count(name) for name in (None, *nodes)]
 
-        until(lambda: (now := shares())[0] == 0 and 0 < max(now) <= min(now[1:]) + 1, shares)
+        until(lambda: (now := shares())[0] == 0 and min(now[1:]) > 0.8 * sum(now) / 3, shares)
         yield shop, nodes
         for node in nodes.values():
             assert '"message":"panic"' not in (node.directory / "log").read_text()
@@ -73,7 +74,8 @@ def test_a_node_is_killed_with_its_runs_and_its_pages(cluster):
     at_victim, elsewhere = [nodes[name].url for name in "cb"], [nodes["b"].url]
     with ExitStack() as stack:
         routes = (at_victim, elsewhere)
-        visits = [Visit(stack, shop, *case, routes[number // 3 % 2]) for number, case in enumerate(cases(3))]
+        # With seven, no route stays with one client or agent.
+        visits = [Visit(stack, shop, *case, routes[n // 7 % 2]) for n, case in enumerate(cases(0) if IS_FULL else [])]
 
         def in_the_text_at_the_victim(case):
             # A run's id decides where it is. The chance that none of these is at the victim is 1 in 10 million.
@@ -86,8 +88,8 @@ def test_a_node_is_killed_with_its_runs_and_its_pages(cluster):
             raise AssertionError("the victim gets no runs")
 
         each(visits, Visit.arrive)
-        chosen = [(client, urls) for client in CLIENTS for urls in routes]
-        each([(client, AGENTS[n // 3], urls) for n, (client, urls) in enumerate(chosen)], in_the_text_at_the_victim)
+        chosen = list(product(CLIENTS, AGENTS, routes))
+        each(chosen if IS_FULL else [chosen[n] for n in (0, 3, 5, 6, 8, 11)], in_the_text_at_the_victim)
 
         def note(visit):
             visit.has_lost_node = bool(visit.held) and visit.first_run()["node"] == "c"

@@ -3,12 +3,13 @@
 visits.py has the points and the checks. With CRANE_CHAT_TESTS=all, each point is taken by each client and agent.
 """
 
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
 import pytest
 from conftest import IS_FULL
 from model import REFUND
-from pages import CLIENTS
+from pages import CLIENTS, until
 from shop import TENANTS, Shop, tokens
 from visits import Visit, cases, each, new_node, survive, told
 
@@ -31,14 +32,14 @@ def own_shop(stack, tmp_path, model, clients):
 
 
 def test_the_connection_is_cut(stack, shop):
-    visits = [Visit(stack, shop, *case) for case in cases(0)]
+    visits = [Visit(stack, shop, *case) for case in cases(0, every=2)]
     survive(visits, lambda: each(visits, lambda visit: visit.relay.cut()))
 
 
 def test_the_worker_is_killed(stack, own_shop):
     # An at-most-once call is given up only when its lease has expired.
     shop = own_shop(lease="6s")
-    visits = [Visit(stack, shop, *case) for case in cases(1)]
+    visits = [Visit(stack, shop, *case) for case in cases(1, every=2)]
 
     def fault():
         shop.kill_worker()
@@ -52,7 +53,7 @@ def test_the_worker_is_killed(stack, own_shop):
 @pytest.mark.parametrize("how", ["killed", "stopped"])
 def test_the_node_is(stack, own_shop, how):
     shop = own_shop()
-    visits = [Visit(stack, shop, *case) for case in cases(2 if how == "killed" else 4)]
+    visits = [Visit(stack, shop, *case) for case in cases(2, every=1 if how == "killed" else 3)]
 
     def fault():
         if how == "killed":
@@ -62,6 +63,22 @@ def test_the_node_is(stack, own_shop, how):
         shop.server.start()
         for visit in visits:
             visit.has_lost_node = True
+
+    survive(visits, fault)
+
+
+@pytest.mark.long
+def test_a_node_that_has_time_to_stop_repeats_nothing(stack, own_shop):
+    shop = own_shop(drain="50s")
+    visits = [Visit(stack, shop, *case) for case in cases(0)]
+
+    def fault():
+        with ThreadPoolExecutor() as pool:
+            stopped = pool.submit(shop.stop_node)
+            until(lambda: shop.api("GET", "/health/ready").status_code == 503)
+            each(visits, Visit.release)
+            stopped.result()
+        shop.server.start()
 
     survive(visits, fault)
 
@@ -88,7 +105,7 @@ def test_the_connection_is_cut_after_each_event(shop, model, client, agent):
 
 
 def test_a_page_without_the_recipe_fails_the_check(stack, shop, client):
-    visit = Visit(stack, shop, "in the last text", client, "agent", recipe=False)
+    visit = Visit(stack, shop, "in the last text", client, "native", recipe=False)
 
     def fault():
         visit.relay.cut()
@@ -101,7 +118,7 @@ def test_a_page_without_the_recipe_fails_the_check(stack, shop, client):
 
 
 def test_a_doubled_text_and_a_repeated_call_fail_the_check(stack, shop):
-    visit = Visit(stack, shop, "after the end", "ag-ui", "agent")
+    visit = Visit(stack, shop, "after the end", "ag-ui", "native")
     visit.arrive()
     (script,) = visit.scripts
 

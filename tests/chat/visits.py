@@ -99,6 +99,11 @@ class Visit:
     def first_run(self):
         return self.shop.api("GET", f"/runs/{self.chat.runs()[0]['run_id']}").json()
 
+    def is_asked(self):
+        """Whether the page shows an open approval, once it has the recorded messages."""
+        self.page.settle()
+        return bool(self.page.look()["approvals"])
+
     def check(self, expected, turns):
         """The page has the messages of /chat/messages, and they have the latest wording of each reply once."""
         assert self.page.settle() == expected(), self.page.describe()
@@ -142,8 +147,8 @@ def told(script):
 
 
 def approve_and_check(visit, script):
-    """The customer presses the button whenever the page shows it."""
-    if visit.page.rest()["approvals"]:
+    """The customer presses the button if the page shows it."""
+    if visit.page.look()["approvals"]:
         visit.page.decide()
     visit.check(lambda: told(script), turns=1)
     visit.check_refund(script)
@@ -164,7 +169,7 @@ def before_approval(visit, hold, loses=None):
     script = visit.script(REFUND, hold)
     act(visit, lambda: visit.page.send(script.ticket), script, loses)
     yield
-    assert visit.page.rest()["approvals"], visit.page.describe()
+    assert visit.is_asked(), visit.page.describe()
     assert "refund" not in script.effects
     approve_and_check(visit, script)
 
@@ -174,7 +179,7 @@ def after_approval(visit, hold, loses=None):
     visit.page.send(script.ticket).settle()
     act(visit, visit.page.decide, script, loses)
     yield
-    assert loses == "request" or not visit.page.rest()["approvals"], visit.page.describe()
+    assert not visit.is_asked() or loses == "request", visit.page.describe()
     approve_and_check(visit, script)
 
 
@@ -193,7 +198,7 @@ def at_rest(visit, status, is_lost=False):
     else:
         visit.page.settle()
     yield
-    assert bool(visit.page.rest()["approvals"]) == (status == "asking"), visit.page.describe()
+    assert visit.is_asked() == (status == "asking"), visit.page.describe()
     approve_and_check(visit, script)
 
 
@@ -273,13 +278,15 @@ POINTS = {
 }
 
 
-def cases(offset):
-    """Each point with each client and agent. In the short form a point gets one pair, which differs with `offset`."""
+def cases(offset, every=1):
+    """Each point with each client and agent. The short form has one point of `every`, each with one pair."""
     pairs = [(client, agent) for agent in AGENTS for client in CLIENTS]
     for number, (point, (story, *_)) in enumerate(POINTS.items(), offset):
         own = pairs[: len(CLIENTS)] if story is interview else pairs
-        for pair in own if IS_FULL else [own[number % len(own)]]:
-            yield point, *pair
+        if IS_FULL:
+            yield from ((point, *pair) for pair in own)
+        elif number % every == 0:
+            yield point, *own[number // every % len(own)]
 
 
 def survive(visits, fault):
