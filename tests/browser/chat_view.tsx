@@ -1,7 +1,7 @@
 // The view of examples/chat, with what the tests need besides: images, and a record of what the page has done.
 import { type Props, View as Example } from './example_view'
 
-export { asks, type Message, mount } from './example_view'
+export { type Message, mount } from './example_view'
 
 const errors = new Set<Error>()
 const posted: unknown[] = []

@@ -1,6 +1,6 @@
 import { Chat, useChat } from '@ai-sdk/react'
 import { DefaultChatTransport, lastAssistantMessageIsCompleteWithApprovalResponses as sendAutomaticallyWhen } from 'ai'
-import { asks, type Message, mount, View } from './view'
+import { type Message, mount, View } from './view'
 
 async function crane(path: RequestInfo | URL, request?: RequestInit) {
   const { url, token } = await (await fetch('/pass', { method: 'POST' })).json() // a new one, so none expires
@@ -17,20 +17,14 @@ async function catchUp(error?: Error) {
   chat.messages = stored
   await (!lost || Number(error?.cause) < 500 ? chat.resumeStream() : chat.sendMessage(lost)) // but not a refused one
 }
-
 const retry = (error?: Error): unknown => setTimeout(() => catchUp(error).catch(() => retry(error)), 500)
-
-function refreshOldQuestion({ message, messages }: { message: Message; messages: Message[] }) {
-  if (message.metadata && messages.some((one) => asks(one) && one.id !== message.id)) catchUp().catch(retry)
-}
 
 const transport = new DefaultChatTransport<Message>({
   api: '/chat/ai-sdk',
   fetch: crane,
   prepareSendMessagesRequest: ({ messages, trigger }) => ({ body: { trigger, message: messages.at(-1) } }),
 })
-const chat = new Chat({ transport, sendAutomaticallyWhen, onError: retry, onFinish: refreshOldQuestion })
+const chat = new Chat({ transport, sendAutomaticallyWhen, onError: retry })
 const stop = () => crane('/chat/stop', { method: 'POST', body: JSON.stringify({ turn: chat.lastMessage?.id }) })
-
 mount(() => <View {...useChat({ chat })} stop={stop} />)
 catchUp().catch(retry)

@@ -24,8 +24,6 @@ const STATES: Partial<Record<Call['state'], string>> = {
   'output-error': 'failed',
 }
 
-export const asks = (message: Message) => message.metadata?.status === 'asking'
-
 export function mount(Page: FunctionComponent) {
   createRoot(document.body.appendChild(document.createElement('main'))).render(<Page />)
 }
