@@ -20,13 +20,15 @@ def pytest_generate_tests(metafunc):
     """Gives `client` each client and `agent` each agent, unless the test does. In the short form, agents alternate."""
     given = {name.strip() for mark in metafunc.definition.iter_markers("parametrize") for name in names_of(mark)}
     wanted = {"client", "agent"} & set(metafunc.fixturenames) - given
-    if len(wanted) == 2 and not IS_FULL:
-        first = zlib.crc32(metafunc.function.__name__.encode())
+    first = zlib.crc32(metafunc.function.__name__.encode())
+    if IS_FULL or "agent" not in wanted:
+        for name in sorted(wanted):
+            metafunc.parametrize(name, CLIENTS if name == "client" else AGENTS)
+    elif "client" in wanted:
         pairs = [(client, AGENTS[number % 2]) for number, client in enumerate(CLIENTS, first)]
         metafunc.parametrize(("client", "agent"), pairs)
-        return
-    for name in sorted(wanted):
-        metafunc.parametrize(name, CLIENTS if name == "client" else AGENTS)
+    else:
+        metafunc.parametrize("agent", [AGENTS[first % 2]])
 
 
 def pytest_configure(config):

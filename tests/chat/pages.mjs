@@ -94,11 +94,7 @@ class Page {
     const isRefusal = this.status >= 400 && this.status < 500
     this.errors.push(error.message)
     if (isRefusal) this.refusals.push({ status: this.status, message: error.message })
-    this.later(() => catchUp(isRefusal))
-  }
-
-  later(work) {
-    if (this.recipe) this.begin(() => setTimeout(PAUSE_MS).then(work))
+    if (this.recipe) this.begin(() => setTimeout(PAUSE_MS).then(() => catchUp(isRefusal)))
   }
 
   /** Asks until the node answers. Returns nothing if it refuses the pass, which a real page would renew. */
@@ -172,11 +168,6 @@ class AiSdkPage extends Page {
       }),
       sendAutomaticallyWhen: ai.lastAssistantMessageIsCompleteWithApprovalResponses,
       onError: (error) => this.recover(error, (isRefusal) => this.catchUp(isRefusal)),
-      // An earlier answer still asks if the user has typed instead.
-      onFinish: ({ message, messages }) => {
-        const asks = (one) => one.metadata?.status === 'asking' && one.id !== message.id
-        if (message.metadata && messages.some(asks)) this.later(() => this.catchUp())
-      },
     })
   }
 

@@ -6,7 +6,7 @@ import crane
 import pytest
 from decisions import approval_of, asking, decided, resumed
 from model import ONE_REFUND, REFUND, Reply
-from pages import until
+from pages import CLIENTS, until
 from shop import message, refusal
 
 
@@ -147,9 +147,10 @@ def test_a_page_cannot_edit_the_arguments(shop, model, agent):
     assert (script.effects, other.effects) == (["refund"], [])
 
 
-def test_typing_rejects_the_open_approval_and_then_queues(shop, model, client, agent):
+@pytest.mark.parametrize(("client", "last_only"), [("ai6", True), ("ai7", True), *((one, False) for one in CLIENTS)])
+def test_typing_rejects_the_open_approval_and_then_queues(shop, model, client, last_only, agent):
     chat, first, second = shop.chat(agent), model.script(ONE_REFUND), model.script()
-    page = chat.page(client).send(first.ticket)
+    page = chat.page(client, last_only=last_only).send(first.ticket)
     page.settle()
     whole = [text for _, text in page.send(second.ticket).settle()]
     assert whole == [first.ticket, first.texts[0], "refund", first.texts[1], second.ticket, second.texts[0]]

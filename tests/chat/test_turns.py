@@ -2,8 +2,12 @@
 
 import pytest
 from model import LOOKUP, REFUND, Reply
-from pages import outline, until
+from pages import CLIENTS, outline, until
 from shop import message, refusal
+
+
+def longer(*values):
+    return [pytest.param(value, marks=pytest.mark.long) for value in values]
 
 
 def conversation(script):
@@ -11,7 +15,7 @@ def conversation(script):
     return [one["content"] for one in script.requests[-1].body["messages"] if one["role"] != "system"]
 
 
-@pytest.mark.parametrize("how", ["abort", "close"])
+@pytest.mark.parametrize("how", ["close", *longer("abort")])
 def test_a_closed_connection_cancels_nothing(shop, model, client, agent, how):
     chat, script = shop.chat(agent), model.script(LOOKUP, hold="reply 0, word 1")
     page = chat.page(client, recipe=False).send(script.ticket)
@@ -24,7 +28,7 @@ def test_a_closed_connection_cancels_nothing(shop, model, client, agent, how):
     assert len(page.traffic()) == 1
 
 
-@pytest.mark.parametrize("point", ["reply 0, word 0", "reply 1, word 1", "get_order begins"])
+@pytest.mark.parametrize("point", ["reply 1, word 1", *longer("reply 0, word 0", "get_order begins")])
 def test_stop_ends_the_turn_and_the_page_comes_to_rest(shop, model, client, agent, point):
     chat, script, following = shop.chat(agent), model.script(LOOKUP, hold=point), model.script()
     page = chat.page(client).send(script.ticket)
@@ -129,7 +133,7 @@ def test_editing_replaces_the_latest_message(shop, model, client, agent):
     assert (conversation(new), page.look()["errors"]) == ([new.ticket], [])
 
 
-@pytest.mark.parametrize("hold", ["", "reply 1, word 1"], ids=["asking", "running"])
+@pytest.mark.parametrize("hold", ["reply 1, word 1", *longer("")])
 def test_regenerating_stops_an_open_turn_first(shop, model, client, agent, hold):
     chat, script = shop.chat(agent, regenerate=True), model.script(REFUND, hold=hold)
     page = chat.page(client).send(script.ticket)
@@ -194,15 +198,16 @@ def test_only_the_latest_turn_is_regenerated_and_only_if_none_waits(shop, model,
     assert len(chat.runs()) == 4
 
 
-def test_the_21st_waiting_message_is_refused(shop, model, client):
+def test_the_21st_waiting_message_is_refused(shop, model):
     chat, first, others = shop.chat(), model.script(hold="reply 0, word 1"), model.script([Reply(status=400)])
     chat.post({"messages": [message(first.ticket)]})
     first.held()
     for number in range(20):
         assert chat.post({"messages": [message(others.ticket, str(number))]}).status_code == 200
-    page = chat.page(client, recipe=False).send(others.ticket)
-    page.rest()
-    assert (page.refusals(), len(chat.runs())) == ([429], 21)
+    for client in CLIENTS:
+        page = chat.page(client, recipe=False).send(others.ticket)
+        page.rest()
+        assert (page.refusals(), len(chat.runs())) == ([429], 21)
     assert refusal(chat.with_pass().post({"messages": [message(others.ticket)]})) == 429
     assert chat.post({"messages": [message(others.ticket, "19")]}).status_code == 200
 

@@ -30,6 +30,7 @@ def place(model, clients, tmp_path_factory):
         yield Shop(stack, model, clients, config=provider.models(key)), provider
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("path", "body"), REQUESTS)
 def test_a_page_gets_the_text_of_any_wire_once(place, path, body):
     shop, provider = place
