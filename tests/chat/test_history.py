@@ -157,18 +157,12 @@ def aged(model, clients):
             body = {"messages": [message(script.ticket, "old", [part(attachment()["url"])])]}
             chat.ask("POST", "/ai-sdk", json=body)
         aged = {agent: (chat, script, chat.messages()) for agent, (chat, script) in chats.items()}
-        settings = shop.server.directory / "crane.toml"
-        usual = settings.read_text()
-
-        def restart(config):
-            shop.server.kill()
-            settings.write_text(config)
-            shop.server.start()
-
-        restart(usual + 'store.retention_age = "1s"\n')
+        shop.server.kill()
+        with (shop.server.directory / "crane.toml").open("a") as settings:
+            settings.write('store.retention_age = "1s"\n')
+        shop.server.start()
         for _, _, messages in aged.values():
             until(lambda run=messages[1]["id"]: shop.api("GET", f"/runs/{run}").status_code == 404)
-        restart(usual)
         yield aged
 
 
@@ -187,5 +181,6 @@ def test_after_retention_a_turn_has_only_its_message_and_its_result(aged, model,
     assert script.texts[1] in again.text
     assert (script.paid, chat.runs()) == (["reply 0", "reply 1"], [])
     following = model.script()
-    assert page.send(following.ticket).settle() == [*left, ("user", following.ticket), ("text", following.texts[0])]
+    chat.say(following.ticket)
+    assert outline(chat.messages()) == [*left, ("user", following.ticket), ("text", following.texts[0])]
     assert script.texts[1].strip() in str(following.requests[0].body)
