@@ -76,7 +76,7 @@ def test_text_streams_and_survives_reloads(page: Page, version: str) -> None:
     if version.startswith("plain"):
         assert posted["messages"] == page.messages()[:3]
     else:
-        assert posted == {"trigger": "submit-message", "message": page.messages()[2]}
+        assert (posted["message"], "messages" in posted) == (page.messages()[2], False)
     assert page.errors() == []
 
 

@@ -158,7 +158,7 @@ class AiSdkPage extends Page {
   constructor(ai, options) {
     super(options)
     this.ai = ai
-    const onlyLast = ({ messages, trigger }) => ({ body: { trigger, message: messages.at(-1) } })
+    const onlyLast = ({ messages, ...rest }) => ({ body: { ...rest, message: messages.at(-1) } })
     this.chat = new (class extends ai.AbstractChat {})({
       state: new ChatState(),
       transport: new ai.DefaultChatTransport({
@@ -312,7 +312,8 @@ class AgUiPage extends Page {
     const ids = this.messages.map((message) => message.id)
     if (replaces) this.messages = this.messages.slice(0, ids.indexOf(replaces))
     this.agent.addMessage({ id: replaces ?? randomUUID(), role: 'user', content })
-    this.resume()
+    if (replaces) this.regenerate()
+    else this.resume()
   }
 
   decide({ decisions }) {

@@ -79,6 +79,7 @@ def test_a_page_only_sees_that_others_must_approve(shop, model, client, agent, t
     assert page.settle()[-1] == ("text", script.texts[1])
     assert (script.effects, len(page.traffic())) == ([tool], 1)
     assert "approval" not in page.received() and "interrupt" not in page.received()
+    assert page.outcomes() == []
 
 
 def test_a_pass_confirms_nothing_that_it_does_not_name(shop, model, agent):

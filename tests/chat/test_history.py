@@ -56,7 +56,7 @@ def test_a_message_with_a_file_that_is_sent_again_starts_nothing(shop):
         assert "Echo: look" in chat.ask("POST", "/ai-sdk", json=body).text
     assert "Echo: look" in chat.with_pass().ask("POST", "/ai-sdk", json={"messages": chat.messages()[:1]}).text
     other = {"messages": [message("look", "same", [part(attachment(b"other")["url"])])]}
-    assert (refusal(chat.post(other)), len(chat.runs())) == (403, 1)
+    assert (refusal(chat.post(other)), len(chat.runs())) == (409, 1)
 
 
 def test_a_page_gets_a_file_that_a_call_has_made_and_the_state_keeps(shop, client):

@@ -133,6 +133,24 @@ def test_editing_replaces_the_latest_message(shop, model, client, agent):
     assert (conversation(new), page.look()["errors"]) == ([new.ticket], [])
 
 
+def test_an_old_copy_of_a_message_does_not_take_its_edit_back(shop, client):
+    chat = shop.chat("parrot", regenerate=True)
+    editor = chat.page(client).send("old")
+    editor.settle()
+    other = chat.page(client).load()
+    other.settle()
+    first = editor.look()["messages"][0]["id"]
+    edited = editor.send("new", replaces=first).settle()
+
+    chat.ask("POST", "/ai-sdk", json={"messages": [message("old", first)]})
+    if client == "ag-ui":
+        assert other.resume().settle() == edited
+    assert (editor.settle(), len(chat.runs())) == (edited, 2)
+
+    chat.ask("POST", "/ai-sdk", json={"messages": [message("old", first)], "messageId": first})
+    assert (editor.reload().settle()[0], len(chat.runs())) == (("user", "old"), 3)
+
+
 @pytest.mark.parametrize("hold", ["reply 1, word 1", *longer("")])
 def test_regenerating_stops_an_open_turn_first(shop, model, client, agent, hold):
     chat, script = shop.chat(agent, regenerate=True), model.script(REFUND, hold=hold)

@@ -22,7 +22,7 @@ const retry = (error?: Error): unknown => setTimeout(() => catchUp(error).catch(
 const transport = new DefaultChatTransport<Message>({
   api: '/chat/ai-sdk',
   fetch: crane,
-  prepareSendMessagesRequest: ({ messages, trigger }) => ({ body: { trigger, message: messages.at(-1) } }),
+  prepareSendMessagesRequest: ({ messages, ...rest }) => ({ body: { ...rest, message: messages.at(-1) } }),
 })
 const chat = new Chat({ transport, sendAutomaticallyWhen, onError: retry })
 const stop = () => crane('/chat/stop', { method: 'POST', body: JSON.stringify({ turn: chat.lastMessage?.id }) })

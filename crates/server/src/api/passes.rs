@@ -10,6 +10,7 @@ use crane_core::limits;
 use crane_core::plan::Finding;
 use crane_core::run::view::chat::Sight;
 use crane_router::RouteError;
+use serde_json::{Map, Value};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -41,7 +42,12 @@ async fn post_pass(
     Extension(caller): Extension<Caller>,
     request: Request,
 ) -> Result<Response, ApiError> {
-    let asked: NewChatPass = body::read_options(request, api.limits.request_bytes).await?;
+    let asked: Map<_, _> = body::read_options(request, api.limits.request_bytes).await?;
+    let asked = serde_path_to_error::deserialize(Value::Object(asked));
+    let asked: NewChatPass = asked.map_err(|error| {
+        let (path, message) = (error.path().to_string(), error.inner().to_string());
+        ApiError::invalid(&[Finding { path, message }])
+    })?;
     if asked.workflow.is_empty() {
         let path = "workflow".to_owned();
         let message = "no workflow is given; name the one that gets the messages".to_owned();

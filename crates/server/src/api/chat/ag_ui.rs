@@ -40,7 +40,7 @@ struct AgUiRequest {
     /// Answers to interrupts, with the payload `{approved, reason}`.
     #[schema(value_type = Option<Vec<Object>>)]
     resume: (),
-    /// With `{"regenerate": true}`, the last message of the user is answered anew.
+    /// With `{"regenerate": true}`, the last message of the user is answered anew, and may have been edited.
     #[schema(value_type = Option<Object>)]
     forwarded_props: (),
 }
@@ -104,6 +104,9 @@ async fn act(
         plan.turns.extend(turn);
     }
     let target = Box::pin(send::act(api, pass, posted)).await?;
+    if target.as_ref().is_some_and(|it| it.is_outdated) {
+        plan.baseline = None;
+    }
     plan.turns.extend(target.map(Wanted::from));
     Ok(plan)
 }

@@ -36,7 +36,7 @@ struct AiSdkRequest {
     message: (),
     /// `submit-message`, or `regenerate-message`.
     trigger: Option<String>,
-    /// The answer whose approvals the page has decided.
+    /// The message that the user has edited, or the answer whose approvals the page has decided.
     message_id: Option<String>,
 }
 
@@ -70,7 +70,7 @@ async fn post_message(
     let (posted, decided) = request::parse(&member::read(&api, request).await?)?;
     let target = Box::pin(send::act(&api, &pass, posted)).await?;
     let mut plan = Plan {
-        lacks_earlier: target.as_ref().is_some_and(|it| it.has_passed_over),
+        lacks_earlier: target.as_ref().is_some_and(|it| it.is_outdated),
         ..Plan::default()
     };
     plan.turns.extend(target.map(Wanted::from));

@@ -134,7 +134,9 @@ fn read(file: PostedFile) -> Result<Attachment, String> {
     let (type_in_url, content) = match &file.content {
         Content::Base64(text) => ("", base64(text.as_bytes())?),
         Content::Url(url) => match url.split_at_checked("data:".len()) {
-            Some((scheme, rest)) if scheme.eq_ignore_ascii_case("data:") => data_url(rest)?,
+            Some((scheme, rest)) if scheme.eq_ignore_ascii_case("data:") => {
+                data_url(rest, file.media_type.as_deref().unwrap_or_default())?
+            }
             _ => {
                 return files::named_by(url)
                     .map(Attachment::Linked)
@@ -159,9 +161,12 @@ fn read(file: PostedFile) -> Result<Attachment, String> {
     Ok(Attachment::New(draft, content))
 }
 
-/// The media type and the content of what follows `data:` (RFC 2397).
-fn data_url(rest: &str) -> Result<(&str, Vec<u8>), String> {
-    let (head, data) = rest.split_once(',').ok_or(ONLY_DATA)?;
+/// The media type and the content of what follows `data:` (RFC 2397). Browsers write the `given` type there as it is, also
+/// with a comma, as in that of a recording.
+fn data_url<'a>(rest: &'a str, given: &str) -> Result<(&'a str, Vec<u8>), String> {
+    let behind = rest.strip_prefix(given).unwrap_or(rest);
+    let (_, data) = behind.split_once(',').ok_or(ONLY_DATA)?;
+    let head = &rest[..rest.len() - data.len() - 1];
     let bytes = Cow::from(percent_decode_str(data));
     match head.rsplit_once(';') {
         Some((media_type, last)) if last.trim().eq_ignore_ascii_case("base64") => {
@@ -221,6 +226,12 @@ mod tests {
                 "a b,c",
             ),
             ("data:;base64,", Some(""), "application/pdf", ""),
+            (
+                "data:video/webm;codecs=vp8,opus;base64,aGk=",
+                Some("video/webm;codecs=vp8,opus"),
+                "video/webm",
+                "hi",
+            ),
         ] {
             let Ok(Attachment::New(file, bytes)) = posted(url, given) else {
                 panic!("{url} is refused");

@@ -20,6 +20,20 @@ pub(super) struct PostedMessage {
     pub(super) id: String,
     pub(super) text: String,
     pub(super) files: Vec<PostedFile>,
+    /// Whether the client says that it may have edited the message. Other content is otherwise an old copy, or a slip.
+    pub(super) is_edit: bool,
+}
+
+impl PostedMessage {
+    /// One that is not called an edit.
+    pub(super) fn new(id: String, text: String, files: Vec<PostedFile>) -> Self {
+        Self {
+            id,
+            text,
+            files,
+            is_edit: false,
+        }
+    }
 }
 
 /// A file in such a message.
@@ -56,6 +70,6 @@ pub(super) struct Target {
     pub(super) run: RunId,
     /// The user's message whose answer is sent from its start; `None` after answers to approvals.
     pub(super) message: Option<String>,
-    /// Whether the message has rejected approvals, so that an earlier answer goes on.
-    pub(super) has_passed_over: bool,
+    /// Whether the page lacks more than that answer: the message has rejected approvals, or was edited elsewhere.
+    pub(super) is_outdated: bool,
 }

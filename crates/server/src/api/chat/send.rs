@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   answers to approvals ────────────────────────────> their run continues
-//!   a known message ──┬─ the same again ─────────────> nothing
+//!   a known message ──┬─ the same, or an old copy ───> nothing
 //!                     └─ edited, or to regenerate ───> a turn in place of the latest one
 //!   a new message ────┬─ a question is open ─────────> it is the answer
 //!                     └──────────────────────────────> a new turn, and open approvals are rejected
@@ -29,6 +29,9 @@ use super::{decide, refusal};
 use crate::api::error::ApiError;
 use crate::api::state::Api;
 
+const OTHER_CONTENT: &str = "the chat has another message with this id; use a new id, or ask for an edit with \
+                             messageId (AI SDK) or forwardedProps.regenerate (AG-UI)";
+
 /// Does what a page has posted, and returns what the response follows; `None` if it has posted nothing to follow.
 pub(super) async fn act(
     api: &Api,
@@ -43,7 +46,7 @@ pub(super) async fn act(
         (Some(run), _) => Some(Target {
             run,
             message: None,
-            has_passed_over: false,
+            is_outdated: false,
         }),
         (None, Some(message)) => {
             let mut sending = Sending::new(api, pass, message)?;
@@ -51,7 +54,7 @@ pub(super) async fn act(
             Some(Target {
                 run,
                 message: Some(sending.id),
-                has_passed_over: sending.has_passed_over,
+                is_outdated: sending.is_outdated,
             })
         }
         (None, None) => None,
@@ -71,19 +74,26 @@ struct Sending<'a> {
     id: String,
     text: String,
     files: Attachments,
-    has_passed_over: bool,
+    is_edit: bool,
+    is_outdated: bool,
 }
 
 impl<'a> Sending<'a> {
     fn new(api: &'a Api, pass: &'a Pass, message: PostedMessage) -> Result<Self, ApiError> {
-        let (PostedMessage { id, text, files }, most) = (message, limits::MESSAGE_ID_BYTES);
+        let PostedMessage {
+            id,
+            text,
+            files,
+            is_edit,
+        } = message;
+        let most = limits::MESSAGE_ID_BYTES;
         if !(1..=most).contains(&id.len()) || id.contains(char::is_control) {
             let problem = format!(
                 "the id of a message must have 1 to {most} bytes, and no control characters"
             );
             return Err(refusal::invalid("id", problem));
         }
-        if text.is_empty() && files.is_empty() {
+        if text.trim().is_empty() && files.is_empty() {
             return Err(refusal::invalid(
                 "text",
                 "the message is empty; give it a text or a file",
@@ -96,7 +106,8 @@ impl<'a> Sending<'a> {
             id,
             text,
             files,
-            has_passed_over: false,
+            is_edit,
+            is_outdated: false,
         })
     }
 
@@ -139,10 +150,19 @@ impl<'a> Sending<'a> {
             }
             None => true,
         };
+        if !is_equal && !regenerate && !self.is_edit {
+            let is_own = turn.message_id.as_deref() == Some(&self.id);
+            if !is_own || turn.run == pass.thread.run_of_message(&self.id, None) {
+                return Err(refusal::conflict(OTHER_CONTENT));
+            }
+            // A page that connects again must not take back what another one has edited.
+            self.is_outdated = true;
+            return Ok(Some(turn.run));
+        }
         if is_equal && !regenerate {
             // The first request may have been cut off before it got so far.
             if !turn.status.is_ended() && holder != Some(turn.run) {
-                self.has_passed_over |= decide::pass_over(api, pass, turn.run).await?;
+                self.is_outdated |= decide::pass_over(api, pass, turn.run).await?;
             }
             return Ok(Some(turn.run));
         }
@@ -241,7 +261,7 @@ impl<'a> Sending<'a> {
         let run = self.submit(None).await?;
         // A turn that has come since has no approval that the user could have seen.
         if let Some((run, _)) = run.zip(holder) {
-            self.has_passed_over |= decide::pass_over(self.api, self.pass, run).await?;
+            self.is_outdated |= decide::pass_over(self.api, self.pass, run).await?;
         }
         Ok(run)
     }

@@ -77,10 +77,6 @@ impl Sight {
     pub(super) fn may_confirm(&self, run: &Run, step: StepIndex) -> bool {
         let allowed = run.thread().map_or(&[][..], |thread| &thread.confirm);
         let is_allowed = |name: &str| allowed.iter().any(|known| **known == *name);
-        let has_approvers = || {
-            let planned = run.definition(step).and_then(|step| step.approvers());
-            planned.is_some() || run.facts.signals.approvers.contains_key(&step)
-        };
         // The question for an agent's call has its arguments, so no payload is needed to know their size.
         let bytes = || match run.recorded_call(step).filter(|_| !run.is_wait(step)) {
             Some(call) => call.input.size(),
@@ -89,9 +85,14 @@ impl Sight {
             }
         };
         names(run, step).any(|name| has(&self.confirm, name) && is_allowed(name))
-            && !has_approvers()
+            && !has_approvers(run, step)
             && bytes() <= limits::CHAT_VALUE_BYTES
             && !run.is_in_undo(step)
+    }
+
+    /// Whether a listed call is hidden after all: only `confirm` names it, and its approval is for others.
+    pub(super) fn hides(&self, run: &Run, step: StepIndex) -> bool {
+        has_approvers(run, step) && !names(run, step).any(|name| has(&self.tools, name))
     }
 
     /// The name under which the step is listed as a call.
@@ -135,6 +136,11 @@ fn is_asking(run: &Run, step: StepIndex, kind: WaitKind) -> bool {
 
 fn asked(run: &Run, step: StepIndex) -> Option<(Address, Timestamp)> {
     Some((run.address(step)?, run.step(step)?.attempted_at))
+}
+
+fn has_approvers(run: &Run, step: StepIndex) -> bool {
+    let planned = run.definition(step).and_then(|step| step.approvers());
+    planned.is_some() || run.facts.signals.approvers.contains_key(&step)
 }
 
 fn has(list: &[String], name: &str) -> bool {

@@ -223,6 +223,7 @@ impl TurnMessages {
             };
             let draft = &mut drafts[ends.partition_point(|end| *end <= step.position())];
             match content {
+                Content::Call(_) if self.sight.hides(run, *step) => {}
                 Content::Call(call) => {
                     let Some(input) = call.input.clone() else {
                         continue;

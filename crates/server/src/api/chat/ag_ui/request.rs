@@ -103,7 +103,7 @@ fn user_message(message: &Object<'_>) -> Result<PostedMessage, ApiError> {
     let (mut texts, mut files) = (Vec::new(), Vec::new());
     if content.is_string() {
         let text = content.string()?;
-        return Ok(PostedMessage { id, text, files });
+        return Ok(PostedMessage::new(id, text, files));
     }
     let wrong = content.refuse("must be a string or a list of parts");
     for part in content.list().map_err(|_| wrong)?.objects() {
@@ -119,7 +119,7 @@ fn user_message(message: &Object<'_>) -> Result<PostedMessage, ApiError> {
         }
     }
     let text = texts.join("\n");
-    Ok(PostedMessage { id, text, files })
+    Ok(PostedMessage::new(id, text, files))
 }
 
 fn media(part: &Object<'_>) -> Result<PostedFile, ApiError> {

@@ -26,7 +26,8 @@ pub(in crate::api::chat) fn parse(
     };
     match message.string("role")?.as_str() {
         "user" => {
-            posted.message = Some(user_message(&message)?);
+            let named = body.optional_string("messageId")?;
+            posted.message = Some(user_message(&message, named.as_deref())?);
             Ok((posted, None))
         }
         "assistant" if !regenerate => {
@@ -63,7 +64,8 @@ fn subject<'a>(body: &Object<'a>, regenerate: bool) -> Result<Object<'a>, ApiErr
     last.unwrap_or_else(|| Err(body.refuse("messages", "is empty; send the user's message")))
 }
 
-fn user_message(message: &Object<'_>) -> Result<PostedMessage, ApiError> {
+/// `named` is the `messageId` of the body.
+fn user_message(message: &Object<'_>, named: Option<&str>) -> Result<PostedMessage, ApiError> {
     let (id, mut texts, mut files) = (message.string("id")?, Vec::new(), Vec::new());
     for part in message.require("parts")?.list()?.objects() {
         let part = part?;
@@ -79,8 +81,12 @@ fn user_message(message: &Object<'_>) -> Result<PostedMessage, ApiError> {
             _ => return Err(part.refuse("type", "must be \"text\" or \"file\"")),
         }
     }
-    let text = texts.join("\n");
-    Ok(PostedMessage { id, text, files })
+    Ok(PostedMessage {
+        is_edit: named == Some(&id),
+        id,
+        text: texts.join("\n"),
+        files,
+    })
 }
 
 /// What the page has of an answer. Its decisions are added to `decisions`.

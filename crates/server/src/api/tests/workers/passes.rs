@@ -95,6 +95,7 @@ async fn the_maker_of_a_pass_learns_what_is_wrong_with_it() {
     let long = "x".repeat(4_000);
     for (fields, path) in [
         (json!({ "workflow": "other" }), "workflow"),
+        (json!({ "labels": { "org": 5 } }), "labels.org"),
         (
             json!({ "input": { "chat": "k", "text": "a" } }),
             "input.text",

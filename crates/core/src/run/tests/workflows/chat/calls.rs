@@ -159,7 +159,8 @@ fn a_page_confirms_only_what_both_its_pass_and_the_workflow_name() {
         (refund("a"), json!({}), ""),
         (refund("a"), json!({"tools": ["refund"]}), "refund{id:a}"),
         (other, both.clone(), "payout{id:a}"),
-        (guarded, both.clone(), "refund{id:a}"),
+        (guarded.clone(), both.clone(), ""),
+        (guarded, json!({"tools": ["refund"]}), "refund{id:a}"),
         (large, both, note),
     ] {
         let (mut flow, mut page) = (turn(), Page::with(sight));
