@@ -157,7 +157,7 @@ async fn a_refused_message_leaves_no_run_and_no_file_and_shows_no_key() {
         assert_eq!(shop.holdings().await, (1, 1));
     }
     for (body, status) in [
-        (message("a", "Hi", Some("data:,changed")), 403),
+        (message("a", "Hi", Some("data:,changed")), 409),
         (message("b", &"x".repeat(41), file), 422),
         (message("b", "Hi", Some("https://page.example/a.txt")), 422),
         (message("b", "", None), 422),
