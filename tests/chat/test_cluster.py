@@ -34,6 +34,7 @@ def cluster(tmp_path_factory, model, clients):
             return [owners.count(name) for name in (None, *nodes)]
 
         until(lambda: (now := shares())[0] == 0 and min(now[1:]) > 0.8 * sum(now) / 3, shares)
+        shop.start_worker()
         yield shop, nodes
         for node in nodes.values():
             assert '"message":"panic"' not in (node.directory / "log").read_text()

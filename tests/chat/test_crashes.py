@@ -129,7 +129,7 @@ def test_a_doubled_text_and_a_repeated_call_fail_the_check(stack, shop):
     for record, repeated in ((script.paid, "reply 1"), (script.effects, "refund"), (script.effects, "get_order")):
         check()
         record.append(repeated)
-        with pytest.raises(AssertionError):
+        with pytest.raises(AssertionError, match="run_completed"):
             check()
         record.pop()
     *earlier, last = visit.page.look()["messages"]

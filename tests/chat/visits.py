@@ -1,5 +1,6 @@
 """Chats that stand at the points of a turn while a fault happens, and what must hold for each of them afterwards."""
 
+import json
 import traceback
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
@@ -33,7 +34,7 @@ def each(visits, action):
         try:
             action(visit)
         except Exception as error:
-            return f"{visit}: {''.join(traceback.format_exception(error, limit=-3))[:6000]}"
+            return f"{visit}: {''.join(traceback.format_exception(error, limit=-3))[:10_000]}"
         return None
 
     with ThreadPoolExecutor(8) as pool:
@@ -99,6 +100,13 @@ class Visit:
     def first_run(self):
         return self.shop.api("GET", f"/runs/{self.chat.runs()[0]['run_id']}").json()
 
+    def events(self):
+        """The record of the first run once it has ended, which explains a repeated call."""
+        path = f"/runs/{self.chat.runs()[0]['run_id']}/events"
+        lines = self.shop.api("GET", path).text.splitlines()
+        events = [json.loads(line[5:]) for line in lines if line.startswith("data:")]
+        return "\n".join(f"{one['type']} {one.get('step') or ''} {json.dumps(one.get('data'))[:60]}" for one in events)
+
     def is_asked(self):
         """Whether the page shows an open approval, once it has the recorded messages."""
         self.page.settle()
@@ -114,14 +122,14 @@ class Visit:
             paid = [f"reply {number}" for number in range(len(script.replies))]
             if self.has_lost_node and self.held and self.held[0] is script and self.held[1] in paid:
                 paid.append(self.held[1])
-            assert Counter(script.paid) == Counter(paid)
+            assert Counter(script.paid) == Counter(paid), self.events()
 
     def check_refund(self, script):
         """A lookup runs again only if the fault has interrupted it. A refund never does."""
         has_crashed = self.has_lost_node or self.has_lost_worker
         interrupted = self.held[1] if self.held and has_crashed else None
-        assert script.effects.count("refund") == 1, script.effects
-        assert 1 <= script.effects.count("get_order") <= 1 + (interrupted == "get_order"), script.effects
+        assert script.effects.count("refund") == 1, self.events()
+        assert 1 <= script.effects.count("get_order") <= 1 + (interrupted == "get_order"), self.events()
         is_unknown = bool(self.first_run().get("unknown_outcomes"))
         # A worker that outlives its node may still deliver the result.
         if interrupted != "refund" or self.has_lost_worker:
