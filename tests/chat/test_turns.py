@@ -142,7 +142,7 @@ def test_an_old_copy_of_a_message_does_not_take_its_edit_back(shop, client):
     first = editor.look()["messages"][0]["id"]
     edited = editor.send("new", replaces=first).settle()
 
-    chat.ask("POST", "/ai-sdk", json={"messages": [message("old", first)]})
+    assert refusal(chat.post({"messages": [message("old", first)]})) == 409
     if client == "ag-ui":
         assert other.resume().settle() == edited
     assert (editor.settle(), len(chat.runs())) == (edited, 2)

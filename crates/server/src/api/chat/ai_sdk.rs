@@ -12,7 +12,7 @@ use utoipa_axum::routes;
 use super::access::Holder;
 use super::encoder::Reach;
 use super::stream::plan::{self, Plan, Wanted, Which};
-use super::{member, send, stream};
+use super::{member, refusal, send, stream};
 use crate::api::error::ApiError;
 use crate::api::state::Api;
 use encode::PartEncoder;
@@ -69,8 +69,12 @@ async fn post_message(
 ) -> Result<Response, ApiError> {
     let (posted, decided) = request::parse(&member::read(&api, request).await?)?;
     let target = Box::pin(send::act(&api, &pass, posted)).await?;
+    // No stream of this protocol can correct a message of the user.
+    if target.as_ref().is_some_and(|it| it.is_outdated) {
+        return Err(refusal::conflict(send::OTHER_CONTENT));
+    }
     let mut plan = Plan {
-        lacks_earlier: target.as_ref().is_some_and(|it| it.is_outdated),
+        lacks_earlier: target.as_ref().is_some_and(|it| it.has_passed_over),
         ..Plan::default()
     };
     plan.turns.extend(target.map(Wanted::from));

@@ -70,6 +70,8 @@ pub(super) struct Target {
     pub(super) run: RunId,
     /// The user's message whose answer is sent from its start; `None` after answers to approvals.
     pub(super) message: Option<String>,
-    /// Whether the page lacks more than that answer: the message has rejected approvals, or was edited elsewhere.
+    /// Whether the message has rejected approvals, so that an earlier answer goes on.
+    pub(super) has_passed_over: bool,
+    /// Whether the turn has replaced another, and has other content than the page has posted.
     pub(super) is_outdated: bool,
 }

@@ -29,8 +29,9 @@ use super::{decide, refusal};
 use crate::api::error::ApiError;
 use crate::api::state::Api;
 
-const OTHER_CONTENT: &str = "the chat has another message with this id; use a new id, or ask for an edit with \
-                             messageId (AI SDK) or forwardedProps.regenerate (AG-UI)";
+/// Why a message with a known id is refused.
+pub(super) const OTHER_CONTENT: &str = "the chat has another message with this id; reload it, use a new id, or ask \
+                                        for an edit with messageId (AI SDK) or forwardedProps.regenerate (AG-UI)";
 
 /// Does what a page has posted, and returns what the response follows; `None` if it has posted nothing to follow.
 pub(super) async fn act(
@@ -46,6 +47,7 @@ pub(super) async fn act(
         (Some(run), _) => Some(Target {
             run,
             message: None,
+            has_passed_over: false,
             is_outdated: false,
         }),
         (None, Some(message)) => {
@@ -54,6 +56,7 @@ pub(super) async fn act(
             Some(Target {
                 run,
                 message: Some(sending.id),
+                has_passed_over: sending.has_passed_over,
                 is_outdated: sending.is_outdated,
             })
         }
@@ -75,6 +78,7 @@ struct Sending<'a> {
     text: String,
     files: Attachments,
     is_edit: bool,
+    has_passed_over: bool,
     is_outdated: bool,
 }
 
@@ -107,6 +111,7 @@ impl<'a> Sending<'a> {
             text,
             files,
             is_edit,
+            has_passed_over: false,
             is_outdated: false,
         })
     }
@@ -162,7 +167,7 @@ impl<'a> Sending<'a> {
         if is_equal && !regenerate {
             // The first request may have been cut off before it got so far.
             if !turn.status.is_ended() && holder != Some(turn.run) {
-                self.is_outdated |= decide::pass_over(api, pass, turn.run).await?;
+                self.has_passed_over |= decide::pass_over(api, pass, turn.run).await?;
             }
             return Ok(Some(turn.run));
         }
@@ -187,12 +192,12 @@ impl<'a> Sending<'a> {
         if turn.message_id.as_deref() == Some(&self.id) {
             return Ok(own(&of_kept(turn)));
         }
-        let Some(mut run) = covered(self.api, self.pass, Some(turn.run)).await? else {
+        let Some(run) = covered(self.api, self.pass, Some(turn.run)).await? else {
             return Ok(None);
         };
         let mut transcript =
             Transcript::new(self.api.node.runtime().clone(), self.pass.sight.clone());
-        Box::pin(transcript.update(&mut run))
+        Box::pin(transcript.update(&run))
             .await
             .map_err(refusal::of)?;
         Ok(own(transcript.messages()))
@@ -261,7 +266,7 @@ impl<'a> Sending<'a> {
         let run = self.submit(None).await?;
         // A turn that has come since has no approval that the user could have seen.
         if let Some((run, _)) = run.zip(holder) {
-            self.is_outdated |= decide::pass_over(self.api, self.pass, run).await?;
+            self.has_passed_over |= decide::pass_over(self.api, self.pass, run).await?;
         }
         Ok(run)
     }

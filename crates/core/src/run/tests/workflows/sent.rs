@@ -2,7 +2,7 @@
 
 use super::inbox::looks;
 use super::*;
-use crate::concurrency::thread::{Handover, Opening, Sent, Thread};
+use crate::concurrency::thread::{Opening, Sent, Thread};
 use crate::run::tests::agents::{FIND, MAIL, answered};
 
 fn sent(id: &str, fixed: u128) -> Sent {
@@ -24,7 +24,7 @@ fn waiting(sent: Option<Sent>) -> Flow {
 
 fn admitted(sent: Option<Sent>) -> Flow {
     let mut flow = waiting(sent);
-    flow.turn([Input::AdmitTurn(Round(1), Box::new(Handover::default()))]);
+    flow.turn([Input::AdmitTurn(Round(1), Box::default())]);
     flow
 }
 

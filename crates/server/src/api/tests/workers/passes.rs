@@ -10,7 +10,8 @@ use super::*;
 fn declaration(thread: Value, parameters: Value) -> Value {
     let properties = merged(json!({ "chat": { "type": "string" } }), parameters);
     let schema = json!({ "type": "object", "properties": properties, "required": ["chat"] });
-    json!({ "input_schema": schema, "workflow": { "thread": thread } })
+    let workflow = Value::from_iter([("thread", thread)]);
+    json!({ "input_schema": schema, "workflow": workflow })
 }
 
 fn thread() -> Value {
