@@ -167,7 +167,10 @@ class AiSdkPage extends Page {
         prepareSendMessagesRequest: this.lastOnly ? onlyLast : undefined,
       }),
       sendAutomaticallyWhen: ai.lastAssistantMessageIsCompleteWithApprovalResponses,
-      onError: (error) => this.recover(error, (isRefusal) => this.catchUp(isRefusal)),
+      onError: (error) =>
+        this.recover(error, (isRefusal) =>
+          this.recipe === 'resume' ? this.chat.resumeStream() : this.catchUp(isRefusal),
+        ),
     })
   }
 

@@ -52,7 +52,8 @@ class Clients:
 class Page:
     """A tab. Its actions return at once; `wait` and `settle` wait for what follows from them.
 
-    Without `recipe` it only notes errors. With `last_only`, the AI SDK posts only the last message.
+    Without `recipe` it only notes errors. With the recipe "resume", the AI SDK only resumes after an error, and never
+    reads /chat/messages. With `last_only`, the AI SDK posts only the last message.
     """
 
     def __init__(self, clients, chat, client, *, recipe=True, last_only=False):

@@ -86,7 +86,7 @@ def test_a_node_that_has_time_to_stop_repeats_nothing(stack, own_shop):
 def test_the_connection_is_cut_after_each_event(shop, model, client, agent):
     def talk(events=None):
         script = model.script(REFUND)
-        page = shop.chat(agent).page(client)
+        page = shop.chat(agent).page(client, recipe="resume")
         if events is not None:
             page.cut_after(events)
         page.send(script.ticket).settle()

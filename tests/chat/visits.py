@@ -1,6 +1,7 @@
 """Chats that stand at the points of a turn while a fault happens, and what must hold for each of them afterwards."""
 
 import json
+import re
 import traceback
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
@@ -51,7 +52,9 @@ class Visit:
         story, *arguments = POINTS[point]
         self.chat = shop.chat("interview" if story is interview else agent)
         self.relay = stack.enter_context(closing(Relay(urls or [shop.server.url])))
-        self.page = self.chat.page(client, **options)
+        # Only a message that was lost, or sent by another tab, needs /chat/messages. The stream must bring all else.
+        needs_list = story is behind or ("request" in arguments and story is not after_approval)
+        self.page = self.chat.page(client, **{"recipe": needs_list or "resume", **options})
         self.page.set(url=self.relay.url)
         self.story = story(self, *arguments)
         self.scripts, self.held = [], None
@@ -129,7 +132,9 @@ class Visit:
         has_crashed = self.has_lost_node or self.has_lost_worker
         interrupted = self.held[1] if self.held and has_crashed else None
         assert script.effects.count("refund") == 1, self.events()
-        assert 1 <= script.effects.count("get_order") <= 1 + (interrupted == "get_order"), self.events()
+        # A takeover takes time, so it can also interrupt a lookup that has begun after the kill.
+        is_lost = self.has_lost_node and re.search(r"step_attempt_lost \S*get_order", self.events()) is not None
+        assert 1 <= script.effects.count("get_order") <= 1 + (interrupted == "get_order" or is_lost), self.events()
         is_unknown = bool(self.first_run().get("unknown_outcomes"))
         # A worker that outlives its node may still deliver the result.
         if interrupted != "refund" or self.has_lost_worker:
