@@ -21,7 +21,7 @@ def build_pages(folder: Path) -> None:
     """Bundles the example's script and the plain one with AI SDK 7 and 6, and a control that ignores errors."""
     script, plain = (PAGE / "chat.tsx").read_text(), (HERE / "chat_plain.tsx").read_text()
     seven, six = Path(os.environ["CHAT_PACKAGES"]), Path(os.environ["CHAT_PACKAGES_6"])
-    careless = script.replace("onError: retry, ", "")
+    careless = script.replace(", onError: retry", "")
     assert careless != script
     pages = {"7": (script, seven), "6": (script, six), "careless": (careless, seven)}
     pages |= {"plain-7": (plain, seven), "plain-6": (plain, six)}
