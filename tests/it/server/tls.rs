@@ -59,6 +59,21 @@ fn ask(
     trusted: &CertificateDer<'static>,
     versions: &[&'static SupportedProtocolVersion],
 ) -> std::io::Result<Answer> {
+    send(node, trusted, versions).map(Answer::read)
+}
+
+/// On a busy machine, a node's first request can take longer than the short `header_timeout` of these tests.
+fn warm_up(node: &Serving, trusted: &CertificateDer<'static>) {
+    if let Ok(mut stream) = send(node, trusted, &[&TLS13]) {
+        let _ = std::io::Read::read_to_end(&mut stream, &mut Vec::new());
+    }
+}
+
+fn send(
+    node: &Serving,
+    trusted: &CertificateDer<'static>,
+    versions: &[&'static SupportedProtocolVersion],
+) -> std::io::Result<StreamOwned<ClientConnection, TcpStream>> {
     let config = trusting(trusted, versions);
     let name = "localhost".try_into().unwrap();
     let connection = ClientConnection::new(Arc::new(config), name).unwrap();
@@ -67,7 +82,7 @@ fn ask(
     let request =
         "GET /api/v1/health/live HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n";
     stream.write_all(request.as_bytes())?;
-    Ok(Answer::read(stream))
+    Ok(stream)
 }
 
 #[test]
@@ -84,6 +99,7 @@ fn speaks_tls_1_2_and_1_3_only_when_it_has_certificates() {
     let home = Home::new();
     let certificate = new_certificate(&home);
     let node = start(&home);
+    warm_up(&node, &certificate);
     assert!(
         node.greeting[0].contains("serves https://"),
         "{:?}",
@@ -126,6 +142,7 @@ fn after_sighup_new_connections_get_the_new_certificate() {
     let home = Home::new();
     let first = new_certificate(&home);
     let node = start(&home);
+    warm_up(&node, &first);
     assert!(ask(&node, &first, &[&TLS13]).is_ok());
     home.file("key.pem", "nothing");
     node.signal(Signal::HUP);
@@ -170,6 +187,7 @@ async fn one_http_2_connection_follows_many_runs() {
     let home = Home::new();
     let certificate = new_certificate(&home);
     let mut node = start(&home);
+    warm_up(&node, &certificate);
     let mut config = trusting(&certificate, &[&TLS13]);
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     let stream = tokio::net::TcpStream::connect(node.address).await.unwrap();
