@@ -90,7 +90,7 @@ pub fn open_questions(run: &Run) -> Vec<OpenQuestion> {
 impl Grant {
     /// What is wrong with its `steps`.
     pub fn check(&self, run: &Run) -> Vec<Finding> {
-        let steps = StepNames(self.steps.as_deref().unwrap_or_default());
+        let steps = StepNames::new(self.steps.as_deref().unwrap_or_default());
         steps.check(|step| check_step(run, step))
     }
 
@@ -103,9 +103,11 @@ impl Grant {
         }
         let Some(named) = &self.steps else {
             let last = [run.plan.as_ref()?.root.steps.last()?.id.as_str().to_owned()];
-            return StepNames(&last).around(run, address).map(|_| (step, None));
+            return StepNames::new(&last)
+                .around(run, address)
+                .map(|_| (step, None));
         };
-        Some((step, Some(StepNames(named).around(run, address)?)))
+        Some((step, Some(StepNames::new(named).around(run, address)?)))
     }
 
     /// What allows answering an open question; `None` for an approval, and for a link that only shows.

@@ -23,6 +23,7 @@ pub const FILES: &str = "files";
 
 /// A pass as its maker asks for it, before any check.
 #[derive(Clone, Debug)]
+#[non_exhaustive]
 pub struct Order {
     /// The name of the maker's token, if it has one.
     pub maker: Option<Arc<str>>,
@@ -36,6 +37,20 @@ pub struct Order {
     pub regenerate: bool,
     /// When the pass expires.
     pub until: Timestamp,
+}
+
+impl Order {
+    /// One without a maker, labels or any right beyond the default.
+    pub fn new(workflow: Arc<str>, until: Timestamp) -> Self {
+        Self {
+            maker: None,
+            workflow,
+            labels: Labels::new(),
+            sight: Sight::default(),
+            regenerate: false,
+            until,
+        }
+    }
 }
 
 /// What a pass allows. Tokens in use have it as it stands here: new fields need `#[serde(default)]`.

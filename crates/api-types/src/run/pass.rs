@@ -50,6 +50,7 @@ impl NewChatPass {
 
 /// A pass with which a page talks to one thread.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
 pub struct ChatPass {
     /// The page sends it as `Authorization: Bearer TOKEN`.
     pub token: String,
@@ -58,4 +59,15 @@ pub struct ChatPass {
     /// When it stops working.
     #[schema(value_type = String, format = DateTime)]
     pub expires_at: Timestamp,
+}
+
+impl ChatPass {
+    /// One with this token, for the node at `url`.
+    pub fn new(token: String, url: String, expires_at: Timestamp) -> Self {
+        Self {
+            token,
+            url,
+            expires_at,
+        }
+    }
 }

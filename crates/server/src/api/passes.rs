@@ -8,7 +8,6 @@ use crane_actors::passes::Order;
 use crane_api_types::{ChatPass, ErrorType, NewChatPass};
 use crane_core::limits;
 use crane_core::plan::Finding;
-use crane_core::run::view::chat::Sight;
 use crane_router::RouteError;
 use serde_json::{Map, Value};
 use utoipa_axum::router::OpenApiRouter;
@@ -60,28 +59,20 @@ async fn post_pass(
     )?;
     let runtime = api.node.runtime();
     let expires_at = runtime.now().after(ttl);
-    let order = Order {
-        maker: caller.name,
-        workflow: asked.workflow.into(),
-        labels: asked.labels.unwrap_or_default(),
-        sight: Sight {
-            steps: asked.steps,
-            tools: asked.tools.unwrap_or_default(),
-            confirm: asked.confirm.unwrap_or_default(),
-            fixed: asked.input.unwrap_or_default(),
-        },
-        regenerate: asked.regenerate.unwrap_or(false),
-        until: expires_at,
-    };
+    let mut order = Order::new(asked.workflow.into(), expires_at);
+    order.maker = caller.name;
+    order.labels = asked.labels.unwrap_or_default();
+    order.regenerate = asked.regenerate.unwrap_or(false);
+    order.sight.steps = asked.steps;
+    order.sight.tools = asked.tools.unwrap_or_default();
+    order.sight.confirm = asked.confirm.unwrap_or_default();
+    order.sight.fixed = asked.input.unwrap_or_default();
     if api.node.router().runs_move() {
         runtime.check_upgraded().await.map_err(RouteError::from)?;
     }
     let token = Box::pin(runtime.make_pass(order)).await;
-    let pass = ChatPass {
-        token: token.map_err(RouteError::from)?,
-        url: public_url(&api).await?,
-        expires_at,
-    };
+    let token = token.map_err(RouteError::from)?;
+    let pass = ChatPass::new(token, public_url(&api).await?, expires_at);
     answer::json(StatusCode::OK, &pass)
 }
 

@@ -8,9 +8,15 @@ use crate::run::Run;
 /// The names in a member `steps`. Each is an address, in which `*` stands for any word and the id of the run's workflow
 /// may be left out.
 #[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
 pub struct StepNames<'a>(pub &'a [String]);
 
 impl<'a> StepNames<'a> {
+    /// These names.
+    pub fn new(names: &'a [String]) -> Self {
+        Self(names)
+    }
+
     /// What is wrong with them; `also` checks a name that has the form of an address.
     pub fn check(self, also: impl Fn(&str) -> Result<(), String>) -> Vec<Finding> {
         let finding = |path: String, message| Finding { path, message };

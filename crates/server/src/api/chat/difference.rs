@@ -79,7 +79,7 @@ impl Stage {
         match state {
             CallState::Running => Self::Running,
             CallState::Asking { approval, .. } => Self::Asking(digest(approval)),
-            CallState::Done(_) | CallState::Denied | CallState::Failed => Self::Ended,
+            _ => Self::Ended,
         }
     }
 }
@@ -87,9 +87,10 @@ impl Stage {
 impl Baseline {
     /// That of a page which has got all parts of `answer` in another way.
     pub(super) fn of(answer: &Answer) -> Self {
-        let parts = answer.parts.iter().map(|part| match part {
-            Part::Text(text) => Had::text(text, text.text.len(), text.is_done),
-            Part::Call(call) => Had::call(call, Stage::of(&call.state)),
+        let parts = answer.parts.iter().filter_map(|part| match part {
+            Part::Text(text) => Some(Had::text(text, text.text.len(), text.is_done)),
+            Part::Call(call) => Some(Had::call(call, Stage::of(&call.state))),
+            _ => None,
         });
         let (parts, status) = (parts.collect(), None);
         Self { parts, status }
@@ -133,6 +134,7 @@ impl Baseline {
                 let (had, change) = match part {
                     Part::Text(text) => (Had::text(text, 0, false), Change::TextBegins(text)),
                     Part::Call(call) => (Had::call(call, Stage::Running), Change::CallBegins(call)),
+                    _ => return Err(Diverged),
                 };
                 self.parts.push(had);
                 tell(change);
@@ -141,6 +143,7 @@ impl Baseline {
             match part {
                 Part::Text(text) => had.advance_text(text, tell)?,
                 Part::Call(call) => had.advance_call(call, answer.status, tell)?,
+                _ => return Err(Diverged),
             }
         }
         if self.status.replace(answer.status) != Some(answer.status) {

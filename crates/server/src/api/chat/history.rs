@@ -149,10 +149,12 @@ fn size(message: &Message) -> usize {
             CallState::Done(output) => call.id.len() + call.input.size() + output.size(),
             _ => call.id.len() + call.input.size(),
         },
+        _ => 0,
     };
     match message {
         Message::User(message) => message.text.len(),
         Message::Answer(answer) => answer.parts.iter().map(of_part).sum(),
+        _ => 0,
     }
 }
 
@@ -203,6 +205,7 @@ impl Page {
                     (Format::AiSdk, Message::Answer(it)) => all.push(ai_sdk::encode::answer(it)),
                     (Format::AgUi, Message::User(it)) => all.push(ag_ui::encode::user(it, &urls)),
                     (Format::AgUi, Message::Answer(it)) => all.extend(ag_ui::encode::answer(it)),
+                    _ => {}
                 }
             }
         }

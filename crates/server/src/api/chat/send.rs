@@ -186,7 +186,7 @@ impl<'a> Sending<'a> {
         let own = |messages: &[Message]| {
             messages.iter().find_map(|message| match message {
                 Message::User(message) if message.id == self.id => Some(message.clone()),
-                Message::User(_) | Message::Answer(_) => None,
+                _ => None,
             })
         };
         if turn.message_id.as_deref() == Some(&self.id) {

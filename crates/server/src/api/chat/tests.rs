@@ -11,22 +11,14 @@ use super::encoder::{Cut, Encoder, Reach};
 use super::{ag_ui, ai_sdk};
 
 fn text(id: &str, text: &str, is_done: bool, version: u32) -> Part {
-    Part::Text(Text {
-        id: id.to_owned(),
-        text: text.to_owned(),
-        is_done,
-        begins_step: id == "later",
-        version,
-    })
+    let mut text = Text::new(id.to_owned(), text.to_owned(), is_done);
+    (text.begins_step, text.version) = (id == "later", version);
+    Part::Text(text)
 }
 
 fn call_with(input: &str, state: CallState) -> Part {
-    Part::Call(Call {
-        id: "c".to_owned(),
-        name: "pay".to_owned(),
-        input: Json::from_trusted(input),
-        state,
-    })
+    let input = Json::from_trusted(input);
+    Part::Call(Call::new("c".to_owned(), "pay".to_owned(), input, state))
 }
 
 fn call(state: CallState) -> Part {
@@ -43,8 +35,7 @@ fn done() -> CallState {
 }
 
 fn answer(status: Status, parts: Vec<Part>) -> Answer {
-    let id = "run".to_owned();
-    Answer { id, status, parts }
+    Answer::new("run".to_owned(), status, parts)
 }
 
 fn running(parts: Vec<Part>) -> Answer {

@@ -9,6 +9,7 @@ use crate::time::Timestamp;
 
 /// A message of a chat.
 #[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
 pub enum Message {
     /// What a page has sent.
     User(UserMessage),
@@ -18,6 +19,7 @@ pub enum Message {
 
 /// A message that a page has sent.
 #[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
 pub struct UserMessage {
     /// The id that the page has given it.
     pub id: String,
@@ -29,6 +31,7 @@ pub struct UserMessage {
 
 /// What a turn shows between two messages of the user.
 #[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
 pub struct Answer {
     /// The id of the run. Later answers of the same run add `.2`, `.3` and so on.
     pub id: String,
@@ -40,6 +43,7 @@ pub struct Answer {
 
 /// How far an answer is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Status {
     /// The turn is at work.
     Running,
@@ -57,6 +61,7 @@ pub enum Status {
 
 /// A part of an answer.
 #[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
 pub enum Part {
     /// Words for the user.
     Text(Text),
@@ -66,6 +71,7 @@ pub enum Part {
 
 /// The text of a model call, a step, a question or the result. It is never empty.
 #[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
 pub struct Text {
     /// Its id, which shows no name of a step.
     pub id: String,
@@ -81,6 +87,7 @@ pub struct Text {
 
 /// A call that a pass shows.
 #[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
 pub struct Call {
     /// Its id, which shows no name of a step.
     pub id: String,
@@ -94,6 +101,7 @@ pub struct Call {
 
 /// How far a call is.
 #[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
 pub enum CallState {
     /// It runs, or waits for something other than the page.
     Running,
@@ -110,6 +118,38 @@ pub enum CallState {
     Denied,
     /// It has ended without an output.
     Failed,
+}
+
+impl Answer {
+    /// One with these parts.
+    pub fn new(id: String, status: Status, parts: Vec<Part>) -> Self {
+        Self { id, status, parts }
+    }
+}
+
+impl Text {
+    /// One in its first version, which begins no step.
+    pub fn new(id: String, text: String, is_done: bool) -> Self {
+        Self {
+            id,
+            text,
+            is_done,
+            begins_step: false,
+            version: 0,
+        }
+    }
+}
+
+impl Call {
+    /// One in this state.
+    pub fn new(id: String, name: String, input: Json, state: CallState) -> Self {
+        Self {
+            id,
+            name,
+            input,
+            state,
+        }
+    }
 }
 
 impl Message {

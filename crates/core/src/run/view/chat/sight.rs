@@ -15,6 +15,7 @@ use crate::time::Timestamp;
 /// What a page may see of a turn. Passes in use have it as it stands here.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[non_exhaustive]
 pub struct Sight {
     /// The steps whose text is shown; `None` for the model calls outside of every step.
     #[serde(skip_serializing_if = "Option::is_none")]

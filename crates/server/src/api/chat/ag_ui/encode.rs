@@ -149,7 +149,7 @@ fn result(call: &Call) -> Option<(String, &str)> {
         CallState::Running | CallState::Asking { .. } => return None,
         CallState::Done(output) => output.as_str(),
         CallState::Denied => DENIED,
-        CallState::Failed => FAILED,
+        _ => FAILED,
     };
     Some((format!("{}:result", call.id), content))
 }
@@ -203,6 +203,7 @@ pub(in crate::api::chat) fn answer(answer: &Answer) -> Vec<Value> {
                     json!({ "id": id, "role": "tool", "toolCallId": call.id, "content": content })
                 }));
             }
+            _ => {}
         }
     }
     messages

@@ -70,7 +70,7 @@ impl Encoder for PartEncoder {
             Status::Completed => "stop",
             Status::Asking => "tool-calls",
             Status::Failed => "error",
-            Status::Stopped | Status::Running | Status::Waiting => "other",
+            _ => "other",
         };
         let metadata = metadata(answer.status);
         let finish =
@@ -110,7 +110,7 @@ fn state_part(call: &Call) -> Value {
             json!({ "type": "tool-output-available", "toolCallId": id, "output": output.to_value() })
         }
         CallState::Denied => json!({ "type": "tool-output-denied", "toolCallId": id }),
-        CallState::Failed => {
+        _ => {
             json!({ "type": "tool-output-error", "toolCallId": id, "errorText": FAILED })
         }
     }
@@ -136,6 +136,7 @@ pub(in crate::api::chat) fn answer(answer: &Answer) -> Value {
                 parts.push(json!({ "type": "text", "text": text.text, "state": state }));
             }
             Part::Call(call) => parts.push(whole_call(call)),
+            _ => {}
         }
     }
     let mut message =
@@ -156,7 +157,7 @@ fn whole_call(call: &Call) -> Value {
             let approval = json!({ "id": call.id, "approved": false });
             ("output-denied", Some(("approval", approval)))
         }
-        CallState::Failed => ("output-error", Some(("errorText", FAILED.into()))),
+        _ => ("output-error", Some(("errorText", FAILED.into()))),
     };
     let kind = format!("tool-{}", call.name);
     let mut part = json!({ "type": kind, "toolCallId": call.id, "state": state });

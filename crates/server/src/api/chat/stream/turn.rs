@@ -227,7 +227,7 @@ impl Turn {
 fn answer_of(message: &Message) -> Option<&Answer> {
     match message {
         Message::Answer(answer) => Some(answer),
-        Message::User(_) => None,
+        _ => None,
     }
 }
 
