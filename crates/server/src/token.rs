@@ -144,6 +144,24 @@ pub(crate) struct Known {
     pub(crate) caller: Caller,
     /// Whether it has the role `work` beside that of `caller`. Of any two other roles, one includes the other.
     pub(crate) also_works: bool,
+    /// Set if it is valid for one tenant only.
+    pub(crate) bound: Option<Bound>,
+}
+
+/// What limits a caller who acts for one tenant.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Bound {
+    /// The value of the tenants' label in all runs that it can see.
+    pub(crate) tenant: Arc<str>,
+    /// The workflows and stored plans that it may start.
+    pub(crate) starts: Arc<[Arc<str>]>,
+}
+
+impl Bound {
+    /// Whether it may start the workflow or stored plan of this name.
+    pub(crate) fn may_start(&self, name: &str) -> bool {
+        self.starts.iter().any(|allowed| **allowed == *name)
+    }
 }
 
 impl Tokens {
@@ -163,6 +181,7 @@ impl Tokens {
             hash,
             caller,
             also_works: false,
+            bound: None,
         });
     }
 

@@ -11,11 +11,11 @@ use super::doors::Doors;
 use super::error::ApiError;
 use super::roles::{self, Need};
 use crate::config::ApiConfig;
-use crate::token::{Caller, Known, Tokens};
+use crate::token::{Bound, Caller, Known, Tokens};
 
 /// Marks a request that the node sends to itself for a caller whose token it has checked.
 #[derive(Clone, Debug)]
-pub(super) struct OnBehalfOf(pub(super) Caller);
+pub(super) struct OnBehalfOf(pub(super) Caller, pub(super) Option<Bound>);
 
 /// Refuses foreign pages and, where there are tokens, requests without one that allows them.
 #[derive(Debug)]
@@ -48,7 +48,7 @@ impl Access {
             return Ok(None);
         }
         let (caller, also_works) = match request.extensions().get() {
-            Some(OnBehalfOf(caller)) => (caller, false),
+            Some(OnBehalfOf(caller, _)) => (caller, false),
             None => admit(&self.tokens, request.headers())
                 .map(|token| (&token.caller, token.also_works))
                 .map_err(|reason| ApiError::new(ErrorType::Unauthorized, reason))?,

@@ -90,6 +90,7 @@ fn table(reader: &mut Reader) -> Tokens {
             hash,
             caller,
             also_works: works && role != Role::Work,
+            bound: None,
         });
     }
     Tokens::of(tokens)

@@ -174,6 +174,7 @@ async fn a_token_with_two_roles_may_do_what_either_allows_and_no_more() {
                 ..Caller::admin()
             },
             also_works,
+            bound: None,
         }]);
         let bench = Bench::with(config).await;
         let mut forbidden = Vec::new();
