@@ -17,6 +17,7 @@ mod audit;
 mod auth;
 mod backups;
 mod body;
+mod bound;
 mod caps;
 mod chat;
 mod cluster;

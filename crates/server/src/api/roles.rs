@@ -49,6 +49,8 @@ const TABLE: &[(&str, &str, Need)] = &[
     ("POST", "/answer/{token}", Need::Nothing),
     ("GET", "/follow/{token}", Need::Nothing),
     ("POST", "/hooks/{name}", Need::Nothing),
+    ("GET", "/sign-in", Need::Nothing),
+    ("POST", "/sign-in/{name}", Need::Nothing),
     ("POST", "/chat/ai-sdk", Need::Pass),
     ("GET", "/chat/ai-sdk/{id}/stream", Need::Pass),
     ("POST", "/chat/ag-ui", Need::Pass),
