@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crane_core::approvers::is_same_caller;
 use crane_core::model::FixedArguments;
 use crane_core::run::{Control, Input, Rejected, RetryOptions, Signal};
 use crane_core::{Address, Json, Run, RunCommand, RunId, limits};
@@ -143,7 +144,10 @@ impl Runtime {
             return Err(ChangeError::Invalid(findings));
         }
         signal.sender.is_submitter = match excludes_submitter {
-            true => Some(Box::pin(self.submitter(id)).await? == signal.by),
+            true => {
+                let submitter = Box::pin(self.submitter(id)).await?;
+                Some(is_same_caller(submitter.as_deref(), signal.by.as_deref()))
+            }
             false => None,
         };
         // Webhooks often contain the URL that they are sent to.

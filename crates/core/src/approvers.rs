@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::concurrency::thread::Sent;
 use crate::json::kind;
-use crate::limits::{APPROVER_GROUPS, GROUP_CHARS};
+use crate::limits::{APPROVER_GROUPS, GROUP_CHARS, SHOWN_NAME_CHARS};
 
 /// The people who may decide an approval. It is stored as it stands here.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,6 +44,36 @@ impl Sender {
     pub(crate) fn is_plain(&self) -> bool {
         self.has_no_groups() && self.message.is_none()
     }
+}
+
+/// The `by` of a caller from an identity provider: a name that is only shown, and the number that identifies it.
+pub fn identified_name(shown: &str, number: u64) -> Arc<str> {
+    // The marks of writing direction and of lines could make the number read as another one.
+    let is_mark = |c| matches!(c, '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+    let visible = shown.chars().filter(|c| !c.is_control() && !is_mark(*c));
+    let shown: String = visible.take(SHOWN_NAME_CHARS).collect();
+    format!("{} [{number:016x}]", shown.trim()).into()
+}
+
+/// The part of a `by` that tells callers apart: the bracket of an [`identified_name`], or all of any other name.
+/// The name of a static token has no brackets.
+pub fn identity(by: &str) -> &str {
+    let is_number =
+        |digits: &str| digits.len() == 16 && digits.bytes().all(|b| b.is_ascii_hexdigit());
+    let last = by.rsplit_once(' ').map_or(by, |(_, last)| last);
+    let digits = last
+        .strip_prefix('[')
+        .and_then(|rest| rest.strip_suffix(']'));
+    if digits.is_some_and(is_number) {
+        last
+    } else {
+        by
+    }
+}
+
+/// Whether two values of `by` name the same caller. All callers without a name count as one.
+pub fn is_same_caller(one: Option<&str>, other: Option<&str>) -> bool {
+    one.map(identity) == other.map(identity)
 }
 
 /// Checks the name of a group.
@@ -125,5 +155,30 @@ impl Approvers {
                 "not_submitter": { "description": "Not the token that has submitted the run.", "type": "boolean" },
             },
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_number_identifies_a_person() {
+        let ada = identified_name("ada@example.com", 7);
+        assert_eq!(&*ada, "ada@example.com [0000000000000007]");
+        let is_ada = |other: &str| is_same_caller(Some(&*ada), Some(other));
+        assert!(is_ada(&identified_name("ada@example.org", 7)));
+        assert!(is_ada(&identified_name("", 7)));
+        assert!(!is_ada(&identified_name("ada@example.com", 8)));
+        assert!(!is_ada(&identified_name(&ada, 8)));
+        assert!(!is_ada("0000000000000007"));
+        assert_eq!(identity("ci"), "ci");
+    }
+
+    #[test]
+    fn a_shown_name_is_one_short_line() {
+        let name = identified_name(&format!("a\n\u{202e}b{}", "é".repeat(500)), 1);
+        let shown = format!("ab{}", "é".repeat(SHOWN_NAME_CHARS - 2));
+        assert_eq!(*name, format!("{shown} [0000000000000001]"));
     }
 }

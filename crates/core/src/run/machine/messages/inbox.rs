@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::approvers::is_same_caller;
 use crate::concurrency::thread::Thread;
 use crate::event::{Accepted, Labels};
 use crate::ids::{Attempt, RunId, StepIndex, ToolName};
@@ -88,7 +89,7 @@ impl Gathering {
         let accepted = run.accepted.as_ref()?;
         let is_alike = run.plan.as_ref()?.only_workflow() == self.workflow.as_ref()
             && of_sender(&accepted.labels).eq(of_sender(&self.accepted.labels))
-            && run.submitter() == self.submitter.as_ref()
+            && is_same_caller(run.submitter().map(|by| &**by), self.submitter.as_deref())
             && run.sent().map(|sent| sent.fixed) == self.fixed;
         let is_waiting = run.queued_for_thread().is_some() && !run.was_delayed();
         (is_alike && is_waiting)
