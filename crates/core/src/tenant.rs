@@ -6,11 +6,27 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::event::Labels;
 use crate::ids::RunId;
 use crate::limits;
 use crate::names::named;
 use crate::payload::PayloadHash;
 use crate::run::Run;
+
+/// The label of a run that a caller who is bound to a tenant has started. As a label, it passes to all that comes from
+/// that run, and to the runs of a chat pass.
+pub const BOUND_LABEL: &str = "tenant_bound";
+const BOUND_VALUE: &str = "true";
+
+/// Lets the concurrency keys of a run with these labels count within its tenant.
+pub fn bind(labels: &mut Labels) {
+    labels.insert(BOUND_LABEL.to_owned(), BOUND_VALUE.to_owned());
+}
+
+/// Whether the concurrency keys of a run with these labels count within its tenant.
+pub fn is_bound(labels: &Labels) -> bool {
+    labels.get(BOUND_LABEL).is_some_and(|it| it == BOUND_VALUE)
+}
 
 /// The runs that have one value of the tenant label. The default is the tenant of the runs without that label.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
