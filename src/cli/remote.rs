@@ -1,6 +1,6 @@
 //! A server as the target of a command: its options, its client, and its errors.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use crane_api_types::ErrorType;
@@ -20,6 +20,8 @@ use crate::output;
 pub(super) const SERVER_VARIABLE: &str = "CRANE_SERVER";
 /// Holds the token that the server asks for.
 pub(super) const TOKEN_VARIABLE: &str = "CRANE_TOKEN";
+/// Names a file with the token, for when that variable is not set.
+pub(super) const TOKEN_FILE_VARIABLE: &str = "CRANE_TOKEN_FILE";
 
 /// A server, if one is named.
 #[derive(Clone, Debug, Args)]
@@ -29,7 +31,8 @@ pub(super) struct ServerOptions {
     #[arg(long, value_name = "URL")]
     server: Option<String>,
 
-    /// File with the server's token, in place of CRANE_TOKEN
+    /// File with the server's token, in place of CRANE_TOKEN; it is read again for each request
+    /// [env: CRANE_TOKEN_FILE, unless CRANE_TOKEN is set]
     #[arg(long, value_name = "FILE")]
     token_file: Option<PathBuf>,
 
@@ -42,7 +45,7 @@ pub(super) struct ServerOptions {
 #[derive(Debug)]
 pub(super) struct Remote {
     pub(super) client: Client,
-    /// The token of the client, for workers that a command starts.
+    /// The token of the client, for workers that a command starts, unless they find it through CRANE_TOKEN_FILE.
     pub(super) token: Option<Hidden>,
     /// The options that another command needs to use the same server.
     pub(super) option: String,
@@ -103,14 +106,7 @@ impl ServerOptions {
 
     /// The server at this address, with the token and the certificates of the options.
     pub(super) fn remote(self, server: &str, was_typed: bool) -> Result<Remote, Failure> {
-        let token = match &self.token_file {
-            Some(path) => {
-                let unreadable = |error| Failure::usage(format!("{}: {error}", path.display()));
-                let text = std::fs::read(path).and_then(crane_core::text::decode);
-                Some(text.map_err(unreadable)?)
-            }
-            None => variable(TOKEN_VARIABLE)?,
-        };
+        let (file, token) = self.token()?;
         let mut options = String::new();
         for (name, path) in [
             ("--token-file", &self.token_file),
@@ -120,22 +116,59 @@ impl ServerOptions {
                 options.push_str(&format!(" {name} {}", quoted(path)));
             }
         }
-        let client = Client::new(Options {
+        let settings = Options {
             token: token.clone(),
             ca_cert: self.ca_cert,
             notify: output::note,
             ..Options::new(server)
-        })?;
+        };
+        // A pipe can be read only once.
+        let renewed = file.filter(|path| path.is_file());
+        let is_inherited = renewed.is_some() && self.token_file.is_none();
+        let client = match renewed {
+            Some(path) => Client::with_token_file(settings, path)?,
+            None => Client::new(settings)?,
+        };
         let option = match was_typed {
             true => format!(" --server {}{options}", quoted_word(client.servers())),
             false => options,
         };
-        let token = token.map(Hidden::new);
+        let token = token.filter(|_| !is_inherited).map(Hidden::new);
         Ok(Remote {
             client,
             token,
             option,
         })
+    }
+
+    /// The file that has the token, if one does, and the token.
+    fn token(&self) -> Result<(Option<PathBuf>, Option<String>), Failure> {
+        if let Some(path) = &self.token_file {
+            let token = token_in(path).map_err(Failure::usage)?;
+            return Ok((Some(path.clone()), Some(token)));
+        }
+        if let Some(token) = variable(TOKEN_VARIABLE)? {
+            return Ok((None, Some(token)));
+        }
+        let Some(path) = variable(TOKEN_FILE_VARIABLE)?.map(PathBuf::from) else {
+            return Ok((None, None));
+        };
+        let token = token_in(&path).map_err(|problem| {
+            Failure::usage(format!(
+                "{problem}; {TOKEN_FILE_VARIABLE} must name a file with a token"
+            ))
+        })?;
+        Ok((Some(path), Some(token)))
+    }
+}
+
+/// The text of a file with a token, or what is wrong with the file.
+fn token_in(path: &Path) -> Result<String, String> {
+    let name = path.display();
+    match std::fs::read(path).and_then(crane_core::text::decode) {
+        Ok(text) if text.trim().is_empty() => Err(format!("{name}: the token is empty")),
+        Ok(text) => Ok(text),
+        Err(error) => Err(format!("{name}: {error}")),
     }
 }
 

@@ -167,7 +167,10 @@ fn greet(loaded: &Loaded, node: &Node, address: SocketAddr) -> Result<(), Failur
     let config = &loaded.config;
     let url = config.api.url(address);
     let access = match config.api.tokens.len() {
-        0 => "anyone who can reach this address (no tokens are set)".to_owned(),
+        0 if config.api.tokens.is_empty() => {
+            "anyone who can reach this address (no tokens are set)".to_owned()
+        }
+        0 => "tokens from an identity provider".to_owned(),
         1 => "1 token".to_owned(),
         count => format!("{count} tokens"),
     };

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
+use reqwest::header::AUTHORIZATION;
 use reqwest::{Request, RequestBuilder, Response, StatusCode, Url};
 
 use super::transport::Transport;
@@ -35,6 +36,7 @@ impl Client {
             transport: self.0.transport.clone(),
             http: self.0.http.clone(),
             headers: self.0.headers.clone(),
+            token_file: self.0.token_file.clone(),
             servers: vec![server],
             current: AtomicUsize::new(0),
             notify: self.0.notify,
@@ -75,7 +77,13 @@ impl Client {
             let url = format!("{server}{}", rest.unwrap_or_default()).parse::<Url>();
             *request.url_mut() = url.map_err(|error| self.invalid(&error))?;
         }
+        if let Some(token) = self.token_from_file() {
+            request.headers_mut().insert(AUTHORIZATION, token);
+        }
         let sent = self.0.http.execute(request).await;
+        if let (Some(file), Ok(response)) = (&self.0.token_file, &sent) {
+            file.answered(response.status());
+        }
         if !sent.as_ref().is_err_and(reqwest::Error::is_connect) {
             self.0.reached.store(true, Ordering::Relaxed);
         }

@@ -13,7 +13,7 @@ use std::time::Duration;
 use crane_core::{RunId, Seq};
 use futures_util::{Stream, StreamExt};
 use reqwest::StatusCode;
-use reqwest::header::{ACCEPT, CONTENT_TYPE};
+use reqwest::header::{ACCEPT, CONTENT_TYPE, HeaderValue};
 use sse_stream::{Sse, SseByteStream};
 use tokio::time::Instant;
 
@@ -47,6 +47,8 @@ struct Messages {
     since: Instant,
     /// Whether an event has arrived on it.
     has_events: bool,
+    /// What the client's token file held when it was opened.
+    token: Option<HeaderValue>,
 }
 
 impl std::fmt::Debug for Messages {
@@ -123,6 +125,9 @@ impl Events {
                     }
                     Ok(None) => return Ok(None),
                     Err(error) if !self.client.was_reached() => return Err(error),
+                    Err(error) if self.client.awaits_token(&error) => {
+                        self.outage.pause(error).await?
+                    }
                     Err(error) => self.outage.wait(error).await?,
                 }
                 continue;
@@ -156,6 +161,11 @@ impl Events {
                 Some(Ok(_)) => {}
                 Some(Err(error)) => self.give_up(self.client.broken(error)).await?,
                 None if self.is_terminal => return Ok(None),
+                // A node ends a stream when its token expires, which is no outage.
+                None if stream.token != self.client.token_from_file() => {
+                    self.outage.over();
+                    self.stream = None;
+                }
                 None => {
                     let ended = self.client.ended("the server ended the stream");
                     self.give_up(ended).await?;
@@ -187,6 +197,7 @@ impl Events {
         if self.last > Seq(0) {
             request = request.header("last-event-id", self.last.0);
         }
+        let token = self.client.token_from_file();
         let response = self.client.open(request).await?;
         if response.status() == StatusCode::NO_CONTENT {
             return Ok(None);
@@ -201,6 +212,7 @@ impl Events {
             messages: Box::pin(SseByteStream::new(response.bytes_stream())),
             since: Instant::now(),
             has_events: false,
+            token,
         }))
     }
 

@@ -54,8 +54,7 @@ impl Client {
         file: &NewFile,
         content: impl Fn() -> BodyStream,
     ) -> Result<FileRef, Error> {
-        let patient =
-            Self::with_transport(self.0.options.clone(), UPLOAD, self.0.transport.clone())?;
+        let patient = self.patient(UPLOAD)?;
         let mut others = self.0.servers.len() - 1;
         let answer = loop {
             match patient.once(patient.post_file(file, content())).await {

@@ -144,8 +144,9 @@ struct Inner {
     transport: transport::Transport,
     /// Builds all requests, and sends those that go over HTTP.
     http: reqwest::Client,
-    /// The headers of each request, the token among them.
+    /// The headers of each request, a fixed token among them.
     headers: HeaderMap,
+    token_file: Option<Arc<server::TokenFile>>,
     /// At least one. The API is at `api/v1/` below each.
     servers: Vec<Url>,
     /// The index of the server that gets the next request.

@@ -43,6 +43,11 @@ impl Outage {
         if !error.may_pass() {
             return Err(error);
         }
+        self.pause(error).await
+    }
+
+    /// The same for an error that the caller knows may pass.
+    pub(crate) async fn pause(&mut self, error: Error) -> Result<(), Error> {
         let hint = match &error {
             Error::Refused(refusal) => refusal.retry_after,
             _ => None,

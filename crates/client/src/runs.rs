@@ -154,8 +154,7 @@ impl Client {
     pub async fn plan_only_json(&self, run: &NewRun) -> Result<Json, Error> {
         let mut url = self.route(&["runs"]);
         url.set_query(Some("plan=only"));
-        let (options, transport) = (self.0.options.clone(), self.0.transport.clone());
-        let patient = Self::with_transport(options, PLANNING, transport)?;
+        let patient = self.patient(PLANNING)?;
         self.read(&patient.once(patient.0.http.post(url).json(run)).await?.body)
     }
 

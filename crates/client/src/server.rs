@@ -1,6 +1,8 @@
 //! From options to a connection: the address of the server, its token, the certificates to trust.
 
-use std::path::Path;
+mod token_file;
+
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::time::Duration;
@@ -11,6 +13,7 @@ use rustls::ClientConfig;
 
 use super::transport::Transport;
 use super::{Client, Error, Inner, Options, error, tls};
+pub(crate) use token_file::TokenFile;
 
 /// Longest time until a connection stands, the name's resolution and TLS included.
 const CONNECT: Duration = Duration::from_secs(10);
@@ -18,16 +21,41 @@ const CONNECT: Duration = Duration::from_secs(10);
 const AGENT: &str = concat!("crane/", env!("CARGO_PKG_VERSION"));
 
 impl Client {
-    /// A client that gives a response up when no byte of it arrives for `silence`.
-    pub(crate) fn with_silence(options: Options, silence: Duration) -> Result<Self, Error> {
-        Self::with_transport(options, silence, Transport::Http)
+    /// A client that takes its token from a file in which another program renews it, and not from `options`.
+    ///
+    /// The file is read for each request. While it is missing or empty, the last token is used. Once the server has
+    /// accepted a token of the file, event streams and workers wait for the next one when that expires.
+    ///
+    /// # Errors
+    /// As [`Client::new`], or when the file holds no token now.
+    pub fn with_token_file(mut options: Options, path: impl Into<PathBuf>) -> Result<Self, Error> {
+        let file = Arc::new(TokenFile::open(path.into())?);
+        options.token = None;
+        Self::build(
+            options,
+            super::request::SILENCE,
+            Transport::Http,
+            Some(file),
+        )
     }
 
-    /// The same with any transport.
-    pub(crate) fn with_transport(
+    /// A client that gives a response up when no byte of it arrives for `silence`.
+    pub(crate) fn with_silence(options: Options, silence: Duration) -> Result<Self, Error> {
+        Self::build(options, silence, Transport::Http, None)
+    }
+
+    /// A client like this one, for a request whose response may take as long as `silence`.
+    pub(crate) fn patient(&self, silence: Duration) -> Result<Self, Error> {
+        let (options, transport) = (self.0.options.clone(), self.0.transport.clone());
+        Self::build(options, silence, transport, self.0.token_file.clone())
+    }
+
+    /// A client with any transport.
+    pub(crate) fn build(
         options: Options,
         silence: Duration,
         transport: Transport,
+        token_file: Option<Arc<TokenFile>>,
     ) -> Result<Self, Error> {
         let Options {
             server,
@@ -63,6 +91,7 @@ impl Client {
             transport,
             http: http.build().map_err(failed)?,
             headers,
+            token_file,
             servers,
             current: AtomicUsize::new(0),
             notify,

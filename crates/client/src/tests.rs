@@ -7,6 +7,7 @@ mod in_process;
 mod server;
 mod streams;
 mod tls;
+mod token_file;
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;

@@ -53,7 +53,7 @@ impl Client {
     /// As [`Client::new`].
     pub fn in_process(routes: Arc<dyn Routes>) -> Result<Self, Error> {
         let (options, transport) = (Options::new(IN_PROCESS), Transport::InProcess(routes));
-        Self::with_transport(options, super::request::SILENCE, transport)
+        Self::build(options, super::request::SILENCE, transport, None)
     }
 
     /// Whether the node is in this process.

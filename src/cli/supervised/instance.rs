@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::super::failure::Failure;
 use super::super::folder::Folder;
-use super::super::remote::{SERVER_VARIABLE, TOKEN_VARIABLE};
+use super::super::remote::{SERVER_VARIABLE, TOKEN_FILE_VARIABLE, TOKEN_VARIABLE};
 use crate::config::{self, Config, WorkerConfig};
 use crate::output;
 use crate::process::{self, Pipes, ProcessGroup, ProcessGuard};
@@ -48,7 +48,8 @@ impl WorkerCommand {
         }
         command
             .env(SERVER_VARIABLE, url)
-            .env(TOKEN_VARIABLE, &self.token);
+            .env(TOKEN_VARIABLE, &self.token)
+            .env_remove(TOKEN_FILE_VARIABLE);
         // A script that would start a workflow at its top level only serves.
         command.env("CRANE_WORK", "1");
         if let Some(group) = Folder::of(&node.node.data).group_of(&self.config) {

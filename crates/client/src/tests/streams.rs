@@ -10,7 +10,7 @@ use super::server::{Act, Server, answer, stream, whole_stream};
 use super::{client, impatient, notifications_about};
 use crate::{Error, Events};
 
-const ID: &str = "0199d3a0-1f2e-7c3b-9a4d-5e6f708192a3";
+pub(super) const ID: &str = "0199d3a0-1f2e-7c3b-9a4d-5e6f708192a3";
 
 /// The events of a run of one step.
 fn event(seq: u64) -> String {
@@ -35,7 +35,7 @@ fn event(seq: u64) -> String {
     format!("id: {seq}\nevent: {name}\ndata: {event}\n\n")
 }
 
-fn events(numbers: impl IntoIterator<Item = u64>) -> Vec<String> {
+pub(super) fn events(numbers: impl IntoIterator<Item = u64>) -> Vec<String> {
     numbers.into_iter().map(event).collect()
 }
 
@@ -52,7 +52,7 @@ fn read(server: &Server) -> Events {
 }
 
 /// The numbers of the events up to the end, or to the error.
-async fn numbers(events: &mut Events) -> (Vec<u64>, Option<Error>) {
+pub(super) async fn numbers(events: &mut Events) -> (Vec<u64>, Option<Error>) {
     let mut seen = Vec::new();
     loop {
         match events.next().await {

@@ -72,7 +72,8 @@ impl Nodes {
                 }
                 Err(error) => error,
             };
-            if !is_retryable(&error, self.named.0.servers.contains(node.address())) {
+            let is_named = self.named.0.servers.contains(node.address());
+            if !is_retryable(&error, is_named) && !node.awaits_token(&error) {
                 return Err(error);
             }
             if !self.is_away.swap(true, Ordering::Relaxed) {
