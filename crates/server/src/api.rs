@@ -58,6 +58,7 @@ mod query;
 mod replication;
 mod request_id;
 mod roles;
+mod routing;
 mod runs;
 mod schedules;
 mod state;
@@ -75,18 +76,18 @@ mod waits;
 mod work;
 
 use axum::Router;
-use utoipa_axum::router::OpenApiRouter;
+use utoipa::openapi::OpenApiBuilder;
 
 pub use error::ApiError;
 #[doc(hidden)]
 pub use in_process::InProcess;
 use middleware::Middleware;
+use routing::Routes;
 pub use state::{Api, Parts};
 
-/// Everything that the node answers over HTTP.
-pub fn router(api: Api) -> Router {
-    let (router, document) = OpenApiRouter::with_openapi(openapi::head())
-        .merge(health::routes())
+/// The routes of the OpenAPI document.
+fn routes() -> Routes {
+    health::routes()
         .merge(metrics::routes())
         .merge(supervision::routes())
         .merge(stats::routes())
@@ -121,11 +122,13 @@ pub fn router(api: Api) -> Router {
         .merge(follow_links::routes())
         .merge(chat::routes())
         .merge(hooks::routes())
-        .split_for_parts();
-    match openapi::text(&document, &api, !api.config.tokens.is_empty()) {
-        Ok(text) => api.keep_document(text),
-        Err(error) => tracing::error!(%error, "the OpenAPI document cannot be written"),
-    }
+}
+
+/// Everything that the node answers over HTTP.
+pub fn router(api: Api) -> Router {
+    let routes = routes();
+    let document = OpenApiBuilder::new().paths(routes.paths()).build();
+    let router = routes.into_router();
     let cors = cors::layer(&api.config.cors_origins);
     let middleware = Middleware::new(&api.config, &document, Some(api.node.runtime().clone()));
     let finish = |router: Router<Api>, api: Api| {

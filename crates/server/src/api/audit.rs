@@ -11,17 +11,15 @@ use crane_actors::activity::{AuditKind, AuditLog, AuditNote, AuditQuery, AuditRe
 use crane_api_types::{AuditEntry, ErrorType, NEXT};
 use crane_core::RunId;
 use crane_core::{NodeName, limits};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::error::ApiError;
-use super::openapi::under_base;
+use super::routing::{Routes, handlers};
 use super::state::Api;
 use super::{answer, nodes, query};
 use crate::token::Caller;
 
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new().routes(under_base(routes!(get_audit)))
+pub(super) fn routes() -> Routes {
+    Routes::default().under_base(handlers!(get_audit))
 }
 
 /// Records what the sender of a request has ordered.

@@ -13,14 +13,12 @@ use crane_actors::clock::Clock;
 use crane_api_types::{Backup, ErrorType, NewBackup};
 use futures_util::FutureExt as _;
 use tokio::task::JoinSet;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::audit::Auditor;
 use super::body;
 use super::error::ApiError;
-use super::openapi::under_base;
 use super::operate::{BODY_BYTES, invalid};
+use super::routing::{Routes, handlers};
 use super::state::Api;
 use crate::backup::check_target;
 use crate::life::Phase;
@@ -29,8 +27,8 @@ use crate::node::Node;
 /// Backups that the list keeps.
 const KEPT: usize = 16;
 
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new().routes(under_base(routes!(post_backup, get_backups)))
+pub(super) fn routes() -> Routes {
+    Routes::default().under_base(handlers!(post_backup, get_backups))
 }
 
 /// The last backups of this process, newest first. Only the newest can be running.

@@ -9,20 +9,18 @@ use crane_core::limits;
 use crane_core::plan::{self, Finding};
 use crane_router::CapUsage;
 use serde_json::json;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::audit::Auditor;
 use super::error::{ApiError, shorten};
-use super::openapi::under_base;
 use super::plans::{Named, failed, refuse_late};
+use super::routing::{Routes, handlers};
 use super::state::Api;
 use super::{answer, body};
 
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new()
-        .routes(under_base(routes!(get_caps)))
-        .routes(under_base(routes!(put_cap, get_cap, delete_cap)))
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .under_base(handlers!(get_caps))
+        .under_base(handlers!(put_cap, get_cap, delete_cap))
 }
 
 /// Stores a cap under a name, in place of the one that has it.

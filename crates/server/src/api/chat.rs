@@ -26,12 +26,10 @@ mod stream;
 #[cfg(test)]
 mod tests;
 
-use utoipa_axum::router::OpenApiRouter;
+use super::routing::Routes;
 
-use super::state::Api;
-
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new()
+pub(super) fn routes() -> Routes {
+    Routes::default()
         .merge(ai_sdk::routes())
         .merge(ag_ui::routes())
         .merge(history::routes())

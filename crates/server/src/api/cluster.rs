@@ -9,18 +9,16 @@ use crane_cluster::ownership::protocol::{Liveness, Phase as Standing};
 use crane_core::ids::SHARD_COUNT;
 use crane_core::{NodeName, ShardId};
 use crane_router::condition::NodeCondition;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::error::ApiError;
-use super::openapi::under_base;
+use super::routing::{Routes, handlers};
 use super::state::Api;
 use super::{query, replication};
 use crate::cluster::{MemberStatus, ShardStatus, Status, StoreKind};
 use crate::life::Phase;
 
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new().routes(under_base(routes!(get_cluster)))
+pub(super) fn routes() -> Routes {
+    Routes::default().under_base(handlers!(get_cluster))
 }
 
 /// What it means for a run, by mode.

@@ -3,11 +3,8 @@
 
 use axum::http::{HeaderName, HeaderValue, header};
 use axum::response::Response;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
-use super::openapi::under_base;
-use super::state::Api;
+use super::routing::{Routes, handlers};
 
 const PAGE: &str = include_str!("docs/page.html");
 
@@ -16,13 +13,13 @@ const POLICY: &str = "default-src 'none'; script-src 'unsafe-inline'; style-src 
                       connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; \
                       frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'";
 
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new().routes(under_base(routes!(get_docs)))
+pub(super) fn routes() -> Routes {
+    Routes::default().under_base(handlers!(get_docs))
 }
 
 /// Where people look first.
-pub(super) fn root_routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new().routes(routes!(get_root_docs))
+pub(super) fn root_routes() -> Routes {
+    Routes::default().at_root(handlers!(get_root_docs))
 }
 
 /// Returns a page that describes the API, to try it in a browser.

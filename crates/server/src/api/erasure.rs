@@ -6,21 +6,19 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use crane_api_types::Run;
 use crane_core::limits;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::answer::Named;
 use super::error::ApiError;
-use super::openapi::under_base;
+use super::routing::{Routes, handlers};
 use super::runs::submit::{respond, wait};
 use super::state::Api;
 use super::tenants::TenantName;
 use crate::token::Caller;
 
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new()
-        .routes(under_base(routes!(post_erase_run)))
-        .routes(under_base(routes!(post_erase_tenant)))
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .under_base(handlers!(post_erase_run))
+        .under_base(handlers!(post_erase_tenant))
 }
 
 /// Erases an ended run, with its children, forks and deliveries, and the files that only they name.

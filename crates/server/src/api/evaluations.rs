@@ -14,25 +14,23 @@ use crane_core::plan::Finding;
 use crane_router::{CaseSelection, RouteError};
 use serde_json::{Map, Value, json};
 use utoipa::ToSchema;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::answer::{self, Named};
 use super::audit::Auditor;
 use super::error::{ApiError, shorten};
-use super::openapi::under_base;
+use super::routing::{Routes, handlers};
 use super::runs::bulk::{invalid, read_filter};
 use super::runs::submit::{respond, wait};
 use super::state::Api;
 use super::{body, key, query};
 use crate::token::Caller;
 
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new()
-        .routes(under_base(routes!(post_evaluation)))
-        .routes(under_base(routes!(get_evaluation)))
-        .routes(under_base(routes!(cases::get_comparison)))
-        .routes(under_base(routes!(cases::get_case)))
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .under_base(handlers!(post_evaluation))
+        .under_base(handlers!(get_evaluation))
+        .under_base(handlers!(cases::get_comparison))
+        .under_base(handlers!(cases::get_case))
 }
 
 /// A run; with `preview` the runs that it would replay.

@@ -23,18 +23,16 @@ use crane_core::run::view::EventWindow;
 use crane_core::{Seq, limits};
 use crane_router::{Inspection, Tail};
 use serde_json::json;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::answer::{self, Named};
 use super::error::ApiError;
-use super::openapi::under_base;
 use super::query;
+use super::routing::{Routes, handlers};
 use super::state::Api;
 pub(super) use stream::Subscriber;
 
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new().routes(under_base(routes!(get_events)))
+pub(super) fn routes() -> Routes {
+    Routes::default().under_base(handlers!(get_events))
 }
 
 /// The media type of a stream of events.

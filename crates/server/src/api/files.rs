@@ -17,19 +17,17 @@ use crane_core::{RunId, ToolName, limits};
 use crane_router::RouteError;
 use http_body_util::BodyExt as _;
 use serde_json::json;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::error::{ApiError, shorten};
-use super::openapi::under_base;
+use super::routing::{Routes, handlers};
 use super::state::Api;
 use super::{answer, query, roles};
 use crate::token::Caller;
 
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new()
-        .routes(under_base(routes!(post_file)))
-        .routes(under_base(routes!(get_file)))
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .under_base(handlers!(post_file))
+        .under_base(handlers!(get_file))
 }
 
 /// Whether a request is an upload. Its body goes to the store as it comes, so it needs no room in the node's memory, and

@@ -16,13 +16,11 @@ use crane_actors::follow_links::Grant;
 use crane_api_types::{ErrorType, FollowLink, NewFollowLink};
 use crane_core::plan::{Finding, parse_duration};
 use crane_core::{Seq, limits};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::error::ApiError;
 use super::links::question_link::{check_expiry, unknown};
-use super::openapi::under_base;
 use super::plans::{self, failed};
+use super::routing::{Routes, handlers};
 use super::state::Api;
 use super::{answer, body, events};
 use viewer::Viewer;
@@ -30,10 +28,10 @@ use viewer::Viewer;
 /// The route of the streams.
 pub(super) const ROUTE: &str = "/follow/{token}";
 
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new()
-        .routes(under_base(routes!(post_follow)))
-        .routes(routes!(get_follow))
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .under_base(handlers!(post_follow))
+        .at_root(handlers!(get_follow))
 }
 
 /// Makes a link under which a browser can follow this run without a token.

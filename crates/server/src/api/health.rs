@@ -22,11 +22,9 @@ use crane_actors::probe::{ProbeResult, Probed};
 use crane_api_types::{Check, Condition, Health, Live, Ready, System};
 use crane_router::condition::{storage_trouble, tool_trouble};
 use serde::Serialize;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::middleware::NotAFailure;
-use super::openapi::under_base;
+use super::routing::{Routes, handlers};
 use super::state::Api;
 use crate::cluster::Cluster;
 use crate::life::Phase;
@@ -34,11 +32,11 @@ use crate::output::counted;
 use crate::token::Caller;
 use crate::tool_view::milliseconds;
 
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new()
-        .routes(under_base(routes!(get_health)))
-        .routes(under_base(routes!(get_live)))
-        .routes(under_base(routes!(get_ready)))
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .under_base(handlers!(get_health))
+        .under_base(handlers!(get_live))
+        .under_base(handlers!(get_ready))
 }
 
 /// Checks whether the process responds; needs no token.

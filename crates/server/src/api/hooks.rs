@@ -22,14 +22,12 @@ use crane_core::hook::Scheme;
 use crane_core::plan::Finding;
 use crane_router::ErrorKind;
 use serde_json::json;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::audit::Auditor;
 use super::body::{self, BodyLimit};
 use super::error::{ApiError, shorten};
-use super::openapi::under_base;
 use super::plans::{Named, failed};
+use super::routing::{Routes, handlers};
 use super::state::Api;
 use super::{answer, links};
 
@@ -37,10 +35,10 @@ use super::{answer, links};
 pub(super) const ROUTE: &str = "/hooks/{name}";
 
 /// Senders keep the address of a hook for years, so it has no version of the API in it.
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new()
-        .routes(routes!(post_hook))
-        .routes(under_base(routes!(post_sample)))
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .at_root(handlers!(post_hook))
+        .under_base(handlers!(post_sample))
         .merge(refused::routes())
 }
 

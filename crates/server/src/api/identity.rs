@@ -4,15 +4,13 @@ use axum::extract::State;
 use axum::{Extension, Json};
 use crane_api_types::Identity;
 use crane_core::ToolName;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
-use super::openapi::under_base;
+use super::routing::{Routes, handlers};
 use super::state::Api;
 use crate::token::Caller;
 
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new().routes(under_base(routes!(get_me)))
+pub(super) fn routes() -> Routes {
+    Routes::default().under_base(handlers!(get_me))
 }
 
 /// Shows the name of your token, and what you may do with it.

@@ -21,7 +21,7 @@ use super::error::{ApiError, Failure};
 use super::state::{Api, Parts};
 use super::{
     caps, cluster, erasure, evaluations, events, fallback, files, identity, language_models, plans,
-    runs, schedules, stats, subscriptions, tenants, threads, tools, waits, work,
+    routing, runs, schedules, stats, subscriptions, tenants, threads, tools, waits, work,
 };
 use crate::config::Config;
 use crate::life::Life;
@@ -69,8 +69,13 @@ impl InProcess {
             cluster::routes(),
             identity::routes(),
         ];
-        let routes = groups.into_iter().fold(Router::new(), Router::merge);
-        let routes = routes.fallback(fallback::not_found).with_state(api);
+        let routes = groups
+            .into_iter()
+            .fold(routing::Routes::default(), routing::Routes::merge);
+        let routes = routes
+            .into_router()
+            .fallback(fallback::not_found)
+            .with_state(api);
         Self { routes, caller }
     }
 

@@ -4,22 +4,20 @@ use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::response::Response;
 use crane_api_types::{ErrorType, LanguageModel, ModelPrompt, ModelTrial};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::error::ApiError;
-use super::openapi::under_base;
+use super::routing::{Routes, handlers};
 use super::state::Api;
 use super::tools::Named;
 use super::{answer, body};
 use crate::life::Phase;
 use crate::model_view;
 
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new()
-        .routes(under_base(routes!(get_models)))
-        .routes(under_base(routes!(post_try)))
-        .routes(under_base(routes!(post_reset)))
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .under_base(handlers!(get_models))
+        .under_base(handlers!(post_try))
+        .under_base(handlers!(post_reset))
 }
 
 /// Lists the models and the state of their breakers.

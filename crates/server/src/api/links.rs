@@ -32,10 +32,9 @@ use crane_core::run::view::{LinkView, OpenWait};
 use crane_core::{Address, Attempt, Json, RunId};
 use crane_router::{ErrorKind, RouteError};
 use serde_json::Value;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::error::ApiError;
+use super::routing::{Routes, handlers};
 use super::state::Api;
 use super::{answer, files, query};
 use content::Content;
@@ -53,8 +52,8 @@ const KEY: &str = "crane-key";
 const KEY_HEADERS: [&str; 2] = ["idempotency-key", "webhook-id"];
 
 /// Links are short, and have no version of the API in them.
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new().routes(routes!(get_link, post_link))
+pub(super) fn routes() -> Routes {
+    Routes::default().at_root(handlers!(get_link, post_link))
 }
 
 /// The token in a path.

@@ -14,22 +14,20 @@ use crane_api_types::{
 };
 use crane_core::RunStatus;
 use crane_router::RouteError;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::error::ApiError;
-use super::openapi::under_base;
+use super::routing::{Routes, handlers};
 use super::state::Api;
 use crate::metrics;
 
 /// Under the base of the API.
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new().routes(under_base(routes!(get_summary)))
+pub(super) fn routes() -> Routes {
+    Routes::default().under_base(handlers!(get_summary))
 }
 
 /// At the root.
-pub(super) fn root_routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new().routes(routes!(get_prometheus))
+pub(super) fn root_routes() -> Routes {
+    Routes::default().at_root(handlers!(get_prometheus))
 }
 
 /// All metrics, in the text format of Prometheus.

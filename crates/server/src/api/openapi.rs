@@ -1,7 +1,7 @@
 //! `GET /openapi.json`: the OpenAPI 3.1 document of this node.
 //!
 //! ```text
-//!   annotations of the handlers ──> OpenApi ──> complete ──> JSON text, made once
+//!   annotations of the handlers ──> OpenApi ──> complete ──> JSON text, made for the first request
 //!                                                  ^── what all routes have in common, and shapes
 //!                                                      that no derive can express (shapes.rs)
 //! ```
@@ -19,31 +19,17 @@ use crane_api_types::BASE;
 use serde_json::{Value, json};
 use utoipa::OpenApi as _;
 use utoipa::openapi::OpenApi;
-use utoipa::openapi::path::Paths;
-use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouter};
-use utoipa_axum::routes;
 
 use super::error::ApiError;
 use super::roles::{self, Need};
+use super::routing::{Routes, handlers};
 use super::state::Api;
 use super::{answer, models};
 
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new()
-        .routes(under_base(routes!(get_document)))
-        .routes(under_base(routes!(get_plan_schema)))
-}
-
-/// The same routes under the base of the API. (axum would rewrite the URI of each request to a nested
-/// router.)
-pub(super) fn under_base<S>(
-    (schemas, paths, router): UtoipaMethodRouter<S>,
-) -> UtoipaMethodRouter<S> {
-    let mut based = Paths::new();
-    for (path, item) in paths.paths {
-        based.paths.insert(format!("{BASE}{path}"), item);
-    }
-    (schemas, based, router)
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .under_base(handlers!(get_document))
+        .under_base(handlers!(get_plan_schema))
 }
 
 /// The head of the document.
@@ -88,9 +74,13 @@ pub(super) fn under_base<S>(
 )]
 struct Head;
 
-/// A document with nothing but its head.
-pub(super) fn head() -> OpenApi {
-    Head::openapi()
+/// What the annotations say.
+fn annotated() -> OpenApi {
+    let (mut document, routes) = (Head::openapi(), super::routes());
+    document.paths = routes.paths();
+    let components = document.components.get_or_insert_default();
+    components.schemas.extend(routes.schemas());
+    document
 }
 
 /// Returns this description of the API.
@@ -99,9 +89,8 @@ pub(super) fn head() -> OpenApi {
     responses((status = OK, body = Object, description = "OpenAPI 3.1", content_type = "application/json")),
 )]
 async fn get_document(State(api): State<Api>) -> Result<Response, ApiError> {
-    let document = api
-        .document()
-        .ok_or_else(|| ApiError::internal("the document was not made"))?;
+    let document = api.document().get_or_init(|| text(&api).ok()).clone();
+    let document = document.ok_or_else(|| ApiError::internal("the document cannot be written"))?;
     Ok(answer::respond(StatusCode::OK, document))
 }
 
@@ -114,13 +103,10 @@ async fn get_plan_schema(State(api): State<Api>) -> Result<Response, ApiError> {
     answer::json(StatusCode::OK, &crane_core::plan::schema(&api.limits))
 }
 
-/// The text of the document of this API; `secured`: whether it asks for a token.
-pub(super) fn text(
-    document: &OpenApi,
-    api: &Api,
-    secured: bool,
-) -> Result<Bytes, serde_json::Error> {
-    let mut document = serde_json::to_value(document)?;
+/// The text of the document of this API.
+fn text(api: &Api) -> Result<Bytes, serde_json::Error> {
+    let secured = !api.config.tokens.is_empty();
+    let mut document = serde_json::to_value(annotated())?;
     shapes::replace(
         &mut document["components"]["schemas"],
         &api.limits,

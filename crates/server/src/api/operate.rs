@@ -8,12 +8,10 @@ use crane_api_types::{Draining, ErrorType, LogLevel};
 use crane_core::NodeName;
 use crane_core::plan::Finding;
 use serde_json::{Value, json};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::audit::Auditor;
 use super::error::{ApiError, shorten};
-use super::openapi::under_base;
+use super::routing::{Routes, handlers};
 use super::state::Api;
 use super::{body, query};
 use crate::cluster::OrderError;
@@ -24,10 +22,10 @@ use crate::telemetry;
 /// Largest body of an order, in bytes; filters, addresses and paths are short.
 pub(super) const BODY_BYTES: usize = 16 << 10;
 
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new()
-        .routes(under_base(routes!(put_log_level)))
-        .routes(under_base(routes!(post_drain)))
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .under_base(handlers!(put_log_level))
+        .under_base(handlers!(post_drain))
 }
 
 /// Changes the log filter, until the node stops or the filter is changed again.

@@ -10,18 +10,16 @@ use crane_core::limits;
 use crane_core::plan::Finding;
 use crane_router::RouteError;
 use serde_json::{Map, Value};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::error::ApiError;
 use super::follow_links::ttl;
-use super::openapi::under_base;
+use super::routing::{Routes, handlers};
 use super::state::Api;
 use super::{answer, body};
 use crate::token::Caller;
 
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new().routes(under_base(routes!(post_pass)))
+pub(super) fn routes() -> Routes {
+    Routes::default().under_base(handlers!(post_pass))
 }
 
 /// Makes a pass with which a page of any origin chats with one thread.

@@ -12,22 +12,20 @@ use crane_api_types::{ErrorType, NEXT, StoredPlan, StoredPlanSummary};
 use crane_core::plan;
 use crane_router::RouteError;
 use serde_json::json;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::audit::Auditor;
 use super::error::{ApiError, shorten};
-use super::openapi::under_base;
+use super::routing::{Routes, handlers};
 use super::state::Api;
 use super::{answer, body, models, query};
 use crate::life::Phase;
 use crate::plan_file::Grammar;
 use crate::plan_view;
 
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new()
-        .routes(under_base(routes!(get_plans)))
-        .routes(under_base(routes!(put_plan, get_plan, delete_plan)))
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .under_base(handlers!(get_plans))
+        .under_base(handlers!(put_plan, get_plan, delete_plan))
 }
 
 /// The name in a path. Whether a plan may have it, the runtime decides.

@@ -14,14 +14,11 @@ use crane_api_types::{BASE, ErrorType, ProxyProvider, ProxyProviders};
 use crane_core::limits;
 use crane_models::proxy as wires;
 use percent_encoding::percent_decode_str;
-use utoipa::OpenApi;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::answer;
 use super::body::{self, BodyLimit};
 use super::error::{ApiError, shorten};
-use super::openapi::under_base;
+use super::routing::{Routes, describe, handlers};
 use super::state::Api;
 use response::Refused;
 
@@ -30,14 +27,14 @@ pub(super) const ROUTE: &str = "/api/v1/proxy/{token}/{parent}/{*route}";
 /// The same in the OpenAPI document, which has no parameters with slashes.
 pub(super) const DOCUMENTED: &str = "/api/v1/proxy/{token}/{parent}/{route}";
 
-#[derive(OpenApi)]
-#[openapi(paths(post_request))]
-struct Document;
-
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::with_openapi(Document::openapi())
-        .route(ROUTE, axum::routing::any(post_request))
-        .routes(under_base(routes!(get_providers)))
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .described_as(
+            ROUTE,
+            axum::routing::any(post_request),
+            describe!(post_request),
+        )
+        .under_base(handlers!(get_providers))
 }
 
 /// What follows `/proxy/` in a path, beginning with the token.

@@ -6,20 +6,18 @@ use crane_api_types::{ChangedMember, ErrorType, NewMember, Replica, Replication}
 use crane_core::NodeName;
 use crane_store::replicated::{self, ReplicatedStore};
 use serde_json::json;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::audit::Auditor;
 use super::body;
 use super::error::{ApiError, shorten};
-use super::openapi::under_base;
 use super::operate::{BODY_BYTES, invalid};
+use super::routing::{Routes, handlers};
 use super::state::Api;
 
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new()
-        .routes(under_base(routes!(post_member)))
-        .routes(under_base(routes!(delete_member)))
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .under_base(handlers!(post_member))
+        .under_base(handlers!(delete_member))
 }
 
 /// Adds the node that waits at an address to a cluster with a replicated store.

@@ -16,32 +16,28 @@ mod steps;
 pub(super) mod submit;
 mod values;
 
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
+use super::routing::{Routes, handlers};
 
-use super::openapi::under_base;
-use super::state::Api;
-
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new()
-        .routes(under_base(routes!(submit::post_run, list::get_runs)))
-        .routes(under_base(routes!(read::get_run)))
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .under_base(handlers!(submit::post_run, list::get_runs))
+        .under_base(handlers!(read::get_run))
         .merge(commands::routes())
-        .routes(under_base(routes!(fork::post_fork)))
-        .routes(under_base(routes!(bulk::post_bulk)))
-        .routes(under_base(routes!(check::post_mark_checked)))
-        .routes(under_base(routes!(scores::put_score)))
-        .routes(under_base(routes!(feed::get_feed)))
-        .routes(under_base(routes!(read::get_graph)))
-        .routes(under_base(routes!(read::get_step)))
-        .routes(under_base(routes!(steps::get_steps)))
-        .routes(under_base(routes!(values::get_output)))
-        .routes(under_base(routes!(values::get_input)))
-        .routes(under_base(routes!(values::get_messages)))
-        .routes(under_base(routes!(values::get_run_input)))
-        .routes(under_base(routes!(values::get_run_result)))
-        .routes(under_base(routes!(signals::post_signal)))
-        .routes(under_base(routes!(signals::post_approve)))
-        .routes(under_base(routes!(signals::post_reject)))
-        .routes(under_base(routes!(signals::post_answer)))
+        .under_base(handlers!(fork::post_fork))
+        .under_base(handlers!(bulk::post_bulk))
+        .under_base(handlers!(check::post_mark_checked))
+        .under_base(handlers!(scores::put_score))
+        .under_base(handlers!(feed::get_feed))
+        .under_base(handlers!(read::get_graph))
+        .under_base(handlers!(read::get_step))
+        .under_base(handlers!(steps::get_steps))
+        .under_base(handlers!(values::get_output))
+        .under_base(handlers!(values::get_input))
+        .under_base(handlers!(values::get_messages))
+        .under_base(handlers!(values::get_run_input))
+        .under_base(handlers!(values::get_run_result))
+        .under_base(handlers!(signals::post_signal))
+        .under_base(handlers!(signals::post_approve))
+        .under_base(handlers!(signals::post_reject))
+        .under_base(handlers!(signals::post_answer))
 }

@@ -7,13 +7,11 @@ use axum::response::Response;
 use crane_actors::{schedules, submit};
 use crane_api_types::{ErrorType, PlanRun, Run, Schedule};
 use serde_json::json;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::audit::Auditor;
 use super::error::ApiError;
-use super::openapi::under_base;
 use super::plans::{Named, failed, not_found, page, page_query, refuse_late};
+use super::routing::{Routes, handlers};
 use super::runs::message::delayed;
 use super::runs::submit::{accept, wait};
 use super::state::Api;
@@ -21,12 +19,12 @@ use super::{answer, body, key, trace};
 use crate::plan_view;
 use crate::token::Caller;
 
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new()
-        .routes(under_base(routes!(get_schedules)))
-        .routes(under_base(routes!(post_plan_run)))
-        .routes(under_base(routes!(post_pause)))
-        .routes(under_base(routes!(post_resume)))
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .under_base(handlers!(get_schedules))
+        .under_base(handlers!(post_plan_run))
+        .under_base(handlers!(post_pause))
+        .under_base(handlers!(post_resume))
 }
 
 /// Lists the schedules of stored plans and workflows, sorted by name.

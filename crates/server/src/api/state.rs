@@ -20,8 +20,7 @@ pub struct Api(Arc<Shared>);
 #[derive(Debug)]
 struct Shared {
     parts: Parts,
-    /// The OpenAPI document, as soon as the router that it describes is made.
-    document: OnceLock<Bytes>,
+    document: OnceLock<Option<Bytes>>,
     backups: BackupList,
 }
 
@@ -72,14 +71,9 @@ impl Api {
         &self.0.backups
     }
 
-    /// Keeps the OpenAPI document; it is made once.
-    pub(super) fn keep_document(&self, text: Bytes) {
-        let _ = self.0.document.set(text);
-    }
-
-    /// The OpenAPI document.
-    pub(super) fn document(&self) -> Option<Bytes> {
-        self.0.document.get().cloned()
+    /// The text of the OpenAPI document, once somebody has asked for it.
+    pub(super) fn document(&self) -> &OnceLock<Option<Bytes>> {
+        &self.0.document
     }
 }
 

@@ -9,19 +9,17 @@ use crane_actors::activity::{StatsRange, StatsReport};
 use crane_api_types::{Stats, StatsPoint, ToolStats};
 use crane_core::money::Usd;
 use crane_core::{Timestamp, limits, plan};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::error::ApiError;
-use super::openapi::under_base;
+use super::routing::{Routes, handlers};
 use super::runs::selection::AllFilters;
 use super::state::Api;
 use super::{answer, nodes, query};
 
 const MICROS: i64 = 1_000_000;
 
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new().routes(under_base(routes!(get_stats)))
+pub(super) fn routes() -> Routes {
+    Routes::default().under_base(handlers!(get_stats))
 }
 
 /// Shows runs, failures and costs over time, and how long tools take.

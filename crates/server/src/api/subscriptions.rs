@@ -9,28 +9,26 @@ use crane_actors::runtime::SavedSubscription;
 use crane_api_types::{ErrorType, NewSubscription, Run, Subscription};
 use crane_core::plan::check_id;
 use serde_json::json;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::audit::Auditor;
 use super::error::{ApiError, shorten};
-use super::openapi::under_base;
 use super::plans::{Named, failed, page, page_query, refuse_late};
+use super::routing::{Routes, handlers};
 use super::runs::submit::{accept, wait};
 use super::state::Api;
 use super::{answer, body};
 use crate::token::Caller;
 
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new()
-        .routes(under_base(routes!(get_subscriptions)))
-        .routes(under_base(routes!(
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .under_base(handlers!(get_subscriptions))
+        .under_base(handlers!(
             put_subscription,
             get_subscription,
             delete_subscription
-        )))
-        .routes(under_base(routes!(post_rotate)))
-        .routes(under_base(routes!(post_test)))
+        ))
+        .under_base(handlers!(post_rotate))
+        .under_base(handlers!(post_test))
 }
 
 /// Stores a subscription, in place of the one that has its name.

@@ -6,16 +6,14 @@ use crane_actors::metrics::Failure;
 use crane_actors::supervision::{KindView, ShardView};
 use crane_api_types::{ActorKind, LastFailure, RestartBudget, ShardActor, Supervision};
 use crane_core::restart::RestartPolicy;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::error::ApiError;
-use super::openapi::under_base;
+use super::routing::{Routes, handlers};
 use super::state::Api;
 use super::{nodes, query};
 
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new().routes(under_base(routes!(get_supervision)))
+pub(super) fn routes() -> Routes {
+    Routes::default().under_base(handlers!(get_supervision))
 }
 
 /// Shows the supervision tree: actors by kind, with their failures, restarts and waiting messages.

@@ -15,20 +15,18 @@ use crane_core::plan::Finding;
 use crane_core::tenant::Tenant;
 use crane_core::{NodeName, limits};
 use serde_json::Value;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::audit::Auditor;
 use super::error::ApiError;
-use super::openapi::under_base;
 use super::plans::{failed, refuse_late};
+use super::routing::{Routes, handlers};
 use super::state::Api;
 use super::{answer, body, query};
 
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new()
-        .routes(under_base(routes!(get_tenants)))
-        .routes(under_base(routes!(get_tenant, put_tenant)))
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .under_base(handlers!(get_tenants))
+        .under_base(handlers!(get_tenant, put_tenant))
 }
 
 /// Lists the tenants that have a load, a cost today or a weight.

@@ -17,27 +17,25 @@ use crane_core::{Json, RunId, limits};
 use crane_router::RouteError;
 use serde_json::{Map, Value, json};
 use utoipa::IntoParams;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::audit::Auditor;
 use super::body::BodyLimit;
 use super::error::{ApiError, shorten};
-use super::openapi::under_base;
 use super::plans::{Named, failed};
+use super::routing::{Routes, handlers};
 use super::runs::submit::{respond, wait};
 use super::state::Api;
 use super::{answer, body, key, query, trace};
 use crate::token::Caller;
 
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new()
-        .routes(under_base(routes!(get_threads)))
-        .routes(under_base(routes!(get_thread)))
-        .routes(under_base(routes!(get_turns)))
-        .routes(under_base(routes!(post_stop)))
-        .routes(under_base(routes!(put_state)))
-        .routes(under_base(routes!(post_erase)))
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .under_base(handlers!(get_threads))
+        .under_base(handlers!(get_thread))
+        .under_base(handlers!(get_turns))
+        .under_base(handlers!(post_stop))
+        .under_base(handlers!(put_state))
+        .under_base(handlers!(post_erase))
 }
 
 /// What names a thread beside its name.

@@ -10,12 +10,10 @@ use crane_api_types::{Breaker, BreakerOrder, Role, Tool, ToolTrial};
 use crane_core::breaker::Mode;
 use crane_core::plan::Finding;
 use serde_json::Value;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::audit::Auditor;
 use super::error::ApiError;
-use super::openapi::under_base;
+use super::routing::{Routes, handlers};
 use super::state::Api;
 use super::{answer, body, query, roles};
 use crate::life::Phase;
@@ -23,12 +21,12 @@ use crate::plan_file::Grammar;
 use crate::token::Caller;
 use crate::tool_view;
 
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new()
-        .routes(under_base(routes!(get_tools)))
-        .routes(under_base(routes!(get_tool)))
-        .routes(under_base(routes!(post_test)))
-        .routes(under_base(routes!(post_breaker)))
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .under_base(handlers!(get_tools))
+        .under_base(handlers!(get_tool))
+        .under_base(handlers!(post_test))
+        .under_base(handlers!(post_breaker))
 }
 
 /// The tool that a path names.

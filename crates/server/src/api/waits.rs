@@ -6,16 +6,14 @@ use axum::response::Response;
 use crane_api_types::{NEXT, OpenWait};
 use crane_core::event::WaitKind;
 use crane_router::{WaitPosition, WaitQuery};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::error::ApiError;
-use super::openapi::under_base;
+use super::routing::{Routes, handlers};
 use super::state::Api;
 use super::{answer, models, query};
 
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new().routes(under_base(routes!(get_waits)))
+pub(super) fn routes() -> Routes {
+    Routes::default().under_base(handlers!(get_waits))
 }
 
 /// Lists the steps that wait for a signal, an approval or an answer, and held workflows, those of the newest run first.

@@ -23,13 +23,11 @@ use crane_api_types::{
 use crane_core::{Json, ToolName, limits};
 use crane_router::Worked;
 use serde_json::json;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::audit::Auditor;
 use super::body::BodyLimit;
 use super::error::{ApiError, shorten};
-use super::openapi::under_base;
+use super::routing::{Routes, handlers};
 use super::state::Api;
 use super::tools::Named;
 use super::{answer, body};
@@ -37,16 +35,16 @@ use crate::life::Phase;
 use crate::server::ClientWatch;
 use crate::token::Caller;
 
-pub(super) fn routes() -> OpenApiRouter<Api> {
+pub(super) fn routes() -> Routes {
     declare::routes()
         .merge(calls::routes())
         .merge(text::routes())
         .merge(versions::routes())
-        .routes(under_base(routes!(post_work)))
-        .routes(under_base(routes!(get_input)))
-        .routes(under_base(routes!(put_output)))
-        .routes(under_base(routes!(get_workers)))
-        .routes(under_base(routes!(delete_worker)))
+        .under_base(handlers!(post_work))
+        .under_base(handlers!(get_input))
+        .under_base(handlers!(put_output))
+        .under_base(handlers!(get_workers))
+        .under_base(handlers!(delete_worker))
 }
 
 /// Asks for tasks, and sends results, progress and heartbeats.

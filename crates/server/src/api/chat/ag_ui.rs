@@ -7,8 +7,6 @@ use axum::extract::{Request, State};
 use axum::response::Response;
 use crane_actors::passes::Pass;
 use crane_core::limits;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::access::Holder;
 use super::ai_sdk::ChatEvent;
@@ -18,11 +16,12 @@ use super::posted::Posted;
 use super::stream::plan::{self, Plan, Wanted, Which};
 use super::{member, send, stream};
 use crate::api::error::ApiError;
+use crate::api::routing::{Routes, handlers};
 use crate::api::state::Api;
 use encode::EventEncoder;
 
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new().routes(routes!(post_run))
+pub(super) fn routes() -> Routes {
+    Routes::default().at_root(handlers!(post_run))
 }
 
 /// AG-UI's `RunAgentInput`. Other members are ignored.

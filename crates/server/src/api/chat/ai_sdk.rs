@@ -6,21 +6,20 @@ pub(super) mod request;
 use axum::extract::{Request, State};
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::access::Holder;
 use super::encoder::Reach;
 use super::stream::plan::{self, Plan, Wanted, Which};
 use super::{member, refusal, send, stream};
 use crate::api::error::ApiError;
+use crate::api::routing::{Routes, handlers};
 use crate::api::state::Api;
 use encode::PartEncoder;
 
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new()
-        .routes(routes!(post_message))
-        .routes(routes!(get_stream))
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .at_root(handlers!(post_message))
+        .at_root(handlers!(get_stream))
 }
 
 /// What the AI SDK posts. Other members are ignored.

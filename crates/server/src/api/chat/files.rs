@@ -8,17 +8,16 @@ use crane_api_types::ErrorType;
 use crane_core::concurrency::thread::Thread;
 use crane_core::file::FileId;
 use crane_core::tenant::Tenant;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::{access, refusal};
 use crate::api::error::ApiError;
 use crate::api::plans::Named;
+use crate::api::routing::{Routes, handlers};
 use crate::api::state::Api;
 use crate::api::{files, passes, query};
 
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new().routes(routes!(get_chat_file))
+pub(super) fn routes() -> Routes {
+    Routes::default().at_root(handlers!(get_chat_file))
 }
 
 /// The address of a file that needs no header, so that it works in `<img src>`. It is valid as long as the pass.

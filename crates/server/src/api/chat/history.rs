@@ -10,17 +10,16 @@ use crane_core::run::view::chat::{CallState, Message, Part};
 use crane_core::{Run, RunId, limits};
 use futures_util::StreamExt as _;
 use serde_json::Value;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::access::Holder;
 use super::{ag_ui, ai_sdk, files, refusal};
 use crate::api::error::ApiError;
+use crate::api::routing::{Routes, handlers};
 use crate::api::state::Api;
 use crate::api::{answer, query};
 
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new().routes(routes!(get_messages))
+pub(super) fn routes() -> Routes {
+    Routes::default().at_root(handlers!(get_messages))
 }
 
 /// The protocol whose form messages have.

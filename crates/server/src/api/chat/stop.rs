@@ -10,18 +10,17 @@ use crane_core::{Run, limits};
 use crane_router::ErrorKind;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::access::{Holder, covered};
 use super::refusal;
 use crate::api::answer;
 use crate::api::body::{self, BodyLimit};
 use crate::api::error::ApiError;
+use crate::api::routing::{Routes, handlers};
 use crate::api::state::Api;
 
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new().routes(routes!(post_chat_stop))
+pub(super) fn routes() -> Routes {
+    Routes::default().at_root(handlers!(post_chat_stop))
 }
 
 /// Which turn of a chat is to be stopped.

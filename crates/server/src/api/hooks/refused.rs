@@ -6,17 +6,15 @@ use crane_actors::activity::{AuditKind, AuditQuery, AuditRecord};
 use crane_api_types::{ErrorType, RefusedHook};
 use crane_core::limits;
 use serde::Serialize;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::api::error::ApiError;
-use crate::api::openapi::under_base;
 use crate::api::plans::{page, page_query};
+use crate::api::routing::{Routes, handlers};
 use crate::api::state::Api;
 use crate::api::{answer, audit, query};
 
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new().routes(under_base(routes!(get_refused)))
+pub(super) fn routes() -> Routes {
+    Routes::default().under_base(handlers!(get_refused))
 }
 
 /// An entry with its place in the list.

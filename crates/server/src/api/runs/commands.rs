@@ -14,30 +14,28 @@ use crane_api_types::{ErrorType, Run};
 use crane_core::{Address, RunCommand, RunId};
 use serde_json::{Value, json};
 use utoipa::openapi::Paths;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::api::answer::{self, Named, NamedInRun};
 use crate::api::error::ApiError;
-use crate::api::openapi::under_base;
+use crate::api::routing::{Routes, handlers};
 use crate::api::state::Api;
 use crate::api::{body, models};
 use crate::token::Caller;
 
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new()
-        .routes(under_base(routes!(delete_run)))
-        .routes(under_base(routes!(post_retry)))
-        .routes(under_base(routes!(post_pause)))
-        .routes(under_base(routes!(post_resume)))
-        .routes(under_base(routes!(post_undo)))
-        .routes(under_base(routes!(post_try_now)))
-        .routes(under_base(routes!(post_skip_timer)))
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .under_base(handlers!(delete_run))
+        .under_base(handlers!(post_retry))
+        .under_base(handlers!(post_pause))
+        .under_base(handlers!(post_resume))
+        .under_base(handlers!(post_undo))
+        .under_base(handlers!(post_try_now))
+        .under_base(handlers!(post_skip_timer))
 }
 
 /// The patterns of the commands that have this method, with the base of the API.
 pub(in crate::api) fn patterns(method: &Method) -> impl Iterator<Item = &'static str> {
-    static PATHS: LazyLock<Paths> = LazyLock::new(|| routes().into_openapi().paths);
+    static PATHS: LazyLock<Paths> = LazyLock::new(|| routes().paths());
     let paths = PATHS.paths.iter().filter(move |(_, item)| match *method {
         Method::POST => item.post.is_some(),
         Method::DELETE => item.delete.is_some(),

@@ -15,14 +15,12 @@ use crane_core::warning::WarningKind;
 use crane_core::workflow::{Answer, Call, Callee, Entry};
 use crane_core::{Json, limits};
 use serde::{Deserialize, Serialize};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::permit_task;
 use super::request::{self, FieldCheck};
 use crate::api::error::{ApiError, shorten};
-use crate::api::openapi::under_base;
 use crate::api::plans::failed;
+use crate::api::routing::{Routes, handlers};
 use crate::api::state::Api;
 use crate::api::{answer, body};
 use crate::plan_file::Grammar;
@@ -42,8 +40,8 @@ struct Answered {
     entries: Vec<Answer>,
 }
 
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new().routes(under_base(routes!(post_calls)))
+pub(super) fn routes() -> Routes {
+    Routes::default().under_base(handlers!(post_calls))
 }
 
 /// Records what the functions of workflows have done, and returns the changes of their records.

@@ -13,14 +13,12 @@ use crane_core::breaker::BreakerPolicy;
 use crane_core::warning::WarningKind;
 use crane_core::{ToolName, limits};
 use serde_json::{Value, json};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::permit_tool;
 use super::request::FieldCheck;
 use crate::api::audit::Auditor;
 use crate::api::error::{ApiError, shorten};
-use crate::api::openapi::under_base;
+use crate::api::routing::{Routes, handlers};
 use crate::api::state::Api;
 use crate::api::tools::{Named, find};
 use crate::api::{answer, body, query};
@@ -29,8 +27,8 @@ use crate::tool_view;
 
 const MILLISECOND: Duration = Duration::from_millis(1);
 
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new().routes(under_base(routes!(put_tool, delete_tool)))
+pub(super) fn routes() -> Routes {
+    Routes::default().under_base(handlers!(put_tool, delete_tool))
 }
 
 /// Declares a tool or a workflow that workers carry out. From then on plans may name it, whether a worker is there or not.

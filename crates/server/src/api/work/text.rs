@@ -8,19 +8,17 @@ use axum::http::StatusCode;
 use crane_actors::workers::messages::{TaskText, TaskTexts};
 use crane_api_types::TextRequest;
 use crane_core::{Json, limits};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::permit_task;
 use super::request::{self, FieldCheck};
 use crate::api::body;
 use crate::api::error::ApiError;
-use crate::api::openapi::under_base;
+use crate::api::routing::{Routes, handlers};
 use crate::api::state::Api;
 use crate::token::Caller;
 
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new().routes(under_base(routes!(post_text)))
+pub(super) fn routes() -> Routes {
+    Routes::default().under_base(handlers!(post_text))
 }
 
 /// Streams text of running tasks to those who follow their runs, as `step_delta`.

@@ -12,16 +12,14 @@ use crane_core::replay::is_replay_group;
 use crane_core::run::view::Search;
 use crane_store::Filter;
 use crane_store::figures::{Figures, Grouping, Query};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use crate::api::answer;
 use crate::api::error::ApiError;
-use crate::api::openapi::under_base;
+use crate::api::routing::{Routes, handlers};
 use crate::api::state::Api;
 
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new().routes(under_base(routes!(get_versions)))
+pub(super) fn routes() -> Routes {
+    Routes::default().under_base(handlers!(get_versions))
 }
 
 /// Lists the code versions that workers or open runs have, in the whole cluster.
