@@ -1,17 +1,11 @@
 // Requests and event streams. The token stays in this tab and is sent as a header, never as a cookie.
 
+import { isOpen, session } from "./access.js";
 import { parse } from "./format.js";
 import { sleep, visible } from "./pace.js";
 
-const ROLES = ["read", "submit", "operate", "admin"];
 /** A node sends a comment every 15 s, so a stream that is silent for this long is broken. */
 const SILENCE_MS = 40_000;
-
-/** The user (`me`), and what is wrong with the connection (`trouble`). It emits `change` and `unauthorized`. */
-export const session = Object.assign(new EventTarget(), { me: null, trouble: "" });
-
-/** Whether the user's role includes `role`. */
-export const may = (role) => ROLES.indexOf(session.me?.role) >= ROLES.indexOf(role);
 
 /** A template for paths that escapes its values. */
 export const path = (parts, ...values) => String.raw(parts, ...values.map(encodeURIComponent));
@@ -45,6 +39,7 @@ function setTrouble(trouble) {
 
 /** Like `fetch` below `/api/v1`, but throws an `ApiError` unless the request succeeds. */
 export async function request(url, options = {}) {
+  if (!isOpen(url)) throw new ApiError(403, { detail: `You have access only to the tenant ${session.me.tenant}.` });
   const token = sessionStorage.getItem("token");
   const headers = {
     accept: "application/json",

@@ -19,6 +19,9 @@ export const sum = (items, of) => items.reduce((total, item) => total + (of(item
 /** Those of `parts` that are not empty, on one line. */
 export const line = (...parts) => parts.filter(Boolean).join(" · ");
 
+/** A caller's name without the digits that identify a person from an identity provider. */
+export const shownName = (name) => name.replace(/ \[[0-9a-f]{16}\]$/, "");
+
 /** Milliseconds in the unit that suits them. */
 export function duration(ms) {
   if (!Number.isFinite(ms)) return "–";

@@ -1,41 +1,19 @@
 // Keyboard shortcuts. Pages mark what `j` and `k` visit with `data-item`, and its buttons with `aria-keyshortcuts`.
 
 import { h } from "./dom.js";
+import { openPages } from "./pages.js";
 import { dialog } from "./parts/forms.js";
 import { facts } from "./parts/widgets.js";
 
-const PLACES = {
-  r: "runs",
-  d: "threads",
-  w: "waiting",
-  p: "plans",
-  v: "evaluations",
-  c: "schedules",
-  h: "webhooks",
-  u: "tenants",
-  t: "tools",
-  s: "system",
-  n: "new",
-};
-const HELP = {
+const help = () => ({
   "/": "Search",
   "j, k": "Next and previous run, turn, step, case or question",
   Enter: "Open it",
   "a, e, r": "Approve, edit or reject the chosen question",
-  "g r": "Go to Runs",
-  "g d": "Go to Threads",
-  "g w": "Go to Waiting",
-  "g p": "Go to Plans",
-  "g v": "Go to Evaluations",
-  "g c": "Go to Schedules",
-  "g h": "Go to Webhooks",
-  "g u": "Go to Tenants",
-  "g t": "Go to Tools",
-  "g s": "Go to System",
-  "g n": "Go to New run",
+  ...Object.fromEntries(openPages().map(({ key, title }) => [`g ${key}`, `Go to ${title}`])),
   Esc: "Leave a field, close a dialog",
   "?": "This list",
-};
+});
 
 let previous = "";
 
@@ -44,7 +22,7 @@ export function showKeys() {
   const onchange = ({ target }) => localStorage.setItem("keys", target.checked ? "on" : "off");
   const toggle = h("input", { type: "checkbox", checked: localStorage.getItem("keys") !== "off", onchange });
   dialog("Keyboard", [
-    facts(Object.entries(HELP).map(([key, text]) => [h("kbd", {}, key), text])),
+    facts(Object.entries(help()).map(([key, text]) => [h("kbd", {}, key), text])),
     h("label.row", {}, toggle, "Use these keys"),
   ]);
 }
@@ -64,13 +42,18 @@ export function onKey(event) {
   previous = key;
   const item = target.closest("[data-item]");
   const button = item?.querySelector(`[aria-keyshortcuts="${CSS.escape(key)}"]`);
-  if (isJump) location.hash = PLACES[key] ? `#/${PLACES[key]}` : location.hash;
+  if (isJump) jump(key);
   else if (key === "j" || key === "k") move(item, key === "j" ? 1 : -1);
   else if (key === "/") search();
   else if (key === "?") showKeys();
   else if (button && !event.repeat) button.click();
   else return;
   event.preventDefault();
+}
+
+function jump(key) {
+  const page = openPages().find((one) => one.key === key);
+  if (page) location.hash = `#/${page.name}`;
 }
 
 function move(current, by) {

@@ -1,52 +1,26 @@
 // The frame of the console: signing in, the top bar, and which page is shown.
-//
-// A page is a function `(root, signal, id)`. It draws into `root` and stops all its work when `signal` aborts.
 
+import { isBound, may, session } from "./access.js";
 import { address, here } from "./address.js";
-import { get, list, may, session } from "./api.js";
+import { get, list } from "./api.js";
 import { h, patch } from "./dom.js";
+import { cut, shownName } from "./format.js";
 import { onKey, showKeys } from "./keys.js";
 import { paced, poll } from "./pace.js";
-import { comparisonPage } from "./pages/comparison.js";
-import { evaluationPage } from "./pages/evaluation.js";
-import { evaluationsPage } from "./pages/evaluations.js";
-import { newRunPage } from "./pages/new.js";
-import { plansPage } from "./pages/plans.js";
-import { runPage } from "./pages/run.js";
-import { runsPage } from "./pages/runs.js";
-import { schedulesPage } from "./pages/schedules.js";
-import { systemPage } from "./pages/system.js";
-import { tenantsPage } from "./pages/tenants.js";
-import { threadPage } from "./pages/thread.js";
-import { threadsPage } from "./pages/threads.js";
-import { toolsPage } from "./pages/tools.js";
-import { waitingPage } from "./pages/waiting.js";
-import { webhooksPage } from "./pages/webhooks.js";
-import { field, form, submit } from "./parts/forms.js";
+import { obstacle, openPages, pageAt } from "./pages.js";
+import { askForAccount, signInPage, useToken } from "./pages/sign-in.js";
 import { FOR_PEOPLE } from "./parts/question.js";
 import { button, notify } from "./parts/widgets.js";
+import { EXPIRED, finishSignIn, leaveFor } from "./provider.js";
 
-const PAGES = [
-  { name: "runs", title: "Runs", role: "read", show: runsPage, one: runPage },
-  { name: "threads", title: "Threads", role: "read", show: threadsPage, one: threadPage },
-  { name: "waiting", title: "Waiting", role: "read", show: waitingPage },
-  { name: "plans", title: "Plans", role: "read", show: plansPage },
-  { name: "evaluations", title: "Evaluations", role: "read", show: evaluationsPage, one: evaluationPage },
-  { name: "schedules", title: "Schedules", role: "read", show: schedulesPage },
-  { name: "webhooks", title: "Webhooks", role: "read", show: webhooksPage },
-  { name: "tenants", title: "Tenants", role: "read", show: tenantsPage },
-  { name: "tools", title: "Tools", role: "read", show: toolsPage },
-  { name: "system", title: "System", role: "read", show: systemPage },
-  { name: "new", title: "New run", role: "submit", show: newRunPage },
-];
 const THEMES = ["auto", "light", "dark"];
 const MOST_COUNTED = 20;
 
 const main = document.querySelector("main");
 const signedIn = new AbortController();
 let [shown, leave, questions] = [null, new AbortController(), 0];
-
-const currentPage = () => PAGES.find((page) => page.name === (address().parts[0] || "runs"));
+/** The button that signs in again, while a page stays on the screen although its token has expired. */
+let renewal = null;
 
 function drawTop() {
   const theme = (document.documentElement.dataset.theme = localStorage.getItem("theme") ?? "auto");
@@ -58,11 +32,14 @@ function drawTop() {
   const link = (page) =>
     h(
       "a",
-      { href: `#/${page.name}`, "aria-current": page === currentPage() && "page" },
+      { href: `#/${page.name}`, "aria-current": page.name === pageAt(address().parts)?.name && "page" },
       page.title,
       page.name === "waiting" && counter,
     );
-  const links = PAGES.filter((page) => may(page.role)).map(link);
+  const links = openPages().map(link);
+  const { name, tenant, token_required: hasToken } = session.me ?? {};
+  const signOut = ["Sign out ", name && h("span", { title: name }, cut(shownName(name), 32))];
+  const trouble = renewal ?? (session.trouble ? `${session.trouble}. Trying again…` : null);
   patch(
     document.querySelector("#top"),
     h("a.brand", { href: "#/runs" }, h("img", { src: "console/icon.svg", alt: "", width: 22, height: 22 }), "Crane"),
@@ -70,12 +47,13 @@ function drawTop() {
     h(
       ".row.end",
       {},
+      isBound() && h("span.label", { title: tenant }, `tenant ${cut(tenant, 32)}`),
       button(`Theme: ${theme}`, nextTheme, ".quiet"),
       button("Keys", showKeys, ".quiet.wide-only"),
       h("a.button.quiet", { href: "docs" }, "API"),
-      session.me?.token_required && button(`Sign out ${session.me.name ?? ""}`, () => useToken(""), ".quiet"),
+      hasToken && button(signOut, () => useToken(""), ".quiet"),
     ),
-    h(".trouble", { role: "status" }, session.trouble ? `${session.trouble}. Trying again…` : null),
+    h(".trouble", { role: "status" }, trouble),
   );
 }
 
@@ -86,6 +64,7 @@ function takeToken() {
   history.replaceState(null, "", here({ token: "" }));
   const isNew = token !== sessionStorage.getItem("token");
   sessionStorage.setItem("token", token);
+  if (isNew) sessionStorage.removeItem("provider");
   return isNew;
 }
 
@@ -93,16 +72,15 @@ function route() {
   const { parts } = address();
   if (!session.me || shown === parts.join("/")) return;
   shown = parts.join("/");
-  const [page, root, signal] = [currentPage(), h(".stack"), clear()];
+  const [page, root, signal] = [pageAt(parts), h(".stack"), clear()];
   const fail = (message) => root.replaceChildren(h("h1", {}, "This page cannot be shown"), h("p", {}, message));
   document.title = `${page?.title ?? "Not found"} · Crane`;
   main.append(root);
   if (!page) return fail("The address is unknown. Choose a page above.");
-  if (!may(page.role)) return fail(`It needs the role ${page.role}, and your token has the role ${session.me.role}.`);
+  if (obstacle(page)) return fail(obstacle(page));
   paced(signal, 0, async () => {
     try {
-      const show = parts[2] === "comparison" ? comparisonPage : (parts[1] && page.one) || page.show;
-      await show(root, signal, parts[1]);
+      await page.show(root, signal, parts[1]);
     } catch (error) {
       fail(error.message);
       if (error.isTemporary) throw error;
@@ -122,32 +100,40 @@ function clear() {
   return leave.signal;
 }
 
-function useToken(token) {
-  sessionStorage.setItem("token", token);
-  location.reload();
-}
-
-function signIn() {
-  const wasRefused = Boolean(sessionStorage.getItem("token"));
+function signIn(problem) {
   sessionStorage.removeItem("token");
-  session.me = null;
+  [session.me, renewal] = [null, null];
   signedIn.abort();
-  clear();
-  const token = h("input", { type: "password", required: true, pattern: "[ -~]+", autocomplete: "current-password" });
-  const content = form(
-    () => useToken(token.value.trim()),
-    h("h1", {}, "Sign in"),
-    h("p.soft", {}, "This node needs an API token. It is kept in this tab until you close it."),
-    field("Token", token),
-    wasRefused && h("p.error", { role: "alert" }, "The node does not know this token."),
-    submit("Sign in"),
-  );
-  main.append(h(".card.sign-in", {}, content));
-  token.focus();
+  paced(clear(), 0, () => signInPage(main, problem))();
 }
 
-async function start() {
-  session.me = await get("/me");
+/** The node has refused the tab's token. If that came from a provider, the provider is asked for a new one. */
+function onUnauthorized() {
+  const provider = sessionStorage.getItem("provider");
+  if (!provider) return signIn(sessionStorage.getItem("token") ? "The node does not know this token." : "");
+  signedIn.abort();
+  const renew = () => {
+    for (const key of ["token", "provider"]) sessionStorage.removeItem(key);
+    return leaveFor(provider, "none").catch(({ message }) => signIn(`${EXPIRED} ${message}`));
+  };
+  const fields = [...document.querySelectorAll("form :is(textarea, input:not([type=checkbox]))")];
+  if (fields.every((field) => field.value === field.defaultValue)) return renew();
+  // Leaving the page would lose what the person has typed.
+  renewal = [`${EXPIRED} Copy what you have typed, and then `, button("Sign in again", renew)];
+  drawTop();
+}
+
+/** `provider` is the name of the one that has just signed the person in. */
+async function start(provider) {
+  try {
+    session.me = await get("/me");
+  } catch (error) {
+    if (error.status !== 403) throw error;
+    return signIn(`You have no access: ${error.message}`);
+  }
+  // Only a token that has worked is renewed, so that the tab cannot go back and forth without end.
+  if (provider) sessionStorage.setItem("provider", provider);
+  sessionStorage.removeItem("prompt");
   route();
   if (!may("read")) return;
   const recount = poll(signedIn.signal, 5000, async () => {
@@ -157,11 +143,26 @@ async function start() {
   session.addEventListener("answered", recount);
 }
 
+async function enter() {
+  let granted;
+  try {
+    granted = await finishSignIn();
+  } catch (error) {
+    const problem = error.status === undefined ? error.message : `Signing in has failed: ${error.message}`;
+    if (error.status === 403) askForAccount();
+    // A link with a made-up answer signs nobody out.
+    if (!sessionStorage.getItem("token")) return signIn(problem);
+    notify(problem);
+  }
+  if (granted) sessionStorage.setItem("token", granted.token);
+  session.addEventListener("unauthorized", onUnauthorized, { once: true });
+  paced(signedIn.signal, 0, () => start(granted?.name))();
+}
+
 session.addEventListener("change", drawTop);
-session.addEventListener("unauthorized", signIn, { once: true });
 addEventListener("hashchange", () => (takeToken() ? location.reload() : route()));
 addEventListener("error", ({ error }) => error && error.status !== 401 && notify(error.message));
 document.addEventListener("keydown", onKey);
 takeToken();
 drawTop();
-paced(signedIn.signal, 0, start)();
+enter();

@@ -1,7 +1,8 @@
 // One evaluation: its progress while it runs, and then its verdict and its cases.
 
+import { may } from "../access.js";
 import { runLink, runsLink } from "../address.js";
-import { get, may, path, request } from "../api.js";
+import { get, path, request } from "../api.js";
 import { h, patch } from "../dom.js";
 import { cut, duration, number, waiting } from "../format.js";
 import { elapsed, hasEnded } from "../model.js";

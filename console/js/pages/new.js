@@ -1,7 +1,8 @@
 // Starts a run from a plan, a prompt, a stored plan or a workflow. The node checks and draws a plan while it is typed.
 
+import { session } from "../access.js";
 import { choose, here, param, runLink } from "../address.js";
-import { get, path, send, session } from "../api.js";
+import { get, path, send } from "../api.js";
 import { h, patch } from "../dom.js";
 import { json, parse } from "../format.js";
 import { workflowOf } from "../model.js";

@@ -1,7 +1,8 @@
 // What can be started by its name: stored plans and workflows, with the figures of their runs.
 
+import { may } from "../access.js";
 import { here, param, runsLink } from "../address.js";
-import { get, list, may, path, query } from "../api.js";
+import { get, list, path, query } from "../api.js";
 import { h, patch } from "../dom.js";
 import { count, cut, line, relative } from "../format.js";
 import { poll } from "../pace.js";

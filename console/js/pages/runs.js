@@ -1,7 +1,8 @@
 // The list of runs, live. While somebody points at it or works in it, rows change but do not move.
 
+import { may, mayStart } from "../access.js";
 import { evaluationLink, here, param, runLink } from "../address.js";
-import { follow, list, listRuns, may, query } from "../api.js";
+import { follow, list, listRuns, query } from "../api.js";
 import { h, patch } from "../dom.js";
 import { ESTIMATED, count, cut, dollars, duration, number, runWaiting, sum } from "../format.js";
 import { elapsed, isEvaluation } from "../model.js";
@@ -205,7 +206,7 @@ class RunList {
     if (older) return empty("No runs found so far. Older runs have not been searched yet.");
     if (query(this.filter) || this.before)
       return empty("No runs found. ", h("a", { href: "#/runs" }, "Clear the filters"));
-    return empty("No runs yet. ", may("submit") && h("a", { href: "#/new" }, "Start the first one"));
+    return empty("No runs yet. ", mayStart() && h("a", { href: "#/new" }, "Start the first one"));
   }
 
   chips() {

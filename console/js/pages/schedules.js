@@ -1,7 +1,8 @@
 // Stored plans and workflows that start by the clock.
 
+import { may } from "../access.js";
 import { here, param, runLink, runsLink } from "../address.js";
-import { list, may, path, post, query } from "../api.js";
+import { list, path, post, query } from "../api.js";
 import { h, patch } from "../dom.js";
 import { count, line, number } from "../format.js";
 import { poll } from "../pace.js";

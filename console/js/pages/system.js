@@ -1,7 +1,8 @@
 // For operators: nodes, shards, the supervision tree, and what has happened to them.
 
+import { may } from "../access.js";
 import { here, param, runLink } from "../address.js";
-import { get, list, may, query, request } from "../api.js";
+import { get, list, query, request } from "../api.js";
 import { h, s } from "../dom.js";
 import { count, cut, duration, line, number, sum, words } from "../format.js";
 import { dialog, field } from "../parts/forms.js";
@@ -9,6 +10,7 @@ import { panel } from "../parts/panel.js";
 import {
   badge,
   button,
+  caller,
   card,
   chip,
   empty,
@@ -192,7 +194,8 @@ function drawAudit({ items, next, unreachable }) {
       note(
         moment(at),
         " · ",
-        line(node, by && `by ${by}`),
+        node,
+        by && [node && " · ", "by ", caller(by)],
         run && [" · ", h("a", { href: runLink(run) }, "Show the run")],
       ),
     );

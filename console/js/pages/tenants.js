@@ -1,7 +1,8 @@
 // Who uses the cluster: the load, the oldest wait and today's cost of each tenant, and the caps that hold them back.
 
+import { may, session } from "../access.js";
 import { here, param, runsLink } from "../address.js";
-import { get, list, may, path, put, query, session } from "../api.js";
+import { get, list, path, put, query } from "../api.js";
 import { h } from "../dom.js";
 import { count, dollars, duration, number } from "../format.js";
 import { dialog, field } from "../parts/forms.js";

@@ -1,7 +1,8 @@
 // The list of threads.
 
+import { tenantLabel } from "../access.js";
 import { here, param, threadLink } from "../address.js";
-import { get, query, session } from "../api.js";
+import { get, query } from "../api.js";
 import { h } from "../dom.js";
 import { cut, line, number } from "../format.js";
 import { dialog, field } from "../parts/forms.js";
@@ -22,8 +23,6 @@ import { badge, button, empty, moment, note, searchField, soft, table } from "..
 
 const PAGE = 50;
 
-const hasTenants = () => Boolean(/** @type {{tenant_label?: string} | null} */ (session.me)?.tenant_label);
-
 /**
  * @param {HTMLElement} root
  * @param {AbortSignal} signal
@@ -31,7 +30,7 @@ const hasTenants = () => Boolean(/** @type {{tenant_label?: string} | null} */ (
 export function threadsPage(root, signal) {
   const tools = [
     searchField("name", "Exact name", signal),
-    hasTenants() && searchField("tenant", "Exact tenant", signal),
+    tenantLabel() && searchField("tenant", "Exact tenant", signal),
     button("Open by key…", openByKey),
   ];
   root.append(
@@ -87,7 +86,7 @@ function openByKey() {
   const [name, key, tenant] = ["name", "key", "tenant"].map((one) =>
     h("input", { name: one, required: one !== "tenant", value: param(one) }),
   );
-  const fields = h(".fields", {}, field("Name", name), field("Key", key), hasTenants() && field("Tenant", tenant));
+  const fields = h(".fields", {}, field("Name", name), field("Key", key), tenantLabel() && field("Tenant", tenant));
   dialog("Open a thread", fields, "Open", () => {
     location.hash = threadLink({ name: name.value.trim(), key: key.value, tenant: tenant.value });
   });

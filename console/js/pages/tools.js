@@ -1,8 +1,9 @@
 // Tools, workflows, models, workers and code versions. Breakers are described by what happens to calls, since "open"
 // reads like its opposite.
 
+import { may } from "../access.js";
 import { param, runsLink } from "../address.js";
-import { get, may, path, post, request } from "../api.js";
+import { get, path, post, request } from "../api.js";
 import { h, patch } from "../dom.js";
 import { count, cut, dollars, duration, line, number } from "../format.js";
 import { poll } from "../pace.js";

@@ -6,7 +6,7 @@
 import { here, param, runLink } from "../address.js";
 import { get, list, path, query } from "../api.js";
 import { h, patch } from "../dom.js";
-import { cut, line } from "../format.js";
+import { cut, line, shownName } from "../format.js";
 import { poll } from "../pace.js";
 import { FOR_PEOPLE, controls, question, waitKey } from "../parts/question.js";
 import { badge, button, chip, empty, labels, moment, note, soft } from "../parts/widgets.js";
@@ -102,7 +102,7 @@ function inbox(root, signal, restart) {
   });
 }
 
-/** How a wait has ended, as `[status, text]`; `null` while it is open. Notes changed arguments in `edited`. */
+/** How a wait has ended, as `[status, text]`; `null` while it is open. Sets its `edited` and `answeredBy`. */
 async function outcomeOf(wait, signal) {
   const events = await get(path`/runs/${wait.run_id}/events?step=${wait.step}&last=100`, signal).catch((error) =>
     error.status === 404 ? [] : Promise.reject(error),
@@ -113,7 +113,8 @@ async function outcomeOf(wait, signal) {
     (event) => event.type === "signal_received" && event.step === wait.step && event.at >= wait.since,
   );
   if (!answer) return ["cancelled", "No longer waiting"];
-  const by = answer.by ? ` by ${answer.by}` : "";
+  const by = answer.by ? ` by ${shownName(answer.by)}` : "";
+  wait.answeredBy = answer.by;
   if (wait.divergence) return ["completed", `Answered "${answer.data.data}"${by}`];
   if (wait.kind !== "approval") return ["completed", `Answered${by}`];
   const { approved, comment, input } = answer.data.data;
@@ -148,6 +149,6 @@ function drawWait(wait, before, done) {
     ),
     question(wait),
     before,
-    outcome ? h("p", { role: "status" }, badge(...outcome)) : controls(wait, done),
+    outcome ? h("p", { role: "status", title: wait.answeredBy }, badge(...outcome)) : controls(wait, done),
   );
 }

@@ -1,7 +1,8 @@
 // What goes out and what comes in: subscriptions with their deliveries, and the hooks that nodes have refused.
 
+import { may } from "../access.js";
 import { here, param } from "../address.js";
-import { list, may, path, post, query } from "../api.js";
+import { list, path, post, query } from "../api.js";
 import { h } from "../dom.js";
 import { cut, words } from "../format.js";
 import { panel } from "../parts/panel.js";

@@ -1,7 +1,8 @@
 // The dialog that starts an evaluation of the runs that match a filter.
 
+import { may } from "../access.js";
 import { evaluationLink } from "../address.js";
-import { get, may, path, post } from "../api.js";
+import { get, path, post } from "../api.js";
 import { h, patch } from "../dom.js";
 import { count, json } from "../format.js";
 import { dialog, field, jsonField, problems } from "./forms.js";
@@ -32,7 +33,7 @@ const numberOf = (input) => (input.value === "" ? undefined : Number(input.value
  * @param {string} [classes]
  */
 export const evaluateButton = (filter, classes = "") =>
-  may("operate") && button("Evaluate…", () => open(filter), classes);
+  may("operate", "/evals") && button("Evaluate…", () => open(filter), classes);
 
 /** @param {Filter} filter */
 async function open(filter) {

@@ -1,6 +1,7 @@
 // An approval, question, signal or decision that a run waits for, with the means to answer it.
 
-import { may, path, post, session } from "../api.js";
+import { may, session } from "../access.js";
+import { path, post } from "../api.js";
 import { h } from "../dom.js";
 import { json, parse, withFileNames } from "../format.js";
 import { choices, comparison } from "./divergence.js";
@@ -78,7 +79,7 @@ function buildControls(wait, done) {
   const groups = wait.approvers?.groups ?? [];
   if (groups.length && !groups.some((group) => session.me.groups?.includes(group))) return note(named(wait.approvers));
   const role = (wait.kind === "approval" && !groups.length) || wait.divergence ? "operate" : "submit";
-  if (!may(role)) return note(`To answer this, you need a token with the role ${role}.`);
+  if (!may(role)) return note(`To answer this, you need the role ${role}.`);
   const answer = async (verb, body) => {
     const url = verb === "signal" ? path`/signals/${wait.text}` : path`/steps/${wait.step}/${verb}?since=${wait.since}`;
     await send(url, body);

@@ -1,10 +1,11 @@
 // The scores of a run: how they read, and the dialog that gives one.
 
-import { may, path, put } from "../api.js";
+import { may } from "../access.js";
+import { path, put } from "../api.js";
 import { h } from "../dom.js";
-import { cut, line, score } from "../format.js";
+import { cut, score } from "../format.js";
 import { dialog, field } from "./forms.js";
-import { button, moment, note, tile } from "./widgets.js";
+import { button, caller, moment, note, tile } from "./widgets.js";
 
 /** @typedef {Record<string, {value: number, comment?: string, by?: string, at: string}>} Scores */
 
@@ -33,7 +34,12 @@ export function scoreTags(scores = {}) {
  */
 export function scoreTiles(scores = {}) {
   const tiles = Object.entries(scores).map(([name, { value, comment, by, at }]) =>
-    tile(name, score(value), comment && h("p.prose", {}, cut(comment, 1000)), note(line(by, " "), moment(at))),
+    tile(
+      name,
+      score(value),
+      comment && h("p.prose", {}, cut(comment, 1000)),
+      note(by && [caller(by), " · "], moment(at)),
+    ),
   );
   return tiles.length > 0 && h("section.tiles.scores", { "aria-label": "Scores" }, tiles);
 }

@@ -1,9 +1,9 @@
 // Small elements that all pages use.
 
+import { isBound, session } from "../access.js";
 import { choose, param, runsLink, threadLink } from "../address.js";
-import { session } from "../api.js";
 import { h } from "../dom.js";
-import { cut, relative } from "../format.js";
+import { cut, relative, shownName } from "../format.js";
 
 /** A status is shown by sign, word and color, never by color alone. */
 export const SIGNS = {
@@ -34,9 +34,15 @@ export function moment(at) {
   return h("time", { datetime: at, title: new Date(at).toString() }, relative(at));
 }
 
-/** Labels as links; by default to the runs that have them. */
+/** The name of a caller. Two people can have the same, so its tooltip has what tells them apart. */
+export const caller = (name) => h("span", { title: name }, shownName(name));
+
+/** Labels as links; by default to the runs that have them. A bound user does not need those that say so. */
 export function labels(all, link = (label) => runsLink({ label })) {
-  return Object.entries(all).map(([key, value]) => h("a.label", { href: link(`${key}=${value}`) }, `${key}=${value}`));
+  const implied = isBound() ? [session.me.tenant_label, "tenant_bound"] : [];
+  return Object.entries(all)
+    .filter(([key]) => !implied.includes(key))
+    .map(([key, value]) => h("a.label", { href: link(`${key}=${value}`) }, `${key}=${value}`));
 }
 
 /** A link to the thread of a run, if it has one. */

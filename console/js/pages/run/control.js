@@ -1,7 +1,8 @@
 // Pauses and undos of a run, and the links to the runs that belong to it.
 
+import { may } from "../../access.js";
 import { runLink, runsLink } from "../../address.js";
-import { may, path, post } from "../../api.js";
+import { path, post } from "../../api.js";
 import { h } from "../../dom.js";
 import { count, line } from "../../format.js";
 import { hasEnded } from "../../model.js";

@@ -3,13 +3,13 @@
 import { here, param } from "../../address.js";
 import { get, query } from "../../api.js";
 import { h, patch } from "../../dom.js";
-import { count, cut, duration, line, words } from "../../format.js";
+import { count, cut, duration, line, shownName, words } from "../../format.js";
 import { isInside } from "../../model.js";
 import { paced } from "../../pace.js";
 import { dialog } from "../../parts/forms.js";
 import { virtualList } from "../../parts/rows.js";
 import { value } from "../../parts/value.js";
-import { button, chip, soft } from "../../parts/widgets.js";
+import { button, chip } from "../../parts/widgets.js";
 
 const PAGE = 100;
 /** What the events of threads and delays say. */
@@ -88,7 +88,8 @@ function brief({ seq, at, type, step, attempt, by, data }) {
     data.reason ??
     data.groups?.join(", ") ??
     decision(data.data);
-  return { seq, at, type, step, detail: cut(line(attempt > 1 && `attempt ${attempt}`, by && `by ${by}`, text), 200) };
+  const detail = cut(line(attempt > 1 && `attempt ${attempt}`, by && `by ${shownName(by)}`, text), 200);
+  return { seq, at, type, step, by, detail };
 }
 
 function decision(data) {
@@ -96,7 +97,7 @@ function decision(data) {
   return data.approved ? `approved${data.input ? " with changes" : ""}` : "rejected";
 }
 
-function row(run, { seq, at, type, step, detail }, open) {
+function row(run, { seq, at, type, step, by, detail }, open) {
   const cells = [
     h("span.figure.soft", {}, seq),
     h(
@@ -111,7 +112,7 @@ function row(run, { seq, at, type, step, detail }, open) {
       " ",
       h("b", {}, step),
       " ",
-      soft(detail),
+      h("span.soft", { title: by }, detail),
     ),
   ];
   const element = button(cells, () => open(seq), ".event");

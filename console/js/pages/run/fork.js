@@ -1,7 +1,8 @@
 // Forks a run: a dialog for the edits, with what the fork would call.
 
+import { may } from "../../access.js";
 import { runLink } from "../../address.js";
-import { get, may, path, post } from "../../api.js";
+import { get, path, post } from "../../api.js";
 import { h, patch } from "../../dom.js";
 import { count, cut, json, number } from "../../format.js";
 import { workflowOf } from "../../model.js";
@@ -10,7 +11,8 @@ import { button, note } from "../../parts/widgets.js";
 
 /** The button that forks the run `id`; with `from`, that step and all behind it run again. */
 export function forkButton(id, from) {
-  return may("submit") && button(from ? "Fork from here…" : "Fork…", () => open(path`/runs/${id}`, from));
+  const url = path`/runs/${id}`;
+  return may("submit", `${url}/fork`) && button(from ? "Fork from here…" : "Fork…", () => open(url, from));
 }
 
 async function open(url, from) {

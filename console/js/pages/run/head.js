@@ -1,7 +1,8 @@
 // The top of a run's page: its status, why it failed or waits, what it has spent, and the actions.
 
+import { isBound, may, mayStart } from "../../access.js";
 import { here, param, runLink, runsLink } from "../../address.js";
-import { may, path, post, request } from "../../api.js";
+import { path, post, query, request } from "../../api.js";
 import { h } from "../../dom.js";
 import { ESTIMATED, cut, dollars, duration, milliseconds, number, runWaiting } from "../../format.js";
 import { elapsed, hasEnded } from "../../model.js";
@@ -42,7 +43,7 @@ export function head(run, retried, reload) {
           {},
           h("code", {}, run.id),
           button("Copy", () => copy(run.id), ".quiet"),
-          soft("created ", moment(view.created_at), ` · on ${view.node}`),
+          soft("created ", moment(view.created_at), view.node && ` · on ${view.node}`),
           view.priority && soft(`· ${view.priority} priority`),
           view.code_version &&
             h("a.label", { href: runsLink({ code_version: view.code_version }) }, `version ${view.code_version}`),
@@ -157,7 +158,7 @@ function actions(view, retried) {
     });
   };
   const retryButton =
-    view.reason === "budget_exhausted"
+    view.reason === "budget_exhausted" && !isBound()
       ? button("Retry with more budget…", raise, ".primary")
       : button("Retry unfinished steps", () => retry({}), ".primary");
   const cancelButton = may("operate") && !hasEnded(view) && button("Cancel…", cancel);
@@ -165,12 +166,13 @@ function actions(view, retried) {
   if (view.replay) return cancelButton;
   // Only the turn that it has joined can be cancelled or retried.
   if (view.joined) return null;
+  const again = `#/new${query({ from: view.run_id, name: isBound() && view.goal })}`;
   return [
     may("operate") && hasEnded(view) && view.status !== "completed" && retryButton,
     cancelButton,
     pauseButton(view),
     forkButton(view.run_id),
-    may("submit") && h("a.button", { href: path`#/new?from=${view.run_id}` }, "Run again…"),
+    mayStart(view.goal) && h("a.button", { href: again }, "Run again…"),
   ];
 }
 

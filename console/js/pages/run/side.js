@@ -1,5 +1,6 @@
 // The side of a run's page: the chosen step, or else an overview of the run.
 
+import { may } from "../../access.js";
 import { here, runLink } from "../../address.js";
 import { get, path } from "../../api.js";
 import { h, patch } from "../../dom.js";
@@ -133,7 +134,9 @@ function stepFacts(step, parent, view, child) {
         step.tool_name &&
           !step.local &&
           !isProxied(step) &&
-          h("a", { href: path`#/tools?find=${step.tool_name}` }, step.tool_name),
+          (may("read", "/tools")
+            ? h("a", { href: path`#/tools?find=${step.tool_name}` }, step.tool_name)
+            : step.tool_name),
       ],
       ["Child run", step.child_run && h("a", { href: runLink(step.child_run) }, step.child_run)],
       ["Undone by", step.undone && stepLink(`${step.id}:undo`)],

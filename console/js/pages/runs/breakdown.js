@@ -1,7 +1,7 @@
 // The figures of the runs that match the filters, by tenant, plan, model or any label.
 
+import { tenantLabel } from "../../access.js";
 import { here, param } from "../../address.js";
-import { session } from "../../api.js";
 import { h } from "../../dom.js";
 import { count } from "../../format.js";
 import { HEADS, cells } from "../../parts/figures.js";
@@ -14,7 +14,7 @@ const nameOf = (by) => by.replace(/^label:/, "");
 
 /** The choices for the parameter `by`. A click on the chosen one closes the table. */
 export function groupings() {
-  const tenant = /** @type {{tenant_label?: string} | null} */ (session.me)?.tenant_label;
+  const tenant = tenantLabel();
   const chosen = param("by");
   const all = new Set([tenant ? `label:${tenant}` : "", "plan", "model", chosen].filter(Boolean));
   return [

@@ -1,7 +1,8 @@
 // One action for all runs that match the filters. The node repeats the count, and does nothing if it differs.
 
+import { may } from "../../access.js";
 import { runLink } from "../../address.js";
-import { may, post, query } from "../../api.js";
+import { post, query } from "../../api.js";
 import { h } from "../../dom.js";
 import { count } from "../../format.js";
 import { dialog, field } from "../../parts/forms.js";
@@ -20,7 +21,7 @@ const ACTIONS = {
 
 /** The button for the filters of a list, if it has any. */
 export function matchingButton(filter) {
-  return may("operate") && query(filter) !== "" && button("Act on all matching…", () => confirm(filter));
+  return may("operate", "/runs/bulk") && query(filter) !== "" && button("Act on all matching…", () => confirm(filter));
 }
 
 async function confirm(filter) {

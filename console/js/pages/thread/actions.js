@@ -1,7 +1,8 @@
 // Stopping and erasing a thread, and replacing its state.
 
+import { may, mayStart } from "../../access.js";
 import { runLink } from "../../address.js";
-import { may, post, put } from "../../api.js";
+import { post, put } from "../../api.js";
 import { h } from "../../dom.js";
 import { count } from "../../format.js";
 import { dialog, jsonField } from "../../parts/forms.js";
@@ -17,7 +18,7 @@ export function actions(thread, url, changed) {
   const isBusy = Boolean(thread.running || thread.waiting.length || thread.delayed.length);
   return [
     may("operate") && isBusy && offer("Stop…", stop),
-    may("operate") && offer("Replace state…", replaceState),
+    may("operate") && mayStart(thread.name) && offer("Replace state…", replaceState),
     may("admin") && thread.created_at && offer("Erase…", erase),
   ];
 }

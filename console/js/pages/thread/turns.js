@@ -1,7 +1,8 @@
 // The turns of a thread: each message with those that have joined it, its reply, and what it cost.
 
+import { may } from "../../access.js";
 import { runLink } from "../../address.js";
-import { may, path, request } from "../../api.js";
+import { path, request } from "../../api.js";
 import { h } from "../../dom.js";
 import { cut, dollars, duration, json, line } from "../../format.js";
 import { hasEnded } from "../../model.js";

@@ -1,7 +1,8 @@
 // The deliveries of one subscription. Each is a run, which only the label `subscription` finds.
 
+import { may } from "../../access.js";
 import { here, param, runLink, runsLink } from "../../address.js";
-import { get, listRuns, may, path, post } from "../../api.js";
+import { get, listRuns, path, post } from "../../api.js";
 import { h } from "../../dom.js";
 import { cut, waiting } from "../../format.js";
 import { panel } from "../../parts/panel.js";

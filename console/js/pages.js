@@ -1,0 +1,76 @@
+// The pages of the console, and which of them are open to the user.
+//
+// A page is a function `(root, signal, id)`. It draws into `root` and stops all its work when `signal` aborts.
+
+import { isBound, isOpen, may, mayStart, session } from "./access.js";
+import { comparisonPage } from "./pages/comparison.js";
+import { evaluationPage } from "./pages/evaluation.js";
+import { evaluationsPage } from "./pages/evaluations.js";
+import { newRunPage } from "./pages/new.js";
+import { namedRunPage } from "./pages/new/named.js";
+import { plansPage } from "./pages/plans.js";
+import { runPage } from "./pages/run.js";
+import { runsPage } from "./pages/runs.js";
+import { schedulesPage } from "./pages/schedules.js";
+import { systemPage } from "./pages/system.js";
+import { tenantsPage } from "./pages/tenants.js";
+import { threadPage } from "./pages/thread.js";
+import { threadsPage } from "./pages/threads.js";
+import { toolsPage } from "./pages/tools.js";
+import { waitingPage } from "./pages/waiting.js";
+import { webhooksPage } from "./pages/webhooks.js";
+
+/**
+ * @typedef {(root: HTMLElement, signal: AbortSignal, id: string) => unknown} Show
+ *
+ * @typedef {object} Page
+ * @property {string} name The first part of its address.
+ * @property {string} title
+ * @property {string} key Its shortcut, after `g`.
+ * @property {string} api The path of the API that it cannot do without.
+ * @property {Show} show
+ * @property {Show} [one] Shows the item that the second part of the address names.
+ */
+
+/** @type {Show} */
+const startPage = (root, signal) => (isBound() ? namedRunPage : newRunPage)(root, signal);
+
+/** @type {Page[]} */
+const PAGES = [
+  { name: "runs", title: "Runs", key: "r", api: "/runs", show: runsPage, one: runPage },
+  { name: "threads", title: "Threads", key: "d", api: "/threads", show: threadsPage, one: threadPage },
+  { name: "waiting", title: "Waiting", key: "w", api: "/waits", show: waitingPage },
+  { name: "plans", title: "Plans", key: "p", api: "/plans", show: plansPage },
+  { name: "evaluations", title: "Evaluations", key: "v", api: "/evals", show: evaluationsPage, one: evaluationPage },
+  { name: "schedules", title: "Schedules", key: "c", api: "/schedules", show: schedulesPage },
+  { name: "webhooks", title: "Webhooks", key: "h", api: "/refused-hooks", show: webhooksPage },
+  { name: "tenants", title: "Tenants", key: "u", api: "/tenants", show: tenantsPage },
+  { name: "tools", title: "Tools", key: "t", api: "/tools", show: toolsPage },
+  { name: "system", title: "System", key: "s", api: "/cluster", show: systemPage },
+  { name: "new", title: "New run", key: "n", api: "/runs", show: startPage },
+];
+
+/**
+ * The page for the parts of an address.
+ * @param {string[]} parts
+ * @returns {Page | undefined}
+ */
+export function pageAt([name, id, view]) {
+  const page = PAGES.find((one) => one.name === (name || "runs"));
+  if (page && view === "comparison") return { ...page, api: `/runs/${id}/comparison`, show: comparisonPage };
+  return page && { ...page, show: (id && page.one) || page.show };
+}
+
+/**
+ * Why the user cannot open a page, or an empty string.
+ * @param {Page} page
+ */
+export function obstacle({ name, api }) {
+  const role = name === "new" ? "submit" : "read";
+  if (!isOpen(api)) return `It is about all tenants, and you have access only to the tenant ${session.me?.tenant}.`;
+  if (!may(role)) return `It needs the role ${role}, and you have the role ${session.me?.role}.`;
+  return name === "new" && !mayStart() ? "No workflow or stored plan has been allowed for you to start." : "";
+}
+
+/** The pages that the user can open. */
+export const openPages = () => PAGES.filter((page) => !obstacle(page));
