@@ -87,7 +87,7 @@ export async function finishSignIn() {
   history.replaceState(null, "", redirectUri() + (attempt?.back ?? ""));
   // Anybody can write such an address, so nothing of it is used or shown before this check.
   if (!attempt || answer.get("state") !== attempt.state)
-    throw new Error("The answer does not belong to a sign-in that this tab has started, so it was ignored.");
+    throw new Error("The address does not belong to a sign-in that this tab has started, so it was ignored.");
   const { name, issuer, nonce, verifier, prompt } = attempt;
   if (issuer && answer.has("iss") && answer.get("iss") !== issuer)
     throw new Error(`The answer comes from another provider than ${name}, so it was ignored.`);

@@ -44,7 +44,7 @@ export async function signInPage(root, problem) {
         field("Token", token),
         hasProviders ? h("button", { type: "submit" }, "Sign in with the token") : submit("Sign in"),
       ),
-      note("You stay signed in only in this tab, until you close it."),
+      note("You stay signed in until you close this tab."),
     ),
   );
   /** @type {HTMLElement | null} */ (root.querySelector("button, input"))?.focus();

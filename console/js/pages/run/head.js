@@ -166,13 +166,14 @@ function actions(view, retried) {
   if (view.replay) return cancelButton;
   // Only the turn that it has joined can be cancelled or retried.
   if (view.joined) return null;
-  const again = `#/new${query({ from: view.run_id, name: isBound() && view.goal })}`;
+  const name = view.plan?.name ?? view.goal;
+  const again = `#/new${query({ from: view.run_id, name: isBound() && name })}`;
   return [
     may("operate") && hasEnded(view) && view.status !== "completed" && retryButton,
     cancelButton,
     pauseButton(view),
     forkButton(view.run_id),
-    mayStart(view.goal) && h("a.button", { href: again }, "Run again…"),
+    mayStart(name) && h("a.button", { href: again }, "Run again…"),
   ];
 }
 
