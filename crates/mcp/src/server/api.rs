@@ -71,6 +71,15 @@ pub(super) async fn get(api: &dyn CraneApi, path: String) -> Reply {
     ApiCall::new(Method::GET, path).json(api).await
 }
 
+/// All that the caller may start, if it is bound to a tenant. The lists of plans and tools are closed to it then.
+pub(super) async fn starts(api: &dyn CraneApi) -> Option<Vec<String>> {
+    // Whatever makes this request fail is reported by the next one.
+    let me = get(api, "/me".to_owned()).await.ok()?;
+    let names = me["starts"].as_array().into_iter().flatten();
+    let names = names.filter_map(Value::as_str).map(str::to_owned);
+    me["tenant"].is_string().then(|| names.collect())
+}
+
 /// The first [`limits::MCP_TOOLS`] entries of a list.
 pub(super) async fn entries(api: &dyn CraneApi, path: &str) -> Reply<Vec<Value>> {
     const PAGE: usize = 100;

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep_until};
 
 use super::api::{self, ApiCall, CraneApi, Reply, escape};
-use super::tools::{Builtin, members};
+use super::tools::{Builtin, members, of_starts};
 
 /// What a model needs to know of a run; `get_run` returns the rest.
 const BRIEF: &[&str] = &[
@@ -51,15 +51,24 @@ pub(super) async fn call(api: &dyn CraneApi, tool: Builtin, arguments: Value) ->
             &ApiCall::new(Method::DELETE, path).json(api).await?,
             BRIEF,
         )),
-        Builtin::ListTools => {
-            let tools = api::get(api, "/tools".to_owned()).await?;
-            let tools = tools.as_array().into_iter().flatten();
-            let tools: Value = tools
-                .map(|tool| pick(tool, &["name", "description", "input_schema", "workflow"]))
-                .collect();
-            Ok(json!({ "tools": tools }))
-        }
+        Builtin::ListTools => Ok(json!({ "tools": tools(api).await? })),
     }
+}
+
+/// The tools that steps can call. A bound caller writes no plans, and gets what it may start.
+async fn tools(api: &dyn CraneApi) -> Reply {
+    if let Some(starts) = api::starts(api).await {
+        let tools = of_starts(api, &starts).await?.into_iter();
+        let shown = tools.map(|tool| {
+            json!({ "name": tool.name, "description": tool.description, "input_schema": *tool.input_schema })
+        });
+        return Ok(shown.collect());
+    }
+    let tools = api::get(api, "/tools".to_owned()).await?;
+    let tools = tools.as_array().into_iter().flatten();
+    Ok(tools
+        .map(|tool| pick(tool, &["name", "description", "input_schema", "workflow"]))
+        .collect())
 }
 
 /// Runs the stored plan or the workflow that this field of a run message names.

@@ -13,6 +13,9 @@ const PLAN: &str = "plan.";
 /// The prefix for a workflow whose name would stand for a built-in tool or a plan.
 const WORKFLOW: &str = "workflow.";
 
+/// The arguments that the API refuses from a caller who is bound to a tenant.
+const UNBOUND_ONLY: [&str; 3] = ["prompt", "plan", "labels"];
+
 /// A tool that every node offers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Builtin {
@@ -140,9 +143,12 @@ impl Builtin {
 
 /// All tools, always in the same order.
 pub(super) async fn list(api: &dyn CraneApi) -> Reply<Vec<Tool>> {
-    let mut tools = Vec::new();
+    let (mut tools, starts) = (Vec::new(), api::starts(api).await);
     for (builtin, name, description) in BUILTINS {
-        let properties = builtin.properties();
+        let mut properties = builtin.properties();
+        if let (Some(_), Value::Object(properties)) = (&starts, &mut properties) {
+            properties.retain(|name, _| !UNBOUND_ONLY.contains(&name.as_str()));
+        }
         let required = Vec::from_iter(properties.get("run_id").map(|_| "run_id"));
         let schema = json!({ "type": "object", "properties": properties, "required": required, "additionalProperties": false });
         let changes = matches!(builtin, Builtin::Submit | Builtin::Answer | Builtin::Cancel);
@@ -152,6 +158,10 @@ pub(super) async fn list(api: &dyn CraneApi) -> Reply<Vec<Tool>> {
             &schema,
             !changes,
         ));
+    }
+    if let Some(starts) = starts {
+        tools.extend(of_starts(api, &starts).await?);
+        return Ok(tools);
     }
     for summary in api::entries(api, "/plans").await? {
         let name = summary["name"].as_str().unwrap_or_default();
@@ -169,20 +179,47 @@ pub(super) async fn list(api: &dyn CraneApi) -> Reply<Vec<Tool>> {
     Ok(tools)
 }
 
+/// One tool for each name that a bound caller may start. Outside a node nothing but the name can be read.
+pub(super) async fn of_starts(api: &dyn CraneApi, starts: &[String]) -> Reply<Vec<Tool>> {
+    let taken = HashSet::from(BUILTINS.map(|(_, name, _)| name.to_owned()));
+    let mut tools = Vec::new();
+    for name in starts {
+        tools.extend(match stored(api, name).await {
+            Ok(Some(stored)) => Some(of_plan(name, &stored["plan"])),
+            Ok(None) => workflow(api, name)
+                .await?
+                .map(|it| of_workflow(&it, &taken)),
+            Err(error) if error["error_type"] == "forbidden" => {
+                let plan = json!({ "final_goal": format!("Runs {name}.") });
+                Some(of_plan(name, &plan))
+            }
+            Err(error) => return Err(error),
+        });
+    }
+    Ok(tools)
+}
+
 /// The field of a run message that starts what a tool stands for, with its value; `None` for an unknown tool.
 pub(super) async fn target_of<'a>(
     api: &dyn CraneApi,
     tool: &'a str,
 ) -> Reply<Option<(&'static str, &'a str)>> {
     let plan = tool.strip_prefix(PLAN).unwrap_or(tool);
+    let name = tool.strip_prefix(WORKFLOW).unwrap_or(tool);
+    if let Some(starts) = api::starts(api).await {
+        // `plan_name` also finds a workflow, unless a stored plan has its name.
+        let mut targets = [("plan_name", plan), ("workflow", name)].into_iter();
+        return Ok(targets.find(|(_, name)| starts.iter().any(|start| start == name)));
+    }
     if stored(api, plan).await?.is_some() {
         return Ok(Some(("plan_name", plan)));
     }
-    let name = tool.strip_prefix(WORKFLOW).unwrap_or(tool);
+    Ok(workflow(api, name).await?.map(|_| ("workflow", name)))
+}
+
+async fn workflow(api: &dyn CraneApi, name: &str) -> Reply<Option<Value>> {
     let declared = find(api, format!("/tools/{}", api::escape(name))).await?;
-    Ok(declared
-        .filter(|tool| tool["workflow"].is_object())
-        .map(|_| ("workflow", name)))
+    Ok(declared.filter(|tool| tool["workflow"].is_object()))
 }
 
 async fn stored(api: &dyn CraneApi, name: &str) -> Reply<Option<Value>> {

@@ -9,8 +9,9 @@ use std::pin::pin;
 
 use bytes::Bytes;
 use crane_core::event::WaitKind;
+use crane_core::run::RunKind;
 use crane_core::run::view::{Search, ValueBudget};
-use crane_core::{Run, RunId, RunStatus, limits};
+use crane_core::{Run, RunId, RunStatus, limits, replay};
 use crane_store::{Filter, Page};
 use futures_util::{StreamExt as _, stream};
 use serde_json::Value;
@@ -74,6 +75,36 @@ impl Router {
         let read = self.read_match(id, &match_request(search)).await?;
         let summary = read.map(|run| run.text);
         Ok(summary.filter(|summary| summary_matches(summary, search)))
+    }
+
+    /// Whether a run is stored with these labels, and is no delivery, replay or scorer, nor a child of one. No event is
+    /// read, so the answer costs the same for every run, and a damaged one gives it too.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn is_ordinary_with(
+        &self,
+        id: RunId,
+        labels: &[(String, String)],
+    ) -> Result<bool, RouteError> {
+        let replayed = [(replay::STORED_LABEL.to_owned(), String::new())];
+        Ok(RunKind::of(id, None) == RunKind::Ordinary
+            && self.is_stored_with(id, labels).await?
+            && !self.is_stored_with(id, &replayed).await?)
+    }
+
+    async fn is_stored_with(
+        &self,
+        id: RunId,
+        labels: &[(String, String)],
+    ) -> Result<bool, RouteError> {
+        let filter = Filter {
+            labels: labels.to_vec(),
+            id_prefix: Some(id.to_string()),
+            skips_total: true,
+            ..Filter::default()
+        };
+        Ok(!self.list(filter, Page::new(0, 1)).await?.runs.is_empty())
     }
 
     /// Whether a bulk action may select a run.

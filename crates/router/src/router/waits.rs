@@ -81,6 +81,8 @@ impl fmt::Display for WaitPosition {
 /// A page that is being filled.
 struct Filling {
     kinds: Vec<WaitKind>,
+    /// If set, only ordinary runs with these labels count.
+    within: Option<Vec<(String, String)>>,
     /// One more than the page has, which shows whether others follow.
     most: usize,
     waits: Vec<(Position, Box<RawValue>)>,
@@ -119,6 +121,20 @@ impl Router {
     /// # Errors
     /// When the store fails.
     pub async fn waits(&self, query: WaitQuery) -> Result<WaitPage, RouteError> {
+        self.waits_within(query, None).await
+    }
+
+    /// The same, but with a label only of the runs that are [ordinary with it](Router::is_ordinary_with). That also holds
+    /// for the run in which the page begins.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn waits_within(
+        &self,
+        mut query: WaitQuery,
+        label: Option<(String, String)>,
+    ) -> Result<WaitPage, RouteError> {
+        query.labels.extend(label.clone());
         let kinds = match query.kinds.is_empty() {
             true => WaitKind::ANSWERABLE.to_vec(),
             false => query.kinds,
@@ -131,6 +147,7 @@ impl Router {
         };
         let mut filling = Filling {
             kinds,
+            within: label.map(|label| vec![label]),
             most: query.limit.saturating_add(1),
             waits: Vec::new(),
         };
@@ -166,6 +183,11 @@ impl Router {
         filling: &mut Filling,
     ) -> Result<(), RouteError> {
         let id = run.1;
+        if let Some(labels) = &filling.within
+            && !Box::pin(self.is_ordinary_with(id, labels)).await?
+        {
+            return Ok(());
+        }
         let kinds = filling.kinds.iter().copied();
         let request = Request::Waits(Box::new(RunWaits {
             kinds: kinds.filter(|kind| *kind != WaitKind::Diverged).collect(),

@@ -143,7 +143,8 @@ impl FromRequestParts<Api> for NamedInRun {
     }
 }
 
-fn run_id(text: &str) -> Result<RunId, ApiError> {
+/// The run with the id that a path has.
+pub(super) fn run_id(text: &str) -> Result<RunId, ApiError> {
     // Other spellings of a UUID than the one that is answered are not taken.
     let id = text.parse().ok().filter(|_| text.len() == 36);
     id.ok_or_else(|| ApiError::run_not_found(text))

@@ -18,6 +18,7 @@ use crane_router::RouteError;
 use http_body_util::BodyExt as _;
 use serde_json::json;
 
+use super::bound::Scope;
 use super::error::{ApiError, shorten};
 use super::routing::{Routes, handlers};
 use super::state::Api;
@@ -56,11 +57,16 @@ pub(super) fn is_upload(request: &Request) -> bool {
 )]
 async fn post_file(
     State(api): State<Api>,
+    scope: Option<Scope>,
     Extension(caller): Extension<Caller>,
     request: Request,
 ) -> Result<Response, ApiError> {
     let (parts, mut body) = request.into_parts();
     let [name, task, tenant] = query::values(parts.uri.query(), ["name", "task", "tenant"])?;
+    let tenant = match &scope {
+        Some(scope) => Some(bound_owner(scope, task.as_deref(), tenant.as_deref())?),
+        None => tenant,
+    };
     let name = valid_name(name).map_err(|problem| ApiError::parameter("name", problem))?;
     let files = api.node.runtime().files();
     if announced(&parts.headers).is_some_and(|bytes| bytes > files.limit() as u64) {
@@ -115,12 +121,15 @@ async fn post_file(
 )]
 async fn get_file(
     State(api): State<Api>,
+    scope: Option<Scope>,
     Extension(caller): Extension<Caller>,
     id: Result<Path<String>, PathRejection>,
     uri: Uri,
     headers: HeaderMap,
 ) -> Result<Response, ApiError> {
     let [task] = query::values(uri.query(), ["task"])?;
+    let own = scope.map(|scope| bound_owner(&scope, task.as_deref(), None));
+    let mut reader = own.transpose()?.as_deref().map(Tenant::new);
     let is_worker = task.is_some() && caller.role == Role::Work;
     if !is_worker {
         roles::permit(&caller, Role::Read)?;
@@ -131,7 +140,6 @@ async fn get_file(
         let detail = format!("file not found: {id}; the id of a file has 32 hexadecimal digits");
         ApiError::new(ErrorType::NotFound, detail).with(json!({ "file": id }))
     })?;
-    let mut reader = None;
     if let Some(task) = task {
         if is_worker {
             permit_task(&api, &caller, &task, file).await?;
@@ -159,6 +167,14 @@ pub(super) async fn respond(
         None => files.record(file).await?,
     };
     response::of(&files, record, request).await
+}
+
+/// The tenant of the files of a bound caller. A task would put that of its run in its place.
+fn bound_owner(scope: &Scope, task: Option<&str>, named: Option<&str>) -> Result<String, ApiError> {
+    match task {
+        Some(_) => Err(scope.refuse("has no tasks; leave the parameter task out")),
+        None => scope.own_tenant(named),
+    }
 }
 
 /// The tenant of a file that is for this run, or for the tenant that the request names.

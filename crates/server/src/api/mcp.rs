@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use axum::body::{Body, to_bytes};
 use axum::extract::Request;
+use axum::http::Method;
 use axum::http::header::CONTENT_TYPE;
 use axum::routing::{MethodRouter, post};
 use axum::{Extension, Router};
@@ -21,7 +22,7 @@ use super::body;
 use super::error::ApiError;
 use super::state::Api;
 use crate::life::{Life, Phase};
-use crate::token::Caller;
+use crate::token::{Bound, Caller};
 
 /// Where the server is.
 pub(super) const ROUTE: &str = "/mcp";
@@ -37,6 +38,7 @@ pub(super) fn handler(api: Api, routes: Router) -> MethodRouter<Api> {
             let local = Arc::new(LocalApi {
                 routes,
                 caller,
+                bound: head.extensions.get::<Bound>().cloned(),
                 life: api.life.clone(),
                 trace: super::trace::caller_span(&head.headers),
             });
@@ -48,8 +50,17 @@ pub(super) fn handler(api: Api, routes: Router) -> MethodRouter<Api> {
 struct LocalApi {
     routes: Router,
     caller: Caller,
+    bound: Option<Bound>,
     life: Life,
     trace: Option<TraceContext>,
+}
+
+/// Whether a call reads a plan or a workflow that the caller may start. Those routes are closed to it, but the server
+/// takes only the description and the parameters from them.
+fn describes_start(call: &ApiCall, bound: &Bound) -> bool {
+    let mut routes = ["/plans/", "/tools/"].into_iter();
+    let name = routes.find_map(|route| call.path.strip_prefix(route));
+    call.method == Method::GET && name.is_some_and(|name| bound.may_start(name))
 }
 
 impl CraneApi for LocalApi {
@@ -59,11 +70,13 @@ impl CraneApi for LocalApi {
             if self.life.phase() == Phase::Closing {
                 return Err("the node is stopping; try again".to_owned());
             }
+            let bound = self.bound.clone();
+            let bound = bound.filter(|bound| !describes_start(&call, bound));
             let mut request = Request::builder()
                 .method(call.method)
                 .uri(format!("{BASE}{}", call.path))
                 .header(CONTENT_TYPE, body::JSON)
-                .extension(OnBehalfOf(self.caller.clone()));
+                .extension(OnBehalfOf(self.caller.clone(), bound));
             if let Some(trace) = self.trace {
                 request = request.header("traceparent", trace.to_string());
             }

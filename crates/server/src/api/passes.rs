@@ -11,6 +11,7 @@ use crane_core::plan::Finding;
 use crane_router::RouteError;
 use serde_json::{Map, Value};
 
+use super::bound::Scope;
 use super::error::ApiError;
 use super::follow_links::ttl;
 use super::routing::{Routes, handlers};
@@ -36,6 +37,7 @@ pub(super) fn routes() -> Routes {
 )]
 async fn post_pass(
     State(api): State<Api>,
+    scope: Option<Scope>,
     Extension(caller): Extension<Caller>,
     request: Request,
 ) -> Result<Response, ApiError> {
@@ -65,6 +67,10 @@ async fn post_pass(
     order.sight.tools = asked.tools.unwrap_or_default();
     order.sight.confirm = asked.confirm.unwrap_or_default();
     order.sight.fixed = asked.input.unwrap_or_default();
+    if let Some(scope) = &scope {
+        scope.set_labels(&mut order.labels)?;
+        scope.check_workflow(&order.workflow).await?;
+    }
     if api.node.router().runs_move() {
         runtime.check_upgraded().await.map_err(RouteError::from)?;
     }

@@ -9,6 +9,7 @@ use crane_api_types::{ErrorType, PlanRun, Run, Schedule};
 use serde_json::json;
 
 use super::audit::Auditor;
+use super::bound::Scope;
 use super::error::ApiError;
 use super::plans::{Named, failed, not_found, page, page_query, refuse_late};
 use super::routing::{Routes, handlers};
@@ -59,7 +60,8 @@ async fn get_schedules(
 
 /// Runs a stored plan or a workflow now.
 ///
-/// If the plan has a schedule, the run obeys its `overlap`. That also works while the schedule is paused.
+/// If the plan has a schedule, the run obeys its `overlap`. That also works while the schedule is paused. For a
+/// caller that is bound to a tenant, the schedule has no effect.
 #[utoipa::path(
     post, path = "/plans/{name}/run", tag = "plans", operation_id = "run_plan",
     params(
@@ -79,6 +81,7 @@ async fn get_schedules(
 )]
 async fn post_plan_run(
     State(api): State<Api>,
+    scope: Option<Scope>,
     Extension(caller): Extension<Caller>,
     Named(name): Named,
     request: Request,
@@ -97,7 +100,7 @@ async fn post_plan_run(
     let terms = delayed(delay.as_deref(), at).map_err(|found| ApiError::invalid(&[found]))?;
     let runtime = api.node.runtime();
     let named = runtime.named_plan(&name).await.map_err(failed)?;
-    if named.plan.is_err() {
+    if named.plan.is_err() && scope.is_none() {
         require_plan(&api, &name).await?;
     }
     let mut request = submit::Request {
@@ -111,7 +114,11 @@ async fn post_plan_run(
         by: caller.name,
         ..submit::Request::default()
     };
-    runtime.trigger(&name, &mut request).await.map_err(failed)?;
+    match &scope {
+        // All tenants share the schedule, so its `overlap` would let one of them hold up or cancel the runs of others.
+        Some(scope) => scope.adopt(&mut request).await?,
+        None => runtime.trigger(&name, &mut request).await.map_err(failed)?,
+    }
     accept(&api, request, wait).await
 }
 

@@ -10,6 +10,7 @@ use crane_api_types::{Stats, StatsPoint, ToolStats};
 use crane_core::money::Usd;
 use crane_core::{Timestamp, limits, plan};
 
+use super::bound::Scope;
 use super::error::ApiError;
 use super::routing::{Routes, handlers};
 use super::runs::selection::AllFilters;
@@ -29,6 +30,8 @@ pub(super) fn routes() -> Routes {
 /// With `by` or any filter, even an empty `status`, the response also has `selection`: the figures of all stored runs that
 /// match. The points then count these runs by the time of their acceptance, and only calls of tools are still those of
 /// all runs. Replays and deliveries are not counted.
+///
+/// A caller that is bound to a tenant always gets the selection of its own runs, and nothing of nodes or tools.
 #[utoipa::path(
     get, path = "/stats", tag = "operating", operation_id = "stats",
     params(
@@ -50,10 +53,11 @@ pub(super) fn routes() -> Routes {
 )]
 async fn get_stats(
     State(api): State<Api>,
+    scope: Option<Scope>,
     RawQuery(query): RawQuery,
 ) -> Result<Response, ApiError> {
     let [window, step, node] = query::values(query.as_deref(), ["window", "step", "node"])?;
-    let selected = selection::read(query.as_deref().unwrap_or_default())?;
+    let selected = selection::read(query.as_deref().unwrap_or_default(), scope.as_ref()).await?;
     let longest = match selected {
         Some(_) => limits::FIGURE_SECONDS,
         None => limits::STATS_SECONDS,
@@ -62,6 +66,8 @@ async fn get_stats(
     let range = range(window.as_deref(), step.as_deref(), longest, now)?;
     let reports = api.node.router().reports();
     let asked = match node {
+        // The figures of a node are those of all tenants.
+        _ if scope.is_some() => [].into(),
         Some(name) => [nodes::find(&api, &name)?].into(),
         None => reports.nodes(),
     };

@@ -20,6 +20,7 @@ use utoipa::IntoParams;
 
 use super::audit::Auditor;
 use super::body::BodyLimit;
+use super::bound::Scope;
 use super::error::{ApiError, shorten};
 use super::plans::{Named, failed};
 use super::routing::{Routes, handlers};
@@ -68,7 +69,7 @@ impl FromRequestParts<Api> for NamedThread {
         let missing = || ApiError::parameter("key", "is missing; add the key of the thread");
         let key = key.ok_or_else(missing)?;
         Thread::check_key(&key).map_err(|problem| refused("key", &problem))?;
-        let tenant = checked_tenant(api, tenant)?;
+        let tenant = checked_tenant(api, Scope::of(parts, api)?.as_ref(), tenant)?;
         Ok(Self(Thread::named(&name, &key, tenant.as_deref())))
     }
 }
@@ -77,8 +78,15 @@ fn refused(parameter: &str, problem: &str) -> ApiError {
     ApiError::parameter(parameter, format!("is refused: {problem}"))
 }
 
-/// The parameter `tenant`. An empty one counts as none, as an empty label does.
-fn checked_tenant(api: &Api, given: Option<String>) -> Result<Option<String>, ApiError> {
+/// The parameter `tenant`. An empty one counts as none, as an empty label does. A bound caller always has its own.
+fn checked_tenant(
+    api: &Api,
+    scope: Option<&Scope>,
+    given: Option<String>,
+) -> Result<Option<String>, ApiError> {
+    if let Some(scope) = scope {
+        return scope.own_tenant(given.as_deref()).map(Some);
+    }
     let Some(name) = given.filter(|name| !name.is_empty()) else {
         return Ok(None);
     };
@@ -108,6 +116,7 @@ fn page_length(given: Option<String>) -> Result<usize, ApiError> {
 )]
 async fn get_threads(
     State(api): State<Api>,
+    scope: Option<Scope>,
     RawQuery(query): RawQuery,
 ) -> Result<Response, ApiError> {
     let names = ["name", "tenant", "limit", "after"];
@@ -121,7 +130,8 @@ async fn get_threads(
         let detail = "must be `next` of the last response";
         return Err(ApiError::parameter("after", detail));
     }
-    let (tenant, limit) = (checked_tenant(&api, tenant)?, page_length(limit)?);
+    let tenant = checked_tenant(&api, scope.as_ref(), tenant)?;
+    let limit = page_length(limit)?;
     let runtime = api.node.runtime();
     let page = runtime.threads(name.as_deref(), tenant.as_deref(), after.as_deref(), limit);
     answer::json(StatusCode::OK, &Box::pin(page).await.map_err(failed)?)
@@ -219,6 +229,7 @@ async fn post_stop(
 async fn put_state(
     auditor: Auditor,
     State(api): State<Api>,
+    scope: Option<Scope>,
     Extension(caller): Extension<Caller>,
     NamedThread(thread): NamedThread,
     request: Request,
@@ -240,6 +251,10 @@ async fn put_state(
         by: caller.name,
         ..submit::Request::default()
     };
+    if let Some(scope) = &scope {
+        scope.check_thread(&thread.name)?;
+        scope.set_labels(&mut run.labels)?;
+    }
     let subject = format!("thread {}", thread.name);
     let mut terms = Terms::default();
     terms.state = Some((thread, read_state(request).await?));

@@ -7,6 +7,7 @@ use crane_api_types::{NEXT, OpenWait};
 use crane_core::event::WaitKind;
 use crane_router::{WaitPosition, WaitQuery};
 
+use super::bound::Scope;
 use super::error::ApiError;
 use super::routing::{Routes, handlers};
 use super::state::Api;
@@ -36,10 +37,12 @@ pub(super) fn routes() -> Routes {
 )]
 async fn get_waits(
     State(api): State<Api>,
+    scope: Option<Scope>,
     RawQuery(query): RawQuery,
 ) -> Result<Response, ApiError> {
     let query = read(query.as_deref().unwrap_or_default())?;
-    let page = api.node.router().waits(query).await?;
+    let label = scope.as_ref().map(Scope::label);
+    let page = api.node.router().waits_within(query, label).await?;
     let mut response = answer::json(StatusCode::OK, &page.waits)?;
     let next = page.next.map(|next| next.to_string());
     if let Some(next) = next.and_then(|next| HeaderValue::try_from(next).ok()) {

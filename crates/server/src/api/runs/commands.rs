@@ -11,11 +11,13 @@ use axum::extract::{Request, State};
 use axum::http::{Method, StatusCode};
 use axum::response::Response;
 use crane_api_types::{ErrorType, Run};
+use crane_core::run::RetryOptions;
 use crane_core::{Address, RunCommand, RunId};
 use serde_json::{Value, json};
 use utoipa::openapi::Paths;
 
 use crate::api::answer::{self, Named, NamedInRun};
+use crate::api::bound::Scope;
 use crate::api::error::ApiError;
 use crate::api::routing::{Routes, handlers};
 use crate::api::state::Api;
@@ -91,11 +93,18 @@ async fn delete_run(
 )]
 async fn post_retry(
     State(api): State<Api>,
+    scope: Option<Scope>,
     Extension(caller): Extension<Caller>,
     Named(id): Named,
     request: Request,
 ) -> Result<Response, ApiError> {
-    let options = body::read_options(request, api.limits.request_bytes).await?;
+    let options: RetryOptions = body::read_options(request, api.limits.request_bytes).await?;
+    // They would raise a budget, make up the output of a step, or repeat a payment.
+    if let Some(scope) = scope.filter(|_| options != RetryOptions::default()) {
+        return Err(scope.refuse(
+            "retries without budget, assume and repeat; ask an operator of this installation",
+        ));
+    }
     apply(&api, id, RunCommand::Retry(options), caller).await
 }
 

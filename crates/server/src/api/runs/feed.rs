@@ -24,6 +24,7 @@ use tokio::time::Instant;
 
 use super::scores::ScoresOfRuns;
 use super::selection::{self, FeedFilters};
+use crate::api::bound::Scope;
 use crate::api::error::ApiError;
 use crate::api::events::{self, LAST_EVENT_ID, Subscriber};
 use crate::api::state::Api;
@@ -31,6 +32,8 @@ use crate::life::Phase;
 
 const COMMENT: &str = ": still here\n\n";
 const LAGGED: &str = r#"{"detail":"changes were lost; list the runs again"}"#;
+/// The id of every event for a bound caller. The cursor counts the changes of all tenants.
+const NO_CURSOR: &str = "0";
 /// A pause is at least so many times as long as the reads before it, which are slow for large runs.
 const REST: u32 = 4;
 
@@ -39,6 +42,8 @@ const REST: u32 = 4;
 /// The response is an endless stream of server-sent events: `event: run` has a RunSummary as its data. Changes of a run
 /// in quick succession become one event. Open the stream, then list the runs, and keep the summary with the higher `seq`.
 /// `event: lagged` means that changes were lost, and the runs should be listed again; the stream continues.
+///
+/// A caller that is bound to a tenant cannot resume: with `Last-Event-ID` its stream begins with `lagged`.
 #[utoipa::path(
     get, path = "/runs/events", tag = "runs", operation_id = "follow_runs",
     params(
@@ -49,16 +54,23 @@ const REST: u32 = 4;
 )]
 pub(super) async fn get_feed(
     State(api): State<Api>,
+    scope: Option<Scope>,
     RawQuery(query): RawQuery,
     headers: HeaderMap,
 ) -> Result<Response, ApiError> {
-    let (filter, mut search) = selection::read(query.as_deref().unwrap_or_default())?;
+    let (mut filter, mut search) = selection::read(query.as_deref().unwrap_or_default())?;
+    if let Some(scope) = &scope {
+        scope.narrow(&mut filter, &mut search).await?;
+    }
     // No store selects these runs, so the search checks its part too.
     let statuses = filter.statuses.iter().map(|status| status.as_str().into());
-    (search.statuses, search.labels) = (statuses.collect(), filter.labels);
+    search.statuses = statuses.collect();
+    search.labels.extend(filter.labels);
     (search.lineage, search.plan) = (filter.lineage, filter.plan);
     search.code_version = filter.code_version;
-    let cursor = match headers.get(LAST_EVENT_ID) {
+    let last = headers.get(LAST_EVENT_ID);
+    let has_gap = scope.is_some() && last.is_some();
+    let cursor = match last.filter(|_| scope.is_none()) {
         Some(id) => read_cursor(id.as_bytes()).ok_or_else(|| {
             ApiError::header(LAST_EVENT_ID, "must be the id of an event of this stream")
         })?,
@@ -72,7 +84,9 @@ pub(super) async fn get_feed(
         api,
         search,
         scores: filter.scores,
+        scope,
         cursor,
+        has_gap,
         pause: Duration::ZERO,
         _subscriber: Subscriber::new(),
     };
@@ -103,7 +117,10 @@ struct Feed {
     api: Api,
     search: Search,
     scores: Vec<Condition>,
+    scope: Option<Scope>,
     cursor: ChangeCursor,
+    /// Whether changes before the cursor were lost, and the client does not know yet.
+    has_gap: bool,
     pause: Duration,
     _subscriber: Subscriber,
 }
@@ -126,6 +143,7 @@ impl Feed {
         let before = self.id();
         let reports = self.api.node.router().reports();
         let (runs, mut has_gap) = reports.changes(&mut self.cursor).await;
+        has_gap |= std::mem::take(&mut self.has_gap);
         let (begun, mut summaries) = (Instant::now(), Vec::new());
         has_gap |= self
             .read(Vec::from_iter(runs), &mut summaries)
@@ -164,9 +182,7 @@ impl Feed {
                 score.is_some_and(|score| condition.admits(score.value))
             })
         });
-        let (router, search) = (self.api.node.router(), &self.search);
-        let reads =
-            stream::iter(runs).map(|run| async move { (run, router.matching(run, search).await) });
+        let reads = stream::iter(runs).map(|run| async move { (run, self.matching(run).await) });
         let mut reads = reads.buffered(limits::PARALLEL_READS);
         while let Some((run, summary)) = reads.next().await {
             summaries.extend(summary?.map(|summary| scores.add_to(run, summary)));
@@ -174,7 +190,19 @@ impl Feed {
         Ok(())
     }
 
+    async fn matching(&self, run: RunId) -> Result<Option<Bytes>, RouteError> {
+        if let Some(scope) = &self.scope
+            && !scope.owns(run).await?
+        {
+            return Ok(None);
+        }
+        self.api.node.router().matching(run, &self.search).await
+    }
+
     fn id(&self) -> String {
+        if self.scope.is_some() {
+            return NO_CURSOR.to_owned();
+        }
         Vec::from_iter(
             self.cursor
                 .iter()

@@ -17,6 +17,7 @@ use tokio::time::Instant;
 
 use super::scores::ScoresOfRuns;
 use super::selection::{self, AllFilters};
+use crate::api::bound::Scope;
 use crate::api::error::ApiError;
 use crate::api::state::Api;
 use crate::api::{answer, models, query};
@@ -50,9 +51,16 @@ use crate::api::{answer, models, query};
 )]
 pub(super) async fn get_runs(
     State(api): State<Api>,
+    scope: Option<Scope>,
     RawQuery(query): RawQuery,
 ) -> Result<Response, ApiError> {
     let mut asked = read(query.as_deref().unwrap_or_default())?;
+    if let Some(scope) = &scope {
+        scope.narrow(&mut asked.filter, &mut asked.search).await?;
+        if let Some(run) = asked.before {
+            scope.check_run(run).await?;
+        }
+    }
     let router = api.node.router();
     if let Some(run) = asked.before {
         asked.page.before = Some(router.position(run).await?);

@@ -13,6 +13,7 @@ use crane_router::RouteError;
 use serde_json::{Map, Value};
 
 use super::document;
+use crate::api::bound::Scope;
 use crate::api::error::{ApiError, shorten};
 
 /// The fields of a run message.
@@ -40,11 +41,12 @@ pub(super) async fn of_plan(plan: Value, runtime: &Runtime) -> Result<Request, A
     Ok(request)
 }
 
-/// What a body in JSON of at most `limit` bytes asks for.
+/// What a body in JSON of at most `limit` bytes asks for, within the `scope` of a bound caller.
 pub(super) async fn read(
     body: Bytes,
     limit: usize,
     runtime: &Runtime,
+    scope: Option<&Scope>,
 ) -> Result<Request, ApiError> {
     let (document, parsed_plan) = document::parse(&body, limit, runtime)?;
     drop(body);
@@ -54,6 +56,9 @@ pub(super) async fn read(
             format!("must be an object with \"prompt\", \"plan\" or \"plan_name\", and is {kind}");
         return Err(ApiError::invalid(&[finding("", message)]));
     };
+    if let Some(scope) = scope {
+        scope.check_members(&fields)?;
+    }
     let mut findings = Vec::new();
     let mut request = Request {
         prompt: take_text(&mut fields, "prompt", &mut findings),
@@ -68,6 +73,9 @@ pub(super) async fn read(
         terms: take_delay(&mut fields, &mut findings),
         ..Request::default()
     };
+    if let Some(scope) = scope {
+        scope.adopt(&mut request).await?;
+    }
     let completed = runtime.complete(&mut request).await;
     completed.map_err(RouteError::from)?;
     for name in fields.keys() {

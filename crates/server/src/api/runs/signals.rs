@@ -10,7 +10,7 @@ use axum::Extension;
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
-use crane_api_types::{DecisionComment, Role, RunSummary};
+use crane_api_types::{DecisionComment, ErrorType, Role, RunSummary};
 use crane_core::approvers::Sender;
 use crane_core::plan::Finding;
 use crane_core::run::{Signal, SignalKind, SignalTo};
@@ -20,6 +20,7 @@ use serde_json::{Value, json};
 
 use super::commands::about;
 use crate::api::answer::{self, NamedInRun};
+use crate::api::bound::Scope;
 use crate::api::error::ApiError;
 use crate::api::state::Api;
 use crate::api::{body, key, query, roles};
@@ -140,11 +141,12 @@ pub(super) async fn post_reject(
 )]
 pub(super) async fn post_answer(
     State(api): State<Api>,
+    scope: Option<Scope>,
     Extension(caller): Extension<Caller>,
     NamedInRun(run, step): NamedInRun,
     request: Request,
 ) -> Result<Response, ApiError> {
-    let signal = Signal {
+    let mut signal = Signal {
         to: receiver(step, &request)?,
         data: data(&api, request).await?,
         by: caller.name.clone(),
@@ -152,7 +154,17 @@ pub(super) async fn post_answer(
         kind: kind(&caller),
         sender: sender(&caller),
     };
-    send(&api, &caller, run, signal, StatusCode::OK).await
+    let Some(scope) = scope.filter(|_| signal.data.as_str().starts_with('"')) else {
+        return send(&api, &caller, run, signal, StatusCode::OK).await;
+    };
+    // A string approves nothing, but it could let a held workflow repeat its calls. As mere data it cannot.
+    signal.kind = SignalKind::Data;
+    let sent = send(&api, &caller, run, signal, StatusCode::OK).await;
+    sent.map_err(|error| match error.error_type {
+        ErrorType::Forbidden => scope
+            .refuse("cannot decide about a held workflow, nor answer an approval with a string"),
+        _ => error,
+    })
 }
 
 /// A person's yes or no to one step.

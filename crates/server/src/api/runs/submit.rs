@@ -19,6 +19,7 @@ use crane_core::{limits, plan};
 use crane_router::{RouteError, View};
 
 use super::message;
+use crate::api::bound::Scope;
 use crate::api::error::ApiError;
 use crate::api::state::Api;
 use crate::api::{answer, body, key, models, query, trace};
@@ -65,6 +66,7 @@ const SHORTEST_WAIT: Duration = Duration::from_millis(1);
 )]
 pub(super) async fn post_run(
     State(api): State<Api>,
+    scope: Option<Scope>,
     Extension(caller): Extension<Caller>,
     request: Request,
 ) -> Result<Response, ApiError> {
@@ -85,9 +87,12 @@ pub(super) async fn post_run(
     let limit = api.limits.request_bytes;
     let grammars = [Grammar::Json, Grammar::Yaml];
     let (grammar, bytes) = body::read_unparsed(&parts.headers, body, &grammars, limit).await?;
-    let mut request = match grammar {
-        Grammar::Json => message::read(bytes, limit, api.node.runtime()).await?,
-        Grammar::Yaml => {
+    let mut request = match (grammar, &scope) {
+        (Grammar::Json, _) => {
+            message::read(bytes, limit, api.node.runtime(), scope.as_ref()).await?
+        }
+        (Grammar::Yaml, Some(scope)) => return Err(scope.refuse_member("plan")),
+        (Grammar::Yaml, None) => {
             let plan = body::parse(grammar, &{ bytes }, limit)?;
             Box::pin(message::of_plan(plan, api.node.runtime())).await?
         }

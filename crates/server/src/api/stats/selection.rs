@@ -8,6 +8,7 @@ use crane_core::run::view::Search;
 use crane_store::Filter;
 use crane_store::figures::{Grouping, Query, Series, Tally};
 
+use crate::api::bound::Scope;
 use crate::api::error::ApiError;
 use crate::api::query;
 use crate::api::runs::selection;
@@ -23,10 +24,10 @@ pub(super) struct Selected {
     by: Option<Grouping>,
 }
 
-/// `None` for a query without a filter and without `by`.
-pub(super) fn read(text: &str) -> Result<Option<Selected>, ApiError> {
+/// `None` for a query without a filter and without `by`, unless its caller has a scope.
+pub(super) async fn read(text: &str, scope: Option<&Scope>) -> Result<Option<Selected>, ApiError> {
     let pairs = query::pairs(text)?;
-    if pairs.iter().all(|(name, _)| PLAIN.contains(&name.as_str())) {
+    if scope.is_none() && pairs.iter().all(|(name, _)| PLAIN.contains(&name.as_str())) {
         return Ok(None);
     }
     let [by, node] = query::values(Some(text), ["by", "node"])?;
@@ -34,7 +35,10 @@ pub(super) fn read(text: &str) -> Result<Option<Selected>, ApiError> {
         let problem = "cannot be combined with a filter or by, since stored runs belong to no node";
         return Err(ApiError::parameter("node", problem));
     }
-    let (filter, search) = selection::read(text)?;
+    let (mut filter, mut search) = selection::read(text)?;
+    if let Some(scope) = scope {
+        scope.narrow(&mut filter, &mut search).await?;
+    }
     let by = by.as_deref().map(grouping).transpose()?;
     Ok(Some(Selected { filter, search, by }))
 }
