@@ -1,5 +1,6 @@
 // A workflow that is held because its code does not make the calls that it has recorded: both sides, and the choices.
 
+import { isBound } from "../access.js";
 import { runLink } from "../address.js";
 import { h } from "../dom.js";
 import { json, line } from "../format.js";
@@ -65,6 +66,8 @@ export function comparison({ run_id: run, divergence: { reason, call, error, rec
  * @param {() => Promise<void>} runAgain
  */
 export function choices({ divergence: { call, error, may_keep: mayKeep = true } }, answer, runAgain) {
+  const again = button("Run the code again", runAgain, ".primary");
+  if (isBound()) return [h(".row", {}, again), note("Any other choice needs an operator of the whole installation.")];
   /** @type {(text: string, question: string, consequence: string, choice: string) => Element} */
   const confirmed = (text, question, consequence, choice) =>
     button(`${text}…`, () => dialog(question, h("p", {}, consequence), text, () => answer(choice)));
@@ -95,7 +98,7 @@ export function choices({ divergence: { call, error, may_keep: mayKeep = true } 
     h(
       ".row",
       {},
-      button("Run the code again", runAgain, ".primary"),
+      again,
       ways,
       confirmed("Fail the workflow", "Fail this workflow?", "Calls that have an undo are taken back.", "fail"),
     ),

@@ -144,7 +144,7 @@ function actions(view, retried) {
       await post(`${url}/retry`, options);
       retried();
     } catch (error) {
-      if (!error.details?.steps || options.repeat) throw error;
+      if (!error.details?.steps || options.repeat || isBound()) throw error;
       askForOutcomes(error.details.steps, (known) => retry({ ...options, ...known }));
     }
   };
