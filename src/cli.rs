@@ -79,7 +79,7 @@ static VERSION: LazyLock<String> =
 
 /// A durable runtime for AI-agent runs.
 ///
-/// A run executes a plan, a graph of tool calls. Independent steps run in parallel, every finished
+/// A run executes a workflow, which is a function in Python or TypeScript, or a plan in YAML. Every finished
 /// step is saved to disk, and after a crash the run resumes where it left off.
 #[derive(Debug, Parser)]
 #[command(name = "crane", version = VERSION.as_str(), propagate_version = true)]

@@ -166,13 +166,15 @@ fn cannot_listen(address: SocketAddr, error: &std::io::Error) -> Failure {
 fn greet(loaded: &Loaded, node: &Node, address: SocketAddr) -> Result<(), Failure> {
     let config = &loaded.config;
     let url = config.api.url(address);
-    let access = match config.api.tokens.len() {
-        0 if config.api.tokens.is_empty() => {
-            "anyone who can reach this address (no tokens are set)".to_owned()
-        }
-        0 => "tokens from an identity provider".to_owned(),
-        1 => "1 token".to_owned(),
-        count => format!("{count} tokens"),
+    let tokens = &config.api.tokens;
+    let mut ways = Vec::from_iter(tokens.issuer_names().map(|name| format!("issuer {name}")));
+    match tokens.len() {
+        0 => {}
+        count => ways.push(output::counted(count, "token")),
+    }
+    let access = match ways.is_empty() {
+        true => "anyone who can reach this address (no tokens are set)".to_owned(),
+        false => ways.join(", "),
     };
     let file = match &loaded.file {
         Some(path) => path.display().to_string(),
