@@ -143,6 +143,9 @@ export class ApiError extends CraneError {
   }
 }
 
+/** The server no longer accepts the token in CRANE_TOKEN_FILE, which may be renewed at any moment. */
+export class StaleToken extends ApiError {}
+
 function parse(body: string): ErrorBody {
   try {
     const error = JSON.parse(body) as ErrorBody
@@ -155,6 +158,6 @@ function parse(body: string): ErrorBody {
 
 /** Whether the same request may succeed later. */
 export function isRetryable(error: unknown): error is ApiError | Unreachable {
-  if (error instanceof ApiError) return error.status === 408 || error.status === 429 || error.status >= 500
-  return error instanceof Unreachable
+  if (error instanceof ApiError && (error.status === 408 || error.status === 429 || error.status >= 500)) return true
+  return error instanceof Unreachable || error instanceof StaleToken
 }

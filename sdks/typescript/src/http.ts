@@ -4,10 +4,11 @@ import { channel } from 'node:diagnostics_channel'
 import http from 'node:http'
 import https from 'node:https'
 import { Readable } from 'node:stream'
-import { ApiError, CraneError, Unreachable } from './errors.js'
+import { ApiError, CraneError, StaleToken, Unreachable } from './errors.js'
 import { isBun } from './hosts.js'
 import { addErrors } from './http/bun.js'
 import { CONNECT_MS, IDLE_MS, Pool } from './http/pool.js'
+import { defaultToken, TokenFile } from './http/token.js'
 import { HttpProxy } from './proxy.js'
 
 // Tracers listen here. While one does, it gets to see all requests.
@@ -23,7 +24,7 @@ export const ownAgents = new WeakSet<object>()
 export interface Connection {
   /** One URL, or those of several nodes separated by commas. Default: CRANE_SERVER, or http://127.0.0.1:8080. */
   server?: string
-  /** Default: CRANE_TOKEN. */
+  /** Default: CRANE_TOKEN, or what the file in CRANE_TOKEN_FILE holds at each request. */
   token?: string
   /** An HTTP proxy, such as http://user:password@proxy.internal:3128. Default: CRANE_PROXY; '' means no proxy. */
   proxy?: string
@@ -69,7 +70,7 @@ export function endpoints({ server, token, proxy }: Connection): Endpoint[] {
 /** A node's address, the token for it, and kept-alive connections. Requests throw `ApiError` or `Unreachable`. */
 export class Endpoint {
   readonly url: string
-  readonly token: string
+  readonly token: string | TokenFile
   readonly isTls: boolean
   readonly #agent: http.Agent
   readonly #pool: Pool | undefined
@@ -78,15 +79,15 @@ export class Endpoint {
 
   constructor(
     server: string,
-    token?: string,
+    token?: string | TokenFile,
     readonly proxy?: HttpProxy,
   ) {
     this.url = server.trim().replace(/\/+$/, '')
-    this.token = (token ?? process.env.CRANE_TOKEN ?? '').trim()
+    this.token = token instanceof TokenFile ? token : (token?.trim() ?? defaultToken())
     if (!/^https?:\/\//.test(this.url) || !URL.canParse(this.url)) {
       throw new CraneError(`invalid server "${this.url}"; use a URL such as http://127.0.0.1:8080`)
     }
-    if (/[^\t -~\x80-\xff]/.test(this.token)) {
+    if (typeof this.token === 'string' && /[^\t -~\x80-\xff]/.test(this.token)) {
       throw new CraneError('invalid token: it has a character that no header can have; check `token` or CRANE_TOKEN')
     }
     this.isTls = this.url.startsWith('https:')
@@ -115,6 +116,7 @@ export class Endpoint {
     const response = await this.#pool.send(`${head}\r\n${body}`, timeoutMs, signal)
     const whole = { body: response.body, headers: response.headers }
     if (response.status >= 300) throw this.#refusal(response.status, whole)
+    this.accepted()
     return this.#checked(whole)
   }
 
@@ -154,7 +156,10 @@ export class Endpoint {
         socket.connecting ? socket.once('connect', () => (sent = true)) : (sent = true),
       )
       request.setTimeout(timeoutMs, () => request.destroy(Object.assign(new Error('timed out'), { code: 'ETIMEDOUT' })))
-      request.on('response', resolve)
+      request.on('response', (response) => {
+        if ((response.statusCode ?? 500) < 300) this.accepted()
+        resolve(response)
+      })
       request.on('error', (error) =>
         reject(error instanceof ApiError ? error : new Unreachable(this.#place, error, sent)),
       )
@@ -176,8 +181,14 @@ export class Endpoint {
 
   #headers({ headers, isAnonymous }: Request): Record<string, string> {
     const all: Record<string, string> = { 'content-type': 'application/json', ...headers }
-    if (this.token && !isAnonymous) all.authorization = `Bearer ${this.token}`
+    const { token } = this
+    if (token && !isAnonymous) all.authorization = `Bearer ${token instanceof TokenFile ? token.read() : token}`
     return all
+  }
+
+  /** Notes that a request with its token has succeeded. */
+  accepted(): void {
+    if (this.token instanceof TokenFile) this.token.wasAccepted = true
   }
 
   #checked(response: Response): Response {
@@ -194,7 +205,8 @@ export class Endpoint {
     if (status < 400 && headers.location) {
       return new ApiError(status, `${this.#place} redirects to ${headers.location}; check CRANE_SERVER`)
     }
-    const error = new ApiError(status, body, Number(headers['retry-after']) * 1000 || 0)
+    const isStale = status === 401 && this.token instanceof TokenFile && this.token.wasAccepted
+    const error = new (isStale ? StaleToken : ApiError)(status, body, Number(headers['retry-after']) * 1000 || 0)
     const mayBeOfProxy = !this.isTls && error.errorType === 'http_error'
     return (mayBeOfProxy && this.proxy?.failure(this.#place, status)) || error
   }

@@ -12,6 +12,7 @@ import { currentScope, currentTool } from './workflow/scope.js'
 type Labels = Record<string, string>
 
 const STARTED_BY = 'started_by'
+const BOUND = 'tenant_bound'
 const MOST_LABELS = 64
 
 /** Whether the program has made a client, with which a tool could start a run. */
@@ -72,6 +73,8 @@ function inherited({ run_id, tenant: name, workflow, labels }: Task, given: Labe
   // The task of a tool does not say which label has its tenant.
   const tenant = Object.entries(own).filter(([one, value]) => value === name && one === (workflow?.tenant_label ?? one))
   if (tenant.length && tenant.every(([one, value]) => (given[one] ?? value) !== value)) return given
+  // It keeps concurrency keys within the tenant, and the node ignores it when it compares requests.
+  tenant.push(...Object.entries(own).filter(([one]) => one === BOUND))
   // A label that is `undefined` is not sent, and must not take the tenant away.
   given = Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined))
   // Any other client may send the same request with this key, and would be refused for other labels.

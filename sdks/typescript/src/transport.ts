@@ -1,7 +1,7 @@
 // The client's requests: repeats where they are safe, and streams of events.
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { ApiError, isRetryable, Unreachable } from './errors.js'
+import { ApiError, isRetryable, StaleToken, Unreachable } from './errors.js'
 import { backoff, type Endpoint, type Response } from './http.js'
 import { reportClient } from './instrument/escapes.js'
 import { encode } from './json/encode.js'
@@ -57,7 +57,7 @@ export class Transport {
         this.failed(node, error)
         if (error instanceof Unreachable && !error.sent && failures + 1 < this.nodes.length) continue
         giveUp ??= performance.now() + this.retryForMs
-        const hadNoEffect = error instanceof ApiError ? error.status === 429 : !error.sent
+        const hadNoEffect = error instanceof ApiError ? [401, 429].includes(error.status) : !error.sent
         const isSafe = repeat || method === 'GET' || key !== undefined || hadNoEffect
         const ms = Math.max(backoff(failures), error instanceof ApiError ? error.retryAfterMs : 0)
         if (!isSafe || performance.now() + ms > giveUp) throw error
@@ -89,6 +89,7 @@ export class Transport {
         signal?.throwIfAborted()
         if (!isRetryable(error)) throw error
         this.failed(node, error)
+        if (error instanceof StaleToken) giveUp = Math.min(giveUp, performance.now() + this.retryForMs)
         if (failures + 1 >= this.nodes.length && performance.now() > giveUp) throw error
       }
       if (failures) await pause(backoff(failures), signal)

@@ -2,7 +2,9 @@
 
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { type AddressInfo, createServer, type Socket } from 'node:net'
+import { tmpdir } from 'node:os'
 import { it, type TestContext } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
 import { ApiError, Client, Unreachable } from 'crane-runtime'
@@ -14,10 +16,10 @@ const WHOLE = `${OK}Content-Length: ${Buffer.byteLength(BODY)}\r\n\r\n${BODY}`
 const CHUNKED = `${OK}Transfer-Encoding: chunked\r\n\r\n9;a=b\r\n{"text":"\r\n5\r\nné"}\r\n0\r\nx-trailer: 1\r\n\r\n`
 
 /** Returns a client of a server that answers each request in one way. */
-async function serve(t: TestContext, respond: (socket: Socket) => unknown) {
+async function serve(t: TestContext, respond: (socket: Socket, request: string) => unknown) {
   const sockets: Socket[] = []
   const server = createServer({ noDelay: true }, (socket) => {
-    sockets.push(socket.on('data', () => respond(socket)).on('error', () => {}))
+    sockets.push(socket.on('data', (data) => respond(socket, String(data))).on('error', () => {}))
   })
   await once(server.listen(0, '127.0.0.1'), 'listening')
   t.after(() => (server.close(), sockets.forEach((socket) => socket.destroy())))
@@ -88,6 +90,27 @@ it('names the address that redirects, or answers with something else than JSON',
 
 it('names the setting of a token that no header can have', () => {
   for (const token of ['one\ntwo', 'one…']) assert.throws(() => new Client({ token }), /invalid token.*CRANE_TOKEN/)
+})
+
+it('sends the last token that CRANE_TOKEN_FILE has held, also on an open connection', async (t) => {
+  const folder = mkdtempSync(`${tmpdir()}/crane-`)
+  const file = (process.env.CRANE_TOKEN_FILE = `${folder}/token`)
+  t.after(() => (delete process.env.CRANE_TOKEN_FILE, rmSync(folder, { recursive: true })))
+  assert.throws(() => new Client(), /token: ENOENT.*check CRANE_TOKEN_FILE/)
+  assert.doesNotThrow(() => new Client({ token: 'given' }))
+  writeFileSync(file, ' \n')
+  assert.throws(() => new Client(), /token: it is empty/)
+  writeFileSync(file, 'first')
+  const seen: unknown[] = []
+  const { client, sockets } = await serve(t, (socket, request) => {
+    seen.push(/Bearer (.*)/.exec(request)?.[1])
+    socket.write(WHOLE)
+  })
+  for (const text of ['first\n', 'second', '', 'two\r\nlines']) {
+    writeFileSync(file, text)
+    await client.result('a')
+  }
+  assert.deepEqual([seen, sockets.length], [['first', 'second', 'second', 'second'], 1])
 })
 
 it('closes the connection of an aborted request', async (t) => {

@@ -50,6 +50,7 @@ class Client(Administration):
     """Starts, follows and changes runs. `server` and `token` default to CRANE_SERVER and CRANE_TOKEN.
 
     `server` may name several nodes, separated by commas. The client stays with one until that fails.
+    Without either token, it reads the file in CRANE_TOKEN_FILE for each request.
     `proxy` is the URL of an HTTP proxy, by default CRANE_PROXY; "" means none.
 
     Methods raise `ApiError` or `Unreachable`. While the server is unavailable, requests that cannot take effect

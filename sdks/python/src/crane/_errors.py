@@ -106,6 +106,12 @@ class ApiError(Error):
         return "\n".join([f"{self.detail} ({self.status} {self.error_type})", *lines])
 
 
+class StaleToken(ApiError):
+    """The server no longer accepts the token in CRANE_TOKEN_FILE, which may be renewed at any moment."""
+
+
 def is_retryable(error: Error) -> bool:
     """Whether the same request may succeed later."""
-    return not isinstance(error, ApiError) or error.status in (408, 429) or error.status >= 500
+    if isinstance(error, StaleToken) or not isinstance(error, ApiError):
+        return True
+    return error.status in (408, 429) or error.status >= 500

@@ -6,13 +6,15 @@ import selectors
 import socket
 import ssl
 import sys
-from collections.abc import Mapping
+import time
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from urllib.parse import quote, urlsplit
 
-from ._errors import ApiError, Unreachable
+from ._errors import ApiError, StaleToken, Unreachable
 from ._proxy import Proxy, configured
 from ._response import Response
+from ._token_file import Token, TokenFile, default_token
 
 CONNECT_SECONDS = 3.0
 PIECE_BYTES = 64 * 1024
@@ -35,11 +37,12 @@ def backoff(failures: int) -> float:
 
 
 class Endpoint:
-    """A node's address, the token for it, and the proxy that leads there. CRANE_TOKEN is the default."""
+    """A node's address, the token for it, and the proxy that leads there. The environment has the default token."""
 
-    def __init__(self, url: str, token: str | None, proxy: Proxy | None = None) -> None:
+    def __init__(self, url: str, token: Token | None, proxy: Proxy | None = None) -> None:
         self.url = url.strip().rstrip("/")
-        self.token = (os.environ.get("CRANE_TOKEN", "") if token is None else token).strip()
+        self.token = default_token() if token is None else token
+        self._file = self.token if isinstance(self.token, TokenFile) else None
         parts = urlsplit(self.url)
         if parts.scheme not in ("http", "https") or not parts.hostname:
             raise ValueError(f'invalid server "{self.url}"; use a URL such as http://127.0.0.1:8080')
@@ -48,7 +51,8 @@ class Endpoint:
         self.port = parts.port or (443 if self.tls else 80)
         self._base = parts.path + "/api/v1"
         self._headers = _header_lines({"Host": parts.netloc, "User-Agent": "crane-python"})
-        self._authorization = _header_lines({"Authorization": f"Bearer {self.token}"} if self.token else {})
+        fixed = self.token.strip() if isinstance(self.token, str) else ""
+        self._authorization = _header_lines({"Authorization": f"Bearer {fixed}"} if fixed else {})
         self.proxy = proxy
         self.first_hop = (proxy.host, proxy.port) if proxy else (self.host, self.port)
         self.route = f"{self.url} through the proxy {proxy.address}" if proxy else self.url
@@ -68,19 +72,40 @@ class Endpoint:
         """Returns the bytes before a body of this length."""
         headers = {"Content-Type": "application/json", **headers}
         # The model proxy needs no token, and may pass that header on to a provider.
-        own = "" if path.startswith("/proxy/") else self._authorization
+        if path.startswith("/proxy/"):
+            own = ""
+        else:
+            own = f"Authorization: Bearer {self._file.read()}\r\n" if self._file else self._authorization
         lines = f"{self._headers}{own}{_header_lines(headers)}Content-Length: {length}\r\n"
         return f"{method} {self._base}{path} HTTP/1.1\r\n{lines}\r\n".encode()
 
-    def open_head(self, method: str, path: str, headers: Mapping[str, str]) -> bytes:
-        """Returns what many requests share: the bytes before the digits of their length."""
-        return self.head(method, path, 0, headers).removesuffix(b"0\r\n\r\n")
+    def open_head(self, method: str, path: str, headers: Mapping[str, str]) -> Callable[[], bytes]:
+        """Returns a function for what many quick requests share: the bytes before the digits of their length.
+
+        It reads a token's file only once a second.
+        """
+
+        def head(_second: int) -> bytes:
+            return self.head(method, path, 0, headers).removesuffix(b"0\r\n\r\n")
+
+        if not self._file:
+            fixed = head(0)
+            return lambda: fixed
+        latest = functools.lru_cache(maxsize=1)(head)
+        return lambda: latest(int(time.monotonic()))
+
+    def accepted(self) -> None:
+        """Notes that a request has succeeded."""
+        if self._file:
+            self._file.was_accepted = True
 
     def refusal(self, status: int, body: bytes, retry_after: str = "") -> ApiError:
         """Returns the error for a response that is not a success. Without TLS, it may be the proxy's own."""
         error = ApiError(status, body, retry_after)
         if self.proxy and not self.tls and status in (401, 407) and error.error_type == "http_error":
             return self.proxy.unauthorized(status)
+        if status == 401 and self._file and self._file.was_accepted:
+            return StaleToken(status, body, retry_after)
         return error
 
 
@@ -90,7 +115,7 @@ class Embedded:
     node: tuple[str, str] | None = None
 
 
-def endpoints(server: str | None, token: str | None, proxy: str | None = None) -> list[Endpoint]:
+def endpoints(server: str | None, token: Token | None, proxy: str | None = None) -> list[Endpoint]:
     """Returns the nodes in `server`, which commas separate. CRANE_SERVER is the default, then the embedded node."""
     if Embedded.node and not (server or os.environ.get("CRANE_SERVER")):
         return [Endpoint(*Embedded.node)]
@@ -138,6 +163,7 @@ class Connection:
             self.close()
         if response.status >= 300:
             raise self.endpoint.refusal(response.status, response.take())
+        self.endpoint.accepted()
         return response.take()
 
     def send(self, request: bytes, timeout: float) -> None:

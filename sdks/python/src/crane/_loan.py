@@ -49,7 +49,7 @@ class Loan:
 
     def ask(self, batch: Batch) -> bool:
         """Sends a question. Returns whether all of it has left."""
-        self.question = question = Question(batch, b"%b%d\r\n\r\n%b" % (self._head, len(batch.body), batch.body))
+        self.question = question = Question(batch, b"%b%d\r\n\r\n%b" % (self._head(), len(batch.body), batch.body))
         try:
             question.unsent = question.unsent[self._socket.send(question.unsent) :]
         except OSError:

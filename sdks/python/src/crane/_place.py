@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from . import _replay_worker
 from ._channel import AsyncChannel, BlockingChannel
 from ._http import endpoints
+from ._token_file import Token, default_token
 from ._transport import Transport
 from ._workflows.embedded import Attachment, attach
 
@@ -20,7 +21,7 @@ _RETRY_SECONDS = 15
 class Place:
     """A server with the way to it. Arguments that are `None` come from the environment."""
 
-    def __init__(self, server: str | None, token: str | None, proxy: str | None, node: Attachment | None = None):
+    def __init__(self, server: str | None, token: Token | None, proxy: str | None, node: Attachment | None = None):
         self.server = server
         self.token = token
         self.proxy = proxy
@@ -52,12 +53,12 @@ def place_of(worker: "Worker", embeds: bool) -> Place:
     if _replay_worker.is_active():
         # The replays need not be on the server that the program names.
         if server := os.environ.get("CRANE_SERVER"):
-            return _named(server, os.environ.get("CRANE_TOKEN", ""), os.environ.get("CRANE_PROXY", ""))
+            return _named(server, default_token(), os.environ.get("CRANE_PROXY", ""))
         if not worker.server:
             raise ValueError("missing server of a replay worker, which starts no embedded node; set CRANE_SERVER")
     if embeds and not has_server(worker):
         return _embedded(attach(worker.data_dir))
-    token = os.environ.get("CRANE_TOKEN", "") if worker.token is None else worker.token
+    token = default_token() if worker.token is None else worker.token
     proxy = os.environ.get("CRANE_PROXY", "") if worker.proxy is None else worker.proxy
     return _named(worker.server or os.environ.get("CRANE_SERVER"), token, proxy)
 

@@ -16,7 +16,7 @@ from typing import Any, Protocol
 
 from pydantic_core import from_json
 
-from ._errors import ApiError, Error, Unreachable
+from ._errors import ApiError, Error, Unreachable, is_retryable
 from ._http import Connection
 from ._ledger import Batch, Ledger
 from ._loan import Loan, Question
@@ -338,7 +338,7 @@ class Session:
 
     def _recover(self, connection: Connection, batch: Batch, error: Error) -> None:
         status = error.status if isinstance(error, ApiError) else None
-        if status in (401, 403, 407):
+        if status in (401, 403, 407) and not is_retryable(error):
             raise error
         with self._lock:
             if self._is_closed:

@@ -18,6 +18,7 @@ calling_tool = contextvars.ContextVar[dict[str, Any] | None]("crane_calling_tool
 """In a call of a tool: its task."""
 
 _STARTED_BY = "started_by"
+_BOUND = "tenant_bound"
 _MOST_LABELS = 64
 
 
@@ -77,6 +78,9 @@ def _inherited(task: dict[str, Any], given: Labels, is_shared: bool) -> Labels:
     tenant = {one: value for one, value in own.items() if value == task.get("tenant") and name in (None, one)}
     if tenant and all(given.get(one, value) != value for one, value in tenant.items()):
         return given
+    if _BOUND in own:
+        # It keeps concurrency keys within the tenant, and the node ignores it when it compares requests.
+        tenant[_BOUND] = own[_BOUND]
     if is_shared:
         # Any other client may send the same request with this key, and would be refused for other labels.
         return {**tenant, **given}

@@ -7,7 +7,7 @@ from contextlib import suppress
 from typing import Literal
 
 from ._channel import Channel
-from ._errors import ApiError, Error, Unreachable, is_retryable
+from ._errors import ApiError, Error, StaleToken, Unreachable, is_retryable
 from ._http import Endpoint, backoff
 from ._response import Response
 
@@ -93,7 +93,7 @@ class Transport:
                     untried -= 1
                     continue
                 give_up = min(give_up, time.monotonic() + self.retry_for)
-                had_no_effect = error.status == 429 if isinstance(error, ApiError) else not error.sent
+                had_no_effect = error.status in (401, 429) if isinstance(error, ApiError) else not error.sent
                 is_harmless = method == "GET" or key is not None or had_no_effect
                 is_safe = is_harmless or repeat == "always"
                 pause = max(backoff(failures), error.retry_after if isinstance(error, ApiError) else 0)
@@ -142,6 +142,8 @@ class Transport:
             except Error as error:
                 _check(deadline)
                 self.failed(node, error)
+                if isinstance(error, StaleToken):
+                    give_up = min(give_up, time.monotonic() + self.retry_for)
                 has_tried_all = failures + 1 >= len(self._endpoints)
                 if not is_retryable(error) or (has_tried_all and time.monotonic() > give_up):
                     raise
@@ -242,6 +244,7 @@ async def _begin(node: Endpoint, channel: Channel, request: bytes, deadline: flo
     if response.status >= 300:
         body = await _read_all(channel, response, deadline)
         raise node.refusal(response.status, body, response.headers.get("retry-after", ""))
+    node.accepted()
     return response
 
 

@@ -2,7 +2,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Client, Submission } from '../client.js'
-import { ApiError, isRetryable } from '../errors.js'
+import { ApiError, isRetryable, StaleToken } from '../errors.js'
 import { backoff, path, query } from '../http.js'
 import { decode } from '../json/decode.js'
 import { start } from '../starter.js'
@@ -60,7 +60,9 @@ export class Summaries {
     let run = await ask(WAIT_MS.first)
     for (let early = 0; !ENDED.includes(run.status);) {
       const askedAt = performance.now()
-      run = await ask(WAIT_MS.later).catch((error: unknown) => (isRetryable(error) ? run : Promise.reject(error)))
+      run = await ask(WAIT_MS.later).catch((error: unknown) =>
+        error instanceof StaleToken || !isRetryable(error) ? Promise.reject(error) : run,
+      )
       // A node that shuts down responds at once, again and again.
       early = !ENDED.includes(run.status) && performance.now() < askedAt + EARLY_MS ? early + 1 : 0
       if (early) await sleep(backoff(early))

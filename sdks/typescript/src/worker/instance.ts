@@ -26,6 +26,7 @@ export class Instance {
   readonly #thread = takeThread()
   readonly #runner: Runner
   readonly #host: Host | undefined
+  readonly #nodes: Nodes
   readonly #texts: Texts
   readonly #changed = new Wakeup()
   #stops = 0
@@ -43,7 +44,7 @@ export class Instance {
     const send = (command: Command) => this.#send(command)
     const onIdle = () => (this.#stops || this.#isRetired) && this.#changed.notify()
     // Entries, text and files go out from this thread. The session's thread logs what is unreachable.
-    const nodes = new Nodes(endpoints(setup), () => {})
+    const nodes = (this.#nodes = new Nodes(endpoints(setup), () => {}))
     const texts = (this.#texts = new Texts(nodes, setup.session, hooks.log))
     this.#runner = new Runner({ ...hooks, slots: setup.slots, texts, send, onIdle })
     if (!setup.workflowSlots) return
@@ -108,6 +109,8 @@ export class Instance {
   #handle(notice: Notice): void {
     switch (notice.type) {
       case 'ready':
+        // The session's thread has declared with the same token.
+        this.#nodes.current.accepted()
         return this.hooks.onReady?.()
       case 'tasks':
         return this.#start(notice.tasks, notice.receivedAt)

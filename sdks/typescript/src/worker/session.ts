@@ -4,7 +4,7 @@
 //   report   sends results, progress, free slots and heartbeats while that question is open
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { ApiError } from '../errors.js'
+import { ApiError, StaleToken } from '../errors.js'
 import { path } from '../http.js'
 import { decode } from '../json/decode.js'
 import type { Batch, Ledger } from './ledger.js'
@@ -190,7 +190,7 @@ export class Session {
       response = decode((await node.request(request)).body) as WorkResponse
     } catch (error) {
       const status = error instanceof ApiError ? error.status : 0
-      if ([401, 403, 407].includes(status)) throw error
+      if ([401, 403, 407].includes(status) && !(error instanceof StaleToken)) throw error
       if ([400, 413, 422].includes(status)) this.ledger.isolate(batch, (error as Error).message)
       else this.ledger.restore(batch)
       await sleep(this.nodes.failed(node, error as Error))

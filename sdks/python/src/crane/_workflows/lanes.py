@@ -36,7 +36,7 @@ class Lane:
     def send(self, batch: Batch, body: bytes) -> None:
         """Sends a request. Raises `OSError`."""
         self.batch, self.ticks, self._response = batch, 0, None
-        request = b"%b%d\r\n\r\n%b" % (self._head, len(body), body)
+        request = b"%b%d\r\n\r\n%b" % (self._head(), len(body), body)
         if self.socket.send(request) < len(request):
             raise OSError("the request does not fit the buffer")
 
