@@ -12,6 +12,7 @@ use crate::mail::runs::Hint;
 use crate::mail::submit::{Request, SubmitError};
 use crate::support::error::finding;
 use crate::triggers::concurrency::entry;
+use crate::triggers::concurrency::scope::{LineName, Scope};
 use crate::triggers::concurrency::thread::{self, entry::Kind};
 
 impl Runtime {
@@ -31,7 +32,7 @@ impl Runtime {
         request: &Request,
         labels: &Labels,
         claims: &[Claim],
-    ) -> Result<(), SubmitError> {
+    ) -> Result<Vec<LineName>, SubmitError> {
         if let (Some(order), [claim]) = (&request.order, claims)
             && order.held_lines.contains(&claim.line())
         {
@@ -44,8 +45,8 @@ impl Runtime {
                 problem,
             )]));
         }
-        let tenant = self.services.tenants.of(labels);
-        Ok(entry::enter(&self.services, (id, Round(1)), &tenant, claims).await??)
+        let scope = Scope::of(&self.services, Some(labels));
+        Ok(entry::enter(&self.services, (id, Round(1)), &scope, claims).await??)
     }
 
     /// Makes a change that begins another round of an ended run, for which it needs its places again.
@@ -70,10 +71,11 @@ impl Runtime {
         // A delayed run joins its lines when it is due.
         let claims = run.claims(round).filter(|_| !run.was_never_due());
         let claims = Vec::from_iter(claims.cloned());
-        let tenant = self.services.tenants.share(&run).tenant;
+        let labels = run.accepted.as_deref().map(|accepted| &accepted.labels);
+        let scope = Scope::of(&self.services, labels);
         let (thread, kind) = (run.thread().cloned(), Kind::of_retry(&run));
         drop(run);
-        entry::enter(&self.services, (id, round), &tenant, &claims)
+        let lines = entry::enter(&self.services, (id, round), &scope, &claims)
             .await
             .map_err(ReadError::from)??;
         let changed = match &thread {
@@ -83,7 +85,7 @@ impl Runtime {
             None => self.change(id, input, by).await,
         };
         if changed.is_err() {
-            entry::withdraw(&self.services, (id, round), &claims).await;
+            entry::withdraw(&self.services, (id, round), &lines).await;
         }
         changed
     }

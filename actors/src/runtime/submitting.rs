@@ -52,7 +52,7 @@ impl Runtime {
         self.services.plans.keep_parsed(written, plan)
     }
 
-    /// Refuses a request with terms while a node of an earlier release could take its run over.
+    /// Refuses a request with terms, or of a bound caller, while a node of an earlier release could take its run over.
     ///
     /// # Errors
     /// [`SubmitError::Invalid`] in that case; or when the store fails.
@@ -60,7 +60,8 @@ impl Runtime {
         if self.services.store.keeps_large_tables().await? {
             return Ok(());
         }
-        let problem = "a node of an earlier release is in the cluster, and knows neither delays nor threads; finish the upgrade first";
+        let problem = "a node of an earlier release is in the cluster, and knows neither delays nor threads, \
+            nor callers that are bound to a tenant; finish the upgrade first";
         let found = crate::support::error::finding("", problem.to_owned());
         Err(self.refuse(SubmitError::Invalid(vec![found])))
     }
@@ -139,9 +140,12 @@ impl Runtime {
         let mut claims = submission.accepted.claims.clone();
         // A delayed run joins its lines when it is due.
         claims.retain(|_| opening.as_ref().is_none_or(|opening| opening.at.is_none()));
-        if !claims.is_empty() {
-            Box::pin(self.enter(id, request, &submission.accepted.labels, &claims)).await?;
-        }
+        let lines = match claims.is_empty() {
+            true => Vec::new(),
+            false => {
+                Box::pin(self.enter(id, request, &submission.accepted.labels, &claims)).await?
+            }
+        };
         let (reply, answer) = oneshot::channel();
         let (watcher, end) = watch.then(oneshot::channel).unzip();
         let submit = Box::new(Submit {
@@ -173,7 +177,7 @@ impl Runtime {
                 self.known(run, hash)
             }
             Err(error) => {
-                Box::pin(entry::withdraw(&self.services, (id, Round(1)), &claims)).await;
+                Box::pin(entry::withdraw(&self.services, (id, Round(1)), &lines)).await;
                 Err(error)
             }
         }

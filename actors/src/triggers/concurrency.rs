@@ -11,4 +11,5 @@ pub(crate) mod entry;
 pub(crate) mod keeper;
 mod line;
 pub(crate) mod local;
+pub(crate) mod scope;
 pub(crate) mod thread;

@@ -163,7 +163,8 @@ impl Router {
             // The owner checks it too, unless it is of a version that ignores the guard.
             Box::pin(self.runtime.check_fork_guard(&submission)).await?;
         }
-        if submission.terms.is_some() && !self.is_alone {
+        let is_bound = crane_core::tenant::is_bound(&submission.labels);
+        if (submission.terms.is_some() || is_bound) && !self.is_alone {
             Box::pin(self.runtime.check_upgraded()).await?;
         }
         let until = wait.as_ref().map(|wait| Instant::now() + wait.at_most);

@@ -7,7 +7,7 @@ use crane_core::concurrency::thread::{Sent, Thread};
 use crane_core::event::{Labels, ParentOrder};
 use crane_core::run::ChildSource;
 use crane_core::run::RunKind;
-use crane_core::tenant::Priority;
+use crane_core::tenant::{BOUND_LABEL, Priority};
 use crane_core::trace::TraceContext;
 use crane_core::{Json, RunId, Timestamp};
 use serde::{Deserialize, Serialize};
@@ -239,6 +239,10 @@ impl Request {
             "input": self.input,
             "labels": self.labels,
         });
+        // A bound caller and the service of its tenant may repeat each other's request.
+        if let Some(labels) = canonical["labels"].as_object_mut() {
+            labels.shift_remove(BOUND_LABEL);
+        }
         // Left out otherwise, as in the requests of runs from before there were stored plans.
         if let Some(stored) = &self.stored_plan {
             canonical["plan_name"] = json!(stored.name);

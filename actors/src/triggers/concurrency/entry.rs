@@ -1,87 +1,109 @@
 //! A run joins its lines before it is created or opened again. That fixes its order, and a refusal leaves no run.
 
+use crane_core::RunId;
 use crane_core::concurrency::Claim;
-use crane_core::tenant::Tenant;
 use crane_store::Error;
 use crane_store::rows::Conflicts;
 
 use super::line::{Line, RoundState, state_of};
 use super::local::RunRound;
+use super::scope::{LineName, Scope};
 use crate::support::error::Occupied;
 use crate::triggers::services::Services;
 
-/// Puts a run of this tenant into its lines, unless one of them refuses it.
+/// Puts a run into its lines, unless one of them refuses it. Returns those that it has joined.
 pub(crate) async fn enter(
     services: &Services,
     run: RunRound,
-    tenant: &Tenant,
+    scope: &Scope,
     claims: &[Claim],
-) -> Result<Result<(), Box<Occupied>>, Error> {
-    for (position, claim) in claims.iter().enumerate() {
+) -> Result<Result<Vec<LineName>, Box<Occupied>>, Error> {
+    let mut lines = Vec::new();
+    for claim in claims {
+        let (line, then) = scope.lines(claim);
         let mut conflicts = Conflicts::default();
         let joined = loop {
-            if let Some(joined) = conflicts.check(join(services, run, claim).await)? {
+            let attempt = join(services, run, claim, (&line, then.as_ref())).await;
+            if let Some(joined) = conflicts.check(attempt)? {
                 break joined;
             }
         };
-        match joined {
-            Ok(true) => {}
-            // It joins the next line when it has this place. Otherwise two runs could wait for each other.
-            Ok(false) => break,
-            Err(mut occupied) => {
-                withdraw(services, run, &claims[..position]).await;
-                if services.tenants.label().is_some() {
-                    let holder = services.tenants.of_stored(occupied.holder).await?;
-                    occupied.is_foreign = holder.as_ref() != Some(tenant);
-                }
-                return Ok(Err(occupied));
+        let has_place = match joined {
+            Ok(has_place) => has_place,
+            Err(holder) => {
+                withdraw(services, run, &lines).await;
+                let is_foreign = services.tenants.label().is_some()
+                    && line.within.is_none()
+                    && services.tenants.of_stored(holder).await?.as_ref() != Some(&scope.tenant);
+                return Ok(Err(Box::new(Occupied {
+                    claim: claim.clone(),
+                    holder,
+                    is_foreign,
+                })));
             }
+        };
+        lines.push(line);
+        // It joins the next line when it has this place. Otherwise two runs could wait for each other.
+        if !has_place {
+            break;
         }
     }
-    Ok(Ok(()))
+    Ok(Ok(lines))
 }
 
-/// Returns whether the line has a place for the run.
+/// Returns whether the line has a place for the run, or the run because of which it is refused.
 async fn join(
     services: &Services,
     run: RunRound,
     claim: &Claim,
-) -> Result<Result<bool, Box<Occupied>>, Error> {
-    let mut line = Line::read(services, claim.line()).await?;
+    (name, then): (&LineName, Option<&LineName>),
+) -> Result<Result<bool, RunId>, Error> {
+    // Read first, since nothing takes the turn of a tenant's line while it has that of the shared one.
+    let occupied = match then.filter(|_| claim.max_queued == 0) {
+        Some(then) => occupant(&mut Line::read(services, then).await?, run, claim).await?,
+        None => None,
+    };
+    let mut line = Line::read(services, name).await?;
     // A repeated request.
     if state_of(services, run).await? != RoundState::Missing {
         return Ok(Ok(false));
     }
-    let most = claim.limit + claim.max_queued;
-    if line.len() >= most && !line.contains(run).await? {
-        line.remove_ended().await?;
-        let first = line.first().await?;
-        // Without either, another node has changed the line, and the write below fails.
-        if let Some((holder, _)) = line.head.holders.first().copied().or(first)
-            && line.len() >= most
-        {
-            return Ok(Err(Box::new(Occupied {
-                claim: claim.clone(),
-                holder,
-                is_foreign: false,
-            })));
-        }
+    line.inherit(claim.limit).await?;
+    if let Some(holder) = occupied.or(occupant(&mut line, run, claim).await?) {
+        return Ok(Err(holder));
     }
     line.join(run).await?;
     Ok(Ok(line.len() <= claim.limit))
 }
 
+/// The oldest run of a line that has no room for this one.
+async fn occupant(
+    line: &mut Line<'_>,
+    run: RunRound,
+    claim: &Claim,
+) -> Result<Option<RunId>, Error> {
+    let most = claim.limit + claim.max_queued;
+    if line.len() < most || line.contains(run).await? {
+        return Ok(None);
+    }
+    line.remove_ended().await?;
+    let first = line.first().await?;
+    // Without either, another node has changed the line, and the next write fails.
+    let oldest = line.head.holders.first().copied().or(first);
+    Ok(oldest.filter(|_| line.len() >= most).map(|(run, _)| run))
+}
+
 /// Removes the entries of a run that was refused after all. If that fails, they expire.
-pub(crate) async fn withdraw(services: &Services, run: RunRound, claims: &[Claim]) {
-    for claim in claims {
+pub(crate) async fn withdraw(services: &Services, run: RunRound, lines: &[LineName]) {
+    for line in lines {
         let mut conflicts = Conflicts::default();
-        while let Ok(None) = conflicts.check(leave(services, run, claim).await) {}
-        services.queues.wake(claim.line());
+        while let Ok(None) = conflicts.check(leave(services, run, line).await) {}
+        services.queues.wake(line.id);
     }
 }
 
-async fn leave(services: &Services, run: RunRound, claim: &Claim) -> Result<(), Error> {
-    let mut line = Line::read(services, claim.line()).await?;
+async fn leave(services: &Services, run: RunRound, name: &LineName) -> Result<(), Error> {
+    let mut line = Line::read(services, name).await?;
     if line.contains(run).await? && state_of(services, run).await? == RoundState::Missing {
         line.remove(run).await?;
     }

@@ -6,14 +6,15 @@ use std::sync::Arc;
 use crane_core::concurrency::Claim;
 use crane_core::run::Input;
 use crane_core::tenant::Tenant;
-use crane_core::{Run, RunId, limits};
+use crane_core::{Run, limits};
 use crane_store::Error;
 use crane_store::rows::Conflicts;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::line::{self, Line, RoundState, state_of};
-use super::local::{LocalQueue, RunRound};
+use super::local::{LocalQueue, Need, RunRound};
+use super::scope::{LineName, Scope};
 use crate::mail::queued::{Queued, Reply};
 use crate::mail::runs::Hint;
 use crate::mail::shards::{ShardMsg, Shards};
@@ -26,39 +27,56 @@ pub(crate) fn report(services: &Arc<Services>, shards: &Arc<Shards>, run: &Run) 
     if let Some(thread) = run.thread().filter(|_| queued.is_none()) {
         super::thread::keeper::report(services, shards, (run, thread.line()));
     }
+    let labels = run.accepted.as_deref().map(|accepted| &accepted.labels);
     for claim in run
         .claims(run.round)
         .filter(|claim| queued.is_none_or(|queued| queued == *claim))
     {
-        let (line, mut queues) = (claim.line(), services.queues.lock());
-        let queue = queues.entry(line).or_insert_with(|| {
-            background(
-                LineKeeper {
-                    services: services.clone(),
-                    shards: shards.clone(),
-                    line,
-                    cancelled: BTreeSet::new(),
-                    owes_hint: false,
-                }
-                .keep(),
-            );
-            LocalQueue::default()
-        });
-        if let Some(mut claim) = queued.cloned() {
+        let (line, then) = Scope::of(services, labels).lines(claim);
+        if let Some(then) = then.as_ref().filter(|_| run.status().is_ended()) {
+            tell(services, shards, then, (run.id, run.round), None);
+        }
+        let need = queued.cloned().map(|mut claim| {
             // Neither a repeated undo nor a delayed run replaces a newer run.
             claim.cancels &= !run.is_undoing() && !run.was_delayed();
-            queue.queued.insert((run.id, run.round), claim);
-        }
-        queue.unchecked.insert((run.id, run.round));
-        queue.changed.notify_one();
+            Need { claim, then }
+        });
+        tell(services, shards, &line, (run.id, run.round), need);
     }
+}
+
+/// Has the keeper of a line look at a run, and get it a place if it needs one.
+fn tell(
+    services: &Arc<Services>,
+    shards: &Arc<Shards>,
+    line: &LineName,
+    run: RunRound,
+    need: Option<Need>,
+) {
+    let mut queues = services.queues.lock();
+    let queue = queues.entry(line.id).or_insert_with(|| {
+        background(
+            LineKeeper {
+                services: services.clone(),
+                shards: shards.clone(),
+                line: line.clone(),
+                cancelled: BTreeSet::new(),
+                owes_hint: false,
+            }
+            .keep(),
+        );
+        LocalQueue::default()
+    });
+    queue.queued.extend(need.map(|need| (run, need)));
+    queue.unchecked.insert(run);
+    queue.changed.notify_one();
 }
 
 /// Removes what crashes have left in lines that no run waits in.
 pub(crate) async fn sweep(services: &Services) -> Result<(), Error> {
-    for id in line::all(services).await? {
-        if !services.is_elsewhere(id.shard()) {
-            let mut line = Line::read(services, id).await?;
+    for name in line::all(services).await? {
+        if !services.is_elsewhere(name.id.shard()) {
+            let mut line = Line::read(services, &name).await?;
             // If this fails, the line is in use, or the next sweep finds it.
             if line.remove_ended().await.is_ok() {
                 let _ = line.first().await;
@@ -71,7 +89,7 @@ pub(crate) async fn sweep(services: &Services) -> Result<(), Error> {
 struct LineKeeper {
     services: Arc<Services>,
     shards: Arc<Shards>,
-    line: RunId,
+    line: LineName,
     /// Runs of the line that it has cancelled, and that may take a while to end.
     cancelled: BTreeSet<RunRound>,
     /// Whether the next run may be able to start because of a change that was made here.
@@ -110,24 +128,24 @@ impl LineKeeper {
     }
 
     fn local<T>(&self, with: impl FnOnce(&mut LocalQueue) -> T) -> T {
-        with(self.services.queues.lock().entry(self.line).or_default())
+        with(self.services.queues.lock().entry(self.line.id).or_default())
     }
 
     fn claim(&self, run: RunRound) -> Option<Claim> {
-        self.local(|queue| queue.queued.get(&run).cloned())
+        self.local(|queue| queue.queued.get(&run).map(|need| need.claim.clone()))
     }
 
     /// Forgets runs that have moved, and the line if no run is left.
     fn is_done(&self) -> bool {
         let mut queues = self.services.queues.lock();
-        let queue = queues.entry(self.line).or_default();
+        let queue = queues.entry(self.line.id).or_default();
         queue
             .queued
             .retain(|(run, _), _| !self.services.is_elsewhere(run.shard()));
         let is_done =
             self.services.is_stopping() || queue.queued.is_empty() && queue.unchecked.is_empty();
         if is_done {
-            queues.remove(&self.line);
+            queues.remove(&self.line.id);
         }
         is_done
     }
@@ -135,7 +153,7 @@ impl LineKeeper {
     /// Admits the next run if it is here and has a place; returns whether it did.
     async fn advance(&mut self, is_timer: bool) -> Result<bool, Error> {
         let services = self.services.clone();
-        let mut line = Line::read(&services, self.line).await?;
+        let mut line = Line::read(&services, &self.line).await?;
         if is_timer {
             line.remove_ended().await?;
             if line.head.waiting == 0 {
@@ -169,12 +187,12 @@ impl LineKeeper {
         if let Some(run) = next {
             drop(line);
             self.owes_hint = true;
-            return Ok(self.admit(run).await);
+            return self.admit(run).await;
         }
         if std::mem::take(&mut self.owes_hint)
             && let Some((run, _)) = first
         {
-            services.hint(run.shard(), Hint::Line(self.line));
+            services.hint(run.shard(), Hint::Line(self.line.id));
         }
         self.cancel_older(line).await?;
         Ok(false)
@@ -199,20 +217,53 @@ impl LineKeeper {
         }
     }
 
-    /// Lets a holder start; returns whether that is durable.
-    async fn admit(&self, (run, round): RunRound) -> bool {
+    /// Lets a holder start, or go on to the line of its tenant; returns whether that is done.
+    async fn admit(&self, run: RunRound) -> Result<bool, Error> {
+        let Some(Need { claim, then }) = self.local(|queue| queue.queued.get(&run).cloned()) else {
+            return Ok(false);
+        };
+        let is_passed_on = match then {
+            Some(then) => self.pass_on(run, &claim, &then).await?,
+            None => false,
+        };
+        let is_done = is_passed_on || self.start(run, &claim).await;
+        if is_done {
+            self.local(|queue| queue.queued.remove(&run));
+        }
+        Ok(is_done)
+    }
+
+    /// Leaves a holder to the keeper of its tenant's line, if that line exists. One that is made later inherits it.
+    async fn pass_on(&self, run: RunRound, claim: &Claim, to: &LineName) -> Result<bool, Error> {
+        let line = Line::read(&self.services, to).await?;
+        if line.len() == 0 {
+            return Ok(false);
+        }
+        let mut claim = claim.clone();
+        if claim.cancels {
+            // Bound runs may have passed it, and it replaces no newer run.
+            let store = &self.services.store;
+            let own = store.summary(run.0).await?.map(|it| it.created_at);
+            for (other, _) in line.runs().await? {
+                let other = store.summary(other).await?.map(|it| it.created_at);
+                claim.cancels &= other.is_some() && other <= own;
+            }
+        }
+        let need = Need { claim, then: None };
+        tell(&self.services, &self.shards, to, run, Some(need));
+        Ok(true)
+    }
+
+    /// Tells a run that it has its place; returns whether that is durable.
+    async fn start(&self, (run, round): RunRound, claim: &Claim) -> bool {
         let (reply, verdict) = oneshot::channel();
         let queued = Queued {
             reply: Reply::Durable(reply),
-            ..Queued::silent(Input::Admit(self.line, round))
+            ..Queued::silent(Input::Admit(claim.line(), round))
         };
         self.shards
             .send(run.shard(), ShardMsg::Deliver(run, queued));
-        let is_admitted = matches!(verdict.await, Ok(Ok(())));
-        if is_admitted {
-            self.local(|queue| queue.queued.remove(&(run, round)));
-        }
-        is_admitted
+        matches!(verdict.await, Ok(Ok(())))
     }
 
     /// Those of the line's runs that must go so that the newest one here that asks for it has a place, oldest first. A
@@ -250,17 +301,11 @@ impl LineKeeper {
 
     /// Cancels the runs that newer ones replace.
     async fn cancel_older(&mut self, line: Line<'_>) -> Result<(), Error> {
-        let is_asked = self.local(|queue| queue.queued.values().any(|claim| claim.cancels));
+        let is_asked = self.local(|queue| queue.queued.values().any(|need| need.claim.cancels));
         let Some(port) = self.services.runs().filter(|_| is_asked) else {
             return Ok(());
         };
-        let mut runs = line.head.holders.clone();
-        runs.extend(
-            line.entries(line.head.waiting)
-                .await?
-                .iter()
-                .map(|entry| entry.run),
-        );
+        let runs = line.runs().await?;
         drop(line);
         let runs = self.replaced(runs).await?;
         self.cancelled.retain(|run| runs.contains(run));

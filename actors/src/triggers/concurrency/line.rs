@@ -19,10 +19,9 @@ use serde_json::json;
 use tokio::sync::OwnedMutexGuard;
 
 use super::local::RunRound;
+use super::scope::{LineName, TABLES};
 use crate::triggers::services::Services;
 
-/// Lines are spread over so many tables, since PostgreSQL locks a table for each write. Part of the stored form.
-const TABLES: u16 = 16;
 const HEADS: &str = "head/";
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -37,8 +36,8 @@ pub(super) struct Head {
 
 /// A run that waits, or is about to be created or opened again.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct LineEntry {
-    pub(super) run: RunRound,
+struct LineEntry {
+    run: RunRound,
     since: Timestamp,
     /// The epoch of the run's shard at that time.
     epoch: Option<u64>,
@@ -73,30 +72,72 @@ pub(super) async fn state_of(
     )
 }
 
+/// The head of the shared line, as a line of a tenant that does not exist yet has read it.
+struct SharedHead {
+    id: RunId,
+    stored: Option<Json>,
+    _turn: Option<OwnedMutexGuard<()>>,
+}
+
 /// A line as it was read. After an error it has to be read again.
 pub(super) struct Line<'a> {
     services: &'a Services,
-    id: RunId,
+    name: LineName,
     stored: Option<Json>,
     pub(super) head: Head,
-    _turn: OwnedMutexGuard<()>,
+    /// The next write fails if this has changed.
+    shared: Option<SharedHead>,
+    turn: OwnedMutexGuard<()>,
 }
 
 impl<'a> Line<'a> {
-    pub(super) async fn read(services: &'a Services, id: RunId) -> Result<Self, Error> {
-        let turn = services.queues.turn(id).await;
+    pub(super) async fn read(services: &'a Services, name: &LineName) -> Result<Self, Error> {
+        let turn = services.queues.turn(name.id).await;
         let stored = services
             .store
-            .row(&table(id.shard().0), &format!("{HEADS}{id}"))
+            .row(&table(name.table), &head_key(name.id))
             .await?;
         let head = stored.as_ref().map(parse).transpose()?.unwrap_or_default();
         Ok(Self {
             services,
-            id,
+            name: name.clone(),
             stored,
             head,
-            _turn: turn,
+            shared: None,
+            turn,
         })
+    }
+
+    /// Lets a new line of a tenant begin with that tenant's runs that hold the shared line, or are about to get one of
+    /// its first `places`. It stores nothing.
+    pub(super) async fn inherit(&mut self, places: usize) -> Result<(), Error> {
+        let is_new = self.stored.is_none() && self.shared.is_none();
+        let Some((tenant, id)) = self.name.within.clone().filter(|_| is_new) else {
+            return Ok(());
+        };
+        let shared = Self::read(self.services, &LineName::shared(id)).await?;
+        let mut runs = shared.head.holders.clone();
+        if places > runs.len() {
+            let next = shared.entries(places - runs.len()).await?;
+            runs.extend(next.iter().map(|entry| entry.run));
+        }
+        for (position, run) in runs.into_iter().enumerate() {
+            if state_of(self.services, run).await? == RoundState::Open {
+                let owner = self.services.tenants.of_stored(run.0).await?;
+                let is_own = owner.as_ref() == Some(&tenant);
+                self.head.holders.extend(is_own.then_some(run));
+            } else if position >= shared.head.holders.len() {
+                // It may still come, and must not wait here for a run that waits for it there.
+                break;
+            }
+        }
+        self.shared = Some(SharedHead {
+            id,
+            // Tenants need not take turns for a line that nobody uses.
+            _turn: shared.stored.is_some().then_some(shared.turn),
+            stored: shared.stored,
+        });
+        Ok(())
     }
 
     /// The number of runs that hold a place or wait.
@@ -108,13 +149,20 @@ impl<'a> Line<'a> {
         Ok(self.head.holders.contains(&run) || self.ticket(run).await?.is_some())
     }
 
+    /// The holders, and then the runs that wait.
+    pub(super) async fn runs(&self) -> Result<Vec<RunRound>, Error> {
+        let entries = self.entries(self.head.waiting).await?;
+        let waiting = entries.iter().map(|entry| entry.run);
+        Ok(self.head.holders.iter().copied().chain(waiting).collect())
+    }
+
     /// The first entries.
-    pub(super) async fn entries(&self, limit: usize) -> Result<Vec<LineEntry>, Error> {
+    async fn entries(&self, limit: usize) -> Result<Vec<LineEntry>, Error> {
         if self.head.waiting == 0 {
             return Ok(Vec::new());
         }
         let query = RowQuery {
-            prefix: format!("entry/{}/", self.id),
+            prefix: format!("entry/{}/", self.name.id),
             limit,
             ..RowQuery::shared(self.table().name)
         };
@@ -129,6 +177,7 @@ impl<'a> Line<'a> {
 
     /// Adds a run at the end, or renews its entry.
     pub(super) async fn join(&mut self, run: RunRound) -> Result<(), Error> {
+        self.inherit(0).await?;
         if self.head.holders.contains(&run) {
             return Ok(());
         }
@@ -216,11 +265,13 @@ impl<'a> Line<'a> {
     async fn write(&mut self, mut rows: BTreeMap<String, Option<Json>>) -> Result<(), Error> {
         self.head.revision = self.services.clock.now().0.max(self.head.revision + 1);
         let (key, head) = (
-            format!("{HEADS}{}", self.id),
+            head_key(self.name.id),
             (self.len() > 0).then(|| row(&self.head)),
         );
         rows.insert(key.clone(), head.clone());
-        let expected = [(key, std::mem::replace(&mut self.stored, head))].into();
+        let mut expected = BTreeMap::from([(key, std::mem::replace(&mut self.stored, head))]);
+        let shared = self.shared.take();
+        expected.extend(shared.iter().map(|it| (head_key(it.id), it.stored.clone())));
         let write = RowWrite {
             expected,
             ..RowWrite::new(self.table(), rows)
@@ -236,20 +287,20 @@ impl<'a> Line<'a> {
     }
 
     fn table(&self) -> Table {
-        table(self.id.shard().0)
+        table(self.name.table)
     }
 
     fn entry_key(&self, ticket: i64) -> String {
-        format!("entry/{}/{ticket:020}", self.id)
+        format!("entry/{}/{ticket:020}", self.name.id)
     }
 
     fn ticket_key(&self, (run, round): RunRound) -> String {
-        format!("ticket/{}/{run}/{round}", self.id)
+        format!("ticket/{}/{run}/{round}", self.name.id)
     }
 }
 
-/// The ids of all lines.
-pub(super) async fn all(services: &Services) -> Result<Vec<RunId>, Error> {
+/// All lines, for removing runs from them. The names do not say which are those of tenants.
+pub(super) async fn all(services: &Services) -> Result<Vec<LineName>, Error> {
     let mut lines = Vec::new();
     for number in 0..TABLES {
         let query = RowQuery {
@@ -257,17 +308,23 @@ pub(super) async fn all(services: &Services) -> Result<Vec<RunId>, Error> {
             ..RowQuery::shared(table(number).name)
         };
         let heads = services.store.rows(query).await?;
-        lines.extend(
-            heads
-                .iter()
-                .filter_map(|head| head.key.strip_prefix(HEADS)?.parse::<RunId>().ok()),
-        );
+        lines.extend(heads.iter().filter_map(|head| {
+            Some(LineName {
+                id: head.key.strip_prefix(HEADS)?.parse().ok()?,
+                table: number,
+                within: None,
+            })
+        }));
     }
     Ok(lines)
 }
 
 fn table(number: u16) -> Table {
-    Table::shared(format!("{LINES}{}", number % TABLES))
+    Table::shared(format!("{LINES}{number}"))
+}
+
+fn head_key(line: RunId) -> String {
+    format!("{HEADS}{line}")
 }
 
 fn row(value: &impl Serialize) -> Json {

@@ -7,16 +7,25 @@ use crane_core::concurrency::Claim;
 use crane_core::{Round, RunId};
 use tokio::sync::{Notify, OwnedMutexGuard};
 
+use super::scope::LineName;
 use super::thread::local::LocalThreads;
 
 /// A run in one of its rounds: what holds a place, or waits for one.
 pub(crate) type RunRound = (RunId, Round);
 
+/// What a queued run needs.
+#[derive(Clone, Debug)]
+pub(super) struct Need {
+    pub(super) claim: Claim,
+    /// The line that it also has to pass once it has its place, if that line exists.
+    pub(super) then: Option<LineName>,
+}
+
 /// The runs of this node in one line.
 #[derive(Debug, Default)]
 pub(super) struct LocalQueue {
     /// Runs that are durable and queued.
-    pub(super) queued: BTreeMap<RunRound, Claim>,
+    pub(super) queued: BTreeMap<RunRound, Need>,
     /// Runs whose entries have to be compared with their summaries.
     pub(super) unchecked: BTreeSet<RunRound>,
     /// Wakes the keeper of the line.

@@ -5,7 +5,7 @@ use std::sync::{Arc, LazyLock};
 use crane_core::event::{Accepted, Labels};
 use crane_core::notify::{self, EVENT_LABEL, Message, RUN_LABEL, SUBSCRIPTION_LABEL};
 use crane_core::run::Submission;
-use crane_core::tenant::Priority;
+use crane_core::tenant::{BOUND_LABEL, Priority};
 use crane_core::{Json, RunId};
 use serde_json::json;
 
@@ -37,6 +37,8 @@ impl NewDelivery {
     fn request_for(&self, services: &Services, plan: Option<&String>) -> Request {
         let Message { topic, data, .. } = &self.message;
         let mut labels = plan.map_or_else(Labels::new, |_| data.labels.clone());
+        // The subscription starts it, and not the caller of that run, so its keys stay shared.
+        labels.remove(BOUND_LABEL);
         let name = self.subscription.name.clone();
         labels.insert(SUBSCRIPTION_LABEL.to_owned(), name.clone());
         labels.insert(EVENT_LABEL.to_owned(), topic.as_str().to_owned());

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crane_core::event::{Accepted, Labels};
 use crane_core::plan::{Finding, with_plans};
 use crane_core::run::{RunKind, Submission};
-use crane_core::tenant::Tenant;
+use crane_core::tenant::{BOUND_LABEL, Tenant};
 use crane_core::trace::trace_id;
 use crane_core::{Json, Plan, limits};
 use serde_json::{Map, Value};
@@ -172,7 +172,8 @@ impl<'a> Checker<'a> {
     /// The labels of a run, which must include those that budgets require.
     pub(crate) fn labels(&mut self, labels: &Labels) {
         let traits = self.kind.traits();
-        let is_of_user = |key: &&String| !traits.own_labels.contains(&key.as_str());
+        let is_of_user =
+            |key: &&String| *key != BOUND_LABEL && !traits.own_labels.contains(&key.as_str());
         let (count, limit) = (labels.keys().filter(is_of_user).count(), limits::LABELS);
         if count > limit {
             self.add(

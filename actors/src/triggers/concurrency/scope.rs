@@ -1,0 +1,74 @@
+//! The lines in which a claim counts. A key has one that all tenants share, and one for each tenant with bound runs.
+//!
+//! ```text
+//!   a run that is not bound ──> the shared line ──┐ if that line exists
+//!   a bound run ──────────────────────────────────┴──> the line of its tenant ──> it starts
+//! ```
+//!
+//! Architecture Invariant: while the line of a tenant exists, all its runs that are active with the key hold a place there.
+
+use crane_core::RunId;
+use crane_core::concurrency::Claim;
+use crane_core::event::Labels;
+use crane_core::tenant::{self, Tenant};
+
+use crate::triggers::services::Services;
+
+/// Lines are spread over so many tables, since PostgreSQL locks a table for each write. Part of the stored form.
+pub(super) const TABLES: u16 = 16;
+
+/// Where a line is stored.
+#[derive(Clone, Debug)]
+pub(crate) struct LineName {
+    pub(super) id: RunId,
+    pub(super) table: u16,
+    /// For the line of a tenant: that tenant, and the id of the shared line.
+    pub(super) within: Option<(Tenant, RunId)>,
+}
+
+impl LineName {
+    pub(super) fn shared(id: RunId) -> Self {
+        Self {
+            id,
+            table: id.shard().0 % TABLES,
+            within: None,
+        }
+    }
+
+    /// It is in the table of the shared line, so that one write can depend on both heads.
+    fn of_tenant(tenant: &Tenant, claim: &Claim) -> Self {
+        let namespace = format!("crane.concurrency.{}", tenant.hash_text());
+        Self {
+            id: RunId::from_key(&namespace, &claim.key),
+            within: Some((tenant.clone(), claim.line())),
+            ..Self::shared(claim.line())
+        }
+    }
+}
+
+/// Whose runs the keys of a run count against.
+#[derive(Debug)]
+pub(crate) struct Scope {
+    pub(super) tenant: Tenant,
+    is_bound: bool,
+}
+
+impl Scope {
+    /// That of a run with these labels.
+    pub(crate) fn of(services: &Services, labels: Option<&Labels>) -> Self {
+        let tenant = labels.map(|labels| services.tenants.of(labels));
+        Self {
+            tenant: tenant.unwrap_or_default(),
+            is_bound: labels.is_some_and(tenant::is_bound),
+        }
+    }
+
+    /// The line that the run joins, and the one that it also has to pass if that exists.
+    pub(super) fn lines(&self, claim: &Claim) -> (LineName, Option<LineName>) {
+        let has_own = !claim.of_schedule && !self.tenant.is_default();
+        match has_own.then(|| LineName::of_tenant(&self.tenant, claim)) {
+            Some(own) if self.is_bound => (own, None),
+            own => (LineName::shared(claim.line()), own),
+        }
+    }
+}
