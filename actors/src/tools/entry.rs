@@ -306,6 +306,8 @@ impl ToolEntry {
                 format!("{name} has asked for a pause until {until}")
             }
             Cause::Rate => format!("{name} is at its rate limit"),
+            // The count would show the load of other tenants.
+            Cause::Busy if admission.has_tenants() => format!("{name} is busy"),
             Cause::Busy => format!("{name} is busy with {} calls", view.running),
         };
         let reason = wait.cap.as_ref().map_or(reason, ToString::to_string);

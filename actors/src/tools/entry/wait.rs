@@ -94,7 +94,11 @@ impl ToolEntry {
         if !queue.has_room(admission, &request.share.tenant) {
             self.metrics.refused(Refusal::QueueFull);
             let (waiting, tool) = (self.gates.load(now).waiting, &self.spec.name);
-            let message = format!("{waiting} calls of {tool} are waiting already");
+            // The count would show the load of other tenants.
+            let message = match admission.has_tenants() {
+                true => format!("too many calls of {tool} are waiting already"),
+                false => format!("{waiting} calls of {tool} are waiting already"),
+            };
             let error = ToolError::new(ErrorKind::Unavailable, message);
             return Err(Refused::for_now(error, limits::REFUSED_PAUSE));
         }
