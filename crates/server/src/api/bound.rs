@@ -32,9 +32,9 @@ pub(super) struct Passed(Reach);
 
 impl Passed {
     /// The response of its handler, as the caller may see it.
-    pub(super) async fn show(self, response: Response) -> Response {
+    pub(super) fn show(self, response: Response) -> Response {
         match self.0 {
-            Reach::OwnRun | Reach::ScopedRuns => load::hide(response).await,
+            Reach::OwnRun | Reach::ScopedRuns => load::hide(response),
             Reach::Closed | Reach::Open | Reach::OwnValue | Reach::Scoped => response,
         }
     }

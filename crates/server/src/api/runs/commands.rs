@@ -98,9 +98,9 @@ async fn post_retry(
     Named(id): Named,
     request: Request,
 ) -> Result<Response, ApiError> {
-    let options: RetryOptions = body::read_options(request, api.limits.request_bytes).await?;
+    let options: Box<RetryOptions> = body::read_options(request, api.limits.request_bytes).await?;
     // They would raise a budget, make up the output of a step, or repeat a payment.
-    if let Some(scope) = scope.filter(|_| options != RetryOptions::default()) {
+    if let Some(scope) = scope.filter(|_| *options != RetryOptions::default()) {
         return Err(scope.refuse(
             "retries without budget, assume and repeat; ask an operator of this installation",
         ));
