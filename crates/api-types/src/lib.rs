@@ -58,7 +58,7 @@ mod warning;
 mod work;
 mod workflow;
 
-pub use access::{Identity, Role};
+pub use access::{Identity, Role, SignInCode, SignInProvider, SignedIn};
 pub use activity::{AuditEntry, Stats, StatsPoint, ToolStats};
 pub use agent::{BudgetLimits, Message, MessageCall, Spent, StepUsage};
 pub use answer::ReceivedAnswer;

@@ -30,6 +30,7 @@ mod erasure;
 mod error;
 mod evaluations;
 mod events;
+mod expiry;
 mod fallback;
 mod files;
 mod follow_links;
@@ -61,6 +62,7 @@ mod roles;
 mod routing;
 mod runs;
 mod schedules;
+mod sign_in;
 mod state;
 mod stats;
 mod subscriptions;
@@ -97,6 +99,7 @@ fn routes() -> Routes {
         .merge(backups::routes())
         .merge(operate::routes())
         .merge(identity::routes())
+        .merge(sign_in::routes())
         .merge(runs::routes())
         .merge(threads::routes())
         .merge(passes::routes())
@@ -130,7 +133,8 @@ pub fn router(api: Api) -> Router {
     let document = OpenApiBuilder::new().paths(routes.paths()).build();
     let router = routes.into_router();
     let cors = cors::layer(&api.config.cors_origins);
-    let middleware = Middleware::new(&api.config, &document, Some(api.node.runtime().clone()));
+    let middleware = Middleware::new(&api.config, &document, Some(api.clone()));
+    api.issuers().start();
     let finish = |router: Router<Api>, api: Api| {
         router
             .fallback(fallback::not_found)

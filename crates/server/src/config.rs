@@ -22,6 +22,7 @@ mod certificates;
 mod cluster;
 mod file;
 mod hidden;
+mod issuers;
 mod load;
 mod mcp;
 mod models;
@@ -124,7 +125,7 @@ pub struct NodeConfig {
 pub struct ApiConfig {
     /// The address on which it listens.
     pub listen: SocketAddr,
-    /// The accepted tokens. Requests need a token unless this is empty.
+    /// The accepted tokens and issuers. Requests need a token unless this is empty.
     pub tokens: Tokens,
     /// Whether it may listen on other interfaces than loopback without tokens.
     pub insecure_no_auth: bool,

@@ -9,7 +9,11 @@ use std::sync::Arc;
 
 use crane_api_types::Role;
 use crane_core::ToolName;
+use crane_core::approvers::identity;
+use crane_core::tenant::Tenant;
 use subtle::{ConditionallySelectable, ConstantTimeEq};
+
+use crate::issuers::Issuer;
 
 /// What a stored hash starts with.
 const SCHEME: &str = "blake3:";
@@ -19,6 +23,8 @@ const MARK: &str = "crane_";
 pub const GUESSED: usize = 16;
 /// Longest token, in bytes.
 const LONGEST: usize = 1_024;
+/// Why a token is refused that neither the configuration has nor an issuer has signed.
+pub(crate) const UNKNOWN: &str = "the token is not known to this node";
 
 /// The hash of a token. It never shows itself in a log.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -91,7 +97,7 @@ pub fn check(text: &str) -> Result<(), String> {
 /// The sender of a request: the name of its token, and what the token allows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Caller {
-    /// The name of the token, in the form of `by` in events. Only tokens of a table have one.
+    /// The name of the token, in the form of `by` in events. Tokens of a list have none.
     pub name: Option<Arc<str>>,
     /// What the token allows.
     pub role: Role,
@@ -115,6 +121,11 @@ impl Caller {
         }
     }
 
+    /// What tells it from other callers, even after a person's name has changed. It has no slash.
+    pub(crate) fn identity(&self) -> &str {
+        self.name.as_deref().map_or("", identity)
+    }
+
     /// Whether the token is valid for this tool, for a caller whose role allows to declare tools and to
     /// work for them.
     pub fn may_serve(&self, tool: &ToolName) -> bool {
@@ -133,9 +144,31 @@ impl Caller {
     }
 }
 
-/// The accepted tokens, each with its caller.
+/// The role that includes all given ones except perhaps `work`, and whether `work` is given beside it.
+pub(crate) fn widest(given: &[Role]) -> Option<(Role, bool)> {
+    let order = [
+        Role::Admin,
+        Role::Operate,
+        Role::Submit,
+        Role::Read,
+        Role::Work,
+    ];
+    let role = order.into_iter().find(|role| given.contains(role))?;
+    Some((role, role != Role::Work && given.contains(&Role::Work)))
+}
+
+/// Checks the tenant of a token.
+pub(crate) fn tenant(name: &str) -> Result<Arc<str>, String> {
+    let named = Tenant::named(name).map_err(|rule| format!("names no tenant; {rule}"));
+    named.map(|_| name.into())
+}
+
+/// The accepted tokens, each with its caller, and the issuers whose tokens are accepted too.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Tokens(Vec<Known>);
+pub struct Tokens {
+    known: Vec<Known>,
+    issuers: Vec<Issuer>,
+}
 
 /// An accepted token.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -165,19 +198,32 @@ impl Bound {
 }
 
 impl Tokens {
-    /// Whether the list is empty, so that no token is needed.
+    /// Whether there is neither a token nor an issuer, so that no token is needed.
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.known.is_empty() && self.issuers.is_empty()
     }
 
-    /// How many there are.
+    /// How many static tokens there are.
     pub fn len(&self) -> usize {
-        self.0.len()
+        self.known.len()
+    }
+
+    /// The names of the entries of `api.issuers`.
+    pub fn issuer_names(&self) -> impl Iterator<Item = &str> {
+        self.issuers.iter().map(|issuer| issuer.name.as_str())
+    }
+
+    pub(crate) fn issuers(&self) -> &[Issuer] {
+        &self.issuers
+    }
+
+    pub(crate) fn with_issuers(self, issuers: Vec<Issuer>) -> Self {
+        Self { issuers, ..self }
     }
 
     /// Accepts one more token.
     pub fn add(&mut self, hash: TokenHash, caller: Caller) {
-        self.0.push(Known {
+        self.known.push(Known {
             hash,
             caller,
             also_works: false,
@@ -185,11 +231,12 @@ impl Tokens {
         });
     }
 
-    pub(crate) fn of(tokens: Vec<Known>) -> Self {
-        Self(tokens)
+    pub(crate) fn of(known: Vec<Known>) -> Self {
+        let issuers = Vec::new();
+        Self { known, issuers }
     }
 
-    /// The caller with this token; `None` if it is unknown. The time it takes does not depend on which
+    /// The caller with this static token; `None` if it is unknown. The time it takes does not depend on which
     /// token it is, or how close it is to one. A token with `work` and another role has the other one here.
     pub fn admit(&self, token: &[u8]) -> Option<&Caller> {
         Some(&self.find(token)?.caller)
@@ -198,11 +245,11 @@ impl Tokens {
     pub(crate) fn find(&self, token: &[u8]) -> Option<&Known> {
         let presented = TokenHash::of(token);
         let mut found = u64::MAX;
-        for (place, known) in (0_u64..).zip(&self.0) {
+        for (place, known) in (0_u64..).zip(&self.known) {
             let is_same = known.hash.0.as_bytes().ct_eq(presented.0.as_bytes());
             found.conditional_assign(&place, is_same);
         }
-        self.0.get(usize::try_from(found).ok()?)
+        self.known.get(usize::try_from(found).ok()?)
     }
 }
 

@@ -311,6 +311,8 @@ const ALL: &[(&str, &str, &str, &str, u16)] = &[
     ("GET", "/metrics", "/metrics", "", 200),
     ("GET", "/supervision", "/supervision", "", 200),
     ("GET", "/me", "/me", "", 200),
+    ("GET", "/sign-in", "/sign-in", "", 200),
+    ("POST", "/sign-in/{name}", "/sign-in/company", "{}", 422),
     ("GET", "/cluster", "/cluster", "", 200),
     (
         "POST",

@@ -295,7 +295,7 @@ pub(crate) fn documented() -> (BTreeSet<String>, BTreeSet<String>) {
         match section.lines().next().unwrap() {
             "Cluster" => of_cluster.extend(named(section)),
             // Only nodes that are configured for these have them.
-            "Models" | "Traces" | "Replicated store" => {}
+            "Models" | "Traces" | "Identity providers" | "Replicated store" => {}
             _ => of_all.extend(named(section)),
         }
     }

@@ -4,14 +4,15 @@
 
 use axum::body::Body;
 use axum::extract::MatchedPath;
-use axum::http::{HeaderMap, Request, header};
+use axum::http::{Extensions, HeaderMap, Request, header};
 use crane_api_types::{BASE, ErrorType, Role};
 
 use super::doors::Doors;
 use super::error::ApiError;
 use super::roles::{self, Need};
 use crate::config::ApiConfig;
-use crate::token::{Bound, Caller, Known, Tokens};
+use crate::issuers::{Expiry, Issuers};
+use crate::token::{self, Bound, Caller, Known, Tokens};
 
 /// Marks a request that the node sends to itself for a caller whose token it has checked.
 #[derive(Clone, Debug)]
@@ -24,6 +25,28 @@ pub(super) struct Access {
     tokens: Tokens,
 }
 
+/// How far a request has come that is not refused at once.
+pub(super) enum Checked {
+    /// It needs no token where others do.
+    Anonymous,
+    Admitted(Admitted),
+    Unverified(Unverified),
+}
+
+/// A caller who has the role that its request needs.
+pub(super) struct Admitted {
+    caller: Caller,
+    /// If it is set, the request still has to pass the gate.
+    pub(super) bound: Option<Bound>,
+    expiry: Option<Expiry>,
+}
+
+/// A token that an issuer may have signed.
+pub(super) struct Unverified {
+    token: Box<[u8]>,
+    need: Need,
+}
+
 impl Access {
     pub(super) fn new(config: &ApiConfig) -> Self {
         Self {
@@ -32,45 +55,103 @@ impl Access {
         }
     }
 
-    /// The caller of a request that may pass; `None` if it needs no token where others do. A request for
-    /// the health of the node passes all the same, and gets less.
+    /// Checks a request as far as that is possible without waiting.
     ///
     /// # Errors
-    /// `forbidden` or `unauthorized`.
-    pub(super) fn check(&self, request: &Request<Body>) -> Result<Option<Caller>, ApiError> {
+    /// `forbidden` or `unauthorized`. A request for the health of the node passes all the same, and gets less.
+    pub(super) fn check(
+        &self,
+        request: &Request<Body>,
+        issuers: Option<&Issuers>,
+    ) -> Result<Checked, ApiError> {
         self.doors.check(request)?;
         if self.tokens.is_empty() {
-            return Ok(Some(Caller::admin()));
+            return Ok(Checked::Admitted(Admitted::new(Caller::admin(), None)));
         }
         let route = request.extensions().get::<MatchedPath>();
         let need = roles::need(request.method(), route.map_or("", MatchedPath::as_str));
         if matches!(need, Need::Nothing | Need::Pass) {
-            return Ok(None);
+            return Ok(Checked::Anonymous);
         }
-        let (caller, also_works) = match request.extensions().get() {
-            Some(OnBehalfOf(caller, _)) => (caller, false),
-            None => admit(&self.tokens, request.headers())
-                .map(|token| (&token.caller, token.also_works))
-                .map_err(|reason| ApiError::new(ErrorType::Unauthorized, reason))?,
-        };
-        // A token with two roles acts in the one that the request needs.
-        if also_works && roles::needs_work(need, caller.role) {
-            let role = Role::Work;
-            return Ok(Some(Caller {
-                role,
-                ..caller.clone()
-            }));
+        if let Some(OnBehalfOf(caller, bound)) = request.extensions().get() {
+            let caller = permit(caller, false, need)?;
+            return Ok(Checked::Admitted(Admitted::new(caller, bound.clone())));
         }
-        let permit = |needed| roles::permit_token(caller, also_works, needed);
-        match need {
-            Need::RoleOrWork(_) if caller.role == Role::Work => {}
-            Need::Role(role) | Need::RoleOrWork(role) => permit(role)?,
-            Need::Approver if caller.groups.is_some() => permit(Role::Submit)?,
-            Need::Approver => permit(Role::Operate)?,
-            Need::Nothing | Need::Pass | Need::Token => {}
+        let refuse = |reason: &str| ApiError::new(ErrorType::Unauthorized, reason);
+        let token = token_of(request.headers()).map_err(refuse)?;
+        let issuers = issuers.filter(|issuers| issuers.may_know(token));
+        if let Some(found) = issuers.and_then(|issuers| issuers.remembered(token)) {
+            return Admitted::of(&found.known, Some(found.expiry), need).map(Checked::Admitted);
         }
-        Ok(Some(caller.clone()))
+        match (self.tokens.find(token), issuers) {
+            (Some(known), _) => Admitted::of(known, None, need).map(Checked::Admitted),
+            (None, Some(_)) => {
+                let token = token.into();
+                Ok(Checked::Unverified(Unverified { token, need }))
+            }
+            (None, None) => Err(refuse(token::UNKNOWN)),
+        }
     }
+}
+
+impl Unverified {
+    /// The rest of [`Access::check`].
+    pub(super) async fn verify(self, issuers: &Issuers) -> Result<Admitted, ApiError> {
+        let verified = issuers.verify(&self.token).await?;
+        Admitted::of(&verified.known, Some(verified.expiry), self.need)
+    }
+}
+
+impl Admitted {
+    fn new(caller: Caller, bound: Option<Bound>) -> Self {
+        let expiry = None;
+        Self {
+            caller,
+            bound,
+            expiry,
+        }
+    }
+
+    fn of(known: &Known, expiry: Option<Expiry>, need: Need) -> Result<Self, ApiError> {
+        Ok(Self {
+            caller: permit(&known.caller, known.also_works, need)?,
+            bound: known.bound.clone(),
+            expiry,
+        })
+    }
+
+    /// Tells the handler of a request who has sent it, and returns when the token expires.
+    pub(super) fn enter(self, extensions: &mut Extensions) -> Option<Expiry> {
+        extensions.insert(self.caller);
+        if let Some(bound) = self.bound {
+            extensions.insert(bound);
+        }
+        if let Some(expiry) = self.expiry {
+            extensions.insert(expiry);
+        }
+        self.expiry
+    }
+}
+
+/// The caller in the role in which it meets a need.
+fn permit(caller: &Caller, also_works: bool, need: Need) -> Result<Caller, ApiError> {
+    // A token with two roles acts in the one that the request needs.
+    if also_works && roles::needs_work(need, caller.role) {
+        let role = Role::Work;
+        return Ok(Caller {
+            role,
+            ..caller.clone()
+        });
+    }
+    let permit = |needed| roles::permit_token(caller, also_works, needed);
+    match need {
+        Need::RoleOrWork(_) if caller.role == Role::Work => {}
+        Need::Role(role) | Need::RoleOrWork(role) => permit(role)?,
+        Need::Approver if caller.groups.is_some() => permit(Role::Submit)?,
+        Need::Approver => permit(Role::Operate)?,
+        Need::Nothing | Need::Pass | Need::Token => {}
+    }
+    Ok(caller.clone())
 }
 
 /// Balancers and service managers ask for the health of a node, by any name and without a token.
@@ -79,11 +160,6 @@ pub(super) fn is_health(path: &str) -> bool {
         .strip_prefix(BASE)
         .and_then(|path| path.strip_prefix("/health"));
     health.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-}
-
-fn admit<'t>(tokens: &'t Tokens, headers: &HeaderMap) -> Result<&'t Known, &'static str> {
-    let known = tokens.find(token_of(headers)?);
-    known.ok_or("the token is not known to this node")
 }
 
 /// The bearer token of a request, or what is wrong with its header.

@@ -7,7 +7,8 @@ use crane_core::ToolName;
 
 use super::routing::{Routes, handlers};
 use super::state::Api;
-use crate::token::Caller;
+use crate::issuers::Expiry;
+use crate::token::{Bound, Caller};
 
 pub(super) fn routes() -> Routes {
     Routes::default().under_base(handlers!(get_me))
@@ -20,10 +21,16 @@ pub(super) fn routes() -> Routes {
     get, path = "/me", tag = "operating", operation_id = "me",
     responses((status = OK, description = "The caller", body = Identity)),
 )]
-async fn get_me(State(api): State<Api>, Extension(caller): Extension<Caller>) -> Json<Identity> {
+async fn get_me(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    bound: Option<Extension<Bound>>,
+    expiry: Option<Extension<Expiry>>,
+) -> Json<Identity> {
     let tools = caller.tools.as_deref();
     let names = |tools: &[ToolName]| tools.iter().map(ToolName::to_string).collect::<Vec<_>>();
     let groups = caller.groups.iter().flat_map(|groups| groups.iter());
+    let starts = |bound: &Bound| bound.starts.iter().map(ToString::to_string).collect();
     Json(Identity {
         name: caller.name.as_deref().map(str::to_owned),
         role: caller.role,
@@ -31,6 +38,9 @@ async fn get_me(State(api): State<Api>, Extension(caller): Extension<Caller>) ->
         calls: caller.calls.as_deref().map(names),
         groups: groups.map(ToString::to_string).collect(),
         tenant_label: api.node.runtime().tenant_label().map(str::to_owned),
+        tenant: bound.as_deref().map(|bound| bound.tenant.to_string()),
+        starts: bound.as_deref().map(starts),
+        expires_at: expiry.map(|Extension(Expiry(at))| at),
         token_required: !api.config.tokens.is_empty(),
     })
 }

@@ -7,6 +7,9 @@
 //!
 //! Access comes before everything else that depends on the route, so that a client without a token
 //! cannot learn which routes there are.
+//!
+//! Access is decided at once for most requests. Two kinds may have to wait, and only they pay for a boxed future: one
+//! with a JWT that is new to the node, and one of a caller who is bound to a tenant (bound.rs).
 
 use std::collections::HashMap;
 use std::convert::Infallible;
@@ -17,19 +20,23 @@ use std::task::{Context, Poll, ready as poll_ready};
 use std::time::Duration;
 
 use axum::extract::{MatchedPath, Request};
+use axum::http::request::Parts;
 use axum::http::{HeaderValue, Method, header};
 use axum::response::{IntoResponse, Response};
 use crane_actors::{Runtime, passes};
 use crane_core::limits;
+use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Either};
 use pin_project_lite::pin_project;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 use tower::{Layer, Service};
 use utoipa::openapi::OpenApi;
 
 use super::any_origin::AnyOrigin;
-use super::auth::{self, Access};
-use super::error::Failure;
+use super::auth::{self, Access, Checked};
+use super::bound::{self, Passed};
+use super::error::{ApiError, Failure};
+use super::expiry;
 use super::files;
 use super::follow_links;
 use super::hooks;
@@ -40,8 +47,10 @@ use super::outgoing;
 use super::proxy;
 use super::query::Parameters;
 use super::request_id;
-use super::time_limit::InTime;
+use super::state::Api;
+use super::time_limit::{InTime, too_late};
 use crate::config::ApiConfig;
+use crate::issuers::Expiry;
 
 /// Marks a response whose status is what was asked for, such as that the node is not ready: the
 /// request has not failed, however often a probe sends it.
@@ -61,8 +70,8 @@ struct Rules {
     unmatched: Arc<Route>,
     /// How long a request may take until its response begins.
     allowed: Duration,
-    /// Whose memory large bodies take.
-    runtime: Option<Runtime>,
+    /// Tests of the layer alone have none.
+    api: Option<Api>,
 }
 
 #[derive(Debug)]
@@ -74,7 +83,7 @@ struct Route {
 
 impl Middleware {
     /// The rules of this configuration for the routes of the document.
-    pub(super) fn new(config: &ApiConfig, document: &OpenApi, runtime: Option<Runtime>) -> Self {
+    pub(super) fn new(config: &ApiConfig, document: &OpenApi, api: Option<Api>) -> Self {
         measure::describe();
         let routes = document.paths.paths.iter().map(|(path, item)| {
             let route = Route {
@@ -103,7 +112,7 @@ impl Middleware {
                 parameters: Parameters::default(),
             }),
             allowed: config.request_timeout,
-            runtime,
+            api,
         }))
     }
 }
@@ -132,6 +141,106 @@ impl Rules {
             false => self.allowed,
         }
     }
+
+    /// Whose memory large bodies take.
+    fn runtime(&self) -> Option<&Runtime> {
+        self.api.as_ref().map(|api| api.node.runtime())
+    }
+
+    /// Calls the handler of a request that may pass.
+    fn handle<S>(&self, inner: &mut S, mut request: Request) -> Handling<S::Future>
+    where
+        S: Service<Request, Response = Response, Error = Infallible>,
+        S::Future: Send + 'static,
+    {
+        hide_authorization(&mut request);
+        let allowed = self.allowed(&request);
+        match self.runtime() {
+            _ if files::is_upload(&request) => {
+                Either::Right(InTime::new(inner.call(request), limits::LONGEST_DURATION))
+            }
+            Some(runtime) if memory::may_be_large(request.body()) => {
+                let handler = |request| inner.call(request);
+                Either::Left(memory::serve(runtime, request, allowed, handler))
+            }
+            Some(_) | None => Either::Right(InTime::new(inner.call(request), allowed)),
+        }
+    }
+
+    /// Completes the check of access, and then calls the handler unless the request's `parameters` are wrong.
+    fn admit_and_handle<S>(
+        self: Arc<Self>,
+        mut inner: S,
+        request: Request,
+        checked: Checked,
+        parameters: Result<(), ApiError>,
+    ) -> BoxFuture<'static, Response>
+    where
+        S: Service<Request, Response = Response, Error = Infallible> + Send + 'static,
+        S::Future: Send + 'static,
+    {
+        let response = async move {
+            let (mut parts, body) = request.into_parts();
+            let admitted = timeout(self.allowed, Box::pin(self.admit(checked, &mut parts))).await;
+            let (expiry, passed) = match (admitted, parameters) {
+                (Ok(Ok(admitted)), Ok(())) => admitted,
+                (Ok(Err(refusal)), _) | (Ok(Ok(_)), Err(refusal)) => {
+                    return refusal.into_response();
+                }
+                (Err(_), _) => return too_late(self.allowed),
+            };
+            let mut response = self
+                .handle(&mut inner, Request::from_parts(parts, body))
+                .await;
+            if let Some(passed) = passed {
+                response = passed.show(response);
+            }
+            self.until(expiry, response)
+        };
+        Box::pin(InTime::new(
+            response.map(Ok::<_, Infallible>),
+            limits::LONGEST_DURATION,
+        ))
+    }
+
+    /// The part of the check of access that may wait. Returns what the response is subject to.
+    async fn admit(
+        &self,
+        checked: Checked,
+        parts: &mut Parts,
+    ) -> Result<(Option<Expiry>, Option<Passed>), ApiError> {
+        let api = self.api.as_ref();
+        let api = api.ok_or_else(|| ApiError::internal("the layer has no node"))?;
+        let admitted = match checked {
+            Checked::Anonymous => return Ok((None, None)),
+            Checked::Admitted(admitted) => Ok(admitted),
+            Checked::Unverified(token) => token.verify(api.issuers()).await,
+        };
+        // The details of health are those of all tenants.
+        let is_unbound = admitted
+            .as_ref()
+            .is_ok_and(|admitted| admitted.bound.is_none());
+        if !is_unbound && auth::is_health(parts.uri.path()) {
+            return Ok((None, None));
+        }
+        let admitted = admitted?;
+        let bound = admitted.bound.clone();
+        let expiry = admitted.enter(&mut parts.extensions);
+        match bound {
+            Some(bound) => Ok((expiry, Some(bound::gate(api, &bound, parts).await?))),
+            None => Ok((expiry, None)),
+        }
+    }
+
+    /// Ends a stream of events when its token is no longer accepted.
+    fn until(&self, expiry: Option<Expiry>, response: Response) -> Response {
+        match expiry.zip(self.runtime()) {
+            Some((expiry, runtime)) => {
+                expiry::limit(response, || expiry.deadline().since(runtime.now()))
+            }
+            None => response,
+        }
+    }
 }
 
 impl<S> Layer<S> for Middleware {
@@ -154,7 +263,7 @@ pub(super) struct Surrounded<S> {
 
 impl<S> Service<Request> for Surrounded<S>
 where
-    S: Service<Request, Response = Response, Error = Infallible>,
+    S: Service<Request, Response = Response, Error = Infallible> + Clone + Send + 'static,
     S::Future: Send + 'static,
 {
     type Response = Response;
@@ -166,50 +275,56 @@ where
     }
 
     fn call(&mut self, mut request: Request) -> Self::Future {
-        let route = self.rules.route(&request);
-        let is_health = auth::is_health(request.uri().path());
-        let checked = match self.rules.access.check(&request) {
-            Err(refusal) if !is_health => Err(refusal),
-            access => {
-                // For handlers; a request for the health of the node may have no caller.
-                if let Ok(Some(caller)) = access {
-                    request.extensions_mut().insert(caller);
-                }
-                route.parameters.check(request.method(), request.uri())
-            }
-        };
+        let rules = Arc::clone(&self.rules);
         let record = Record {
             begun: Instant::now(),
             id: request_id::of(request.headers()),
             method: request.method().clone(),
             any_origin: AnyOrigin::of(&request),
-            route,
+            route: rules.route(&request),
         };
-        let response = match checked {
-            Err(refusal) => Either::Left(ready(refusal.into_response())),
-            Ok(()) => {
-                hide_authorization(&mut request);
-                let allowed = self.rules.allowed(&request);
-                Either::Right(match &self.rules.runtime {
-                    _ if files::is_upload(&request) => {
-                        let handler = self.inner.call(request);
-                        Either::Right(InTime::new(handler, limits::LONGEST_DURATION))
-                    }
-                    Some(runtime) if memory::may_be_large(request.body()) => {
-                        let handler = |request| self.inner.call(request);
-                        Either::Left(memory::serve(runtime, request, allowed, handler))
-                    }
-                    Some(_) | None => Either::Right(InTime::new(self.inner.call(request), allowed)),
-                })
+        let issuers = rules.api.as_ref().map(Api::issuers);
+        let checked = match rules.access.check(&request, issuers) {
+            Err(_) if auth::is_health(request.uri().path()) => Ok(Checked::Anonymous),
+            checked => checked,
+        };
+        let known = &record.route.parameters;
+        let parameters = |request: &Request| known.check(request.method(), request.uri());
+        let mut expiry = None;
+        let handling = checked.and_then(|checked| {
+            match checked {
+                Checked::Anonymous => {}
+                Checked::Admitted(admitted) if admitted.bound.is_none() => {
+                    expiry = admitted.enter(request.extensions_mut());
+                }
+                Checked::Admitted(_) | Checked::Unverified(_) => {
+                    // The one that is ready goes with the request.
+                    let spare = self.inner.clone();
+                    let inner = std::mem::replace(&mut self.inner, spare);
+                    let (rules, parameters) = (Arc::clone(&rules), parameters(&request));
+                    return Ok(Either::Left(
+                        rules.admit_and_handle(inner, request, checked, parameters),
+                    ));
+                }
             }
+            parameters(&request)?;
+            Ok(rules.handle(&mut self.inner, request))
+        });
+        let response = match handling {
+            Ok(handling) => Either::Right(handling),
+            Err(refusal) => Either::Left(ready(refusal.into_response())),
         };
         Answering {
             response,
             record,
-            rules: Arc::clone(&self.rules),
+            expiry,
+            rules,
         }
     }
 }
+
+/// The response of a handler in the making.
+type Handling<F> = Either<BoxFuture<'static, Response>, InTime<F>>;
 
 /// Nothing behind this layer can log a token. At the model proxy, the header has a client's key for its provider,
 /// and in a chat it has the pass.
@@ -226,8 +341,9 @@ pin_project! {
     /// A response in the making.
     pub(super) struct Answering<F> {
         #[pin]
-        response: Either<Ready<Response>, Either<BoxFuture<'static, Response>, InTime<F>>>,
+        response: Either<Ready<Response>, Handling<F>>,
         record: Record,
+        expiry: Option<Expiry>,
         rules: Arc<Rules>,
     }
 }
@@ -241,7 +357,8 @@ where
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.project();
         let response = poll_ready!(this.response.poll(cx));
-        let response = outgoing::prepare(response, this.rules.runtime.as_ref());
+        let response = this.rules.until(*this.expiry, response);
+        let response = outgoing::prepare(response, this.rules.runtime());
         Poll::Ready(Ok(this.record.finish(response)))
     }
 }

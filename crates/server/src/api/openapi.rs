@@ -15,7 +15,6 @@ use axum::extract::State;
 use axum::http::{Method, StatusCode};
 use axum::response::Response;
 use bytes::Bytes;
-use crane_api_types::BASE;
 use serde_json::{Value, json};
 use utoipa::OpenApi as _;
 use utoipa::openapi::OpenApi;
@@ -170,7 +169,8 @@ fn complete(path: &str, operation: &mut Value, need: Option<Need>) {
         possible.push("403");
     }
     if let Some(roles) = need.filter(|_| !is_health).and_then(roles_of) {
-        possible.push("401");
+        // The keys for a token may be out of reach.
+        possible.extend(["401", "503"]);
         operation.insert("security".to_owned(), json!([{ "token": roles }]));
     }
     if [
@@ -188,6 +188,7 @@ fn complete(path: &str, operation: &mut Value, need: Option<Need>) {
         "/follow",
         "/passes",
         "/chat",
+        "/sign-in",
     ]
     .iter()
     .any(|part| path.contains(part))
@@ -250,7 +251,7 @@ fn errors() -> Value {
         ("500", "The node failed"),
         (
             "503",
-            "Not available now: the node is stopping, its disk is nearly full, or its store fails",
+            "Not available now: the node is stopping, its disk is nearly full, its store fails, or it cannot reach an identity provider",
         ),
     ];
     let responses = all.into_iter().map(|(status, description)| {

@@ -4,12 +4,14 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
+use crane_actors::clock::Clock;
 use crane_core::Limits;
 use crane_router::Wait;
 
 use super::backups::BackupList;
 use super::error::ApiError;
 use crate::config::ApiConfig;
+use crate::issuers::Issuers;
 use crate::life::{Life, Phase};
 use crate::node::Node;
 
@@ -22,6 +24,7 @@ struct Shared {
     parts: Parts,
     document: OnceLock<Option<Bytes>>,
     backups: BackupList,
+    issuers: Issuers,
 }
 
 /// What an API is made of.
@@ -42,7 +45,10 @@ pub struct Parts {
 impl Api {
     /// The API of a node.
     pub fn new(parts: Parts) -> Self {
+        let runtime = parts.node.runtime().clone();
+        let clock = Clock::new(move || runtime.now());
         Self(Arc::new(Shared {
+            issuers: Issuers::new(parts.config.tokens.issuers(), clock),
             parts,
             document: OnceLock::new(),
             backups: BackupList::default(),
@@ -64,6 +70,11 @@ impl Api {
         };
         let life = self.life.clone();
         Wait::new(at_most, async move { life.reached(phase).await })
+    }
+
+    /// The identity providers whose tokens this API accepts.
+    pub(super) fn issuers(&self) -> &Issuers {
+        &self.0.issuers
     }
 
     /// The backups that were ordered through this API.

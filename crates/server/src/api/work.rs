@@ -205,8 +205,7 @@ async fn delete_worker(
         return Err(ApiError::new(ErrorType::NotFound, detail));
     }
     let subject = format!("worker {session}");
-    let own = caller.name.as_deref().unwrap_or_default();
-    let token = (caller.role != Role::Admin).then(|| own.to_owned());
+    let token = (caller.role != Role::Admin).then(|| caller.identity().to_owned());
     api.node
         .router()
         .frontend()

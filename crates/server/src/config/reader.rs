@@ -93,6 +93,12 @@ impl Reader {
             .collect()
     }
 
+    /// The line of a table or a value in the file.
+    pub(super) fn line(&self, name: &str) -> Option<usize> {
+        let mut entries = self.layers.file.entries.iter();
+        Some(entries.find(|entry| entry.name == name)?.line)
+    }
+
     /// The keys of a table whose values the user names. An empty one counts as left out.
     pub(super) fn keys(&mut self, table: &str) -> Vec<String> {
         let entries = &mut self.layers.file.entries;

@@ -4,10 +4,11 @@
 use std::net::SocketAddr;
 
 use crane_core::limits;
+use crane_core::run::RunKind;
 
-use super::Config;
 use super::reader::Reader;
 use super::value::size_text;
+use super::{Config, issuers, tokens};
 
 /// The checks for every node.
 pub(super) fn check(reader: &mut Reader, config: &Config) {
@@ -23,13 +24,13 @@ pub(super) fn check(reader: &mut Reader, config: &Config) {
     if config.api.insecure_no_auth && !config.api.tokens.is_empty() {
         reader.complain(
             "api.insecure_no_auth",
-            "has no effect together with api.tokens; remove one of them",
+            "has no effect together with api.tokens or api.issuers; remove one of them",
         );
     }
     if !config.api.hosts.is_empty() && !config.api.tokens.is_empty() {
         reader.complain(
             "api.hosts",
-            "has no effect beside api.tokens, with which requests may name any host",
+            "has no effect beside api.tokens or api.issuers, with which requests may name any host",
         );
     }
     if config.tools.http.allow_private && !config.tools.http.allow.is_empty() {
@@ -45,7 +46,30 @@ pub(super) fn check(reader: &mut Reader, config: &Config) {
             "other origins have no effect together with \"*\"",
         );
     }
+    check_tenants(reader, config);
     check_limits(reader, config);
+}
+
+/// Without the label, no run has a tenant to which a caller could be bound.
+fn check_tenants(reader: &mut Reader, config: &Config) {
+    let problem = match config.tenant_label.as_deref() {
+        None => "requires tenants.label; set that to the label whose values are the tenants",
+        Some(label) if RunKind::index_of(label).is_some() => {
+            "requires another tenants.label, since Crane uses this one for runs of its own"
+        }
+        Some(_) => return,
+    };
+    for (section, key) in [
+        (tokens::SETTING, "tenant"),
+        (issuers::SETTING, "claims.tenant"),
+    ] {
+        for name in reader.tables(section) {
+            let setting = format!("{section}.{name}.{key}");
+            if reader.is_set(&setting) {
+                reader.complain(&setting, problem);
+            }
+        }
+    }
 }
 
 fn check_limits(reader: &mut Reader, config: &Config) {

@@ -133,7 +133,7 @@ fn api(reader: &mut Reader, warnings: &mut Vec<String>) -> ApiConfig {
     };
     // After all other settings of the section: a table of tokens has sections of its own.
     ApiConfig {
-        tokens: tokens::read(reader, warnings),
+        tokens: tokens::read(reader, warnings).with_issuers(super::issuers::read(reader)),
         ..config
     }
 }

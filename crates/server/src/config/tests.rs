@@ -2,6 +2,7 @@
 
 mod bad;
 mod clusters;
+mod issuers;
 mod models;
 mod tokens;
 

@@ -12,9 +12,9 @@ use super::origin::Origin;
 use super::reader::{Reader, Section};
 use super::sections::{NAME_CHARS, is_name};
 use super::value::Value;
-use crate::token::{Caller, Entry, Known, TokenHash, Tokens};
+use crate::token::{self, Bound, Caller, Entry, Known, TokenHash, Tokens};
 
-const SETTING: &str = "api.tokens";
+pub(super) const SETTING: &str = "api.tokens";
 
 /// Reads the tokens in either form.
 pub(super) fn read(reader: &mut Reader, warnings: &mut Vec<String>) -> Tokens {
@@ -50,8 +50,12 @@ fn table(reader: &mut Reader) -> Tokens {
             );
         }
         let (hash, given, [tools, calls]) = token(reader.section(&place));
-        let (role, works) = (widest(&given), given.contains(&Role::Work));
+        let widest = token::widest(&given);
+        let (role, works) = (widest.map(|(role, _)| role), given.contains(&Role::Work));
         let groups = groups(reader, &place, role);
+        let mut section = reader.section(&place);
+        let tenant = section.optional("tenant", token::tenant, ToString::to_string);
+        let starts = starts(reader, &place, "tenant", &given);
         for (key, advice) in [
             ("hash", "`crane config token` prints one".to_owned()),
             ("role", format!("use one of {}", roles())),
@@ -67,12 +71,8 @@ fn table(reader: &mut Reader) -> Tokens {
             };
             reader.complain(&format!("{place}.tools"), problem);
         }
-        if calls.is_some() && tools.is_none() {
-            let problem =
-                "has no effect, requires tools; a token without that list may call everything";
-            reader.complain(&format!("{place}.calls"), problem);
-        }
-        let Some((hash, role)) = hash.zip(role) else {
+        check_calls(reader, &place);
+        let Some((hash, (role, also_works))) = hash.zip(widest) else {
             continue;
         };
         if tokens.iter().any(|known| known.hash == hash) {
@@ -89,23 +89,55 @@ fn table(reader: &mut Reader) -> Tokens {
         tokens.push(Known {
             hash,
             caller,
-            also_works: works && role != Role::Work,
-            bound: None,
+            also_works,
+            bound: tenant.map(|tenant| Bound { tenant, starts }),
         });
     }
     Tokens::of(tokens)
 }
 
-/// The role that includes all others of a token, except perhaps `work`.
-fn widest(given: &[Role]) -> Option<Role> {
-    let order = [
-        Role::Admin,
-        Role::Operate,
-        Role::Submit,
-        Role::Read,
-        Role::Work,
-    ];
-    order.into_iter().find(|role| given.contains(role))
+/// Reads `starts` of a token or an issuer with the roles `given`, and checks its setting `tenant` against these.
+pub(super) fn starts(
+    reader: &mut Reader,
+    place: &str,
+    tenant: &str,
+    given: &[Role],
+) -> Arc<[Arc<str>]> {
+    let name = |name: &str| match name.is_empty() || name.contains('*') {
+        true => Err(format!(
+            "invalid name {name:?}; list each workflow or stored plan by its whole name"
+        )),
+        false => Ok(Arc::<str>::from(name)),
+    };
+    let starts = reader
+        .section(place)
+        .list("starts", name, ToString::to_string);
+    let setting = format!("{place}.{tenant}");
+    let is_bound = reader.is_set(&setting);
+    let mut roles = given.iter();
+    if is_bound && let Some(role) = roles.find(|role| matches!(role, Role::Work | Role::Admin)) {
+        let role = role.as_str();
+        let problem = format!(
+            "cannot be combined with the role {role}, which reaches all tenants; use read, submit or operate"
+        );
+        reader.complain(&setting, problem);
+    }
+    if !is_bound && !starts.is_empty() {
+        let problem =
+            format!("has no effect, requires {tenant}; a caller without one may start everything");
+        reader.complain(&format!("{place}.starts"), problem);
+    }
+    starts.into()
+}
+
+/// Refuses `calls` without `tools`.
+pub(super) fn check_calls(reader: &mut Reader, place: &str) {
+    let setting = format!("{place}.calls");
+    if reader.is_set(&setting) && !reader.is_set(&format!("{place}.tools")) {
+        let problem =
+            "has no effect, requires tools; a token without that list may call everything";
+        reader.complain(&setting, problem);
+    }
 }
 
 fn groups(reader: &mut Reader, place: &str, role: Option<Role>) -> Option<Arc<[Arc<str>]>> {
@@ -129,9 +161,14 @@ fn token(mut section: Section<'_>) -> (Option<TokenHash>, Vec<Role>, Lists) {
         several => several.iter().map(|role| role.as_str()).collect(),
     };
     let given = section.read("role", Vec::new(), one_or_more_roles, show);
+    (hash, given, lists(&mut section))
+}
+
+/// Reads the limits of the role `work`.
+pub(super) fn lists(section: &mut Section<'_>) -> Lists {
     let names =
         |key| section.optional_list(key, |name| Ok(ToolName::new(name)), ToolName::to_string);
-    (hash, given, ["tools", "calls"].map(names))
+    ["tools", "calls"].map(names)
 }
 
 /// Never repeats the text: it may be the token itself.

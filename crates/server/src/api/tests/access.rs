@@ -63,6 +63,7 @@ const CHANGES: &[(&str, &str, Role)] = &[
 fn needed(method: &str, path: &str) -> Option<Role> {
     let path = path.strip_prefix(BASE).unwrap_or(path);
     if path.starts_with("/health")
+        || path.starts_with("/sign-in")
         || [
             "/docs",
             "/me",

@@ -218,9 +218,9 @@ fn code_version(sent: &HeaderValue, check: &mut FieldCheck) -> Option<Arc<str>> 
     version.map(Arc::from)
 }
 
-/// With the name of the token, so that another one cannot act for the session.
+/// With the identity of the caller, so that another one cannot act for the session.
 pub(super) fn session_id(caller: &Caller, session: &str) -> SessionId {
-    format!("{}/{session}", caller.name.as_deref().unwrap_or_default()).into()
+    format!("{}/{session}", caller.identity()).into()
 }
 
 fn served(tool: WorkTool) -> ServedTool {

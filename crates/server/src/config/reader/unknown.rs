@@ -6,7 +6,7 @@ use super::super::origin::{Finding, Origin};
 use super::{PREFIX, Reader, is_below, variable};
 
 /// Sections whose members are tables that the user names, and what to write for each.
-const TABLES: [(&str, &str); 4] = [
+const TABLES: [(&str, &str); 5] = [
     (
         "mcp",
         "an MCP server needs a section of its own; write [mcp.NAME] with command or url",
@@ -22,6 +22,10 @@ const TABLES: [(&str, &str); 4] = [
     (
         "api.tokens",
         "a token needs a section of its own; write [api.tokens.NAME] with hash and role",
+    ),
+    (
+        "api.issuers",
+        "an issuer needs a section of its own; write [api.issuers.NAME] with url, audience and roles",
     ),
 ];
 

@@ -1,0 +1,100 @@
+//! What a token says, and whether that makes it valid now.
+
+use crane_core::{Timestamp, limits};
+use serde_json::{Map, Value};
+
+use super::Expiry;
+
+/// The last second of the year 9999. Later times have no text.
+const LATEST: f64 = 253_402_200_000.0;
+
+/// The claims of a token.
+#[derive(Debug)]
+pub(super) struct Claims(Map<String, Value>);
+
+impl Claims {
+    /// Reads them without a look at the signature; `None` if the token is no JWT.
+    pub(super) fn read(token: &[u8]) -> Option<Self> {
+        let claims = jsonwebtoken::dangerous::insecure_decode_claims(token);
+        claims.ok().map(Self)
+    }
+
+    /// The claim with this name, or at this path with dots. One that is null counts as absent.
+    pub(super) fn get(&self, name: &str) -> Option<&Value> {
+        find(&self.0, name)
+    }
+
+    /// The same if it is a string that is not empty.
+    pub(super) fn text(&self, name: &str) -> Option<&str> {
+        self.get(name)?.as_str().filter(|text| !text.is_empty())
+    }
+
+    /// The strings of a claim that is a list or one string.
+    pub(super) fn texts(&self, name: &str) -> impl Iterator<Item = &str> {
+        let members = self.get(name).map_or(&[][..], members);
+        members.iter().filter_map(Value::as_str)
+    }
+
+    /// Whether this is an address of which the provider says that anybody could have entered it.
+    pub(super) fn is_unverified(&self, name: &str) -> bool {
+        let is_false = |given: &Value| *given == false || *given == "false";
+        name == "email" && self.get("email_verified").is_some_and(is_false)
+    }
+
+    /// Whether the provider has left a claim out for its size, as Entra does with many groups.
+    pub(super) fn is_elsewhere(&self, name: &str) -> bool {
+        let names = self.get("_claim_names");
+        names.is_some_and(|names| names.get(name).is_some())
+    }
+
+    /// Checks the issuer and the times, and returns the subject and the expiry.
+    pub(super) fn check(&self, issuer: &str, now: Timestamp) -> Result<(&str, Expiry), String> {
+        let given = self.text("iss").unwrap_or_default();
+        if given != issuer {
+            return Err(format!(
+                "the issuer of the token is \"{given:.200}\", and its provider's is \"{issuer}\""
+            ));
+        }
+        let expiry = self.time("exp")?.map(Expiry);
+        let expiry = expiry.ok_or("the token has no expiry (the claim exp); use one that has")?;
+        if now >= expiry.deadline() {
+            return Err(format!("the token expired at {}; get a new one", expiry.0));
+        }
+        let begin = self.time("nbf")?;
+        if let Some(begin) = begin.filter(|begin| *begin > now.after(limits::ISSUER_LEEWAY)) {
+            return Err(format!(
+                "the token is not valid before {begin}; compare the clocks of the node and the provider"
+            ));
+        }
+        let subject = self.text("sub");
+        let subject =
+            subject.ok_or("the token has no subject (the claim sub); use one that has")?;
+        Ok((subject, expiry))
+    }
+
+    fn time(&self, name: &str) -> Result<Option<Timestamp>, String> {
+        let Some(given) = self.get(name) else {
+            return Ok(None);
+        };
+        let wrong = || format!("the claim {name} of the token is not a number of seconds");
+        let seconds = given.as_f64().ok_or_else(wrong)?.clamp(0.0, LATEST);
+        Ok(Some(Timestamp((seconds * 1e6) as i64)))
+    }
+}
+
+/// The members of a list, or any other value alone.
+pub(super) fn members(value: &Value) -> &[Value] {
+    match value {
+        Value::Array(members) => members,
+        other => std::slice::from_ref(other),
+    }
+}
+
+/// Names may have dots of their own, as in `kubernetes.io.namespace`, so the longest one that exists comes first.
+fn find<'c>(object: &'c Map<String, Value>, path: &str) -> Option<&'c Value> {
+    let whole = object.get(path).filter(|value| !value.is_null());
+    whole.or_else(|| {
+        path.rmatch_indices('.')
+            .find_map(|(dot, _)| find(object.get(&path[..dot])?.as_object()?, &path[dot + 1..]))
+    })
+}

@@ -1,0 +1,188 @@
+//! An entry of `api.issuers`, and the caller that it makes of a token's claims.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crane_api_types::{ErrorType, Role};
+use crane_core::ToolName;
+use crane_core::approvers::{check_group, identified_name};
+use serde_json::Value;
+
+use super::claims::{Claims, members};
+use super::refuse;
+use crate::api::ApiError;
+use crate::config::Hidden;
+use crate::token::{self, Bound, Caller, Known, TokenHash};
+
+/// An entry of `api.issuers`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Issuer {
+    pub(crate) name: String,
+    /// Without a slash at its end.
+    pub(crate) url: String,
+    pub(crate) audience: String,
+    /// Set if the console may sign in.
+    pub(crate) client: Option<Client>,
+    pub(crate) claims: ClaimNames,
+    /// Each group with a role that it gives.
+    pub(crate) roles: Vec<(String, Role)>,
+    /// What its bound callers may start.
+    pub(crate) starts: Arc<[Arc<str>]>,
+    /// The limits of the role `work`, as in a [`Caller`].
+    pub(crate) tools: Option<Arc<[ToolName]>>,
+    pub(crate) calls: Option<Arc<[ToolName]>>,
+}
+
+/// The console as its provider knows it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Client {
+    pub(crate) id: String,
+    pub(crate) secret: Option<Hidden>,
+    /// `None` leaves them to what the provider supports.
+    pub(crate) scopes: Option<Vec<String>>,
+}
+
+/// The claims that describe a caller.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ClaimNames {
+    pub(crate) name: String,
+    pub(crate) groups: String,
+    /// Set if callers are bound.
+    pub(crate) tenant: Option<String>,
+}
+
+/// The caller that the entries of one provider make of a valid token.
+///
+/// Entries that bind come first, and one that gives a role to a token with its tenant claim has the last word. So
+/// no token escapes its tenant because another entry accepts it too.
+pub(super) fn admit(
+    entries: &[Issuer],
+    claims: &Claims,
+    subject: &str,
+    hash: TokenHash,
+) -> Result<Known, ApiError> {
+    let is_for = |entry: &&Issuer| {
+        let mut given = claims.texts("aud");
+        given.any(|given| entry.audiences().any(|own| own == given))
+    };
+    let mut fitting: Vec<&Issuer> = entries.iter().filter(is_for).collect();
+    if fitting.is_empty() {
+        let given = claims
+            .get("aud")
+            .map_or("missing".to_owned(), Value::to_string);
+        let own: BTreeSet<&str> = entries.iter().flat_map(Issuer::audiences).collect();
+        let own = Vec::from_iter(own).join("\" or \"");
+        return Err(refuse(format!(
+            "the audience of the token (the claim aud) is {given:.200}, and must be \"{own}\""
+        )));
+    }
+    fitting.sort_by_key(|entry| entry.claims.tenant.is_none());
+    let mut reasons = Vec::new();
+    for entry in fitting {
+        match (entry.roles(claims), entry.bound(claims)) {
+            (Ok(roles), Ok(bound)) => {
+                let caller = entry.caller(claims, subject, roles);
+                return Ok(Known {
+                    hash,
+                    caller,
+                    also_works: roles.1,
+                    bound,
+                });
+            }
+            (Ok(_), Err(NoTenant::Invalid(reason))) => {
+                return Err(ApiError::new(ErrorType::Forbidden, reason));
+            }
+            (roles, bound) => {
+                reasons.extend(roles.err());
+                let reason = |(NoTenant::Absent(reason) | NoTenant::Invalid(reason))| reason;
+                reasons.extend(bound.err().map(reason));
+            }
+        }
+    }
+    Err(ApiError::new(ErrorType::Forbidden, reasons.join("; ")))
+}
+
+/// Why a token has no tenant for an entry that needs one.
+enum NoTenant {
+    Absent(String),
+    Invalid(String),
+}
+
+impl Issuer {
+    fn audiences(&self) -> impl Iterator<Item = &str> {
+        let client = self.client.as_ref().map(|client| client.id.as_str());
+        std::iter::once(self.audience.as_str()).chain(client)
+    }
+
+    /// The widest role of a token and whether it also works, or why it has none.
+    fn roles(&self, claims: &Claims) -> Result<(Role, bool), String> {
+        let (name, claim) = (&self.name, &self.claims.groups);
+        let problem = if claims.is_unverified(claim) {
+            "is an address that the provider has not verified"
+        } else {
+            let groups: BTreeSet<&str> = claims.texts(claim).collect();
+            let own = self.roles.iter();
+            let own = own.filter(|(group, _)| groups.contains(group.as_str()));
+            let own: Vec<Role> = own.map(|(_, role)| *role).collect();
+            match (token::widest(&own), claims.get(claim)) {
+                (Some(roles), _) => return Ok(roles),
+                (None, Some(_)) => "has none of the groups that are listed there",
+                (None, None) if claims.is_elsewhere(claim) => {
+                    "is absent, since the provider has left it out for its size"
+                }
+                (None, None) => "is absent",
+            }
+        };
+        Err(format!(
+            "the token gets no role from api.issuers.{name}.roles: its claim \"{claim}\" {problem}"
+        ))
+    }
+
+    fn bound(&self, claims: &Claims) -> Result<Option<Bound>, NoTenant> {
+        let Some(claim) = &self.claims.tenant else {
+            return Ok(None);
+        };
+        let name = &self.name;
+        let reason = |problem: &str| {
+            format!(
+                "the token gets no tenant from api.issuers.{name}: its claim \"{claim}\" {problem}"
+            )
+        };
+        let given = claims.get(claim);
+        let given = given.ok_or_else(|| NoTenant::Absent(reason("is absent")))?;
+        let tenant = match members(given) {
+            _ if claims.is_unverified(claim) => {
+                Err("is an address that the provider has not verified".to_owned())
+            }
+            [Value::String(text)] => token::tenant(text),
+            [Value::Number(number)] if !number.is_f64() => token::tenant(&number.to_string()),
+            _ => Err("must be one string or one whole number".to_owned()),
+        };
+        Ok(Some(Bound {
+            tenant: tenant.map_err(|problem| NoTenant::Invalid(reason(&problem)))?,
+            starts: Arc::clone(&self.starts),
+        }))
+    }
+
+    fn caller(&self, claims: &Claims, subject: &str, (role, also_works): (Role, bool)) -> Caller {
+        let groups = claims.texts(&self.claims.groups);
+        let groups: Vec<Arc<str>> = groups.filter_map(|name| check_group(name).ok()).collect();
+        let is_limited = role == Role::Work || (also_works && role != Role::Admin);
+        let shown = claims.text(&self.claims.name).unwrap_or(subject);
+        Caller {
+            name: Some(identified_name(shown, number(&self.url, subject))),
+            role,
+            tools: self.tools.clone().filter(|_| is_limited),
+            calls: self.calls.clone().filter(|_| is_limited),
+            groups: (!groups.is_empty()).then(|| groups.into()),
+        }
+    }
+}
+
+/// What identifies a subject of an issuer. Stored events have it, so it must never change.
+fn number(url: &str, subject: &str) -> u64 {
+    // No URL has a line break.
+    let hash = blake3::hash(format!("{url}\n{subject}").as_bytes());
+    let first = hash.as_bytes().first_chunk().copied();
+    u64::from_be_bytes(first.unwrap_or_default())
+}
