@@ -17,7 +17,6 @@ use super::state::Api;
 pub(super) type Schemas = Vec<(String, RefOr<Schema>)>;
 
 /// What `#[utoipa::path]` says of a handler.
-#[derive(Debug)]
 pub(super) struct Description {
     pub(super) path: String,
     pub(super) methods: Vec<HttpMethod>,
@@ -50,7 +49,7 @@ macro_rules! handlers {
 pub(super) use {describe, handlers};
 
 /// The handlers of one path.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(super) struct Handlers {
     router: MethodRouter<Api>,
     descriptions: Vec<Description>,
@@ -71,7 +70,7 @@ impl Handlers {
 }
 
 /// Any number of paths with their handlers.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(super) struct Routes {
     routers: Vec<(String, MethodRouter<Api>)>,
     descriptions: Vec<Description>,
