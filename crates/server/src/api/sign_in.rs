@@ -42,8 +42,10 @@ async fn get_providers(State(api): State<Api>) -> Json<Vec<SignInProvider>> {
     request_body = SignInCode,
     responses(
         (status = OK, body = SignedIn, description = "The token"),
-        (status = UNAUTHORIZED, body = crane_api_types::ApiError, description = "The provider has refused the code, or its token is not valid"),
-        (status = FORBIDDEN, body = crane_api_types::ApiError, description = "The person has no role or no tenant here, or the request comes from another origin"),
+        (status = UNAUTHORIZED, body = crane_api_types::ApiError,
+            description = "The provider has refused the code, or its token is not valid"),
+        (status = FORBIDDEN, body = crane_api_types::ApiError,
+            description = "The person has no role or no tenant here, or the request comes from another origin"),
         (status = TOO_MANY_REQUESTS, body = crane_api_types::ApiError, description = "Too many sign-ins are under way"),
     ),
 )]

@@ -19,7 +19,7 @@ use crate::api::ApiError;
 
 /// The scopes beside `openid` that are asked for by default, as far as the provider has them.
 const SCOPES: [&str; 3] = ["email", "profile", "groups"];
-/// What is encoded in the id and the secret of a client. Some providers do not decode them, so it is no more than needed.
+/// What is encoded in the id and the secret of a client. It is little, since some providers do not decode them.
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
     .remove(b'.')
