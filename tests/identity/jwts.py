@@ -15,10 +15,6 @@ def encode(content):
     return base64.urlsafe_b64encode(data).rstrip(b"=").decode()
 
 
-def header_of(token):
-    return json.loads(base64.urlsafe_b64decode(token.split(".")[0] + "=="))
-
-
 def claims_of(token):
     return json.loads(base64.urlsafe_b64decode(token.split(".")[1] + "=="))
 

@@ -18,6 +18,7 @@ import oidc_provider_mock
 import werkzeug.serving
 from authlib import jose
 from jwts import LEEWAY, claims_of, encode, new_key, sign
+from werkzeug.middleware.proxy_fix import ProxyFix
 
 DISCOVERY, KEYS = "/.well-known/openid-configuration", "/jwks"
 # The secret of the client `confidential`. Basic authentication has to escape some of its characters.
@@ -28,6 +29,7 @@ class Front(BaseHTTPRequestHandler):
     def do_GET(self):
         provider = self.server.provider
         provider.requests.append(self.path)
+        provider.is_answering.wait(60)
         body = self.rfile.read(int(self.headers.get("content-length", 0)))
         status, headers, content = provider.answers.get(self.path) or self.forward(provider.backend, body)
         self.send_response(status)
@@ -47,7 +49,8 @@ class Front(BaseHTTPRequestHandler):
     def forward(self, port, body):
         connection = http.client.HTTPConnection("127.0.0.1", port, timeout=60)
         try:
-            connection.request(self.command, self.path, body or None, dict(self.headers))
+            headers = {**self.headers, "x-forwarded-proto": urlsplit(self.server.provider.url).scheme}
+            connection.request(self.command, self.path, body or None, headers)
             response = connection.getresponse()
             return response.status, response.getheaders(), response.read()
         finally:
@@ -66,14 +69,17 @@ class Provider:
     """It knows the clients `crane`, `other` and `confidential`.
 
     `requests` has the paths that it was asked for. `answers` replaces its answer for a path: (status, headers, body).
+    Requests hang while `is_answering` is clear.
     """
 
-    def __init__(self, stack):
-        self.stack, self.requests, self.answers, self.port, self.front = stack, [], {}, 0, None
+    def __init__(self, stack, tls=None):
+        self.stack, self.tls, self.requests, self.answers, self.port, self.front = stack, tls, [], {}, 0, None
         self.http = stack.enter_context(httpx.Client(verify=False, timeout=60))
+        self.is_answering = threading.Event()
+        self.is_answering.set()
         self.up()
         stack.callback(self.down)
-        self.url = f"http://127.0.0.1:{self.port}"
+        self.url = f"{'https' if tls else 'http'}://127.0.0.1:{self.port}"
         self.rotate()
         self.endpoints = self.http.get(self.url + DISCOVERY).json()
         self.requests.clear()
@@ -81,6 +87,8 @@ class Provider:
     def up(self):
         self.front = ThreadingHTTPServer(("127.0.0.1", self.port), Front)
         self.front.provider, self.port = self, self.front.server_port
+        if self.tls:
+            self.front.socket = self.tls.wrap_socket(self.front.socket, server_side=True)
         serve(self.front)
 
     def down(self):
@@ -94,6 +102,9 @@ class Provider:
         """Signs with a new key from now on, and withdraws the old one."""
         self.key = new_key()
         self.backend = self.start()
+
+    def answer(self, path, document):
+        self.answers[path] = (200, [("content-type", "application/json")], json.dumps(document).encode())
 
     def settings(self, name, more=""):
         """An entry of the configuration. It is a table, so dotted keys of the top level have to come before it."""
@@ -195,7 +206,7 @@ class Mock(Provider):
         def use_key():
             flask.g.oidc_provider_mock_storage.jwk = key
 
-        server = serve(werkzeug.serving.make_server("127.0.0.1", 0, app, threaded=True))
+        server = serve(werkzeug.serving.make_server("127.0.0.1", 0, ProxyFix(app), threaded=True))
         self.stack.callback(server.shutdown)
         return server.server_port
 
