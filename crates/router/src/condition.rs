@@ -91,8 +91,8 @@ pub fn storage_trouble(runtime: &Runtime) -> Option<String> {
     refusal.or_else(|| runtime.store_warning().map(str::to_owned))
 }
 
-/// Why the health check `tools` is degraded, if it is. Hosts and errors are named only to trusted callers, who may
-/// read them elsewhere as well.
+/// Why the health check `tools` is degraded, if it is. Hosts, errors and counts are shown only to trusted callers, who
+/// may read them elsewhere as well.
 pub fn tool_trouble(runtime: &Runtime, is_trusted: bool) -> Option<String> {
     let mut trouble = Vec::new();
     for tool in runtime.tools() {
@@ -125,6 +125,9 @@ fn stuck(
         return Some(format!("the breaker of {name} is open{error}"));
     }
     (view.standstill >= STANDSTILL).then(|| {
+        if !is_trusted {
+            return format!("{name} is busy");
+        }
         let seconds = view.standstill.as_secs();
         let (running, waiting) = (view.running, view.waiting);
         format!("{name} is busy: {waiting} calls wait for {seconds} s, {running} are running")
