@@ -1,7 +1,7 @@
 // Instances of oidc-provider in one process. Each line of the input is an order, and gets one line as its answer.
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
-import Provider from 'oidc-provider'
+import Provider, { interactionPolicy } from 'oidc-provider'
 
 // The provider prints its notices with this, and the output is for answers.
 console.info = console.error
@@ -23,7 +23,11 @@ const claims = {
 }
 
 async function start({ url, keys, methods }) {
+  // The console renews its token without a question, as a web client may.
+  const policy = interactionPolicy.base()
+  policy.get('consent').checks.remove('native_client_prompt')
   const provider = new Provider(url, {
+    interactions: { policy },
     clients: clients.map((one) => ({ token_endpoint_auth_method: methods[0], ...one })),
     clientAuthMethods: [...methods, 'none'],
     claims,

@@ -69,10 +69,10 @@ class Provider:
     """It knows the clients `crane`, `other` and `confidential`.
 
     `requests` has the paths that it was asked for. `answers` replaces its answer for a path: (status, headers, body).
-    Requests hang while `is_answering` is clear.
+    Requests hang while `is_answering` is clear. To save time, it can begin with the key of another one, `like`.
     """
 
-    def __init__(self, stack, tls=None):
+    def __init__(self, stack, tls=None, like=None):
         self.stack, self.tls, self.requests, self.answers, self.port, self.front = stack, tls, [], {}, 0, None
         self.http = stack.enter_context(httpx.Client(verify=False, timeout=60))
         self.is_answering = threading.Event()
@@ -80,7 +80,8 @@ class Provider:
         self.up()
         stack.callback(self.down)
         self.url = f"{'https' if tls else 'http'}://127.0.0.1:{self.port}"
-        self.rotate()
+        self.key = like.key if like else new_key()
+        self.backend = self.start(like)
         self.endpoints = self.http.get(self.url + DISCOVERY).json()
         self.requests.clear()
 
@@ -172,11 +173,11 @@ class OidcProvider(Provider):
 
     credentials = {}
 
-    def __init__(self, stack, nodejs, methods=("client_secret_basic", "client_secret_post")):
+    def __init__(self, stack, nodejs, methods=("client_secret_basic", "client_secret_post"), like=None):
         self.nodejs, self.methods = nodejs, methods
-        super().__init__(stack)
+        super().__init__(stack, like=like)
 
-    def start(self):
+    def start(self, like=None):
         return self.nodejs.order(url=self.url, keys=[self.key.as_dict(private=True)], methods=self.methods)
 
     def account(self, sub, claims):
@@ -199,7 +200,10 @@ class Mock(Provider):
 
     credentials = {"client_secret": SECRET}
 
-    def start(self):
+    def start(self, like=None):
+        if like:
+            # The mock takes its address from each request, so one instance can be several issuers.
+            return like.backend
         app, key = oidc_provider_mock.app(), jose.RSAKey.import_key(self.key.as_dict(private=True))
 
         @app.before_request

@@ -34,7 +34,9 @@ class Site(Process):
 
     def __init__(self, stack, folder, settings, *arguments):
         (folder / "crane.toml").write_text(settings)
-        self.http = stack.enter_context(httpx.Client(verify=False, timeout=60))
+        # A node may close a connection after it has refused a request without reading its body.
+        limits = httpx.Limits(max_keepalive_connections=0)
+        self.http = stack.enter_context(httpx.Client(verify=False, timeout=60, limits=limits))
         super().__init__(folder, PROGRAM, "serve", "--listen", "127.0.0.1:0", *arguments)
         stack.callback(self.close)
         self.await_start()

@@ -53,15 +53,18 @@ def folder(tmp_path_factory):
 
 
 @pytest.fixture(scope="module")
-def providers(stack, nodejs, folder):
+def providers(stack, nodejs, oidc, mock, folder):
     """By the name of their entry. Each has a token in `first`."""
     trusted = certificate(folder, "trusted")
     tls = dict.fromkeys(["tls", "downgrade", "redirect"], trusted) | {"untrusted": certificate(folder, "untrusted")}
-    found = {name: Mock(stack, tls.get(name)) for name in [*FAULTS, "tls", "varied", "reuses"]}
-    for case in ("rotates", "fails", "late", "counts"):
-        found |= {f"{case}-oidc": OidcProvider(stack, nodejs), f"{case}-mock": Mock(stack)}
+    found = {name: Mock(stack, tls.get(name), mock) for name in [*FAULTS, "tls", "varied", "reuses"]}
+    token = mock.token("ada", groups=["staff"])
     for provider in found.values():
-        provider.first = provider.token("ada", groups=["staff"])
+        provider.first = provider.altered(token, iss=provider.url)
+    for case in ("rotates", "fails", "late", "counts"):
+        for kind, provider in {"oidc": OidcProvider(stack, nodejs, like=oidc), "mock": Mock(stack, like=mock)}.items():
+            provider.first = provider.token("ada", groups=["staff"])
+            found[f"{case}-{kind}"] = provider
     spoil(found, found["varied"])
     for kind in KINDS:
         found[f"late-{kind}"].down()
@@ -196,7 +199,7 @@ def test_a_provider_with_a_private_authority(site, providers):
 
 @pytest.mark.parametrize("fault", FAULTS)
 def test_a_provider_that_answers_wrongly_gives_no_keys(site, providers, fault):
-    """The test before this one is the control: its provider is the same but for the fault."""
+    """The providers `tls` and `varied` are the controls: they have the same key, and none of the faults."""
     provider = providers[fault]
     assert status(site, provider.first) == 503
     warning = warned(site, provider)

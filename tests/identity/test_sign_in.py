@@ -14,15 +14,15 @@ def entries(stack, nodejs, oidc, mock):
     registered = mock.http.post(mock.endpoints["registration_endpoint"], json={"redirect_uris": [PAGE]}).json()
     return {
         "public": (oidc, "crane", None),
-        "basic": (OidcProvider(stack, nodejs, ["client_secret_basic"]), "confidential", SECRET),
-        "post": (OidcProvider(stack, nodejs, ["client_secret_post"]), "confidential", SECRET),
+        "basic": (OidcProvider(stack, nodejs, ["client_secret_basic"], oidc), "confidential", SECRET),
+        "post": (OidcProvider(stack, nodejs, ["client_secret_post"], oidc), "confidential", SECRET),
         "mock": (mock, registered["client_id"], registered["client_secret"]),
         "wrong-oidc": (oidc, "confidential", "HIDDEN-wrong"),
         "wrong-mock": (mock, registered["client_id"], "HIDDEN-wrong"),
         "none-oidc": (oidc, "confidential", None),
         "none-mock": (mock, registered["client_id"], None),
-        "fails": (Mock(stack), "crane", SECRET),
-        "down": (Mock(stack), "crane", SECRET),
+        "fails": (Mock(stack, like=mock), "crane", SECRET),
+        "down": (Mock(stack, like=mock), "crane", SECRET),
     }
 
 
