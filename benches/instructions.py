@@ -53,14 +53,17 @@ class Node:
     def count(self, shape: str, runs: int) -> tuple[int, int]:
         """Returns the number of runs and the instructions of one call of the generator."""
         self.control("--zero")
-        executed = self.load(shape, runs)
+        return self.load(shape, runs), self.dump(shape.replace(":", ""))
+
+    def dump(self, name: str) -> int:
+        """Keeps the profile under this name, and returns the instructions since the count was zero."""
         self.control("--dump")
         (dump,) = self.directory.glob("callgrind.out.*")
         totals = re.search(r"^totals: (\d+)", dump.read_text(errors="replace"), re.MULTILINE)
         if not totals:
             raise SystemExit(f"{dump} has no totals")
-        dump.rename(self.directory / f"{shape.replace(':', '')}.callgrind")
-        return executed, int(totals[1])
+        dump.rename(self.directory / f"{name}.callgrind")
+        return int(totals[1])
 
     def instructions_of_a_run(self, shape: str, runs: int) -> int:
         """The difference of a short and a long load is free of connecting and of reading the metrics."""
@@ -71,18 +74,19 @@ class Node:
 
 
 @contextmanager
-def start(program: str, generator: str, directory: Path) -> Generator[Node]:
+def start(program: str, generator: str, directory: Path, *options: str, counting: bool = True) -> Generator[Node]:
     valgrind = ["valgrind", "--quiet", "--tool=callgrind", "--instr-atstart=no"]
     valgrind.append(f"--callgrind-out-file={directory}/callgrind.out")
-    serve = [program, "serve", "--data", str(directory / "data"), "--listen", "127.0.0.1:0"]
-    with subprocess.Popen([*valgrind, *serve], stdout=subprocess.PIPE, text=True) as process:
+    serve = [program, "serve", "--data", str(directory / "data"), "--listen", "127.0.0.1:0", *options]
+    with subprocess.Popen([*valgrind, *serve] if counting else serve, stdout=subprocess.PIPE, text=True) as process:
         try:
             urls = (re.search(r"http://127\.0\.0\.1:\d+", line) for line in process.stdout or ())
             url = next(filter(None, urls), None)
             if not url:
-                raise SystemExit(f"{program} has not started under valgrind")
+                raise SystemExit(f"{program} has not started{' under valgrind' if counting else ''}")
             node = Node(process.pid, url[0], directory, generator)
-            node.control("--instr=on")
+            if counting:
+                node.control("--instr=on")
             yield node
         finally:
             process.kill()
