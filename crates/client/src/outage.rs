@@ -22,7 +22,8 @@ pub(crate) struct Outage {
     limit: Duration,
     since: Option<Instant>,
     pauses: ExponentialBackoff,
-    notified: bool,
+    /// Once people have been told of it: whether that was about a refused token.
+    notified: Option<bool>,
 }
 
 impl Outage {
@@ -33,7 +34,7 @@ impl Outage {
             limit,
             since: None,
             pauses: PAUSES.build(),
-            notified: false,
+            notified: None,
         }
     }
 
@@ -46,7 +47,7 @@ impl Outage {
         self.pause(error).await
     }
 
-    /// The same for an error that the caller knows may pass.
+    /// The same for any error, such as the refusal of a token that may be renewed.
     pub(crate) async fn pause(&mut self, error: Error) -> Result<(), Error> {
         let hint = match &error {
             Error::Refused(refusal) => refusal.retry_after,
@@ -60,7 +61,9 @@ impl Outage {
         if pause > left {
             return Err(error);
         }
-        if !std::mem::replace(&mut self.notified, true) {
+        // A stream that ends at the expiry of its token looks like a lost connection at first.
+        let is_of_token = !error.may_pass();
+        if self.notified.replace(is_of_token) != Some(is_of_token) {
             let seconds = self.limit.as_secs();
             (self.notify)(&format!("{error}; trying again for {seconds} s"));
         }
@@ -70,7 +73,7 @@ impl Outage {
 
     /// The server responds, but may fail again at once.
     pub(crate) fn answered(&mut self) {
-        if std::mem::take(&mut self.notified) {
+        if self.notified.take().is_some() {
             (self.notify)("the server answers again");
         }
     }
