@@ -53,12 +53,14 @@ async fn a_stream_resumes_quietly_with_a_new_token() {
     let server = Server::start(parts.map(|part| Act::Say(whole_stream(&part)))).await;
     let file = file_with("first");
     let client = Client::with_token_file(options(&server.address), file.path()).unwrap();
+    // An earlier test may have had the same port.
+    let earlier = notifications_about(&server);
     let mut stream = client.events(ID.parse().unwrap());
     stream.next().await.unwrap();
     fs::write(&file, "second").unwrap();
     assert_eq!(numbers(&mut stream).await, (vec![2, 3, 4, 5], None));
     assert_eq!(tokens(&server), ["first", "second"]);
-    assert!(notifications_about(&server).is_empty());
+    assert_eq!(notifications_about(&server), earlier);
 }
 
 #[tokio::test]
