@@ -33,7 +33,7 @@ fn new_certificate(home: &Home) -> CertificateDer<'static> {
 fn start(home: &Home) -> Serving {
     home.file(
         "crane.toml",
-        "[api]\ntls_cert = \"cert.pem\"\ntls_key = \"key.pem\"\nheader_timeout = \"500ms\"\n",
+        "[api]\ntls_cert = \"cert.pem\"\ntls_key = \"key.pem\"\nheader_timeout = \"4s\"\n",
     );
     Serving::start(home, "")
 }
@@ -60,13 +60,6 @@ fn ask(
     versions: &[&'static SupportedProtocolVersion],
 ) -> std::io::Result<Answer> {
     send(node, trusted, versions).map(Answer::read)
-}
-
-/// On a busy machine, a node's first request can take longer than the short `header_timeout` of these tests.
-fn warm_up(node: &Serving, trusted: &CertificateDer<'static>) {
-    if let Ok(mut stream) = send(node, trusted, &[&TLS13]) {
-        let _ = std::io::Read::read_to_end(&mut stream, &mut Vec::new());
-    }
 }
 
 fn send(
@@ -99,7 +92,6 @@ fn speaks_tls_1_2_and_1_3_only_when_it_has_certificates() {
     let home = Home::new();
     let certificate = new_certificate(&home);
     let node = start(&home);
-    warm_up(&node, &certificate);
     assert!(
         node.greeting[0].contains("serves https://"),
         "{:?}",
@@ -142,7 +134,6 @@ fn after_sighup_new_connections_get_the_new_certificate() {
     let home = Home::new();
     let first = new_certificate(&home);
     let node = start(&home);
-    warm_up(&node, &first);
     assert!(ask(&node, &first, &[&TLS13]).is_ok());
     home.file("key.pem", "nothing");
     node.signal(Signal::HUP);
@@ -187,7 +178,6 @@ async fn one_http_2_connection_follows_many_runs() {
     let home = Home::new();
     let certificate = new_certificate(&home);
     let mut node = start(&home);
-    warm_up(&node, &certificate);
     let mut config = trusting(&certificate, &[&TLS13]);
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     let stream = tokio::net::TcpStream::connect(node.address).await.unwrap();
@@ -208,7 +198,7 @@ async fn one_http_2_connection_follows_many_runs() {
         let response = client.send_request(request.body(body).unwrap()).await;
         response.unwrap()
     };
-    let step = json!({"id": "a", "tool": "sleep", "input": {"milliseconds": 500}});
+    let step = json!({"id": "a", "tool": "sleep", "input": {"milliseconds": 4_500}});
     let plan = json!({"plan": {"steps": [step]}}).to_string();
     let mut streams = Vec::new();
     for _ in 0..10 {
