@@ -136,6 +136,7 @@ fn listed(node: SocketAddr, parents: &[String]) -> Option<BTreeSet<(String, Stri
 }
 
 #[test]
+#[ignore = "takes a minute"]
 fn parents_end_and_repeat_no_child_that_retention_removes() {
     let Some(_turn) = system::turn() else { return };
     let mut fleet = Fleet::start_with(

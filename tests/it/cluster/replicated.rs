@@ -149,6 +149,7 @@ fn an_mcp_client_may_use_another_node_for_each_call() {
 }
 
 #[test]
+#[ignore = "tests/cluster wipes a disk too"]
 fn runs_continue_when_a_node_loses_its_disk() {
     let (mut nodes, ports) = three();
     let mut runs = run_on_each(&nodes);
@@ -191,6 +192,7 @@ fn a_node_with_runs_grows_to_three() {
 }
 
 #[test]
+#[ignore = "tests/cluster has a rolling restart too"]
 fn a_rolling_restart_interrupts_no_step() {
     let (mut nodes, ports) = three();
     let mut runs = Vec::new();

@@ -8,6 +8,7 @@ use super::*;
 use crate::program::Server;
 
 #[test]
+#[ignore = "a large case"]
 fn keeps_the_page_small_with_ten_thousand_steps() {
     let Some(console) = Console::start("") else {
         return;

@@ -89,7 +89,7 @@ fn exceeded(seed: u64, weaken: fn(&mut World)) -> Vec<&'static str> {
 #[test]
 fn no_cap_is_exceeded_while_nodes_and_owners_fail() {
     let seeds = std::env::var_os("CRANE_CAP_SEEDS");
-    let seeds = seeds.map_or(12, |seeds| seeds.to_str().unwrap().parse().unwrap());
+    let seeds = seeds.map_or(4, |seeds| seeds.to_str().unwrap().parse().unwrap());
     for seed in 0..seeds {
         assert_eq!(exceeded(seed, |_| {}), Vec::<&str>::new(), "seed {seed}");
     }

@@ -2,6 +2,7 @@
 //!
 //! Each runs on a thread with half the stack of a runtime's worker: nothing makes a stack grow.
 
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use proptest::prelude::*;
@@ -16,16 +17,19 @@ const PATIENCE: Duration = Duration::from_secs(10);
 /// Bytes of stack, half of what a runtime's worker has.
 const STACK: usize = 1 << 20;
 
+static INPUT: LazyLock<Json> = LazyLock::new(|| {
+    Json::from_value(&json!({"big": vec![0; 50_000], "text": "x".repeat(300_000), "n": 3}))
+});
+
 /// Compiles and evaluates `source` as a template and as a condition. An overflow of the stack aborts
 /// the test, a result past its limit fails it.
 fn survive(source: &str) {
     let source = source.to_owned();
     let run = move || {
-        let before = Stopwatch::start();
-        let input = json!({"big": vec![0; 50_000], "text": "x".repeat(300_000), "n": 3});
         let facts = Facts {
-            input: Json::from_value(&input),
+            input: INPUT.clone(),
         };
+        let before = Stopwatch::start();
         let scope = Scope::new(&facts);
         let value = json!(format!("${{{source}}}"));
         if let Ok(template) = compile(&value)

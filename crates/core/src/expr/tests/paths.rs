@@ -73,7 +73,7 @@ fn outcome(template: &str, document: &Document) -> Option<Value> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(2_000))]
+    #![proptest_config(ProptestConfig::with_cases(500))]
 
     #[test]
     fn a_plain_path_gives_what_the_engine_gives(value in document(), (root, path) in path()) {

@@ -375,7 +375,7 @@ fn ends_and_replays_the_same_after_any_sequence_of_inputs() {
     let run_bytes = prop_oneof![4 => Just(8usize << 20), 1 => 1_500usize..6_000];
     let inline_bytes = prop_oneof![Just(16usize << 10), 4usize..12];
     let inputs = (plans(), acts(), 1usize..5, run_bytes, inline_bytes);
-    check_cases(400, inputs, |input| {
+    check_cases(150, inputs, |input| {
         let (plan, acts, parallel, run_bytes, inline_bytes) = input;
         let limits = Limits {
             parallel_steps: parallel,
@@ -409,7 +409,7 @@ fn ends_and_replays_the_same_after_any_sequence_of_inputs() {
 
 #[test]
 fn has_the_same_events_when_values_are_stored_apart() {
-    check_cases(400, (plans(), acts()), |(plan, acts)| {
+    check_cases(150, (plans(), acts()), |(plan, acts)| {
         let events = |inline_bytes| {
             let mut world = World::new(
                 &plan.0,

@@ -197,7 +197,13 @@ fn overshoots(seed: u64, is_enforced: bool) -> bool {
 
 #[test]
 fn never_spends_more_than_the_budget() {
-    assert_eq!((0..1_000).find(|seed| overshoots(*seed, true)), None);
+    assert_eq!((0..200).find(|seed| overshoots(*seed, true)), None);
+}
+
+#[test]
+#[ignore = "takes a minute"]
+fn many_runs_keep_their_budgets() {
+    assert_eq!((200..2_000).find(|seed| overshoots(*seed, true)), None);
 }
 
 #[test]

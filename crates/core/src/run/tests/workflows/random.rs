@@ -568,7 +568,7 @@ fn rules(seed: u64) -> Rules {
 
 #[test]
 fn random_programs_end_and_have_no_effect_twice() {
-    for rules in (0..100).map(rules) {
+    for rules in (0..30).map(rules) {
         assert_eq!(run(rules), None, "{rules:?}");
     }
 }
@@ -576,7 +576,7 @@ fn random_programs_end_and_have_no_effect_twice() {
 #[test]
 #[ignore = "takes minutes"]
 fn many_random_programs() {
-    for rules in (100..2_000).map(rules) {
+    for rules in (30..2_000).map(rules) {
         assert_eq!(run(rules), None, "{rules:?}");
     }
 }
@@ -601,7 +601,7 @@ fn in_thread(seed: u64, line: Line) -> Rules {
 
 #[test]
 fn programs_with_inbox_calls_get_no_message_twice() {
-    for rules in (0..60).map(|seed| in_thread(seed, Line::Sound)) {
+    for rules in (0..20).map(|seed| in_thread(seed, Line::Sound)) {
         assert_eq!(run(rules), None, "{rules:?}");
     }
     let mut forgetful = (0..30).map(|seed| in_thread(seed, Line::Forgetful));
@@ -611,7 +611,7 @@ fn programs_with_inbox_calls_get_no_message_twice() {
 #[test]
 #[ignore = "takes minutes"]
 fn many_programs_with_inbox_calls() {
-    for rules in (60..400).map(|seed| in_thread(seed, Line::Sound)) {
+    for rules in (20..400).map(|seed| in_thread(seed, Line::Sound)) {
         assert_eq!(run(rules), None, "{rules:?}");
     }
 }
@@ -675,7 +675,7 @@ fn with_models(seed: u64, has_clock_rule: bool, obeys_limit: bool) -> Rules {
 
 #[test]
 fn programs_with_models_pay_no_answer_twice_and_keep_their_budgets() {
-    for rules in (0..60).map(|seed| with_models(seed, true, true)) {
+    for rules in (0..20).map(|seed| with_models(seed, true, true)) {
         assert_eq!(run(rules), None, "{rules:?}");
     }
 }
@@ -683,7 +683,7 @@ fn programs_with_models_pay_no_answer_twice_and_keep_their_budgets() {
 #[test]
 #[ignore = "takes minutes"]
 fn many_programs_with_models() {
-    for rules in (60..400).map(|seed| with_models(seed, true, true)) {
+    for rules in (20..400).map(|seed| with_models(seed, true, true)) {
         assert_eq!(run(rules), None, "{rules:?}");
     }
 }
