@@ -117,8 +117,6 @@ def install(stack, start_site, size, more=""):
         {tokens()}{more}"""
     sites = cluster(start_site, settings, size) if size > 1 else [start_site(settings)]
     for site in sites:
-        # A node may close the connection after it has refused a request without reading its body.
-        site.http.headers["connection"] = "close"
         put(site, "/tools/bank", {"timeout": "1h"})
         put(site, "/tools/chat", CHAT)
         put(site, "/caps/rival-cap", {"on": ["calculator"], "rate": "1/1d"})
