@@ -295,6 +295,25 @@ assert os.wait()[1] == 0
     assert script(tmp_path, source).stdout == "True\nTrue\n"
 
 
+def test_imports_nothing_in_the_background_where_a_fork_would_inherit_the_lock(tmp_path: Path):
+    source = """
+import sys, threading, crane
+
+@crane.workflow
+def hello() -> str:
+    return "hello"
+
+def report(event, arguments):
+    if event == "import" and threading.current_thread() is not threading.main_thread():
+        print(arguments[0])
+
+sys.addaudithook(report)
+crane.running()
+print(hello.start().result())
+"""
+    assert script(tmp_path, source).stdout == "hello\n"
+
+
 def test_lets_script_import_itself(tmp_path: Path):
     assert (
         script(tmp_path, f"{SHOP}\nif __name__ == '__main__': import app; print(hello.run('a')[1])").stdout == "v1 a\n"
