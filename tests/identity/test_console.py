@@ -121,7 +121,7 @@ def test_a_person_signs_in_outlasts_the_token_and_signs_out(site, oidc, browser)
     browser.click("button", "Sign in with company")
     browser.see("[name=login]")
     # Requests that a page sends between the expiry and the renewal get 401, which the browser logs.
-    assert [error for error in browser.errors() if not re.search("ApiError: .*token", error)] == []
+    assert [error for error in browser.errors() if not re.search("ApiError: .*(expired|Bearer TOKEN)", error)] == []
 
 
 def test_only_the_answer_to_the_tab_s_own_request_counts(site, oidc, browser):
