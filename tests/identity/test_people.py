@@ -159,9 +159,16 @@ def test_a_claim_binds_the_caller(site, provider, admin):
         assert me(site, provider.altered(token, org=claim))["tenant"] == tenant
 
 
+def test_a_customer_is_only_in_the_groups_that_its_entry_lists(site, provider):
+    token = provider.token("eve", groups=["customers", "finance"], org="acme")
+    assert me(site, token)["groups"] == ["customers"]
+    assert me(site, provider.altered(token, groups=["finance", "guests"]))["groups"] == ["finance", "guests"]
+
+
 def test_a_token_without_the_claim_of_its_tenant_is_refused(site, provider):
     token = provider.token("eve", groups=["customers"])
     assert "org" in refusal(site, token)
+    assert "org" in refusal(site, provider.altered(token, groups=["customers", "platform"]))
     for claim in ("", [], [""], ["acme", "globex"], {"id": "acme"}, True):
         assert "org" in refusal(site, provider.altered(token, org=claim)), claim
     assert me(site, provider.altered(token, org="acme"))["tenant"] == "acme"

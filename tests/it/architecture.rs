@@ -102,10 +102,12 @@ const ONLY_IN: &[(&str, &[&str])] = &[
             "crane-client",
             "crane-mcp",
             "crane-models",
+            "crane-server",
             "crane-tools",
             "crane-traces",
         ],
     ),
+    ("jsonwebtoken", &["crane-server"]),
     ("jsonschema", &["crane-actors"]),
 ];
 

@@ -132,20 +132,16 @@ impl Runtime {
             submission.accepted.trace_id = Some(trace_id(id.to_bytes()).into());
         }
         let next = self.recorded_with(request).await;
-        if let Some(error) = self.services.store.refusing() {
-            return Err(error.into());
-        }
+        self.services.store.refusing().map_or(Ok(()), Err)?;
         let term = self.services.watched(id.shard()).map_err(read_to_submit)?;
         let opening = submit::opening(&self.services, request, &submission)?.map(Box::new);
         let mut claims = submission.accepted.claims.clone();
         // A delayed run joins its lines when it is due.
         claims.retain(|_| opening.as_ref().is_none_or(|opening| opening.at.is_none()));
-        let lines = match claims.is_empty() {
-            true => Vec::new(),
-            false => {
-                Box::pin(self.enter(id, request, &submission.accepted.labels, &claims)).await?
-            }
-        };
+        let mut lines = Vec::new();
+        if !claims.is_empty() {
+            lines = Box::pin(self.enter(id, request, &submission.accepted.labels, &claims)).await?;
+        }
         let (reply, answer) = oneshot::channel();
         let (watcher, end) = watch.then(oneshot::channel).unzip();
         let submit = Box::new(Submit {

@@ -39,6 +39,7 @@ mod health;
 mod hooks;
 mod identity;
 mod in_process;
+mod issuers;
 mod key;
 mod language_models;
 mod links;

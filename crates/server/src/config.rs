@@ -26,6 +26,7 @@ mod issuers;
 mod load;
 mod mcp;
 mod models;
+mod names;
 mod nearest;
 mod origin;
 mod planner;
@@ -56,7 +57,7 @@ use crate::token::Tokens;
 use reader::{Layers, Reader};
 use secrets::Variables;
 
-pub use hidden::Hidden;
+pub use crate::token::hidden::Hidden;
 pub use models::ModelsConfig;
 pub use origin::{Finding, Origin, Refused};
 pub use planner::PlannerConfig;

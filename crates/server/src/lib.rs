@@ -15,7 +15,6 @@ pub mod backup;
 pub mod cluster;
 pub mod commit;
 pub mod config;
-mod issuers;
 pub mod life;
 pub mod metrics;
 #[doc(hidden)]

@@ -3,6 +3,9 @@
 //! A token has no salt and no slow hash around it: those are for passwords that people choose. The
 //! tokens that `crane config token` makes have 256 random bits, which nobody finds by trying.
 
+pub(crate) mod hidden;
+pub(crate) mod issuer;
+
 use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
@@ -13,7 +16,7 @@ use crane_core::approvers::identity;
 use crane_core::tenant::Tenant;
 use subtle::{ConditionallySelectable, ConstantTimeEq};
 
-use crate::issuers::Issuer;
+use issuer::Issuer;
 
 /// What a stored hash starts with.
 const SCHEME: &str = "blake3:";

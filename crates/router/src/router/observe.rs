@@ -88,7 +88,7 @@ impl Router {
         labels: &[(String, String)],
     ) -> Result<bool, RouteError> {
         let replayed = [(replay::STORED_LABEL.to_owned(), String::new())];
-        Ok(RunKind::of(id, None) == RunKind::Ordinary
+        Ok(RunKind::of(id, None).traits().unlisted.is_none()
             && self.is_stored_with(id, labels).await?
             && !self.is_stored_with(id, &replayed).await?)
     }

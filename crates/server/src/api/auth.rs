@@ -9,9 +9,9 @@ use crane_api_types::{BASE, ErrorType, Role};
 
 use super::doors::Doors;
 use super::error::ApiError;
+use super::issuers::{Expiry, Issuers};
 use super::roles::{self, Need};
 use crate::config::ApiConfig;
-use crate::issuers::{Expiry, Issuers};
 use crate::token::{self, Bound, Caller, Known, Tokens};
 
 /// Marks a request that the node sends to itself for a caller whose token it has checked.

@@ -5,9 +5,9 @@ use axum::{Extension, Json};
 use crane_api_types::Identity;
 use crane_core::ToolName;
 
+use super::issuers::Expiry;
 use super::routing::{Routes, handlers};
 use super::state::Api;
-use crate::issuers::Expiry;
 use crate::token::{Bound, Caller};
 
 pub(super) fn routes() -> Routes {

@@ -93,7 +93,7 @@ pub(super) fn describe() {
     );
     describe_gauge!(SUBSCRIBERS, "Open event streams.");
     gauge!(SUBSCRIBERS).increment(0.0);
-    crate::issuers::describe_metrics();
+    super::issuers::describe_metrics();
 }
 
 fn codes(item: &PathItem) -> Vec<u16> {

@@ -43,6 +43,7 @@ use super::expiry;
 use super::files;
 use super::follow_links;
 use super::hooks;
+use super::issuers::Expiry;
 use super::links;
 use super::measure::{self, RouteMetrics};
 use super::memory;
@@ -53,7 +54,6 @@ use super::request_id;
 use super::state::Api;
 use super::time_limit::{InTime, too_late};
 use crate::config::ApiConfig;
-use crate::issuers::Expiry;
 
 /// Marks a response whose status is what was asked for, such as that the node is not ready: the
 /// request has not failed, however often a probe sends it.

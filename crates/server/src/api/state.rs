@@ -10,8 +10,8 @@ use crane_router::Wait;
 
 use super::backups::BackupList;
 use super::error::ApiError;
+use super::issuers::Issuers;
 use crate::config::ApiConfig;
-use crate::issuers::Issuers;
 use crate::life::{Life, Phase};
 use crate::node::Node;
 

@@ -16,8 +16,9 @@ use crane_cluster::secret::SECRET_BYTES;
 use crane_store::{leases, postgres};
 
 use super::hidden::{self, Hidden};
+use super::names::{NAME_CHARS, is_name};
 use super::reader::{Reader, Section};
-use super::sections::{NAME_CHARS, address, is_name};
+use super::sections::address;
 use super::{ClusterConfig, ClusterTls, Config, DEFAULT_SCHEMA, PostgresConfig};
 
 /// An environment variable with the secret of the cluster.

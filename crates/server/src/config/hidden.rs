@@ -1,28 +1,4 @@
-//! Secret strings, and URLs without their passwords.
-
-use std::fmt;
-
-/// A secret string: `Debug` prints it as `***`.
-#[derive(Clone, PartialEq, Eq)]
-pub struct Hidden(String);
-
-impl Hidden {
-    /// Makes `text` a secret.
-    pub fn new(text: impl Into<String>) -> Self {
-        Self(text.into())
-    }
-
-    /// The secret itself.
-    pub fn reveal(&self) -> &str {
-        &self.0
-    }
-}
-
-impl fmt::Debug for Hidden {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("***")
-    }
-}
+//! URLs without their passwords.
 
 /// The URL of a database without the password that may be in it.
 pub(super) fn url(url: &str) -> String {
@@ -49,6 +25,7 @@ pub(super) fn url(url: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::config::Hidden;
 
     #[test]
     fn a_url_is_shown_without_its_password() {

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use crane_api_types::Role;
 use serde_json::Value as Json;
 
-use super::Hidden;
+use super::names::{NAME_CHARS, is_name};
 use super::reader::Reader;
-use super::sections::{NAME_CHARS, is_name};
 use super::tokens;
 use super::value::Value;
-use crate::issuers::{ClaimNames, Client, Issuer, check_url};
+use crate::token::hidden::Hidden;
+use crate::token::issuer::{ClaimNames, Client, Issuer, check_url};
 
 pub(super) const SETTING: &str = "api.issuers";
 

@@ -7,8 +7,8 @@ use crane_actors::secrets::Secret;
 use crane_core::limits;
 use crane_mcp::client::{McpConfig, McpTransport, secret_names};
 
+use super::names::{NAME_CHARS, is_name};
 use super::reader::Reader;
-use super::sections::{NAME_CHARS, is_name};
 use super::{hidden, workers};
 
 type Secrets = BTreeMap<String, Secret>;

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 
 use crane_core::limits;
 use crane_core::run::RunKind;
+use crane_core::tenant::BOUND_LABEL;
 
 use super::reader::Reader;
 use super::value::size_text;
@@ -54,7 +55,7 @@ pub(super) fn check(reader: &mut Reader, config: &Config) {
 fn check_tenants(reader: &mut Reader, config: &Config) {
     let problem = match config.tenant_label.as_deref() {
         None => "requires tenants.label; set that to the label whose values are the tenants",
-        Some(label) if RunKind::index_of(label).is_some() => {
+        Some(label) if RunKind::index_of(label).is_some() || label == BOUND_LABEL => {
             "requires another tenants.label, since Crane uses this one for runs of its own"
         }
         Some(_) => return,

@@ -28,8 +28,6 @@ pub const DEFAULT_DATA: &str = "./crane-data";
 const DEFAULT_LISTEN: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 8080);
 /// Longest time for which ended runs can be kept: 50 years, so that a backup of any age opens with its runs.
 const LONGEST_RETENTION: Duration = Duration::from_secs(50 * 365 * 24 * 3600);
-/// Longest name of a node or a zone, or id of a cluster, in characters.
-pub(super) const NAME_CHARS: usize = 64;
 
 const MS: Duration = Duration::from_millis(1);
 const SECOND: Duration = Duration::from_secs(1);
@@ -98,12 +96,6 @@ fn node(mut node: Section<'_>) -> NodeConfig {
         data: node.path("data", PathBuf::from(DEFAULT_DATA)),
         drain_timeout: node.duration("drain_timeout", 20 * SECOND, Duration::ZERO..=HOUR),
     }
-}
-
-/// Whether `text` may name a node.
-pub(super) fn is_name(text: &str) -> bool {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
-    !text.is_empty() && text.len() <= NAME_CHARS && text.chars().all(is_plain)
 }
 
 fn api(reader: &mut Reader, warnings: &mut Vec<String>) -> ApiConfig {

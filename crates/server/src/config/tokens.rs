@@ -8,9 +8,9 @@ use crane_core::ToolName;
 use crane_core::approvers::check_group;
 use serde_json::Value as Json;
 
+use super::names::{NAME_CHARS, is_name};
 use super::origin::Origin;
 use super::reader::{Reader, Section};
-use super::sections::{NAME_CHARS, is_name};
 use super::value::Value;
 use crate::token::{self, Bound, Caller, Entry, Known, TokenHash, Tokens};
 

@@ -3,8 +3,8 @@
 use crane_core::limits;
 
 use super::cluster::SECRET_VARIABLE;
+use super::names::{NAME_CHARS, is_name};
 use super::reader::{PREFIX, Reader};
-use super::sections::{NAME_CHARS, is_name};
 use super::value::Value;
 
 const MISSING: &str = "missing command; write it like \"python shop.py\"";

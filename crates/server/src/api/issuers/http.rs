@@ -9,7 +9,9 @@ use reqwest::{Client, Method, RequestBuilder, Response};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use url::{Host, Url};
+use url::Url;
+
+use crate::token::issuer::{DISCOVERY, is_local_http, is_loopback};
 
 /// What a provider says of itself. Those that only issue tokens to programs have no endpoints.
 #[derive(Debug, Deserialize)]
@@ -28,42 +30,6 @@ pub(super) struct Documents {
     pub(super) discovery: Discovery,
     /// Each is read by itself, so that one of an unknown kind does not spoil the others.
     pub(super) keys: Vec<Value>,
-}
-
-/// Checks the URL of an issuer, and returns it without a slash at its end.
-///
-/// # Errors
-/// What is wrong, without the URL: it may contain a password.
-pub(crate) fn check_url(text: &str) -> Result<String, String> {
-    let url = Url::parse(text).ok();
-    let is_plain = text.bytes().all(|byte| byte.is_ascii_graphic());
-    let url = url.filter(|url| is_plain && (url.scheme() == "https" || is_local_http(url)));
-    let url = url.ok_or(
-        "must be a URL with https, such as \"https://login.example.com\"; http is only for loopback",
-    )?;
-    if !url.username().is_empty() || url.password().is_some() || text.contains(['?', '#']) {
-        return Err("must not contain a user, a password, a query or a fragment".to_owned());
-    }
-    let text = text.trim_end_matches('/');
-    match text.ends_with(DISCOVERY) {
-        true => Err(format!("must be the issuer itself; remove {DISCOVERY}")),
-        false => Ok(text.to_owned()),
-    }
-}
-
-/// Where the description of a provider is, below its URL.
-const DISCOVERY: &str = "/.well-known/openid-configuration";
-
-fn is_loopback(url: &Url) -> bool {
-    url.host().is_some_and(|host| match host {
-        Host::Domain(name) => name == "localhost",
-        Host::Ipv4(address) => address.is_loopback(),
-        Host::Ipv6(address) => address.is_loopback(),
-    })
-}
-
-fn is_local_http(url: &Url) -> bool {
-    url.scheme() == "http" && is_loopback(url)
 }
 
 /// The client for one provider.

@@ -1,60 +1,22 @@
-//! An entry of `api.issuers`, and the caller that it makes of a token's claims.
+//! The caller that the entries of `api.issuers` make of a token's claims.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crane_api_types::{ErrorType, Role};
-use crane_core::ToolName;
 use crane_core::approvers::{check_group, identified_name};
 use serde_json::Value;
 
 use super::claims::{Claims, members};
 use super::refuse;
-use crate::api::ApiError;
-use crate::config::Hidden;
+use crate::api::error::ApiError;
+use crate::token::issuer::Issuer;
 use crate::token::{self, Bound, Caller, Known, TokenHash};
-
-/// An entry of `api.issuers`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Issuer {
-    pub(crate) name: String,
-    /// Without a slash at its end.
-    pub(crate) url: String,
-    pub(crate) audience: String,
-    /// Set if the console may sign in.
-    pub(crate) client: Option<Client>,
-    pub(crate) claims: ClaimNames,
-    /// Each group with a role that it gives.
-    pub(crate) roles: Vec<(String, Role)>,
-    /// What its bound callers may start.
-    pub(crate) starts: Arc<[Arc<str>]>,
-    /// The limits of the role `work`, as in a [`Caller`].
-    pub(crate) tools: Option<Arc<[ToolName]>>,
-    pub(crate) calls: Option<Arc<[ToolName]>>,
-}
-
-/// The console as its provider knows it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Client {
-    pub(crate) id: String,
-    pub(crate) secret: Option<Hidden>,
-    /// `None` leaves them to what the provider supports.
-    pub(crate) scopes: Option<Vec<String>>,
-}
-
-/// The claims that describe a caller.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ClaimNames {
-    pub(crate) name: String,
-    pub(crate) groups: String,
-    /// Set if callers are bound.
-    pub(crate) tenant: Option<String>,
-}
 
 /// The caller that the entries of one provider make of a valid token.
 ///
-/// Entries that bind come first, and one that gives a role to a token with its tenant claim has the last word. So
-/// no token escapes its tenant because another entry accepts it too.
+/// Entries that bind come first, and the first that gives a role has the last word. So no token escapes its tenant
+/// because another entry accepts it too, not even one that was issued without the claim.
 pub(super) fn admit(
     entries: &[Issuer],
     claims: &Claims,
@@ -89,23 +51,14 @@ pub(super) fn admit(
                     bound,
                 });
             }
-            (Ok(_), Err(NoTenant::Invalid(reason))) => {
-                return Err(ApiError::new(ErrorType::Forbidden, reason));
-            }
-            (roles, bound) => {
-                reasons.extend(roles.err());
-                let reason = |(NoTenant::Absent(reason) | NoTenant::Invalid(reason))| reason;
-                reasons.extend(bound.err().map(reason));
+            (Ok(_), Err(reason)) => return Err(ApiError::new(ErrorType::Forbidden, reason)),
+            (Err(reason), bound) => {
+                reasons.push(reason);
+                reasons.extend(bound.err());
             }
         }
     }
     Err(ApiError::new(ErrorType::Forbidden, reasons.join("; ")))
-}
-
-/// Why a token has no tenant for an entry that needs one.
-enum NoTenant {
-    Absent(String),
-    Invalid(String),
 }
 
 impl Issuer {
@@ -138,7 +91,7 @@ impl Issuer {
         ))
     }
 
-    fn bound(&self, claims: &Claims) -> Result<Option<Bound>, NoTenant> {
+    fn bound(&self, claims: &Claims) -> Result<Option<Bound>, String> {
         let Some(claim) = &self.claims.tenant else {
             return Ok(None);
         };
@@ -149,7 +102,7 @@ impl Issuer {
             )
         };
         let given = claims.get(claim);
-        let given = given.ok_or_else(|| NoTenant::Absent(reason("is absent")))?;
+        let given = given.ok_or_else(|| reason("is absent"))?;
         let tenant = match members(given) {
             _ if claims.is_unverified(claim) => {
                 Err("is an address that the provider has not verified".to_owned())
@@ -159,13 +112,17 @@ impl Issuer {
             _ => Err("must be one string or one whole number".to_owned()),
         };
         Ok(Some(Bound {
-            tenant: tenant.map_err(|problem| NoTenant::Invalid(reason(&problem)))?,
+            tenant: tenant.map_err(|problem| reason(&problem))?,
             starts: Arc::clone(&self.starts),
         }))
     }
 
     fn caller(&self, claims: &Claims, subject: &str, (role, also_works): (Role, bool)) -> Caller {
-        let groups = claims.texts(&self.claims.groups);
+        // Customers may be able to name groups of their own, which must not pass for those of the staff.
+        let counts = |name: &&str| {
+            self.claims.tenant.is_none() || self.roles.iter().any(|(group, _)| group == name)
+        };
+        let groups = claims.texts(&self.claims.groups).filter(counts);
         let groups: Vec<Arc<str>> = groups.filter_map(|name| check_group(name).ok()).collect();
         let is_limited = role == Role::Work || (also_works && role != Role::Admin);
         let shown = claims.text(&self.claims.name).unwrap_or(subject);

@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::*;
+use crate::token::issuer::ClaimNames;
 
 const URL: &str = "https://login.example.com";
 /// The time of day at the start, in seconds.

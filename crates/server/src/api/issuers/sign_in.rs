@@ -14,8 +14,9 @@ use url::form_urlencoded::Serializer;
 use super::claims::Claims;
 use super::http::{self, Discovery};
 use super::provider::Provider;
-use super::{Client, Issuers, refuse};
-use crate::api::ApiError;
+use super::{Issuers, refuse};
+use crate::api::error::ApiError;
+use crate::token::issuer::Client;
 
 /// The scopes beside `openid` that are asked for by default, as far as the provider has them.
 const SCOPES: [&str; 3] = ["email", "profile", "groups"];

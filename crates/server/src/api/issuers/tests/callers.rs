@@ -154,7 +154,10 @@ async fn no_token_escapes_its_tenant_through_another_entry() {
     assert_eq!(standing(json!({ "org": "acme" })).await, (Role::Read, true));
     let of_two = signer.token(&json!({ "org": ["acme", "globex"] }));
     bench.refuses(&of_two, 403, "claim \"org\"").await;
-    assert_eq!(standing(json!({})).await, (Role::Admin, false));
+    let of_none = signer.token(&json!({}));
+    bench
+        .refuses(&of_none, 403, "claim \"org\" is absent")
+        .await;
     let root = json!({ "org": "acme", "groups": ["root"] });
     assert_eq!(standing(root).await, (Role::Admin, false));
 }

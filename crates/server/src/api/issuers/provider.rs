@@ -16,7 +16,7 @@ use tokio::time::{Instant, timeout};
 use super::http::{Discovery, Documents, Http};
 use super::keys::{Key, KeySet};
 use super::{Issuer, refuse};
-use crate::api::ApiError;
+use crate::api::error::ApiError;
 
 const FETCHES: &str = "crane_issuer_fetches_total";
 

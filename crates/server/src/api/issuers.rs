@@ -3,15 +3,15 @@
 //! ```text
 //!   token ──> verified before? ──────────────────────────────────────────────> Verified
 //!                  └─ no ──> its provider ──> signature ──> times, audience ──> role, tenant
-//!                            (provider.rs)    (keys.rs)     (claims.rs)         (issuer.rs)
+//!                            (provider.rs)    (keys.rs)     (claims.rs)         (admission.rs)
 //! ```
 //!
 //! Architecture Invariant: a token only chooses among the providers of the configuration. No address and no key
 //! that it names is ever used.
 
+mod admission;
 mod claims;
 mod http;
-mod issuer;
 mod keys;
 mod provider;
 mod sign_in;
@@ -29,15 +29,14 @@ use lru::LruCache;
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 
-use crate::api::ApiError;
-use crate::config::Hidden;
+use crate::api::error::ApiError;
+use crate::token::hidden::Hidden;
+use crate::token::issuer::Issuer;
 use crate::token::{Known, TokenHash};
 use claims::Claims;
 use keys::Key;
 use provider::{Provider, Published};
 
-pub(crate) use http::check_url;
-pub(crate) use issuer::{ClaimNames, Client, Issuer};
 pub(crate) use provider::describe_metrics;
 
 /// The identity providers of a node, and the tokens that it has verified.
@@ -179,7 +178,7 @@ impl Issuers {
         let (subject, expiry) = claims
             .check(&published.discovery.issuer, self.now())
             .map_err(refuse)?;
-        let known = issuer::admit(&provider.entries, claims, subject, TokenHash::of(token))?;
+        let known = admission::admit(&provider.entries, claims, subject, TokenHash::of(token))?;
         let token = Hidden::new(String::from_utf8_lossy(token));
         Ok(Verified {
             known,

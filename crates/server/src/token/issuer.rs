@@ -1,0 +1,82 @@
+//! What the configuration says of an identity provider.
+
+use std::sync::Arc;
+
+use crane_api_types::Role;
+use crane_core::ToolName;
+use url::{Host, Url};
+
+use super::hidden::Hidden;
+
+/// An entry of `api.issuers`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Issuer {
+    pub(crate) name: String,
+    /// Without a slash at its end.
+    pub(crate) url: String,
+    pub(crate) audience: String,
+    /// Set if the console may sign in.
+    pub(crate) client: Option<Client>,
+    pub(crate) claims: ClaimNames,
+    /// Each group with a role that it gives.
+    pub(crate) roles: Vec<(String, Role)>,
+    /// What its bound callers may start.
+    pub(crate) starts: Arc<[Arc<str>]>,
+    /// The limits of the role `work`, as in a [`Caller`].
+    pub(crate) tools: Option<Arc<[ToolName]>>,
+    pub(crate) calls: Option<Arc<[ToolName]>>,
+}
+
+/// The console as its provider knows it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Client {
+    pub(crate) id: String,
+    pub(crate) secret: Option<Hidden>,
+    /// `None` leaves them to what the provider supports.
+    pub(crate) scopes: Option<Vec<String>>,
+}
+
+/// The claims that describe a caller.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ClaimNames {
+    pub(crate) name: String,
+    pub(crate) groups: String,
+    /// Set if callers are bound.
+    pub(crate) tenant: Option<String>,
+}
+
+/// Checks the URL of an issuer, and returns it without a slash at its end.
+///
+/// # Errors
+/// What is wrong, without the URL: it may contain a password.
+pub(crate) fn check_url(text: &str) -> Result<String, String> {
+    let url = Url::parse(text).ok();
+    let is_plain = text.bytes().all(|byte| byte.is_ascii_graphic());
+    let url = url.filter(|url| is_plain && (url.scheme() == "https" || is_local_http(url)));
+    let url = url.ok_or(
+        "must be a URL with https, such as \"https://login.example.com\"; http is only for loopback",
+    )?;
+    if !url.username().is_empty() || url.password().is_some() || text.contains(['?', '#']) {
+        return Err("must not contain a user, a password, a query or a fragment".to_owned());
+    }
+    let text = text.trim_end_matches('/');
+    match text.ends_with(DISCOVERY) {
+        true => Err(format!("must be the issuer itself; remove {DISCOVERY}")),
+        false => Ok(text.to_owned()),
+    }
+}
+
+/// Where the description of a provider is, below its URL.
+pub(crate) const DISCOVERY: &str = "/.well-known/openid-configuration";
+
+pub(crate) fn is_loopback(url: &Url) -> bool {
+    url.host().is_some_and(|host| match host {
+        Host::Domain(name) => name == "localhost",
+        Host::Ipv4(address) => address.is_loopback(),
+        Host::Ipv6(address) => address.is_loopback(),
+    })
+}
+
+pub(crate) fn is_local_http(url: &Url) -> bool {
+    url.scheme() == "http" && is_loopback(url)
+}
