@@ -5,7 +5,7 @@
 
 use axum::Router;
 use axum::handler::Handler;
-use axum::routing::MethodRouter;
+use axum::routing::{MethodFilter, MethodRouter};
 use crane_api_types::BASE;
 use utoipa::openapi::path::{HttpMethod, Operation, Paths};
 use utoipa::openapi::{RefOr, Schema};
@@ -61,8 +61,10 @@ impl Handlers {
         handler: impl Handler<T, Api>,
         description: Description,
     ) -> Self {
-        for method in &description.methods {
-            self.router = self.router.on(method.to_method_filter(), handler.clone());
+        let methods = description.methods.iter();
+        let methods = methods.map(PathItemExt::to_method_filter);
+        if let Some(methods) = methods.reduce(MethodFilter::or) {
+            self.router = self.router.on(methods, handler);
         }
         self.descriptions.push(description);
         self

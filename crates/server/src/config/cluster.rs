@@ -15,11 +15,12 @@ use std::time::Duration;
 use crane_cluster::secret::SECRET_BYTES;
 use crane_store::{leases, postgres};
 
-use super::hidden::{self, Hidden};
+use super::hidden;
 use super::names::{NAME_CHARS, is_name};
 use super::reader::{Reader, Section};
 use super::sections::address;
 use super::{ClusterConfig, ClusterTls, Config, DEFAULT_SCHEMA, PostgresConfig};
+use crate::token::hidden::Hidden;
 
 /// An environment variable with the secret of the cluster.
 pub(super) const SECRET_VARIABLE: &str = "CRANE_CLUSTER_SECRET";
