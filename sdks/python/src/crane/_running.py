@@ -2,8 +2,8 @@
 
 import asyncio
 import atexit
-import codecs
 import concurrent.futures.thread
+import importlib
 import inspect
 import logging
 import os
@@ -146,9 +146,10 @@ def _add_hooks() -> None:
     global _is_registered
     if not _is_registered:
         _is_registered = True
-        # The first connection would import this codec in another thread. A process that is forked meanwhile inherits
-        # the module's lock, and hangs when it needs the codec.
-        codecs.lookup("idna")
+        # The start would import these in other threads. A process that is forked meanwhile inherits the lock of such a
+        # module, and hangs when it needs the module.
+        for name in ("csv", "encodings.idna"):
+            importlib.import_module(name)
         sys.addaudithook(_stop_in_reloader)
         atexit.register(_stop_all)
         # At `atexit`, running steps can no longer use thread pools. This private hook is the one that closes them.
