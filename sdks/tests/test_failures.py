@@ -170,6 +170,7 @@ def test_stops_function_when_run_is_cancelled(system: Harness, tool: str):
 
 
 @pytest.mark.server_rule
+@pytest.mark.only_in("python")
 def test_gets_only_fitting_input_when_schema_changed(system: Harness):
     system.worker("first")
     system.worker("second").expect_nothing_more()

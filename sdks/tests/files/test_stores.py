@@ -80,7 +80,9 @@ def through_a_tool(apis: list[Api], megabytes: int) -> tuple[Any, Any]:
 
 
 @pytest.mark.timeout(300)
-@pytest.mark.parametrize("store", ["embedded", "replicated", "postgres"])
+@pytest.mark.parametrize(
+    "store", ["embedded", *(pytest.param(store, marks=pytest.mark.long) for store in ("replicated", "postgres"))]
+)
 def test_50_mb_pass_through_a_tool_in_little_memory_and_outlive_a_crash(store: str, stack: ExitStack, tmp_path: Path):
     if store == "replicated":
         nodes.start(servers := nodes.members(stack, tmp_path, "abc"))

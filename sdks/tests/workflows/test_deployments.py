@@ -18,6 +18,7 @@ def replay(case: Case, signal: str) -> None:
     case.signal(signal)
 
 
+@pytest.mark.only_in("typescript")
 def test_keeps_run_with_its_version_and_else_gives_it_to_the_latest(site: Site):
     deployment = Deployment(site)
     first = deployment.spawn("v1")

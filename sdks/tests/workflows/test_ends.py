@@ -133,7 +133,7 @@ def test_fails_when_limit_is_passed(site: Site, program: Program):
     assert (case.rest().get("reason"), case.effects()) == ("limit_exceeded", [])
 
 
-@pytest.mark.parametrize(("count", "size"), [(10_000, 1), (1_000, 16 * 1024)])
+@pytest.mark.parametrize(("count", "size"), [pytest.param(10_000, 1, marks=pytest.mark.long), (1_000, 16 * 1024)])
 def test_completes_large_workflow_with_default_settings(site: Site, count: int, size: int):
     """Values do not count as steps."""
     case = site.start(value("{uuid} {now} {random}"), many(count, size=size))

@@ -102,6 +102,7 @@ def test_follows_children_inner_workflows_and_declared_steps(alone: Site):
     assert effects(alone) == 3
 
 
+@pytest.mark.only_in("python")
 def test_names_field_that_new_code_requires_and_answers_model_from_record(alone: Site, provider: Provider):
     alone.spawn("main", app="rehearsed", edit="")
     case = alone.submit("main", {"text": "hi"})
