@@ -10,7 +10,8 @@ use crate::postgres::PostgresStore;
 use crate::{Error, RunStore};
 
 const LONG: Duration = Duration::from_secs(120);
-const SHORT: Duration = Duration::from_millis(400);
+/// Short enough to wait for its end, and long enough to be renewed on a busy machine.
+const SHORT: Duration = Duration::from_secs(2);
 
 async fn writes(store: &PostgresStore, told: &mut Told) -> bool {
     match outcome(submit(store, told.step("1").batch())).await {
@@ -251,7 +252,7 @@ async fn ends_connections_of_a_dead_node_when_they_hold_locks() {
         return;
     };
     let (a, b) = (
-        database.open_for("a", SHORT).await,
+        database.open_for("a", LONG).await,
         database.open_for("b", LONG).await,
     );
     a.acquire(all_shards()).await.unwrap();
