@@ -15,8 +15,9 @@ use crate::token::{self, Bound, Caller, Known, TokenHash};
 
 /// The caller that the entries of one provider make of a valid token.
 ///
-/// Entries that bind come first, and the first that gives a role has the last word. So no token escapes its tenant
-/// because another entry accepts it too, not even one that was issued without the claim.
+/// A token that names a tenant is tried only against the entries that bind. For other tokens these come first, and
+/// the first that gives a role has the last word. So no customer escapes through another entry, neither without the
+/// claim nor by leaving the customers' groups.
 pub(super) fn admit(
     entries: &[Issuer],
     claims: &Claims,
@@ -37,6 +38,9 @@ pub(super) fn admit(
         return Err(refuse(format!(
             "the audience of the token (the claim aud) is {given:.200}, and must be \"{own}\""
         )));
+    }
+    if fitting.iter().any(|entry| entry.finds_tenant(claims)) {
+        fitting.retain(|entry| entry.claims.tenant.is_some());
     }
     fitting.sort_by_key(|entry| entry.claims.tenant.is_none());
     let mut reasons = Vec::new();
@@ -89,6 +93,12 @@ impl Issuer {
         Err(format!(
             "the token gets no role from api.issuers.{name}.roles: its claim \"{claim}\" {problem}"
         ))
+    }
+
+    /// Whether a token has something in the claim by which this entry binds.
+    fn finds_tenant(&self, claims: &Claims) -> bool {
+        let given = (self.claims.tenant.as_ref()).and_then(|claim| claims.get(claim));
+        given.is_some_and(|given| !members(given).is_empty())
     }
 
     fn bound(&self, claims: &Claims) -> Result<Option<Bound>, String> {

@@ -158,6 +158,10 @@ async fn no_token_escapes_its_tenant_through_another_entry() {
     bench
         .refuses(&of_none, 403, "claim \"org\" is absent")
         .await;
-    let root = json!({ "org": "acme", "groups": ["root"] });
-    assert_eq!(standing(root).await, (Role::Admin, false));
+    let of_a_customer = signer.token(&json!({ "org": "acme", "groups": ["root"] }));
+    bench.refuses(&of_a_customer, 403, "gets no role").await;
+    for org in [json!(null), json!([])] {
+        let root = json!({ "org": org, "groups": ["root"] });
+        assert_eq!(standing(root).await, (Role::Admin, false));
+    }
 }
