@@ -132,7 +132,8 @@ class Page:
     def outcomes(self):
         """For each call that has ended, its output, "failed" or "denied"."""
         messages = self.look()["messages"]
-        words = {"The call has failed.": "failed", "The call was denied.": "denied"}
+        failed = "The call has ended without a result, and may have taken effect."
+        words = {failed: "failed", "The call was denied.": "denied"}
         results = [message["content"] for message in messages if message["role"] == "tool"]
         ends = {"output-error": "failed", "output-denied": "denied", "output-available": None}
         parts = [part for message in messages for part in message.get("parts", []) if part.get("state") in ends]

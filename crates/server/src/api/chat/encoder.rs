@@ -7,8 +7,9 @@ use serde_json::Value;
 
 use super::difference::Change;
 
-/// Stands for the error of a call, whose own text a page never gets.
-pub(super) const FAILED: &str = "The call has failed.";
+/// Stands for the error of a call, whose own text a page never gets. After a timeout, a stop or an unknown outcome, a
+/// payment may have gone through.
+pub(super) const FAILED: &str = "The call has ended without a result, and may have taken effect.";
 
 /// How much one response can tell its client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
