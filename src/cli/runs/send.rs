@@ -20,7 +20,7 @@ use crate::output::{self, one_line};
 
 /// Steps that are named when several wait.
 const NAMED: usize = 20;
-/// Longest question in an error, in characters.
+/// Longest question in an error or a note, in characters.
 const QUESTION_CHARS: usize = 300;
 
 #[derive(Debug, Args)]
@@ -217,18 +217,36 @@ async fn note_other_signal(client: &Client, run: &RunSummary, sent: &str) {
     }
 }
 
+/// What a message is for.
+struct Receiver {
+    /// The step or signal.
+    step: String,
+    /// When it has asked.
+    since: Option<Timestamp>,
+    /// What it has asked, if the run had to be read.
+    question: Option<String>,
+}
+
 impl Sending {
     async fn send(&self, target: &Target, format: Format) -> Result<u8, Failure> {
         let sent = change(target, Access::Save, format, async |connection| {
             let client = &connection.client;
             let id = self.find(client).await?;
-            let (step, since) = Box::pin(self.receiver(client, id)).await?;
+            let Receiver {
+                step,
+                since,
+                question,
+            } = Box::pin(self.receiver(client, id)).await?;
             let (run, verb) = self
                 .message
                 .send(client, id, Asker { step: &step, since })
                 .await?;
             if matches!(self.message, Message::Signal(_)) {
                 Box::pin(note_other_signal(client, &run, &step)).await;
+            }
+            // The run may have asked anew since the caller last looked.
+            if let Some(question) = question.filter(|_| self.since.is_none()) {
+                output::note(&format!("the question was: {question}"));
             }
             let sentence = match self.message {
                 Message::Signal(_) => format!("{verb} signal {step} to run {id}"),
@@ -258,16 +276,15 @@ impl Sending {
         self.run.find(client).await
     }
 
-    /// The step or signal, and the time of the question that the message is for.
-    async fn receiver(
-        &self,
-        client: &Client,
-        id: RunId,
-    ) -> Result<(String, Option<Timestamp>), Failure> {
+    async fn receiver(&self, client: &Client, id: RunId) -> Result<Receiver, Failure> {
         if let Some(to) = &self.to
             && (self.since.is_some() || matches!(self.message, Message::Signal(_)))
         {
-            return Ok((to.clone(), self.since));
+            return Ok(Receiver {
+                step: to.clone(),
+                since: self.since,
+                question: None,
+            });
         }
         let run = client.folded(id).await?;
         let to = match &self.to {
@@ -278,7 +295,12 @@ impl Sending {
             Some(since) => Some(since),
             None => self.message.question_time(&run, &to)?,
         };
-        Ok((to, since))
+        let question = (run.find(&to)).and_then(|step| run.step(step)?.question.as_deref());
+        Ok(Receiver {
+            question: question.map(|text| one_line(text, QUESTION_CHARS)),
+            step: to,
+            since,
+        })
     }
 }
 

@@ -46,7 +46,7 @@ fn send_all(home: &Home, id: &str) {
         (
             format!("approve {id} --comment fine"),
             0,
-            "approved step pay of run",
+            "the question was: Pay?",
         ),
         (
             format!("approve {id} pay --comment fine"),
