@@ -144,7 +144,8 @@ impl ServerOptions {
     /// The file that has the token, if one does, and the token.
     fn token(&self) -> Result<(Option<PathBuf>, Option<String>), Failure> {
         if let Some(path) = &self.token_file {
-            let token = token_in(path).map_err(Failure::usage)?;
+            let token = token_in(path)
+                .map_err(|problem| Failure::usage(format!("{}: {problem}", path.display())))?;
             return Ok((Some(path.clone()), Some(token)));
         }
         if let Some(token) = variable(TOKEN_VARIABLE)? {
@@ -153,9 +154,10 @@ impl ServerOptions {
         let Some(path) = variable(TOKEN_FILE_VARIABLE)?.map(PathBuf::from) else {
             return Ok((None, None));
         };
+        // The value is not shown, since it may be the token itself.
         let token = token_in(&path).map_err(|problem| {
             Failure::usage(format!(
-                "{problem}; {TOKEN_FILE_VARIABLE} must name a file with a token"
+                "{TOKEN_FILE_VARIABLE} must name a file with a token: {problem}"
             ))
         })?;
         Ok((Some(path), Some(token)))
@@ -164,11 +166,10 @@ impl ServerOptions {
 
 /// The text of a file with a token, or what is wrong with the file.
 fn token_in(path: &Path) -> Result<String, String> {
-    let name = path.display();
     match std::fs::read(path).and_then(crane_core::text::decode) {
-        Ok(text) if text.trim().is_empty() => Err(format!("{name}: the token is empty")),
+        Ok(text) if text.trim().is_empty() => Err("the token is empty".to_owned()),
         Ok(text) => Ok(text),
-        Err(error) => Err(format!("{name}: {error}")),
+        Err(error) => Err(error.to_string()),
     }
 }
 
@@ -211,7 +212,7 @@ impl From<Error> for Failure {
             }
             Error::Refused(refusal) => match refusal.status {
                 StatusCode::UNAUTHORIZED => Self::Failed(format!(
-                    "{error}; give the token in CRANE_TOKEN, or in a file with --token-file"
+                    "{error}; the token comes from the first of --token-file, CRANE_TOKEN and CRANE_TOKEN_FILE"
                 )),
                 StatusCode::UNPROCESSABLE_ENTITY if !refusal.findings.is_empty() => {
                     let lines = refusal.findings.iter().map(Finding::to_string);

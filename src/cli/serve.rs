@@ -50,7 +50,8 @@ use crate::{metrics, output, telemetry};
     export CRANE__CLUSTER__SEEDS=127.0.0.1:7941,127.0.0.1:7942,127.0.0.1:7943\n  \
     crane serve --data node1 --listen 127.0.0.1:8081\n\n\
     Exit codes: 0 stopped, 1 cannot start or cannot be reached by its cluster, 2 invalid \
-    configuration or removed from its cluster, 70 the store failed, 130 stopped at once"
+    configuration or removed from its cluster, 65 the store is damaged, 70 the store failed, \
+    130 stopped at once"
 )]
 pub(super) struct Arguments {
     #[command(flatten)]

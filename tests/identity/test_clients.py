@@ -225,10 +225,11 @@ def test_the_command_serves_mcp_for_a_bound_caller():
         assert "acme: Hello" in json.dumps(called)
 
 
-def test_the_command_names_a_file_without_a_token_and_reads_a_pipe(site, service, monkeypatch, tmp_path):
+def test_the_command_refuses_a_file_without_a_token_and_reads_a_pipe(site, service, monkeypatch, tmp_path):
     listing = (PROGRAM, "runs", "list", "--server", site.url)
     (tmp_path / "empty").write_text("\n")
     for name, problem in {"empty": "the token is empty", "missing": "No such file"}.items():
         monkeypatch.setenv("CRANE_TOKEN_FILE", str(tmp_path / name))
-        assert re.search(f"{name}: {problem}.*CRANE_TOKEN_FILE", printed(*listing, code=2))
+        error = printed(*listing, code=2)
+        assert re.search(f"CRANE_TOKEN_FILE.*: {problem}", error) and str(tmp_path) not in error
     subprocess.run([*listing, "--token-file", "/dev/stdin"], input=service, text=True, timeout=60, check=True)

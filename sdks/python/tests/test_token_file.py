@@ -50,7 +50,7 @@ def test_the_head_of_quick_requests_has_a_new_token_after_a_second(file: Path) -
 
 
 def test_the_file_must_hold_a_token_unless_one_is_given(file: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    with pytest.raises(ValueError, match="token: No such file or directory; check CRANE_TOKEN_FILE"):
+    with pytest.raises(ValueError, match=r"^CRANE_TOKEN_FILE [^/]*: No such file or directory$"):
         Endpoint(URL, None)
     file.write_text(" \n")
     with pytest.raises(ValueError, match="token: it is empty"):

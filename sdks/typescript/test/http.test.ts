@@ -96,7 +96,7 @@ it('sends the last token that CRANE_TOKEN_FILE has held, also on an open connect
   const folder = mkdtempSync(`${tmpdir()}/crane-`)
   const file = (process.env.CRANE_TOKEN_FILE = `${folder}/token`)
   t.after(() => (delete process.env.CRANE_TOKEN_FILE, rmSync(folder, { recursive: true })))
-  assert.throws(() => new Client(), /token: ENOENT.*check CRANE_TOKEN_FILE/)
+  assert.throws(() => new Client(), /CRANE_TOKEN_FILE [^/]*: ENOENT$/)
   assert.doesNotThrow(() => new Client({ token: 'given' }))
   writeFileSync(file, ' \n')
   assert.throws(() => new Client(), /token: it is empty/)

@@ -141,8 +141,8 @@ impl Issuers {
         let header = header.filter(|header| header.alg.family() != AlgorithmFamily::Hmac);
         let header = header.ok_or_else(|| {
             refuse(
-                "the header of the token names no algorithm that is accepted; use RS256, another RS or PS \
-                 algorithm, ES256, ES384 or EdDSA",
+                "the token is no JWT with an accepted algorithm; give it without quotes or a prefix, and have it \
+                 signed with RS256, another RS or PS algorithm, ES256, ES384 or EdDSA",
             )
         })?;
         if header.crit.is_some() {

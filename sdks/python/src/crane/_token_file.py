@@ -17,7 +17,8 @@ class TokenFile:
             self._last = self._parse(self._content())
         except (OSError, ValueError) as error:
             reason = error.strerror if isinstance(error, OSError) else error
-            raise ValueError(f"cannot read a token from {path}: {reason}; check CRANE_TOKEN_FILE") from None
+            # The path is not shown, since it may be the token itself.
+            raise ValueError(f"CRANE_TOKEN_FILE must name a file with a token: {reason}") from None
         # A pipe can be read only once.
         self._is_renewed = os.path.isfile(path)
 

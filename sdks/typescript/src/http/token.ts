@@ -19,7 +19,9 @@ export class TokenFile {
       this.#isRenewed = statSync(path).isFile()
       this.#last = tokenIn(path)
     } catch (error) {
-      throw new CraneError(`cannot read a token from ${path}: ${(error as Error).message}; check CRANE_TOKEN_FILE`)
+      // The path is not shown, since it may be the token itself.
+      const { code, message } = error as Error & { code?: string }
+      throw new CraneError(`CRANE_TOKEN_FILE must name a file with a token: ${code ?? message}`)
     }
   }
 

@@ -1,5 +1,7 @@
 //! Finds the names in the layers that no setting has, and suggests what was meant.
 
+use std::collections::HashSet;
+
 use super::super::file::Entry;
 use super::super::nearest::nearest;
 use super::super::origin::{Finding, Origin};
@@ -106,7 +108,8 @@ impl Reader {
             .iter()
             .filter_map(|setting| Some(setting.name.rsplit_once('.')?.0))
             .collect();
-        sections.dedup();
+        let mut seen = HashSet::new();
+        sections.retain(|section| seen.insert(*section));
         let name = &entry.name;
         if let Some((_, advice)) = TABLES.iter().find(|(table, _)| *table == name) {
             return (*advice).to_owned();

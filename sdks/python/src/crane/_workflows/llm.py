@@ -106,7 +106,10 @@ def _entry(tool: object) -> object:
         if (remote := getattr(tool, "remote", None)) and remote.has_thread:
             raise only_started(remote.form.target)
         name = getattr(tool, "__name__", tool)
-        raise TypeError(f'invalid tool "{name}" of an agent; decorate it with @worker.tool, since the node calls it')
+        raise TypeError(
+            f'invalid tool "{name}" of an agent: the node calls it, so it cannot be a step or a workflow; '
+            "decorate it with @worker.tool or @crane.tool"
+        )
     options = tool.remote.options
     if unknown := options.keys() - {"approve", "approvers", "timeout", "delivery"}:
         raise TypeError(f'an agent cannot call "{tool.name}" with "{min(unknown)}"; use {tool.name}.for_agent(...)')
