@@ -14,6 +14,7 @@ from pathlib import Path
 
 import pytest
 from chromium import eventually
+from compare.postgres import database
 from providers import serve
 from sites import static
 
@@ -22,7 +23,7 @@ from nodes import Parrot  # noqa: E402
 
 # A query has to escape the name of the first one.
 TENANTS = {"acme": "acme & co=1", "rival": "rival"}
-SIZES = [pytest.param(1, id="node"), pytest.param(3, id="cluster", marks=pytest.mark.long)]
+SHAPES = ["node", pytest.param("cluster", marks=pytest.mark.long), pytest.param("postgresql", marks=pytest.mark.long)]
 
 RUN = "/runs/{id}"
 STEP = "/runs/{id}/steps/{address}"
@@ -99,7 +100,7 @@ def put(site, path, body, token="root", **query):
     return ok(site.request(token, "PUT", path, json=body, params=query))
 
 
-def install(stack, start_site, size, more=""):
+def install(stack, start_site, shape, more=""):
     """Returns two nodes of a cluster, or one node twice.
 
     They have the plans, the workflow `chat`, the tool `bank`, and a cap that is used up for the day.
@@ -115,6 +116,9 @@ def install(stack, start_site, size, more=""):
         model = "m"
         price = {{ input = 1, output = 2 }}
         {tokens()}{more}"""
+    if shape == "postgresql":
+        settings = f'store.url = "{stack.enter_context(database())}"{settings}'
+    size = {"node": 1, "postgresql": 2, "cluster": 3}[shape]
     sites = cluster(start_site, settings, size) if size > 1 else [start_site(settings)]
     for site in sites:
         put(site, "/tools/bank", {"timeout": "1h"})

@@ -67,6 +67,7 @@ def provider(request):
 @pytest.fixture(scope="module")
 def start_site(stack, tmp_path_factory):
     """Starts a node with these settings and further arguments of `crane serve`. It ends with the module."""
+    tmp_path_factory.getbasetemp()  # It is made on first use, and the nodes of a cluster start in threads.
     return lambda settings, *arguments: Site(stack, tmp_path_factory.mktemp("node"), settings, *arguments)
 
 

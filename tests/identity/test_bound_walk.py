@@ -16,7 +16,7 @@ from bound_site import (
     CHAT,
     OPEN,
     PLANS,
-    SIZES,
+    SHAPES,
     install,
     listed,
     ok,
@@ -110,7 +110,7 @@ def numbers_of_events(site, things):
     return {name: ok(site.get("root", f"/runs/{things[name]}?view=summary"))["seq"] for name in runs}
 
 
-@pytest.fixture(scope="module", params=SIZES)
+@pytest.fixture(scope="module", params=SHAPES)
 def seen(request, stack, start_site):
     """All responses, by token and by whether the other tenant's things have existed."""
     home, door = install(stack, start_site, request.param)

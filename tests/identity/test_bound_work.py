@@ -9,7 +9,7 @@ from bound_site import (
     OPEN,
     PLANS,
     RUN,
-    SIZES,
+    SHAPES,
     STARTS,
     STEP,
     TENANTS,
@@ -30,7 +30,7 @@ from sites import bearer, static
 OWN = TENANTS["acme"]
 
 
-@pytest.fixture(scope="module", params=SIZES)
+@pytest.fixture(scope="module", params=SHAPES)
 def nodes(request, stack, start_site):
     """`unlisted` and `other-chat` exist, but are in nobody's `starts`."""
     more = static("idle", f'role = "operate"\ntenant = "{OWN}"') + static("reader", f'role = "read"\ntenant = "{OWN}"')
@@ -302,7 +302,7 @@ def test_it_sees_no_load_of_a_shared_cap_or_worker(nodes):
     assert "rival-worker" in ok(site.get("staff", f"/runs/{taken}/events"))
 
 
-@pytest.mark.parametrize("nodes", SIZES[:1], indirect=True)
+@pytest.mark.parametrize("nodes", SHAPES[:1], indirect=True)
 def test_the_health_of_a_node_quotes_no_error_of_another_tenant(site):
     put(site, "/tools/fragile", {"breaker": {"failures_in_a_row": 1, "open_for": "10m"}})
     site.submit("root", plan={"steps": [{"id": "a", "tool": "fragile"}]}, labels=labels("rival"))
@@ -313,7 +313,7 @@ def test_the_health_of_a_node_quotes_no_error_of_another_tenant(site):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("nodes", SIZES[:1], indirect=True)
+@pytest.mark.parametrize("nodes", SHAPES[:1], indirect=True)
 def test_the_health_of_a_node_counts_no_calls_of_other_tenants(site):
     """A tool counts as busy after half a minute."""
     start(site, "rival", "capped")
