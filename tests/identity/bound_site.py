@@ -100,10 +100,11 @@ def put(site, path, body, token="root", **query):
     return ok(site.request(token, "PUT", path, json=body, params=query))
 
 
-def install(stack, start_site, shape, more=""):
+def install(stack, start_site, shape, more="", prepare=lambda _: None):
     """Returns two nodes of a cluster, or one node twice.
 
-    They have the plans, the workflow `chat`, the tool `bank`, and a cap that is used up for the day.
+    They have the plans, the workflow `chat`, the tool `bank`, and a cap that is used up for the day. Like these, what
+    `prepare` puts goes to each node, since the others would learn of it only within seconds.
     """
     model = serve(ThreadingHTTPServer(("127.0.0.1", 0), Parrot))
     stack.callback(model.shutdown)
@@ -124,6 +125,7 @@ def install(stack, start_site, shape, more=""):
         put(site, "/tools/bank", {"timeout": "1h"})
         put(site, "/tools/chat", CHAT)
         put(site, "/caps/rival-cap", {"on": ["calculator"], "rate": "1/1d"})
+        prepare(site)
     for name, document in PLANS.items():
         put(sites[0], f"/plans/{name}", document)
     start(sites[0], "root", "capped", "completed")

@@ -113,11 +113,10 @@ def numbers_of_events(site, things):
 @pytest.fixture(scope="module", params=SHAPES)
 def seen(request, stack, start_site):
     """All responses, by token and by whether the other tenant's things have existed."""
-    home, door = install(stack, start_site, request.param)
+    home, door = install(stack, start_site, request.param, prepare=subscribe)
     document = ok(door.get("acme", "/openapi.json"))
     listing = door.request("root", "POST", f"{door.url}/mcp", json=json.loads(mcp("tools/list", {})))
     tools = [tool for tool in ok(listing)["result"]["tools"] if tool["name"] not in (*PLANS, "chat")]
-    subscribe(home)
     own = runs_in_all_states(home, "acme", "own", "own")
     every = probes(document, tools, [own[name] for name in ("paying", "message", "cancelled", "capped")])
     reads, writes = ([probe for probe in every if probe.reads == wanted] for wanted in (True, False))

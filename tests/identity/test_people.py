@@ -162,7 +162,8 @@ def test_a_claim_binds_the_caller(site, provider, admin):
 def test_a_customer_is_only_in_the_groups_that_its_entry_lists(site, provider):
     token = provider.token("eve", groups=["customers", "finance"], org="acme")
     assert me(site, token)["groups"] == ["customers"]
-    assert me(site, provider.altered(token, groups=["finance", "guests"]))["groups"] == ["finance", "guests"]
+    staff = provider.altered(token, groups=["finance", "guests"], org=None)
+    assert me(site, staff)["groups"] == ["finance", "guests"]
 
 
 def test_a_token_without_the_claim_of_its_tenant_is_refused(site, provider):
@@ -178,5 +179,6 @@ def test_a_bound_token_gains_nothing_from_an_entry_that_does_not_bind(site, prov
     token = provider.token("eve", groups=["customers", "platform"], org="acme")
     assert [me(site, token)[member] for member in ("role", "tenant")] == ["submit", "acme"]
     assert site.get(token, "/audit").status_code == 403
-    staff = provider.altered(token, groups=["platform"])
+    assert "gets no role" in refusal(site, provider.altered(token, groups=["platform"]))
+    staff = provider.altered(token, groups=["platform"], org=None)
     assert ("tenant" in me(site, staff), site.get(staff, "/audit").status_code) == (False, 200)
