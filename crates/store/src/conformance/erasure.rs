@@ -115,7 +115,9 @@ pub async fn the_mark_of_an_erased_run_is_retired(open: &Open, retire: &Retire) 
 /// Children and forks are found from their runs, and any runs by a label.
 pub async fn runs_are_found_by_any_of_their_labels(open: &Open) {
     let session = Session::start(open).await;
-    let with = |number, labels: Labels| SampleRun::new(number, Timestamp(1 << 50), labels);
+    // By the clock of the tests. Retention would remove an older run as soon as it has ended.
+    let now = Timestamp(1_700_000_000_000_000);
+    let with = |number, labels: Labels| SampleRun::new(number, now, labels);
     let acme = ("customer".to_owned(), "acme".to_owned());
     let mut root = with(1, Labels::from([acme.clone()]));
     let mut child = with(2, child_labels(root.run).into());
@@ -123,6 +125,7 @@ pub async fn runs_are_found_by_any_of_their_labels(open: &Open) {
     session.tell(root.start().end(RunStatus::Failed)).await;
     session.tell(&mut child).await;
     session.tell(&mut fork).await;
+    session.store.checkpoint().await.expect("a checkpoint");
 
     let derived = session.labeled(LabelQuery::derived_from(&[child.run, root.run]));
     let expected = [(child.run, Some(root.run)), (fork.run, None)];

@@ -26,7 +26,10 @@ def moment(text: str) -> datetime:
 def test_starts_run_no_earlier_than_it_is_due(site: Site):
     at = datetime.now(timezone.utc) + timedelta(seconds=0.5)
     delayed, timed = start(site, ECHO, delay="500ms"), start(site, ECHO, at=at.isoformat())
-    for case, due in ((delayed, moment(delayed.get()["created_at"]) + timedelta(seconds=0.5)), (timed, at)):
+    # A delay counts from the arrival of the request, which is between the two.
+    until_due = moment(delayed.get()["delayed_until"])
+    assert at <= until_due <= moment(delayed.get()["created_at"]) + timedelta(seconds=0.5)
+    for case, due in ((delayed, until_due), (timed, at)):
         assert case.result() == {"n": 1}
         assert moment(case.events("step_started")[0]["at"]) >= due
     assert start(site, ECHO, at="2020-01-01T00:00:00Z").result() == {"n": 1}
