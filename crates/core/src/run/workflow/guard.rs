@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 
 use super::request::Request;
-use crate::event::{CallSite, Divergence, Guard, RecordedCall, ShownCall, Unmet};
+use crate::event::{CallKind, CallSite, Divergence, Guard, RecordedCall, ShownCall, Unmet};
 use crate::ids::{Address, StepIndex};
 use crate::json::Json;
 use crate::limits;
@@ -288,6 +288,7 @@ impl Run {
             );
         }
         others.retain(|step| !replaced.contains(step));
+        let may_keep = may_keep && replaced.iter().any(|step| new.may_take(record, *step));
         let first = self.name_of(first);
         let reason = format!(
             "the function makes a new call of {target}, but the recorded call {first} {why}"
@@ -370,8 +371,12 @@ impl Run {
     /// The addresses of the unreached calls with an effect, for a function that ends without them.
     pub(super) fn unmatched(&self, record: &Workflow, unreached: &[Arc<str>]) -> Vec<Address> {
         let calls = unreached.iter().filter_map(|id| record.find(id));
-        let calls =
-            calls.filter(|(step, state)| !state.is_kept && self.may_have_effect(*step, state));
+        let calls = calls.filter(|(step, state)| {
+            // One that is only approved will not start any more.
+            let is_unstarted = matches!(state.stage, Stage::Ready | Stage::Blocked)
+                && self.last_attempt(*step).0 == 0;
+            !state.is_kept && !is_unstarted && self.may_have_effect(*step, state)
+        });
         let steps = BTreeSet::from_iter(calls.map(|(step, _)| step)).into_iter();
         steps
             .take(limits::UNMATCHED_CALLS)
@@ -405,6 +410,13 @@ impl Run {
 }
 
 impl Request {
+    /// Whether an SDK may let it take the place of a recorded call. An approval holds only for the arguments that it has
+    /// shown, so a body that needs one never runs in the place of another call.
+    fn may_take(&self, record: &Workflow, step: StepIndex) -> bool {
+        let has_ended = (record.calls.get(&step)).is_some_and(|call| call.stage == Stage::Ended);
+        has_ended || !(self.needs_approval && self.kind == CallKind::Step)
+    }
+
     fn held_for(&self, missed: &Missed) -> Divergence {
         let unmet = Unmet::Missed(missed.id.clone());
         self.held_without(unmet, shortened(&missed.reason), Vec::new())

@@ -197,6 +197,27 @@ fn repeat_makes_the_new_call_and_guards_the_others_still() {
 }
 
 #[test]
+fn a_call_that_is_only_approved_has_no_result_to_keep_and_no_effect() {
+    let approved = |id| option(once(id, "pay"), "approve", json!(true));
+    let yes = |step| answer(step, json!({"approved": true}));
+    let mut flow = Flow::new();
+    flow.say(json!({"calls": [approved("old")]}));
+    flow.turn([yes("order.pay.1")]);
+    flow.kill();
+    let changed = json!({"unreached": ["old"], "calls": [approved("new")]});
+    assert_eq!(flow.say(changed.clone())["reason"], "diverged");
+    let kept = flow.try_turn([answer("order:code", json!("keep"))]);
+    assert!(matches!(kept[0], Err(Rejected::UnfitAnswer(_))));
+    flow.turn([answer("order:code", json!("repeat"))]);
+    flow.say(changed.clone());
+    flow.turn([yes("order.pay.2")]);
+    flow.say(changed);
+    flow.say(json!({"results": [done("new")], "unreached": ["old"], "end": {}}));
+    assert_eq!(flow.view()["status"], "completed");
+    assert_eq!(flow.view()["unmatched_calls"], Value::Null);
+}
+
+#[test]
 fn a_call_that_may_be_repeated_stands_for_one_recorded_call() {
     let mut flow = replaying(&[once("a", "pay"), once("b", "pay")]);
     let call = option(once("new", "pay"), "if_changed", json!("repeat"));

@@ -376,7 +376,9 @@ impl World {
             let run = &self.flow.bench.run;
             if let Some(divergence) = run.open_waits().find_map(|(step, _)| run.divergence(step)) {
                 // All branches call the same tool, so an unknown outcome of one holds the others.
-                let is_for_unknown = divergence.call.is_some() && !divergence.may_keep;
+                let is_for_unknown = divergence.call.is_some()
+                    && !divergence.may_keep
+                    && !divergence.reason.contains("has not been reached");
                 // After undos, calls may end in another order than those behind them have seen.
                 let has_undone = self
                     .flow
