@@ -4,7 +4,7 @@ use clap::Args;
 use crane_client::{Asker, Client, OpenWait, Resolution, RunSummary};
 use crane_core::event::WaitKind;
 use crane_core::run::Hold;
-use crane_core::{Address, Run, RunId, RunStatus, StepStatus, Timestamp, number};
+use crane_core::{Address, Run, RunId, RunStatus, StepIndex, StepStatus, Timestamp, number};
 use serde_json::{Value, json};
 
 use super::control::{Change, change};
@@ -217,6 +217,30 @@ async fn note_other_signal(client: &Client, run: &RunSummary, sent: &str) {
     }
 }
 
+/// Refuses a question that a deployment has asked in place of another, which is the one that the caller may have read.
+fn refuse_replacement(run: &Run, to: &str) -> Result<(), Failure> {
+    let replaces = |step: &StepIndex| {
+        let call = run.recorded_call(*step);
+        call.is_some_and(|call| call.replaces.as_ref().is_some_and(|old| *old != call.id))
+    };
+    let Some(state) = run
+        .find(to)
+        .filter(replaces)
+        .and_then(|step| run.step(step))
+    else {
+        return Ok(());
+    };
+    let question = one_line(
+        state.question.as_deref().unwrap_or_default(),
+        QUESTION_CHARS,
+    );
+    Err(Failure::failed(format!(
+        "the run has replaced an earlier question with a new one: {question}\n\
+         to approve that, name its step: crane runs approve {} {to}",
+        run.id
+    )))
+}
+
 /// What a message is for.
 struct Receiver {
     /// The step or signal.
@@ -291,6 +315,12 @@ impl Sending {
             Some(to) => to.clone(),
             None => self.message.only_step(&run)?,
         };
+        if self.to.is_none()
+            && self.since.is_none()
+            && matches!(self.message, Message::Approval(..))
+        {
+            refuse_replacement(&run, &to)?;
+        }
         let since = match self.since {
             Some(since) => Some(since),
             None => self.message.question_time(&run, &to)?,

@@ -60,6 +60,33 @@ fn shows_both_calls_of_a_held_workflow_and_takes_the_decision() {
 }
 
 #[test]
+fn approves_a_question_that_has_replaced_another_only_by_its_step() {
+    let home = Home::new();
+    let node = serve(&home);
+    let ask = |text: &str, unreached: &[&str]| {
+        let mut function = Function::take(&node);
+        let after = function.send(json!({}))["after"].take();
+        let call = json!({"id": text, "wait": {"approval": text}});
+        let entry =
+            json!({"after": after, "unreached": unreached, "calls": [call], "suspend": true});
+        function.send(entry);
+    };
+    let mut run = home.start("run --workflow order");
+    ask("Pay 5?", &[]);
+    assert_eq!(home.crane("runs approve last").code, Some(0));
+    ask("Pay 500?", &["Pay 5?"]);
+    run.wait_for("Pay 500?");
+
+    let again = home.crane("runs approve last");
+    assert!(
+        again.code == Some(1) && again.stderr.contains("Pay 500?"),
+        "{again:?}"
+    );
+    let (_, command) = again.stderr.rsplit_once("crane ").unwrap();
+    assert_eq!(home.crane(command.trim()).code, Some(0));
+}
+
+#[test]
 fn shows_code_versions_and_what_no_worker_accepts() {
     let home = Home::new();
     let node = serve(&home);
