@@ -130,15 +130,15 @@ class Page:
         return [refusal["status"] for refusal in self.look()["refusals"]]
 
     def outcomes(self):
-        """For each call that has ended, its output, "failed" or "denied"."""
+        """For each call that has ended, its output, "failed", "unanswered" or "denied"."""
         messages = self.look()["messages"]
-        failed = "The call has ended without a result, and may have taken effect."
-        words = {failed: "failed", "The call was denied.": "denied"}
+        unanswered = "The call has ended without a result, and may have taken effect."
+        words = {"The call has failed.": "failed", unanswered: "unanswered", "The call was denied.": "denied"}
         results = [message["content"] for message in messages if message["role"] == "tool"]
-        ends = {"output-error": "failed", "output-denied": "denied", "output-available": None}
+        ends = {"output-error": None, "output-denied": "denied", "output-available": None}
         parts = [part for message in messages for part in message.get("parts", []) if part.get("state") in ends]
         return [words.get(text) or json.loads(text) for text in results] + [
-            ends[part["state"]] or part["output"] for part in parts
+            ends[part["state"]] or words.get(part.get("errorText")) or part["output"] for part in parts
         ]
 
     def inputs(self):

@@ -6,7 +6,7 @@ use crate::trace::{Operation, Span, SpanKey, SpanOutcome};
 
 impl Bench {
     /// The spans of the journal, as if the run had a trace.
-    fn spans(&self) -> Vec<Span> {
+    pub(super) fn spans(&self) -> Vec<Span> {
         let (mut run, mut spans) = (Run::empty(self.run.id), Vec::new());
         for (position, record) in self.records.iter().enumerate() {
             spans.extend(run.span_ended_by(record, &self.records[..position]));

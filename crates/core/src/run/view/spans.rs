@@ -133,9 +133,12 @@ impl Run {
         };
         let own = || (converses(&step) || self.model_use(step).is_some()).then_some(step);
         let holder = self.added_by(step).filter(converses).or_else(own)?;
-        match self.accepted.as_ref()?.labels.get(CONVERSATION_LABEL) {
-            Some(named) => Some(named.clone()),
-            None => Some(format!("{}/{}", self.id, self.address(holder)?)),
+        let named = self.accepted.as_ref()?.labels.get(CONVERSATION_LABEL);
+        match (named, self.thread()) {
+            (Some(named), _) => Some(named.clone()),
+            // A hash, since the key of a thread often names a person.
+            (None, Some(thread)) => Some(thread.line().to_string()),
+            (None, None) => Some(format!("{}/{}", self.id, self.address(holder)?)),
         }
     }
 

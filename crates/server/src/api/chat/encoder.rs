@@ -2,14 +2,18 @@
 
 use std::fmt::Write as _;
 
-use crane_core::run::view::chat::Answer;
+use crane_core::run::view::chat::{Answer, CallState};
 use serde_json::Value;
 
 use super::difference::Change;
 
-/// Stands for the error of a call, whose own text a page never gets. After a timeout, a stop or an unknown outcome, a
-/// payment may have gone through.
-pub(super) const FAILED: &str = "The call has ended without a result, and may have taken effect.";
+/// Stands for the error of a call, whose own text a page never gets.
+pub(super) fn error_text(state: &CallState) -> &'static str {
+    match state {
+        CallState::Unanswered => "The call has ended without a result, and may have taken effect.",
+        _ => "The call has failed.",
+    }
+}
 
 /// How much one response can tell its client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

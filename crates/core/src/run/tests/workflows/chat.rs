@@ -176,6 +176,7 @@ fn line(message: &Message) -> String {
             CallState::Done(output) => format!("{name}{input}={output}"),
             CallState::Denied => format!("{name}{input} denied"),
             CallState::Failed => format!("{name}{input} failed"),
+            CallState::Unanswered => format!("{name}{input} unanswered"),
         },
     };
     match message {
@@ -228,6 +229,19 @@ fn a_result_is_shown_only_if_it_is_a_string_that_was_not_said() {
         let wanted = format!("<Hi> completed[One.|Two words.{more}]");
         assert_eq!(seen(&flow, json!({})), wanted);
     }
+}
+
+#[test]
+fn the_spans_of_all_turns_of_a_thread_have_one_conversation() {
+    let mut flow = turn();
+    flow.say(json!({"calls": [llm("a")]}));
+    flow.report("order.llm.1", agents::answered("One.", &[]));
+    let spans = flow.bench.spans().into_iter();
+    let line = Thread::named("order", "ada", None).line();
+    assert_eq!(
+        Vec::from_iter(spans.filter_map(|span| span.conversation)),
+        [line.to_string()]
+    );
 }
 
 #[test]

@@ -108,13 +108,20 @@ impl ShownCall {
             kind == Some(ErrorKind::Rejected) && state.input.is_none()
                 || kind == Some(ErrorKind::Timeout) && run.is_wait(step)
         };
+        // The steps inside of a call that was stopped may have had their effects.
+        let is_cut_off = state.status == StepStatus::Running
+            || state.status == StepStatus::Cancelled && run.last_attempt(step).0 > 0;
+        let no_result = match (state.is_unanswered || is_cut_off) && !run.is_wait(step) {
+            true => CallState::Unanswered,
+            false => CallState::Failed,
+        };
         match state.status {
             StepStatus::Completed => {
                 (self.output.clone()).map_or(CallState::Denied, CallState::Done)
             }
             StepStatus::Failed if is_refused() && sight.may_confirm(run, step) => CallState::Denied,
-            StepStatus::Failed | StepStatus::Cancelled | StepStatus::Skipped => CallState::Failed,
-            _ if run.status().is_ended() || is_dormant(run, step) => CallState::Failed,
+            StepStatus::Failed | StepStatus::Cancelled | StepStatus::Skipped => no_result,
+            _ if run.status().is_ended() || is_dormant(run, step) => no_result,
             StepStatus::Waiting if sight.asks(run, step) => CallState::Asking {
                 approval: ids::of_approval(id, state.attempted_at),
                 until: state.until,

@@ -116,8 +116,10 @@ pub enum CallState {
     Done(Json),
     /// An approval that the page might have given was refused, or its time was over.
     Denied,
-    /// It has ended without an output.
+    /// It has ended with an error, or without having begun.
     Failed,
+    /// It has ended without an answer, and may have taken effect.
+    Unanswered,
 }
 
 impl Answer {
@@ -221,6 +223,9 @@ impl Part {
 impl CallState {
     /// Whether the call has ended.
     pub fn is_final(&self) -> bool {
-        matches!(self, Self::Done(_) | Self::Denied | Self::Failed)
+        matches!(
+            self,
+            Self::Done(_) | Self::Denied | Self::Failed | Self::Unanswered
+        )
     }
 }

@@ -6,7 +6,7 @@ use crane_core::run::view::chat::{Answer, Call, CallState, Part, Status, UserMes
 use serde_json::{Value, json};
 
 use crate::api::chat::difference::{Change, digest};
-use crate::api::chat::encoder::{Cut, Encoder, FAILED, Reach, write};
+use crate::api::chat::encoder::{Cut, Encoder, Reach, error_text, write};
 
 const DENIED: &str = "The call was denied.";
 
@@ -149,7 +149,7 @@ fn result(call: &Call) -> Option<(String, &str)> {
         CallState::Running | CallState::Asking { .. } => return None,
         CallState::Done(output) => output.as_str(),
         CallState::Denied => DENIED,
-        _ => FAILED,
+        other => error_text(other),
     };
     Some((format!("{}:result", call.id), content))
 }

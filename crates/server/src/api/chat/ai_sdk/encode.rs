@@ -4,7 +4,7 @@ use crane_core::run::view::chat::{Answer, Call, CallState, Part, Status, UserMes
 use serde_json::{Value, json};
 
 use crate::api::chat::difference::{Change, Stage};
-use crate::api::chat::encoder::{Cut, Encoder, FAILED, Reach, write};
+use crate::api::chat::encoder::{Cut, Encoder, Reach, error_text, write};
 
 /// Writes a UI message stream. The client of a POST builds one message, and that of a resume one for each `start`.
 pub(in crate::api::chat) struct PartEncoder {
@@ -110,8 +110,8 @@ fn state_part(call: &Call) -> Value {
             json!({ "type": "tool-output-available", "toolCallId": id, "output": output.to_value() })
         }
         CallState::Denied => json!({ "type": "tool-output-denied", "toolCallId": id }),
-        _ => {
-            json!({ "type": "tool-output-error", "toolCallId": id, "errorText": FAILED })
+        other => {
+            json!({ "type": "tool-output-error", "toolCallId": id, "errorText": error_text(other) })
         }
     }
 }
@@ -157,7 +157,10 @@ fn whole_call(call: &Call) -> Value {
             let approval = json!({ "id": call.id, "approved": false });
             ("output-denied", Some(("approval", approval)))
         }
-        _ => ("output-error", Some(("errorText", FAILED.into()))),
+        other => (
+            "output-error",
+            Some(("errorText", error_text(other).into())),
+        ),
     };
     let kind = format!("tool-{}", call.name);
     let mut part = json!({ "type": kind, "toolCallId": call.id, "state": state });

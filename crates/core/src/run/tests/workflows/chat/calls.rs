@@ -49,6 +49,22 @@ fn only_listed_calls_are_shown_at_any_depth_and_without_their_errors() {
 }
 
 #[test]
+fn a_call_that_may_have_taken_effect_has_not_failed() {
+    let sight = json!({"tools": ["pay"]});
+    let [mut lost, mut stopped] = [turn(), turn()];
+    for flow in [&mut lost, &mut stopped] {
+        flow.say(json!({"calls": [once("a", "pay")]}));
+    }
+    lost.kill();
+    stopped.turn([Input::Cancel]);
+    stopped.report("order:code", Outcome::Aborted);
+    for flow in [lost, stopped] {
+        let seen = seen(&flow, sight.clone());
+        assert!(seen.ends_with("[pay{id:a} unanswered]"), "{seen}");
+    }
+}
+
+#[test]
 fn an_undo_is_not_shown_and_an_ended_turn_has_no_open_call() {
     let (mut flow, mut page) = (
         turn(),
