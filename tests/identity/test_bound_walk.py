@@ -188,6 +188,7 @@ def test_every_route_that_is_not_listed_is_closed(seen):
     asked = {probe: response for probe, response in seen.present["acme"].items() if probe.operation in closed}
     assert {probe.operation for probe in asked} == closed
     assert not [probe for probe, response in asked.items() if not response.startswith("403")]
+    assert all("cannot run a worker" in text for probe, text in asked.items() if probe.operation == "POST /work")
     # Without a tenant, only the lack of a role closes a route.
     for probe in asked.keys() & seen.present["staff"].keys():
         response = seen.present["staff"][probe]

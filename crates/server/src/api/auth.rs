@@ -113,6 +113,11 @@ impl Admitted {
     }
 
     fn of(known: &Known, expiry: Option<Expiry>, need: Need) -> Result<Self, ApiError> {
+        // Another role would not help.
+        if known.bound.is_some() && need == Need::Role(Role::Work) {
+            let detail = "a token that is bound to a tenant cannot run a worker, which serves all tenants; give the worker a token of its own";
+            return Err(ApiError::new(ErrorType::Forbidden, detail));
+        }
         Ok(Self {
             caller: permit(&known.caller, known.also_works, need)?,
             bound: known.bound.clone(),
