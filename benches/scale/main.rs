@@ -1,4 +1,4 @@
-//! Measures whole nodes: the figures of docs/performance.md.
+//! Measures whole nodes against their targets.
 //!
 //! ```text
 //!   scale [FIGURE ...]
