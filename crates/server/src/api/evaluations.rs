@@ -63,6 +63,7 @@ enum RunOrEvaluationPreview {
             headers(("location" = String, description = "URL path of that run"))),
         (status = OK, body = RunOrEvaluationPreview, description = "The preview, or the run that an earlier request with this key created"),
         (status = CONFLICT, body = crane_api_types::ApiError, description = "The key was used with another request"),
+        (status = GONE, body = crane_api_types::ApiError, description = "The run that this key has created was erased"),
     ),
 )]
 async fn post_evaluation(

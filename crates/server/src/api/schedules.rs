@@ -76,6 +76,7 @@ async fn get_schedules(
         (status = CREATED, body = Run, description = "The run was created and is saved"),
         (status = OK, body = Run, description = "The run that an earlier request with this key created"),
         (status = CONFLICT, body = crane_api_types::ApiError, description = "`overlap` or `concurrency` refuses the run, or the key was used with another body"),
+        (status = GONE, body = crane_api_types::ApiError, description = "The run that this key has created was erased"),
         (status = TOO_MANY_REQUESTS, body = crane_api_types::ApiError, description = "Too many runs are waiting"),
     ),
 )]

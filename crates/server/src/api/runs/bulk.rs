@@ -50,6 +50,7 @@ enum RunOrBulkPreview {
             headers(("location" = String, description = "URL path of that run"))),
         (status = OK, body = RunOrBulkPreview, description = "The preview, or the run that an earlier request with this key created"),
         (status = CONFLICT, body = crane_api_types::ApiError, description = "`details.count` runs match and not `expect`, or the key was used with another request"),
+        (status = GONE, body = crane_api_types::ApiError, description = "The run that this key has created was erased"),
     ),
 )]
 pub(super) async fn post_bulk(

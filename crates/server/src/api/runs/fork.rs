@@ -49,6 +49,7 @@ enum RunOrForkPreview {
             headers(("location" = String, description = "URL path of the fork"))),
         (status = OK, body = RunOrForkPreview, description = "The preview, or the fork that an earlier request with this key created"),
         (status = CONFLICT, body = crane_api_types::ApiError, description = "The key was used with another request; or the fork may repeat the calls in `details.unknown_outcomes`, and `repeat` lacks those in `details.steps`"),
+        (status = GONE, body = crane_api_types::ApiError, description = "The run that this key has created was erased"),
         (status = TOO_MANY_REQUESTS, body = crane_api_types::ApiError, description = "Too many runs are waiting (`limits.pending_runs`)"),
     ),
 )]
