@@ -23,6 +23,22 @@ fn source(plan: &Value, acts: &[Vec<Act>], inline_bytes: usize) -> Bench {
     world.bench
 }
 
+/// Whether the clock has jumped past the timeout of a group in which no call and no wait was open. A replay has no clock,
+/// and gets to a timeout only by waiting for one of those.
+fn has_timed_out_between_calls(source: &Bench) -> bool {
+    let is_group = |record: &Record| {
+        (record.step).is_some_and(|(step, _)| !source.run.facts.graph.inside(step).is_empty())
+    };
+    source.records.iter().enumerate().any(|(position, end)| {
+        let earlier = source.records[..position].iter().rev();
+        let mut stopped =
+            earlier.take_while(|record| matches!(record.event, Event::StepCancelled { .. }));
+        matches!(&end.event, Event::StepFailed { error, .. } if error.message.starts_with("not done within"))
+            && is_group(end)
+            && stopped.all(is_group)
+    })
+}
+
 #[test]
 fn no_replay_makes_a_call_and_an_unchanged_one_has_the_same_result() {
     let inline_bytes = prop_oneof![Just(16usize << 10), 4usize..12];
@@ -35,7 +51,7 @@ fn no_replay_makes_a_call_and_an_unchanged_one_has_the_same_result() {
             source.silent_replay(&other, &Options::default());
             source.silent_replay(&other, &with_next());
             let mut replay = source.silent_replay(&plan, &Options::default());
-            if source.run.phase == Phase::Completed {
+            if source.run.phase == Phase::Completed && !has_timed_out_between_calls(&source) {
                 prop_assert_eq!(
                     replay.case_record().result,
                     source.case_record().result,
