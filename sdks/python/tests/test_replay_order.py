@@ -38,6 +38,17 @@ def test_timer_keeps_the_function_in_memory_and_its_wait_stays_cancelled(way: Wa
     assert sum(event.type == "step_waiting" for event in way.server.client().events(seen.run.run_id)) == 1
 
 
+def test_function_that_a_timer_has_woken_is_not_suspended_while_its_loop_is_busy(way: Way):
+    async def program(ctx: crane.Flow):
+        other = asyncio.ensure_future(ctx.signal("never"))
+        await asyncio.wait([other], timeout=0.3)
+        threading.Event().wait(0.5)
+        other.cancel()
+        return await effect("expired")
+
+    way.check(program, "expired", "expired")
+
+
 def test_timer_that_has_won_wins_again(way: Way):
     fell_back = threading.Event()
 

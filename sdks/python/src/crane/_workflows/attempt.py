@@ -215,15 +215,16 @@ class Attempt:
             durable.result()
         return drawn
 
-    def advance(self) -> bool:
-        """Moves an idle function on, on the loop's thread. Returns whether it has work again. Takes the lock."""
+    def advance(self) -> None:
+        """Moves an idle function on, on the loop's thread, and has it watched if it has work again. Takes the lock."""
         with self.host.lock:
             due = self._next_due() if self.ended or self.orders else None
             if not due:
                 self.release()
                 due = self._next_due() if self.ended else None
             if not due:
-                return False
+                return
+            self.host.turns.watched[self] = 0
             is_awaited = isinstance(due, Call) and not due.is_settled
             if is_awaited and isinstance(due, Call):
                 self._forget(due)
@@ -234,7 +235,6 @@ class Attempt:
             due.future.set_result(None)
         elif due.watch:
             due.watch.replay(due)
-        return True
 
     def release(self) -> None:
         """Sends the fresh calls, unless one of them can keep a recorded result that the function has to see first."""

@@ -118,15 +118,19 @@ class Turns:
         self._call_soon(self._probe, self._clock, context=self._nowhere)
 
     def _probe(self, scheduled: int) -> None:
-        watched, self.watched, self._passed = self.watched, {}, scheduled
+        watched, self._passed = self.watched, scheduled
+        # The clock's thread must find a busy function there at every moment.
+        self.watched = {
+            attempt: turns + 1
+            for attempt, turns in watched.items()
+            if attempt.stirred > scheduled and turns < _MOST_TURNS
+        }
         afterward: list[Callable[[], None]] = []
         self._afterward = afterward
         try:
-            for attempt, turns in watched.items():
-                if attempt.stirred > scheduled and turns < _MOST_TURNS:
-                    self.watched[attempt] = turns + 1
-                elif attempt.advance():
-                    self.watched[attempt] = 0
+            for attempt in watched:
+                if attempt not in self.watched:
+                    attempt.advance()
         finally:
             self._is_probing, self._afterward = False, None
             if self.watched:

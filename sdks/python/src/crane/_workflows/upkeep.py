@@ -63,9 +63,15 @@ def is_idle(attempt: Attempt) -> bool:
         return False
     if outbox.calls or not outbox.is_empty or not _is_waiting(attempt.root):
         return False
-    if any(order.has_ripe for order in attempt.orders):
+    if any(order.has_ripe for order in attempt.orders) or _is_due_on_loop(attempt):
         return False
     return not (attempt.traffic and attempt.traffic.working) and can_leave(attempt)
+
+
+def _is_due_on_loop(attempt: Attempt) -> bool:
+    """Whether it was woken, and its loop has yet to run it. Nothing would wake it for that again."""
+    blocking = attempt.host.blocking
+    return attempt in attempt.host.turns.watched and not (blocking and blocking.scope.attempt is attempt)
 
 
 def can_leave(attempt: Attempt) -> bool:
