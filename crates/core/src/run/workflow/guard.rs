@@ -288,7 +288,6 @@ impl Run {
             );
         }
         others.retain(|step| !replaced.contains(step));
-        let may_keep = may_keep && replaced.iter().any(|step| new.may_take(record, *step));
         let first = self.name_of(first);
         let reason = format!(
             "the function makes a new call of {target}, but the recorded call {first} {why}"
@@ -298,9 +297,9 @@ impl Run {
             call: Some(new.shown()),
             error: None,
             recorded: self.shown_calls(replaced.iter().chain(&others)),
+            may_keep: may_keep && replaced.iter().any(|step| new.may_take(record, *step)),
             replaced: replaced.into_iter().collect(),
             passed: others.into_iter().collect(),
-            may_keep,
             unmet: None,
         })
     }
