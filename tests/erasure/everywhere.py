@@ -54,7 +54,8 @@ def prepare(node: Node) -> None:
     node.api("PUT", "/plans/handler", {"steps": [echo("${input.data}")]})
     node.api("PUT", "/subscriptions/all", {"plan": "handler", "events": ["run.failed"]})
     node.api("PUT", "/caps/each", {"on": ["model:parrot", "copy"], "per": "tenant", "parallel": 8})
-    node.api("PUT", "/tools/slow", {"description": "Never ends."})
+    # After its lease, one customer's task would go to the poll of the next.
+    node.api("PUT", "/tools/slow", {"description": "Never ends.", "lease": "1h"})
 
 
 class Customer:
@@ -232,7 +233,9 @@ class Customer:
     def leave_a_task_open(self) -> None:
         send(self.node, self.name, {"id": "a", "tool": "slow", "input": {"text": self.at("task")}, "timeout": "1h"})
         poll = {"session": self.name, "tools": ["slow"], "slots": 1, "wait": "30s"}
-        self.task = eventually(lambda: self.node.api("POST", "/work", poll)["tasks"])[0]["task"]
+        [task] = eventually(lambda: self.node.api("POST", "/work", poll)["tasks"])
+        assert task["input"] == {"text": self.at("task")}, "the poll has got another customer's task"
+        self.task = task["task"]
         self.routes.tasks.add(self.task)
 
     def fail(self) -> None:
