@@ -4,7 +4,7 @@ use clap::Args;
 use crane_client::{Asker, Client, OpenWait, Resolution, RunSummary};
 use crane_core::event::WaitKind;
 use crane_core::run::Hold;
-use crane_core::{Address, Run, RunId, RunStatus, StepIndex, StepStatus, Timestamp, number};
+use crane_core::{Address, Run, RunId, RunStatus, StepStatus, Timestamp, number};
 use serde_json::{Value, json};
 
 use super::control::{Change, change};
@@ -217,23 +217,19 @@ async fn note_other_signal(client: &Client, run: &RunSummary, sent: &str) {
     }
 }
 
+/// What a step has asked, as one short line.
+fn question(run: &Run, to: &str) -> Option<String> {
+    let text = run.step(run.find(to)?)?.question.as_deref()?;
+    Some(one_line(text, QUESTION_CHARS))
+}
+
 /// Refuses a question that a deployment has asked in place of another, which is the one that the caller may have read.
 fn refuse_replacement(run: &Run, to: &str) -> Result<(), Failure> {
-    let replaces = |step: &StepIndex| {
-        let call = run.recorded_call(*step);
-        call.is_some_and(|call| call.replaces.as_ref().is_some_and(|old| *old != call.id))
-    };
-    let Some(state) = run
-        .find(to)
-        .filter(replaces)
-        .and_then(|step| run.step(step))
-    else {
+    let call = run.find(to).and_then(|step| run.recorded_call(step));
+    if call.is_none_or(|call| call.replaces.as_ref().is_none_or(|old| *old == call.id)) {
         return Ok(());
-    };
-    let question = one_line(
-        state.question.as_deref().unwrap_or_default(),
-        QUESTION_CHARS,
-    );
+    }
+    let question = question(run, to).unwrap_or_default();
     Err(Failure::failed(format!(
         "the run has replaced an earlier question with a new one: {question}\n\
          to approve that, name its step: crane runs approve {} {to}",
@@ -325,9 +321,8 @@ impl Sending {
             Some(since) => Some(since),
             None => self.message.question_time(&run, &to)?,
         };
-        let question = (run.find(&to)).and_then(|step| run.step(step)?.question.as_deref());
         Ok(Receiver {
-            question: question.map(|text| one_line(text, QUESTION_CHARS)),
+            question: question(&run, &to),
             step: to,
             since,
         })
@@ -385,10 +380,7 @@ impl Message {
             && matches!(run.hold(step), Some(Hold::Raise(..)))
             && matches!(self, Self::Approval(..))
         {
-            let question = one_line(
-                state.question.as_deref().unwrap_or_default(),
-                QUESTION_CHARS,
-            );
+            let question = question(run, to).unwrap_or_default();
             return Err(Failure::failed(format!(
                 "step {to} is approved, and has asked a new question: {question}\n\
                  to approve that as well, add --since {since}"
