@@ -9,7 +9,7 @@ use super::{ReadError, Runtime};
 use crate::mail::submit::{Derived, NamedPlan, Request, UsedPlans};
 use crate::support::error::finding;
 use crate::triggers::hooks;
-use crate::triggers::schedules::{state, ticker};
+use crate::triggers::schedules::ticker;
 use crate::triggers::stored_plans::{self, PlanHead, PutPlanError, StoredPlan};
 use crate::triggers::submit::Checker;
 use crate::workers::catalog;
@@ -217,12 +217,8 @@ impl Runtime {
     /// # Errors
     /// When the store fails.
     pub async fn workflow_plan(&self, name: &str) -> Result<Option<Value>, ReadError> {
-        let tool = ToolName::new(name);
-        if state::is_name(name) && self.services.tasks.tool(&tool).is_none() {
-            // Another node may have stored it just now.
-            catalog::restore(&self.services, Some(&tool)).await?;
-        }
-        let workflow = self.services.tasks.workflow(&tool);
+        catalog::learn(&self.services, &[name]).await?;
+        let workflow = self.services.tasks.workflow(&ToolName::new(name));
         Ok(workflow.and_then(|workflow| Some(workflow.plan.as_ref()?.value().clone())))
     }
 

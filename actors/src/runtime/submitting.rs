@@ -19,6 +19,7 @@ use crate::ports::planner::NoPlan;
 use crate::support::background::background;
 use crate::triggers::concurrency::entry;
 use crate::triggers::submit;
+use crate::workers::catalog;
 
 impl Runtime {
     /// Checks and accepts a run; it is durable when this returns. With `watch`, the answer can be
@@ -32,6 +33,10 @@ impl Runtime {
         watch: bool,
     ) -> Result<Submitted, SubmitError> {
         let request = request.borrow();
+        if let Some(workflow) = &request.workflow {
+            let learned = catalog::learn(&self.services, &[workflow.name.as_str()]).await;
+            learned.map_err(|error| self.refuse(error.into()))?;
+        }
         let submitted = match request.source() {
             None => self.take_in(request, watch).await,
             Some(source) => self

@@ -5,7 +5,7 @@
 
 mod starting;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crane_core::concurrency::thread::ThreadSpec;
@@ -20,6 +20,7 @@ use crate::tools::entry::ToolEntry;
 use crate::tools::plans::ParsedPlan;
 use crate::tools::schema::Schema;
 use crate::tools::tasks::declaration::{Declaration, DeclareError, DeclaredTool, ToolRecord};
+use crate::triggers::schedules::state::is_name;
 use crate::triggers::services::Services;
 
 /// Names that stay free for tools of Crane.
@@ -204,6 +205,18 @@ pub(crate) async fn restore(services: &Services, name: Option<&ToolName>) -> Res
         install(services, record);
     }
     Ok(())
+}
+
+/// Reads the declarations of those tools that this node does not know: another one may have stored them just now.
+pub(crate) async fn learn(services: &Services, names: &[&str]) -> Result<(), Error> {
+    let unknown: BTreeSet<&str> = (names.iter().copied())
+        .filter(|name| services.tools.get(name).is_none() && is_name(name))
+        .collect();
+    match Vec::from_iter(unknown).as_slice() {
+        [] => Ok(()),
+        [name] => Box::pin(restore(services, Some(&ToolName::new(*name)))).await,
+        _ => Box::pin(restore(services, None)).await,
+    }
 }
 
 /// By the time of day, so that revisions also grow over a restore from a backup.

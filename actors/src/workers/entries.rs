@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crane_core::event::TaskLease;
+use crane_core::limits;
 use crane_core::run::Input;
 use crane_core::workflow::{Answer, AnswerStatus, Entry, EntryInput, OverReason};
-use crane_core::{ToolName, limits};
 use crane_store::Error;
 use futures_util::future::join_all;
 use tokio::sync::oneshot;
@@ -20,7 +20,6 @@ use crate::mail::shards::ShardMsg;
 use crate::support::error::ReadError;
 use crate::tools::tasks::messages::{Entries, SessionId};
 use crate::tools::tasks::token::TaskId;
-use crate::triggers::schedules::state::is_name;
 
 impl TaskService {
     /// Has the runs of this node decide entries; one answer for each, in order. An entry that is not durable in time
@@ -34,7 +33,9 @@ impl TaskService {
             .tasks
             .lock()
             .renew(&sent.session, services.clock.now());
-        self.learn_tools(&sent.entries).await?;
+        let calls = sent.entries.iter().flat_map(|entry| &entry.calls);
+        let called = calls.filter_map(|call| call.tool.as_deref().or(call.workflow.as_deref()));
+        catalog::learn(services, &Vec::from_iter(called)).await?;
         let (session, room, until) = (&sent.session, sent.room, Instant::now() + sent.wait);
         let may_be_kept = services.admission.has_caps();
         let (mut entries, mut sent) = (sent.entries.into_iter(), Vec::new());
@@ -87,21 +88,6 @@ impl TaskService {
             services.metrics.entries.count(answer.status);
         }
         Ok(answers)
-    }
-
-    /// Reads the declarations of called tools that this node does not know: another one may have stored them just now.
-    async fn learn_tools(&self, entries: &[Entry]) -> Result<(), Error> {
-        let services = &self.0.services;
-        let calls = entries.iter().flat_map(|entry| &entry.calls);
-        let named = calls.filter_map(|call| call.tool.as_deref().or(call.workflow.as_deref()));
-        let unknown: BTreeSet<_> = named
-            .filter(|name| services.tools.get(name).is_none() && is_name(name))
-            .collect();
-        match Vec::from_iter(unknown).as_slice() {
-            [] => Ok(()),
-            [name] => Box::pin(catalog::restore(services, Some(&ToolName::new(*name)))).await,
-            _ => Box::pin(catalog::restore(services, None)).await,
-        }
     }
 
     fn send(&self, input: Box<EntryInput>, id: TaskId) -> oneshot::Receiver<Answer> {

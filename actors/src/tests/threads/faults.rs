@@ -2,7 +2,7 @@
 
 use std::sync::atomic::Ordering::SeqCst;
 
-use crane_core::{ShardId, limits};
+use crane_core::{ShardId, ToolName, limits};
 use serde_json::json;
 
 use super::rig::{Rig, until};
@@ -104,6 +104,21 @@ async fn the_next_owner_gives_up_the_place_of_a_run_that_the_last_one_cannot_cre
     heir.submit(late).await.unwrap();
     heir.next().await.append().await;
     assert_eq!(stale.state().await, json!(["a", "late"]));
+}
+
+#[tokio::test]
+async fn a_node_that_has_missed_a_declaration_takes_a_run_of_its_workflow() {
+    let (one, other) = Rig::pair().await;
+    let mut request = one.message("a");
+    request.workflow.as_mut().unwrap().name = "new".to_owned();
+    let refused = one.submit(request.clone()).await;
+    assert!(matches!(refused, Err(SubmitError::Invalid(_))));
+
+    let service = other.runtime.task_service();
+    let (name, chat, schema) = (ToolName::new("new"), &service.records()[0], json!({}));
+    let declared = service.declare(&name, &chat.declaration, &schema).await;
+    declared.unwrap();
+    one.submit(request).await.unwrap();
 }
 
 /// Both nodes find the thread idle. Returns how many of the two runs were admitted.
