@@ -144,6 +144,7 @@ class Visit:
             "output-available",
             "output-error" if is_unknown else "output-available",
         ]
+        assert self.page.outcomes()[-1] == ("unanswered" if is_unknown else "refunded"), self.page.describe()
 
     def go_on(self):
         """The chat is still usable: the same page sends a further message."""
