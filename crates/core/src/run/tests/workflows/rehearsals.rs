@@ -520,6 +520,15 @@ fn edit(ops: &mut Vec<Op>, number: usize, dice: &mut Dice) {
     }
 }
 
+/// The pure calls that were both changed and moved behind the open approval. Each is the same as a removed call and
+/// another one in code that the run has yet to reach.
+fn added_behind_the_wait(old: &[Op], new: &[Op]) -> Vec<usize> {
+    let open = old.iter().rfind(|op| op.kind == Approval).unwrap();
+    let behind = new.iter().skip_while(|op| op.name != open.name);
+    let is_added = |op: &&Op| op.kind == Pure && old.iter().all(|was| was.call() != op.call());
+    behind.filter(is_added).map(|op| op.name).collect()
+}
+
 /// All that happens when the new code takes a run of the old one over, and a person approves whatever it asks. Before
 /// that, the open approval gets this `reply`.
 fn deploy(old: &[Op], new: &[Op], reply: Option<bool>) -> BTreeSet<Verdict> {
@@ -530,7 +539,8 @@ fn deploy(old: &[Op], new: &[Op], reply: Option<bool>) -> BTreeSet<Verdict> {
     let since = flow.bench.records.len();
     flow.report("order:code", Outcome::Released);
     let effects = Worker::begin(&mut flow, None, "new", Value::Null).run(new, usize::MAX);
-    let again = effects.iter().filter(|name| before.contains(name));
+    let added = added_behind_the_wait(old, new);
+    let again = (effects.iter()).filter(|name| before.contains(name) && !added.contains(name));
     let kind = |name: &usize| new.iter().find(|op| op.name == *name).unwrap().kind;
     let again = again.map(|name| {
         if kind(name) == Model {
