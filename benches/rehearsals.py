@@ -2,7 +2,7 @@
 """How long a rehearsal of 1,000 open runs takes. The aim is at most 30 seconds.
 
     cargo build --profile dist
-    PYTHONPATH=sdks/python/src python3 benches/rehearsals.py target/dist/crane
+    python3 benches/rehearsals.py target/dist/crane
 
 Each run has made five steps, and waits for an approval. One line of JSON for the same code, and one for a changed step.
 Nothing else should run meanwhile.
@@ -10,6 +10,7 @@ Nothing else should run meanwhile.
 
 import http.client
 import json
+import os
 import re
 import shlex
 import subprocess
@@ -20,6 +21,7 @@ from contextlib import closing
 from pathlib import Path
 from typing import Any
 
+from fairness import until
 from quick import scaled  # pyright: ignore[reportUnknownVariableType]
 
 RUNS = int(scaled(1000))  # pyright: ignore[reportUnknownArgumentType]
@@ -55,11 +57,9 @@ def send(address: str, path: str, body: object = None) -> Any:
 
 
 def open_runs(address: str) -> None:
-    while "workflow" not in send(address, "/tools/order"):
-        time.sleep(0.1)
+    until(lambda: "workflow" in send(address, "/tools/order"))
     for run in [send(address, "/runs", {"workflow": "order"})["run_id"] for _ in range(RUNS)]:
-        while send(address, f"/runs/{run}?view=summary")["status"] != "waiting":
-            time.sleep(0.1)
+        until(lambda run=run: send(address, f"/runs/{run}?view=summary")["status"] == "waiting")
 
 
 def rehearse(program: Path, folder: Path, address: str, factor: int, verdict: str) -> dict[str, Any]:
@@ -85,5 +85,6 @@ def measure(program: Path, folder: Path) -> None:
 
 
 if __name__ == "__main__":
+    os.environ["PYTHONPATH"] = str(Path(__file__).resolve().parent.parent / "sdks/python/src")
     with tempfile.TemporaryDirectory() as directory:
         measure(Path(sys.argv[1]).resolve(), Path(directory))
