@@ -19,7 +19,7 @@ from pydantic import BaseModel, SecretStr
 from replays import Way, effects, pause
 
 import crane
-from crane._workflows import shots
+from crane._workflows import shots, upkeep
 from crane._workflows.assignments import Assignments
 from crane._workflows.packing import pack, unpack
 
@@ -183,6 +183,40 @@ def test_overlapping_steps_may_each_change_their_own_copy(way: Way):
         return [state["task"] for state in states]
 
     way.check(program, ["a", "b"])
+
+
+@pytest.mark.parametrize("common", [Decimal("4.20"), Color.RED, (), ["can change"]], ids=str)
+def test_constant_does_not_tie_overlapping_steps_together(way: Way, common: object, monkeypatch: pytest.MonkeyPatch):
+    monkeypatch.setattr(upkeep, "WAITS_SECONDS", 0.1)
+    began = threading.Event()
+
+    @crane.step
+    async def writes(own: dict[str, Any]) -> None:
+        await asyncio.to_thread(began.wait, 30)
+        own["done"] = True
+
+    async def program(ctx: crane.Flow):
+        has_written = asyncio.Event()
+
+        @crane.step
+        async def lasts(own: dict[str, Any]) -> None:
+            began.set()
+            await has_written.wait()
+            await ctx.signal("go", str)
+
+        lasting = asyncio.ensure_future(lasts({"common": common}))
+        await writes({"common": common})
+        has_written.set()
+        await lasting
+
+    handle = way.start(program)
+    deadline = time.monotonic() + 60
+    while not began.is_set() or handle.get().status != "waiting":
+        assert time.monotonic() < deadline
+        time.sleep(0.02)
+    handle.signal("go", "now")
+    seen = way.end(handle)
+    assert (seen.result, list(seen.warnings)) == (None, ["unrecorded_change"] if isinstance(common, list) else [])
 
 
 def test_change_inside_a_buffer_gives_a_warning(way: Way):

@@ -201,6 +201,8 @@ class Watch:
     def _shares(self, watch: "Watch", call: Call, other: Call) -> bool:
         if watch is self or self._seen.keys().isdisjoint(watch._seen.keys()):
             return False
+        if all(shots.is_constant(one) for key, one in self._seen.items() if key in watch._seen):
+            return False
         scope = call.scope
         while scope.call and scope.call is not other:
             scope = scope.call.scope

@@ -57,6 +57,13 @@ def shoot(value: Any, seen: dict[int, object], earlier: Mapping[int, Any] | None
     return shot
 
 
+def is_constant(shot: object) -> bool:
+    """Whether a part of a snapshot cannot change itself: a tuple, or a value that is hashed by its content."""
+    if isinstance(shot, Shot):
+        return isinstance(shot.value, tuple)
+    return type(shot).__hash__ not in (None, object.__hash__)
+
+
 class Comparison:
     """Collects the `changes` between the snapshots of some roots and the present, and why some are `lost`."""
 
