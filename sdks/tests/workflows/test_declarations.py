@@ -29,6 +29,7 @@ def test_is_named_by_workflow_and_not_by_tool_in_plan(site: Site):
 
 
 def test_keeps_plan_and_agent_when_replayed(site: Site, provider: Provider):
+    site.serve("replayed")
     steps = [{"id": "a", "tool": "hire", "input": {"text": "${input.who}"}}]
     site.api("PUT", "/plans/stored", {"input": {"who": ""}, "steps": steps})
     prompt = uuid.uuid4().hex
