@@ -1,0 +1,49 @@
+"""A fake provider of models, whose answers a test writes."""
+
+import re
+from collections.abc import Callable
+
+from . import wires
+from .web_server import Request, Response, Server
+from .wires import Reply
+
+EVENT_STREAM = {"content-type": "text/event-stream"}
+
+
+class Model(Server):
+    """Speaks the wire that the path of a request names, and streams if the request asks for that.
+
+    `answer` returns a text, a `Reply`, or a `Response` for anything else, such as a refusal or another route.
+    """
+
+    def __init__(self, answer: Callable[[Request], str | Reply | Response], *, for_load: bool = False) -> None:
+        self.answer = answer
+        super().__init__(lambda request: respond(request, self.answer(request)), for_load=for_load)
+
+    def config(self, name: str = "m", *, price: tuple[float, float] | None = None, more: str = "") -> str:
+        """Returns its line for crane.toml, which must stand before any table.
+
+        `price` is that of a million tokens of input and of output. `more` has further members, with commas between.
+        """
+        priced = f"price = {{ input = {price[0]}, output = {price[1]} }}" if price else ""
+        members = [f'wire = "openai", url = "{self.url}/v1", model = "{name}"', priced, more]
+        return f"models.{name} = {{ {', '.join(filter(None, members))} }}\n"
+
+
+def refusal(status: int, message: str = "refused") -> Response:
+    """Returns an error in the form that all providers share."""
+    return Response.json({"error": {"message": message}}, status)
+
+
+def respond(request: Request, answer: str | Reply | Response) -> Response:
+    """Returns an answer in the form that the request asks for."""
+    if isinstance(answer, Response):
+        return answer
+    reply = Reply(answer) if isinstance(answer, str) else answer
+    *_, model, route = re.split("[/:]", request.path.partition("?")[0])
+    body: wires.Json = {"model": model, **request.json}
+    wire = wires.BY_ROUTE[route]
+    if not body.get("stream") and route != "streamGenerateContent":
+        return Response.json(wire(body, reply).whole)
+    frames = map(wires.frame, wires.chat_events(body, reply) if wire is wires.chat else wire(body, reply).events)
+    return Response(200, b"".join(frames) if isinstance(reply.text, str) else frames, EVENT_STREAM)

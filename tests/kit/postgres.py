@@ -1,0 +1,87 @@
+"""A private PostgreSQL server."""
+
+import os
+import pwd
+import signal
+import subprocess
+import tempfile
+from contextlib import ExitStack
+from pathlib import Path
+from urllib.parse import quote
+
+from .ports import reserve_port
+from .programs import tool
+from .waiting import PATIENCE, eventually
+
+
+def _programs() -> Path:
+    """Debian keeps the server's programs off the PATH."""
+    found = sorted(Path("/usr/lib/postgresql").glob("*/bin/initdb"), key=lambda path: float(path.parts[-3]))
+    return (found[-1] if found else Path(tool("initdb", "postgresql")).resolve()).parent
+
+
+class Postgres:
+    """A running server at `url`, on loopback or on a Unix socket, with temporary data below `parent`.
+
+    Only a `durable` one syncs its commits, as a benchmark needs. In tests only processes crash, so syncs would add
+    nothing but the delays of a busy disk.
+    """
+
+    def __init__(
+        self,
+        parent: Path | str | None = None,
+        *,
+        durable: bool = False,
+        superuser: str = "crane",
+        on_socket: bool = False,
+        port: int | None = None,
+    ) -> None:
+        self.programs = _programs()
+        # PostgreSQL refuses to run as root.
+        self._user = os.geteuid() or pwd.getpwnam("nobody").pw_uid
+        with ExitStack() as stack:
+            folder = stack.enter_context(tempfile.TemporaryDirectory(prefix="crane-postgres-", dir=parent))
+            os.chown(folder, self._user, -1)
+            self.folder, self.port = Path(folder), port or stack.enter_context(reserve_port())
+            host = quote(folder, safe="") if on_socket else "127.0.0.1"
+            self.url = f"postgresql://{superuser}@{host}:{self.port}/postgres"
+            self.config = f'store.url = "{self.url}"\n' + ("" if durable else "store.allow_unsafe = true\n")
+            """Its lines for crane.toml, which must stand before any table."""
+            self._options = ["-h", "", "-k", folder] if on_socket else ["-h", "127.0.0.1", "-k", ""]
+            self._options += ["-p", str(self.port), *([] if durable else ["-F"])]
+            self._spawn("initdb", "-U", superuser, "-A", "trust", "-E", "UTF8", "--no-locale", "--no-sync")
+            stack.callback(self.kill)
+            assert self.process.wait() == 0, self.log
+            self.start()
+            self._resources = stack.pop_all()
+
+    def __enter__(self) -> "Postgres":
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._resources.close()
+
+    @property
+    def log(self) -> str:
+        """All that the server has printed."""
+        return (self.folder / "log").read_text(errors="replace")
+
+    def start(self) -> None:
+        """Starts the server, with the same address and data as before, and waits until it accepts connections."""
+        self._spawn("postgres", *self._options)
+
+        def is_ready() -> bool:
+            assert self.process.poll() is None, self.log
+            return subprocess.call([self.programs / "pg_isready", "-q", "-d", self.url]) == 0
+
+        eventually(is_ready, lambda: self.log)
+
+    def kill(self) -> None:
+        """Ends the server and its children as a crash does."""
+        self.process.send_signal(signal.SIGQUIT)
+        self.process.wait(PATIENCE)
+
+    def _spawn(self, name: str, *arguments: str) -> None:
+        command = [self.programs / name, "-D", "data", *arguments]
+        with (self.folder / "log").open("ab") as log:
+            self.process = subprocess.Popen(command, cwd=self.folder, user=self._user, env={}, stdout=log, stderr=log)
