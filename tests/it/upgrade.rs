@@ -6,25 +6,27 @@
 )]
 
 mod applications;
+mod archive;
 mod chats;
 mod customers;
 mod evaluations;
 pub(crate) mod format1;
+mod release_168b84c5;
 mod release_40949179;
+mod reports;
 mod threads;
 mod values;
 mod versions;
 mod warnings;
 mod workflows;
 
-use std::process::Command;
-
 use serde_json::{Value, json};
 
+use self::archive::{assert_sound, serve, unpack};
 use crate::cluster::free_port;
+use crate::program::Home;
 use crate::program::process::eventually;
 use crate::program::serving::Serving;
-use crate::program::{Home, repository};
 
 /// The archives of single nodes in `tests/stores`, oldest first.
 const STORES: [&str; 6] = [
@@ -35,15 +37,6 @@ const STORES: [&str; 6] = [
     "receipts",
     "doubts",
 ];
-
-fn unpack(store: &str) -> Home {
-    let home = Home::new();
-    let mut tar = Command::new("tar");
-    tar.current_dir(home.path("")).arg("-xzf");
-    tar.arg(repository(&format!("tests/stores/{store}.tar.gz")));
-    assert!(tar.status().unwrap().success(), "{store}");
-    home
-}
 
 /// Completes the two runs of an archive, and a new run of its stored plan.
 fn complete_runs(store: &str, home: &Home, node: Serving) {
@@ -60,14 +53,14 @@ fn complete_runs(store: &str, home: &Home, node: Serving) {
         assert_eq!(result, 20_001, "{store}");
     }
     node.kill();
-    assert_eq!(home.crane("check --data d").code, Some(0), "{store}");
+    assert_sound(home, store);
 }
 
 #[test]
 fn runs_of_earlier_versions_continue() {
     for store in STORES {
         let home = unpack(store);
-        complete_runs(store, &home, Serving::start(&home));
+        complete_runs(store, &home, serve(&home, &[]));
     }
 }
 
@@ -80,7 +73,7 @@ fn runs_of_earlier_versions_continue_in_a_cluster() {
             ("CRANE__NODE__NAME", "kept"),
             ("CRANE__CLUSTER__LISTEN", &listen),
         ];
-        let node = Serving::with(&home, &settings);
+        let node = serve(&home, &settings);
         eventually("the node is ready", || {
             node.get("/health/ready").status == 200
         });

@@ -3,12 +3,11 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use crane_core::{Timestamp, limits};
 use crane_models::Wire;
 use crane_models::testing::{FakeProvider, Scripted};
 use serde_json::{Value, json};
 
-use super::unpack;
+use super::archive::{assert_sound, serve, unpack};
 use super::workflows::send;
 use crate::program::process::eventually;
 use crate::program::serving::Serving;
@@ -34,11 +33,6 @@ fn result(node: &Serving, id: &str) -> Value {
     node.get(&format!("/runs/{id}/result")).json()
 }
 
-pub(super) fn created_at(node: &Serving, id: &str) -> Timestamp {
-    let mut run = node.get(&format!("/runs/{id}")).json();
-    serde_json::from_value(run["created_at"].take()).unwrap()
-}
-
 /// Checks the traceback of a run, its files, and those of its plan and of nothing.
 fn check_files(node: &Serving, id: &str) {
     let attempt = node.get(&format!("/runs/{id}/steps/a")).json()["history"][0].take();
@@ -50,23 +44,17 @@ fn check_files(node: &Serving, id: &str) {
     assert!(download(node, &input["empty"]).is_empty());
     let new = node.submit(&json!({ "plan_name": input["plan"] }));
     assert_eq!(download(node, &result(node, &new)["file"]), b"of a plan");
-    // The sweep at the start has decided a moment before the new run.
-    let age = created_at(node, &new).since(created_at(node, id));
-    if age > limits::UNUSED_FILE + limits::FILE_SWEEP {
-        let unused = format!("/files/{}", input["unused"].as_str().unwrap());
-        eventually("the sweep", || node.get(&unused).status == 404);
-    }
+    let unused = format!("/files/{}", input["unused"].as_str().unwrap());
+    eventually("the sweep", || node.get(&unused).status == 404);
 }
 
 /// Approves the call of an agent, which then answers.
 fn continue_agent(node: &Serving, id: &str) {
-    // It is refused once its timeout has ended, a year after the archive was made.
     let approved = node.post(&format!("/runs/{id}/steps/a.1.1/approve"), &json!({}));
     assert!(result(node, id).to_string().contains("seen"));
-    if approved.status < 300 {
-        let output = node.get(&format!("/runs/{id}/steps/a.1.1/output")).json();
-        assert_eq!(output, json!({ "order": 7, "customer": "ada" }));
-    }
+    assert!(approved.status < 300, "{}", approved.text());
+    let output = node.get(&format!("/runs/{id}/steps/a.1.1/output")).json();
+    assert_eq!(output, json!({ "order": 7, "customer": "ada" }));
 }
 
 /// Takes the next function, repeats its two requests to the model, and ends it.
@@ -106,7 +94,7 @@ fn files_agents_and_proxied_calls_of_earlier_versions_continue() {
         let home = unpack(store);
         let provider = FakeProvider::start(|_| Scripted::text("seen"));
         home.file("crane.toml", provider.toml("m", Wire::OpenAi));
-        let node = Serving::start(&home);
+        let node = serve(&home, &[]);
         let runs = node.get("/runs?limit=100").json();
         let of_kind = |kind: &str| {
             let runs = runs.as_array().unwrap().iter();
@@ -119,7 +107,6 @@ fn files_agents_and_proxied_calls_of_earlier_versions_continue() {
         for id in of_kind("sleeping") {
             let run = node.get(&format!("/runs/{id}")).json();
             assert_eq!(run["unrecorded_tools"], json!(["echo"]), "{store}");
-            // It is refused once the sleep has ended by itself.
             node.post(&format!("/runs/{id}/skip-timer"), &json!({}));
         }
         for _ in of_kind("sleeping").chain(of_kind("fork")) {
@@ -130,6 +117,6 @@ fn files_agents_and_proxied_calls_of_earlier_versions_continue() {
         assert_eq!(requests.len(), 2, "{store}");
         assert!(requests.iter().all(|asked| asked.body.contains(PICTURE)));
         node.kill();
-        assert_eq!(home.crane("check --data d").code, Some(0), "{store}");
+        assert_sound(&home, store);
     }
 }

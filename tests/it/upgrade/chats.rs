@@ -3,8 +3,7 @@
 
 use serde_json::{Value, json};
 
-use super::format1::RETENTION;
-use super::unpack;
+use super::archive::{assert_sound, serve, unpack};
 use super::workflows::send;
 use crate::program::serving::{Answer, Serving};
 
@@ -56,7 +55,7 @@ fn refund(node: &Serving) {
 fn chats_of_earlier_versions_continue() {
     for store in STORES {
         let home = unpack(store);
-        let node = Serving::with(&home, &[RETENTION]);
+        let node = serve(&home, &[]);
         for key in ["first", "second"] {
             let page = Page::of(&node, key);
             let mut messages = page.messages();
@@ -91,6 +90,6 @@ fn chats_of_earlier_versions_continue() {
             assert_eq!(thread["turns"], 5, "{store}: {thread}");
         }
         node.kill();
-        assert_eq!(home.crane("check --data d").code, Some(0), "{store}");
+        assert_sound(&home, store);
     }
 }

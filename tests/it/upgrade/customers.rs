@@ -3,7 +3,7 @@
 
 use serde_json::{Value, json};
 
-use super::unpack;
+use super::archive::{assert_sound, serve, unpack};
 use crate::program::process::eventually;
 use crate::program::serving::Serving;
 
@@ -71,10 +71,10 @@ fn tenants_and_their_settings_of_earlier_versions_hold() {
     for store in STORES {
         let home = unpack(store);
         home.file("crane.toml", SETTINGS);
-        let node = Serving::with(&home, &[("SIGNING", "not a secret")]);
+        let node = serve(&home, &[("SIGNING", "not a secret")]);
         check_tenant(&node, "first");
         check_tenant(&node, "second");
         node.kill();
-        assert_eq!(home.crane("check --data d").code, Some(0), "{store}");
+        assert_sound(&home, store);
     }
 }

@@ -2,8 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::unpack;
-use crate::program::serving::Serving;
+use super::archive::{assert_sound, serve, unpack};
 
 /// The archives in `tests/stores`, oldest first.
 const STORES: [&str; 1] = ["evaluations"];
@@ -12,7 +11,7 @@ const STORES: [&str; 1] = ["evaluations"];
 fn scores_and_evaluations_of_earlier_versions_can_be_read() {
     for store in STORES {
         let home = unpack(store);
-        let node = Serving::start(&home);
+        let node = serve(&home, &[]);
         let scored = node.get("/runs?view=summary&score=helpful%3C0.5").json();
         assert_eq!(scored[0]["scores"]["helpful"]["comment"], "too little");
         assert_eq!(scored[0]["preview"]["input"], "text: milk");
@@ -36,6 +35,6 @@ fn scores_and_evaluations_of_earlier_versions_can_be_read() {
         assert_eq!(diverged["miss"]["nearest"]["input"]["text"], "milk");
         assert_eq!(approximate["outcome"], "approximate");
         node.kill();
-        assert_eq!(home.crane("check --data d").code, Some(0), "{store}");
+        assert_sound(&home, store);
     }
 }

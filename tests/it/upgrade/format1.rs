@@ -2,16 +2,17 @@
 
 use serde_json::{Value, json};
 
+use super::archive::{command, unpack};
 use crate::program::process::eventually;
 use crate::program::serving::Serving;
 use crate::program::{Home, repository};
 
-/// The kept runs get older every day.
+/// Keeps the runs for nodes on the machine's clock, which they may have to share with a database.
 pub(crate) const RETENTION: (&str, &str) = ("CRANE__STORE__RETENTION_AGE", "18250d");
 
 /// A home whose `crane-data` has format 1.
 pub(crate) fn kept() -> Home {
-    super::unpack("format-1")
+    unpack("format-1")
 }
 
 /// Checks that `node` has all that `tests/stores/NAME.json` lists, and completes the unfinished runs.
@@ -70,9 +71,7 @@ fn check_leaves_a_directory_as_it_is_and_a_start_migrates_it() {
     assert_eq!(checked.code, Some(0), "{checked:?}");
     assert!(checked.stdout.contains("10 runs"), "{checked:?}");
     assert_eq!(format(), "crane store 1\n");
-    let mut serve = home.command(["serve", "--listen", "127.0.0.1:0"]);
-    serve.envs([RETENTION]);
-    let node = Serving::spawn(&home, serve);
+    let node = Serving::spawn(&home, command(&home, "serve --listen 127.0.0.1:0"));
     assert_eq!(format(), "crane store 2\n");
     assert_whole(&node, "format-1");
     node.kill();
@@ -82,8 +81,7 @@ fn check_leaves_a_directory_as_it_is_and_a_start_migrates_it() {
 #[test]
 fn a_command_without_a_server_migrates_and_says_so() {
     let home = kept();
-    let mut list = home.command(["runs", "list", "-o", "json"]);
-    let output = list.envs([RETENTION]).output().unwrap();
+    let output = command(&home, "runs list -o json").output().unwrap();
     let runs: Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(runs.as_array().unwrap().len(), 10);
     let said = String::from_utf8(output.stderr).unwrap();

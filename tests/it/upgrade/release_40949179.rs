@@ -1,17 +1,18 @@
 //! A store that the release 40949179 has written and was killed on. `tests/stores/40949179.json` has its settings, and
-//! what that release has reported of it. `tests/compatibility/test_store.py` continues its runs with the Python SDK.
+//! what that release has reported of it. `tests/compatibility/test_store_40949179.py` continues its runs in Python.
 
 use serde_json::{Value, json};
 
-use super::unpack;
+use super::archive::{assert_sound, serve, unpack};
+use super::reports::{contains, report, text};
 use super::workflows::send;
+use crate::program::Home;
 use crate::program::serving::Serving;
-use crate::program::{Home, repository};
+
+const STORE: &str = "40949179";
 
 fn kept() -> (Home, Value) {
-    let listed = std::fs::read(repository("tests/stores/40949179.json")).unwrap();
-    let listed: Value = serde_json::from_slice(&listed).unwrap();
-    let home = unpack("40949179");
+    let (home, listed) = (unpack(STORE), report(STORE));
     home.file("crane.toml", text(&listed["settings"]));
     (home, listed)
 }
@@ -22,25 +23,7 @@ fn start(home: &Home, listed: &Value) -> Serving {
         // The open delivery is for a port on loopback, which this test does not own.
         ("CRANE__TOOLS__HTTP__ALLOW_PRIVATE", "false"),
     ];
-    Serving::with(home, &settings)
-}
-
-fn text(value: &Value) -> &str {
-    value.as_str().unwrap()
-}
-
-/// Whether `found` has all that `expected` has. Objects may have gained members.
-fn contains(found: &Value, expected: &Value) -> bool {
-    match (found, expected) {
-        (Value::Object(_), Value::Object(members)) => members
-            .iter()
-            .all(|(name, member)| contains(&found[name], member)),
-        (Value::Array(found), Value::Array(items)) => {
-            found.len() == items.len() && found.iter().zip(items).all(|(a, b)| contains(a, b))
-        }
-        (Value::Number(found), Value::Number(number)) => found.as_f64() == number.as_f64(),
-        _ => found == expected,
-    }
+    serve(home, &settings)
 }
 
 fn without(object: &Value, name: &str) -> Value {
@@ -103,7 +86,7 @@ fn opens_whole() {
     let key = format!("idempotency-key: {}\r\n", text(&erased["key"]));
     assert_eq!(node.post_with("/runs", &key, &request).status, 410);
     node.kill();
-    assert_eq!(home.crane("check --data d").code, Some(0));
+    assert_sound(&home, STORE);
 }
 
 #[test]
@@ -129,7 +112,7 @@ fn the_waiting_workflow_continues_with_its_record() {
     node.follow(id, "").frames();
     assert_eq!(node.get(&format!("/runs/{id}/result")).json(), "done");
     node.kill();
-    assert_eq!(home.crane("check --data d").code, Some(0));
+    assert_sound(&home, STORE);
 }
 
 /// The negative control.

@@ -1,12 +1,9 @@
 //! Threads that an earlier version has left idle, busy, interrupted or with a delayed message.
 //! `tests/stores/make-threads` writes them.
 
-use std::time::Duration;
-
 use serde_json::{Value, json};
 
-use super::applications::created_at;
-use super::unpack;
+use super::archive::{assert_sound, serve, unpack};
 use super::workflows::send;
 use crate::program::serving::Serving;
 
@@ -21,7 +18,7 @@ const KINDS: [(&str, &str); 4] = [
 ];
 
 /// Serves the next turn, which appends all messages that it has got to the state.
-fn serve(node: &Serving) {
+fn serve_turn(node: &Serving) {
     let poll = json!({ "session": "new", "tools": ["chat"], "slots": 0, "workflow_slots": 1, "wait": "60s" });
     let task = node.post("/work", &poll).json()["tasks"][0].take();
     let thread = &task["workflow"]["thread"];
@@ -51,21 +48,9 @@ fn serve(node: &Serving) {
     assert_eq!(send(node, &task, 2, end)["reason"], "ended");
 }
 
-/// The keys of the threads, with their messages. Those without an open or delayed turn expire after a year.
-fn kept(node: &Serving) -> Vec<(String, &'static str)> {
-    let old = node.get("/threads/chat?key=first-busy").json()["running"]["run_id"].take();
-    let new = node.submit(&json!({ "plan": { "steps": [{ "id": "a", "tool": "echo" }] } }));
-    let age = created_at(node, &new).since(created_at(node, old.as_str().unwrap()));
-    let kinds = &KINDS[..if age < Duration::from_secs(364 * 24 * 3600) {
-        4
-    } else {
-        2
-    }];
-    let of_start = |start: &'static str| {
-        kinds
-            .iter()
-            .map(move |(kind, texts)| (format!("{start}-{kind}"), *texts))
-    };
+/// The keys of the threads, with their messages.
+fn kept() -> Vec<(String, &'static str)> {
+    let of_start = |start| KINDS.map(|(kind, texts)| (format!("{start}-{kind}"), texts));
     ["first", "second"].into_iter().flat_map(of_start).collect()
 }
 
@@ -73,10 +58,10 @@ fn kept(node: &Serving) -> Vec<(String, &'static str)> {
 fn threads_of_earlier_versions_continue() {
     for store in STORES {
         let home = unpack(store);
-        let node = Serving::start(&home);
+        let node = serve(&home, &[]);
         let get =
             |path: &str, key: &str| node.get(&format!("/threads/chat{path}?key={key}")).json();
-        let threads = &kept(&node);
+        let threads = &kept();
         let listed = node.get("/threads?name=chat").text();
         assert!(
             threads.iter().all(|(key, _)| listed.contains(key)),
@@ -85,7 +70,6 @@ fn threads_of_earlier_versions_continue() {
         for (key, _) in threads {
             let thread = get("", key);
             assert_eq!(thread["state"], "a", "{store}: {thread}");
-            // A delay ends by itself, a year after the archive was made.
             for (turn, action) in [
                 (&thread["running"], "signals/go"),
                 (&thread["delayed"][0], "skip-timer"),
@@ -96,10 +80,10 @@ fn threads_of_earlier_versions_continue() {
             }
         }
         // Of each start: the running turn, the waiting one, and the delayed one.
-        (0..6).for_each(|_| serve(&node));
+        (0..6).for_each(|_| serve_turn(&node));
         for (key, texts) in threads {
             node.submit(&json!({ "workflow": "chat", "input": { "chat": key, "text": "z" } }));
-            serve(&node);
+            serve_turn(&node);
             assert_eq!(get("", key)["state"], *texts, "{store}: {key}");
             let turns = get("/turns", key)["turns"].take();
             let turns = turns.as_array().unwrap();
@@ -114,6 +98,6 @@ fn threads_of_earlier_versions_continue() {
             }
         }
         node.kill();
-        assert_eq!(home.crane("check --data d").code, Some(0), "{store}");
+        assert_sound(&home, store);
     }
 }

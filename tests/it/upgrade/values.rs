@@ -2,8 +2,7 @@
 
 use serde_json::json;
 
-use super::unpack;
-use crate::program::serving::Serving;
+use super::archive::{assert_sound, serve, unpack};
 
 /// The archives in `tests/stores`, oldest first.
 const STORES: [&str; 1] = ["values"];
@@ -12,8 +11,8 @@ const STORES: [&str; 1] = ["values"];
 fn values_in_the_journal_of_an_earlier_version_are_read() {
     for store in STORES {
         let home = unpack(store);
-        assert_eq!(home.crane("check --data d").code, Some(0), "{store}");
-        let node = Serving::start(&home);
+        assert_sound(&home, store);
+        let node = serve(&home, &[]);
         let runs = node.get("/runs").json();
         let id = runs[0]["run_id"].as_str().unwrap();
         let sent = node.post(&format!("/runs/{id}/signals/go"), &json!({}));
@@ -22,6 +21,6 @@ fn values_in_the_journal_of_an_earlier_version_are_read() {
         let result = node.get(&format!("/runs/{id}/result")).json();
         assert!(result == "x".repeat(20_000), "{store}");
         node.kill();
-        assert_eq!(home.crane("check --data d").code, Some(0), "{store}");
+        assert_sound(&home, store);
     }
 }

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::unpack;
+use super::archive::{assert_sound, serve, unpack};
 use super::workflows::send;
 use crate::program::serving::Serving;
 
@@ -20,7 +20,7 @@ fn poll(node: &Serving, session: &str, version: &str, wait: &str) -> Value {
 fn runs_of_earlier_versions_keep_their_code_versions() {
     for store in STORES {
         let home = unpack(store);
-        let node = Serving::start(&home);
+        let node = serve(&home, &[]);
         let runs = |filter: &str| node.get(&format!("/runs?{filter}")).json();
         for filter in ["code_version=v1", "code_version=v2"] {
             assert_eq!(runs(filter).as_array().unwrap().len(), 2, "{store}");
@@ -37,6 +37,6 @@ fn runs_of_earlier_versions_keep_their_code_versions() {
         let end = json!({ "end": { "output": 100 } });
         assert_eq!(send(&node, &task, 1, end)["reason"], "ended", "{store}");
         node.kill();
-        assert_eq!(home.crane("check --data d").code, Some(0), "{store}");
+        assert_sound(&home, store);
     }
 }

@@ -3,7 +3,7 @@
 
 use serde_json::json;
 
-use super::unpack;
+use super::archive::{assert_sound, serve, unpack};
 use super::workflows::send;
 use crate::program::serving::Serving;
 
@@ -33,7 +33,7 @@ fn replay(node: &Serving) {
 fn runs_of_earlier_versions_keep_their_warnings_changes_and_signals() {
     for store in STORES {
         let home = unpack(store);
-        let node = Serving::start(&home);
+        let node = serve(&home, &[]);
         let runs = node.get("/runs?warnings=true").json();
         let mut statuses = Vec::new();
         for run in runs.as_array().unwrap() {
@@ -55,6 +55,6 @@ fn runs_of_earlier_versions_keep_their_warnings_changes_and_signals() {
         statuses.sort_unstable();
         assert_eq!(statuses, ["completed", "completed", "waiting", "waiting"]);
         node.kill();
-        assert_eq!(home.crane("check --data d").code, Some(0), "{store}");
+        assert_sound(&home, store);
     }
 }

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::unpack;
+use super::archive::{assert_sound, serve, unpack};
 use crate::program::serving::Serving;
 
 /// The archives in `tests/stores`, oldest first.
@@ -43,7 +43,7 @@ fn replay(node: &Serving) -> String {
 fn workflows_of_earlier_versions_continue() {
     for store in STORES {
         let home = unpack(store);
-        let node = Serving::start(&home);
+        let node = serve(&home, &[]);
         let runs = node.get("/runs").json();
         assert_eq!(runs.as_array().unwrap().len(), 6, "{store}");
         let mut open = 0;
@@ -54,7 +54,6 @@ fn workflows_of_earlier_versions_continue() {
                     assert_eq!(run["result"], "done", "{store}");
                     continue;
                 }
-                // It is refused once the sleep has ended by itself, a year after the archive was made.
                 "sleeping" => drop(node.post(&format!("{path}/skip-timer"), &json!({}))),
                 _ => {
                     let waiting = node.get(&path).json()["waiting_for"].take();
@@ -73,6 +72,6 @@ fn workflows_of_earlier_versions_continue() {
             assert_eq!(node.get(&format!("/runs/{id}/result")).json(), "done");
         }
         node.kill();
-        assert_eq!(home.crane("check --data d").code, Some(0), "{store}");
+        assert_sound(&home, store);
     }
 }
