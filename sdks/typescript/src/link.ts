@@ -347,7 +347,8 @@ export class Link implements Starter {
         repeat: true,
       })
     const served = this.#test?.serving ?? this.#own
-    await served?.ready
+    // A worker that serves only for `run` declares, too, and may still be sending an earlier definition.
+    await (served?.ready ?? this.#borrowed?.ready.catch(() => {}))
     // The declarations on a shared server belong to its workers, which may run newer code than this process.
     if (embedded && !served && !this.#declared.has(definition)) {
       await declare()

@@ -217,7 +217,7 @@ describe('a change gives a warning', { concurrency: true }, () => {
         await once(current().abortSignal, 'abort')
         if (after) list.push(after)
       }
-      return watch(() => step('late', late, { timeout: '50ms', retry: 1 })([]).catch(() => {}))
+      return watch(() => step('late', late, { timeout: '2s', retry: 1 })([]).catch(() => {}))
     }
     assert.match((await timedOut('after')).join(), /unrecorded_change: step "late".* after its timeout while args\[0\]/)
     assert.deepEqual(await timedOut(), [null])

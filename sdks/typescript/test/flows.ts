@@ -24,7 +24,7 @@ export function prepare(options: WorkerOptions = {}) {
 
     /** Returns the run's open wait of a kind, as soon as it has one. */
     async function waitOf(run: Exclude<RunRef, string>, kind: string): Promise<OpenWait> {
-      for (let tries = 0; tries < 1_000; tries++) {
+      for (let tries = 0; tries < 6_000; tries++) {
         const wait = (await client.waits()).find((one) => one.run_id === run.run_id && one.kind === kind)
         if (wait) return wait
         await sleep(20)

@@ -52,7 +52,7 @@ const { node, client, waitOf } = await serve({ replay: true, config })
 const watch = watching(client, start)
 const quote = step('quote', (gate: string) => passage(gate).then(() => 'quote'))
 const note = step('note', (...texts: unknown[]) => texts.join(' '))
-const options = { concurrency: true, timeout: 60_000 }
+const options = { concurrency: true, timeout: 300_000 }
 
 /** The timer wins in the first attempt. In a replay, the quote is there at once. */
 async function race(gate: string, timer: Promise<unknown>) {

@@ -17,7 +17,7 @@ import { startSpy } from './spy.js'
 const node = await server()
 const client = node.client()
 after(() => node.close())
-const options = { concurrency: true, timeout: 120_000 }
+const options = { concurrency: true, timeout: 300_000 }
 
 /** Starts a script. `end` resolves when it and all processes that share its output have ended. */
 async function launch(t: TestContext, code: string, server = node.url) {

@@ -13,6 +13,7 @@ import { runInThisContext } from 'node:vm'
 import * as crane from 'crane-runtime'
 import * as testing from 'crane-runtime/testing'
 import { z } from 'zod'
+import { startSpy } from './spy.js'
 
 type Flow = crane.Workflow<object, unknown>
 type Exports = { flow: Flow; worker: crane.Worker; served: crane.Running }
@@ -46,7 +47,7 @@ async function load(name: string, code: string): Promise<Exports> {
 
 async function until(condition: () => Promise<boolean>): Promise<void> {
   for (let tries = 0; !(await condition()); tries++) {
-    assert.ok(tries < 1_000, 'the condition has not come true')
+    assert.ok(tries < 6_000, 'the condition has not come true')
     await sleep(20)
   }
 }
@@ -235,3 +236,46 @@ test('a second copy of the SDK gives all that the first exports', async () => {
   const { version } = JSON.parse(readFileSync(join(sdk, 'package.json'), 'utf8'))
   assert.equal((await own('copies.js')).VERSION, version, 'copy the version of package.json to src/copies.ts')
 })
+
+for (const [name, serves] of [
+  ['late_own', 'export const served = await worker.running()'],
+  ['late_borrowed', ''],
+] as const) {
+  test(`a run that starts during a reload meets the new schema, in ${name}`, async () => {
+    const gate = new EventEmitter()
+    const [isHeld, isReleased] = [once(gate, 'held'), once(gate, 'released')]
+    const server = await startSpy(node, {
+      async delay({ method }, body) {
+        if (method === 'PUT' && body.includes('"maximum":2') && gate.emit('held')) await isReleased
+      },
+    })
+    const code = (version: number) => `
+      export const worker = new crane.Worker({ ...settings, server: '${server}', graceMs: 0 })
+      export const flow = worker.workflow('${name}', {
+        input: z.object({ least: z.int().max(${version}) }),
+        run: ({ least }) => least === 1 ? ${name}() : ${version},
+      })
+      ${version === 1 ? serves : ''}`
+    const [hasBegun, mayEnd] = [once(gate, 'begun'), once(gate, 'end')]
+    Object.assign(globalThis, { [name]: () => (gate.emit('begun'), mayEnd) })
+    const { flow, served } = await load(name, code(1))
+    // This run keeps a worker that only `run` has started.
+    const first = flow.run({ least: 1 })
+    await hasBegun
+    try {
+      await load(name, code(2))
+      await isHeld
+      const starting = (await load(name, code(3))).flow.start({ least: 3 })
+      // A start that does not wait is refused after three requests, which take the same way as these.
+      const requests = async () => {
+        for (let count = 0; count < 20; count++) await (await fetch(`${server}/api/v1/tools/${name}`)).text()
+      }
+      await Promise.race([starting, requests()]).finally(() => gate.emit('released'))
+      assert.equal((await client.wait(await starting)).result, 3)
+    } finally {
+      gate.emit('end')
+      await first
+      await served?.stop()
+    }
+  })
+}

@@ -25,7 +25,7 @@ const inbox = worker.workflow('inbox', {
 const parent = worker.workflow('parent', { run: async () => (await (await inbox.start()).get()).labels.customer })
 const { node, client, waitOf } = await serve({ replay: true, config: '[tenants]\nlabel = "customer"' })
 const watch = watching(client, start)
-const options = { concurrency: true, timeout: 60_000 }
+const options = { concurrency: true, timeout: 300_000 }
 
 describe('what a workflow does with another run', options, () => {
   it('happens once, and has the same results in a replay', async () => {

@@ -7,6 +7,8 @@ import { text } from 'node:stream/consumers'
 import { after } from 'node:test'
 
 interface Hooks {
+  /** Holds a request back until its promise resolves. */
+  delay?(incoming: IncomingMessage, body: string): Promise<void>
   /** Returns another body for a request. */
   onRequest?(incoming: IncomingMessage, body: string): string | void
   /** Returns the answer in place of the node's; `null` is a stream on which nothing comes. */
@@ -18,6 +20,7 @@ export async function startSpy(node: { url: string }, hooks: Hooks): Promise<str
   const spy = createServer(async (incoming, outgoing) => {
     const { method, url = '' } = incoming
     const given = await text(incoming).catch(() => '')
+    await hooks.delay?.(incoming, given)
     const [body, own] = [hooks.onRequest?.(incoming, given) ?? given, hooks.answer?.(url)]
     if (own === null) return outgoing.flushHeaders()
     if (own) return outgoing.end(JSON.stringify(own))

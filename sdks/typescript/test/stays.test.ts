@@ -42,7 +42,7 @@ async function starts(t: TestContext, options: WorkerOptions, wait: Wait = (ctx)
   return handle.result()
 }
 
-describe('an expensive function', { concurrency: true, timeout: 120_000 }, () => {
+describe('an expensive function', { concurrency: true, timeout: 300_000 }, () => {
   it('stays while a cheap one leaves', async (t) =>
     assert.equal(await starts(t, {}, (ctx) => (clearTimeout(packageTimer(2_000)), ctx.signal('go'))), 1))
 

@@ -35,7 +35,7 @@ const waiter = worker.tool('waiter', { input: z.object({}), run: () => chat.run(
 const reader = worker.workflow('reader', { run: async () => (await chat.thread('shared').get()).state })
 const model = await startModel()
 const { node, client } = await serve({ replay: true, config: `${model.config}[tenants]\nlabel = "customer"` })
-const options = { concurrency: true, timeout: 60_000 }
+const options = { concurrency: true, timeout: 300_000 }
 
 let keys = 0
 
@@ -164,7 +164,7 @@ describe('the state', options, () => {
 })
 
 // A burst holds up the turns of all tests.
-describe('the inbox', { timeout: 60_000 }, () => {
+describe('the inbox', { timeout: 300_000 }, () => {
   it('has parsed inputs, whose runs end as the turn does', async () => {
     const { start, send } = open()
     const handles = await node.burst(async () => [

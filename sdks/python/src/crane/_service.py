@@ -69,6 +69,11 @@ def renew(worker: "Worker") -> None:
         service.renew()
 
 
+def declarations_under_way(worker: "Worker") -> list[Future[None]]:
+    """The ends of the declarations that are being sent. Unlike `ready`, they need no turn of a service's loop."""
+    return [sent for service in _services.get(worker, [])[:] if (sent := service.declaring)]
+
+
 def request_stop(stops: Stops) -> None:
     """Makes the next request to stop."""
     for request in stops:
@@ -126,6 +131,8 @@ class Service:
         """Done when runs can name the workflows, or with the error that has prevented that. A change replaces it."""
         self.is_renewing = False
         """Whether the node may still have declarations that the program has replaced."""
+        self.declaring: Future[None] | None = None
+        """Set while it sends declarations, and done afterwards."""
         self.ended: Future[None] = _uncancellable()
         """Done when it has stopped serving, for any reason."""
         self.error: Exception | None = None
@@ -386,16 +393,22 @@ class Service:
         declared: list[object] = []
         # The declarations belong to the workers that take new runs.
         query = "" if takes_new_runs else "?new_runs=false"
+        sent = self.declaring = _uncancellable()
         try:
             if self._replay_group:
                 return self._declare_missing(nodes, is_stopped)
             for name, tool in {**self._tools, **self.workflows}.items():
                 target = path("tools", name) + query
-                response = nodes.request("PUT", target, encode(tool.declaration), is_stopped, timeout=10)
+                # `start` may have declared a newer definition since this round began.
+                latest = self.worker.workflows.get(name, tool) if name in self.workflows else tool
+                response = nodes.request("PUT", target, encode(latest.declaration), is_stopped, timeout=10)
                 declared.append({"name": name, "schema": json.loads(response)["schema"]})
         except Error:
             if not is_stopped():
                 raise
+        finally:
+            self.declaring = None
+            sent.set_result(None)
         return declared
 
     def _declare_missing(self, nodes: Nodes, is_stopped: Callable[[], bool]) -> list[object]:

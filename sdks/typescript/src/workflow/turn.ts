@@ -6,6 +6,7 @@ import { withFiles } from '../files/value.js'
 import { decode } from '../json/decode.js'
 import { encode } from '../json/encode.js'
 import type { Attempt } from './attempt.js'
+import { copyAdded, copyOf, refuseSharedChanges } from './defaults.js'
 import { rebuildNow } from './outputs.js'
 import { dotted } from './packing.js'
 import { changedPlace, exactJson, exactValue, general, unchangedJson } from './results.js'
@@ -80,7 +81,7 @@ export class Turn {
   state(initial: unknown, schema?: z.ZodType): unknown {
     this.#schema = schema ?? this.#schema
     const json = this.newState === undefined ? structuredClone(this.#handover.state) : decode(this.newState)
-    const value = json === undefined || json === null ? copy(initial) : this.#read(json, schema)
+    const value = json === undefined || json === null ? this.#copy(initial, schema) : this.#read(json, schema)
     this.#watched = [...this.#watched.slice(1 - MOST_WATCHED), [value, jsonOf(value)]]
     return value
   }
@@ -94,6 +95,7 @@ export class Turn {
       throw new CraneError('ctx.setState is called after the workflow has ended; await all work before you return')
     }
     if (this.#isKeptByAgent) throw twoKeepers()
+    refuseSharedChanges(scope)
     const json = this.#write(value)
     const bytes = Buffer.byteLength(json)
     if (bytes > STATE_BYTES) {
@@ -121,10 +123,17 @@ export class Turn {
     warn(this.#root, 'unrecorded_change', `${problem}; call ctx.setState(...) after the last change`)
   }
 
+  /** Where it can, it gives what a later turn would get if the value were set. */
+  #copy(initial: unknown, schema?: z.ZodType): unknown {
+    const json = initial === undefined ? undefined : exactJson(initial)
+    const exact = json === undefined ? undefined : exactValue(decode(json))
+    return exact?.constructor === (initial?.constructor ?? Object) ? exact : copyOf(this.#root, initial, schema)
+  }
+
   #read(json: unknown, schema?: z.ZodType): unknown {
     const value = exactValue(json)
     try {
-      return schema ? rebuildNow(schema, value) : value
+      return schema ? copyAdded(rebuildNow(schema, value), value) : value
     } catch (error) {
       warn(this.#root, 'changed_value', unfit(error))
       return value
@@ -179,11 +188,6 @@ function nestsDeeper(json: string, levels: number): boolean {
 function twoKeepers(): Error {
   const problem = 'cannot use ctx.setState beside continue: ctx.thread, which keeps the conversation in the state'
   return misused(new Permanent(`${problem}; use one of the two`))
-}
-
-function copy(value: unknown): unknown {
-  const json = value === undefined ? undefined : exactJson(value)
-  return json === undefined ? value : exactValue(decode(json))
 }
 
 function jsonOf(value: unknown): string | undefined {

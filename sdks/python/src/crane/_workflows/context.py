@@ -107,7 +107,7 @@ class Basics(Unlisted):
     @overload
     def state(self, default: Any, type: Any) -> Any: ...
     def state(self, default: Any = None, type: Any = None) -> Any:
-        """A copy of the thread's state as a value of `type`, or `default` if there is none.
+        """A copy of the thread's state as a value of `type`, or of `default` if there is none.
 
         Without a `type` it is plain JSON, unless `default` is something else, such as a dataclass.
         """

@@ -1,6 +1,7 @@
 """Starts runs of a workflow. The coroutines here serve both kinds of connection."""
 
 import asyncio
+import concurrent.futures
 import os
 import re
 import threading
@@ -20,7 +21,7 @@ from .._channel import finish
 from .._errors import ApiError, Error
 from .._http import path
 from .._place import Place, place_of
-from .._service import Service, service_of, stop_at_signals
+from .._service import Service, declarations_under_way, service_of, stop_at_signals
 from .._transfers import by_content
 from .._transport import Transport
 from .._values import duration, encode, present, start_time
@@ -42,6 +43,8 @@ T = TypeVar("T")
 
 _Arguments = tuple[Any, ...]
 _ADVICE = "pass plain data, a model or a dataclass, since the input of a run is stored"
+# A worker waits for an unreachable node without end, but `start` must raise.
+_DECLARING_SECONDS = 15
 _OPTIONS = ("key", "labels", "priority", "budget", "timeout", "delay", "at")
 
 
@@ -191,6 +194,12 @@ class Launch:
         service = service_of(self.worker)
         is_declared = service is not None and service.ready.done()
         if not is_declared and (place.node or (service and service.is_renewing)):
+            # An earlier definition that is still on its way would replace this one.
+            if earlier := declarations_under_way(self.worker):
+                if transport is place.blocking:
+                    concurrent.futures.wait(earlier, _DECLARING_SECONDS)
+                else:
+                    await asyncio.wait([asyncio.wrap_future(one) for one in earlier], timeout=_DECLARING_SECONDS)
             is_declared = await self._declare(transport)
         try:
             response = await send()

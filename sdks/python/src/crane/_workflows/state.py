@@ -11,6 +11,7 @@ from .._exceptions import without_retry
 from .._outputs import Unwritable
 from .._values import encode, encode_plain
 from . import numbers, results
+from .defaults import copy_of
 from .packing import fields
 from .plain import nests_deeper, round_trip
 from .returns import Returns, Unfit, not_plain, output_of
@@ -98,7 +99,7 @@ class State:
         self._hint = hint if hint is not None else Any if type(default) in _PLAIN else type(default)
         data = self.new or self._recorded
         try:
-            value = default if data == b"null" else self._returns(self._hint).read(data)
+            value = copy_of(default) if data == b"null" else self._returns(self._hint).read(data)
         except TypeError as error:
             problem = str(error).removeprefix("the output of ").replace(": output", ": state").partition(". It was")[0]
             advice = "give new fields a default, or read it without a type and convert it"
