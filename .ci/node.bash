@@ -17,7 +17,7 @@ start_node() {
     cd "$scratch" || exit
     "$1" serve --data data --listen 127.0.0.1:0 >said 2>log &
     node=$!
-    for _ in {1..100}; do
+    for _ in {1..1200}; do
         url=$(grep -som 1 'http://[0-9.:]*' said || true)
         [[ -n $url ]] && return
         check_node

@@ -13,7 +13,6 @@ import json
 import math
 import os
 import re
-import subprocess
 import sys
 import tempfile
 import time
@@ -27,7 +26,9 @@ from statistics import median
 from worker_instructions import SHARE, STEPS, worker
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "sdks/python/src"))
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "tests"))
 import crane
+from kit import Node, Process, eventually
 
 ROUNDS = math.ceil(5 * SHARE)
 
@@ -68,23 +69,13 @@ def total(pattern: str, text: str) -> float:
 
 @contextmanager
 def started(program: str) -> Generator[Setup]:
-    with tempfile.TemporaryDirectory(dir="/var/tmp") as data, ExitStack() as stack:
-
-        def spawn(*command: str, **environment: str) -> subprocess.Popen[str]:
-            process = subprocess.Popen(command, env=os.environ | environment, stdout=subprocess.PIPE, text=True)
-            stack.enter_context(process)
-            stack.callback(process.kill)
-            return process
-
-        node = spawn(program, "serve", "--data", data, "--listen", "127.0.0.1:0")
-        url = next(found[0] for line in node.stdout or () if (found := re.search(r"http://127\.0\.0\.1:\d+", line)))
-        serving = spawn(sys.executable, __file__, "--serve", CRANE_SERVER=url)
-        for _ in range(600):
-            with urllib.request.urlopen(f"{url}/api/v1/workers") as response:
-                if json.load(response):
-                    break
-            time.sleep(0.1)
-        yield Setup(program, url, {"node": node.pid, "worker": serving.pid})
+    with (
+        tempfile.TemporaryDirectory(dir="/var/tmp") as data,
+        Node(Path(data), command=[os.path.abspath(program)]) as node,
+        Process(node.folder, sys.executable, __file__, "--serve", variables={"CRANE_SERVER": node.url}) as serving,
+    ):
+        eventually(lambda: node.api("GET", "/workers"), lambda: node.log)
+        yield Setup(program, node.url, {"node": node.process.pid, "worker": serving.process.pid})
 
 
 def main() -> None:

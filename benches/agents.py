@@ -14,13 +14,17 @@ import os
 import re
 import resource
 import statistics
-import subprocess
+import sys
 import tempfile
 import time
 import urllib.request
 from pathlib import Path
 
 from quick import scaled
+
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "tests"))
+from kit import Call, Node, Reply, Usage
+from kit.wires import chat_stream
 
 TURNS = 20
 AGENTS = scaled(1000)
@@ -48,15 +52,13 @@ class Provider:
             writer.close()
 
     async def answer(self, request):
-        delta = {"content": "done"}
+        reply = Reply("done", usage=Usage(10, 10))
         if request["model"] == "slow":
             self.waiting += 1
             await self.released.wait()
         elif request.get("tools") and len(request["messages"]) < 2 * TURNS - 1:
-            delta = {"tool_calls": [{"index": 0, "id": "1", "function": {"name": "echo", "arguments": "{}"}}]}
-        usage = {"prompt_tokens": 10, "completion_tokens": 10}
-        chunk = {"choices": [{"delta": delta, "finish_reason": "stop"}], "usage": usage}
-        return f"data: {json.dumps(chunk)}\n\ndata: [DONE]\n\n".encode()
+            reply = Reply(calls=[Call("echo", id="1")], usage=reply.usage)
+        return b"".join(chat_stream(reply))
 
 
 async def submit(url, steps):
@@ -81,7 +83,7 @@ async def overhead(name, provider, runs, steps):
 
 def used(node):
     """Resident megabytes, and seconds of processor time."""
-    fields = Path(f"/proc/{node.pid}/stat").read_text().rsplit(")", 1)[1].split()
+    fields = Path(f"/proc/{node.process.pid}/stat").read_text().rsplit(")", 1)[1].split()
     return int(fields[21]) * resource.getpagesize() / 1e6, (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
@@ -105,17 +107,15 @@ async def main(program, directory):
     server = await asyncio.start_server(provider.serve, "127.0.0.1", 0, backlog=AGENTS)
     url = f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}/v1"
     models = (f'[models.{name}]\nwire = "openai"\nurl = "{url}"\nmodel = "{name}"\n' for name in ("fast", "slow"))
-    Path(directory, "crane.toml").write_text("".join(models))
-    node = subprocess.Popen([program, "serve", "--listen", "127.0.0.1:0"], cwd=directory, stdout=subprocess.PIPE, text=True)
+    node = Node(Path(directory), "".join(models), command=[program])
     try:
-        runs = re.search(r"http://[\d.:]+", next(line for line in node.stdout if "http://" in line))[0] + "/api/v1/runs"
+        runs = f"{node.ready().url}/api/v1/runs"
         chain = step("llm", "fast") | {"for_each": [0] * TURNS, "max_parallel": 1}
         await overhead("from one llm step to the next", provider, runs, [chain])
         await overhead("from one turn to the next, with a tool call", provider, runs, [step("agent", "fast", tools=["echo"])])
         await crowd(provider, runs, node)
     finally:
-        node.terminate()
-        await asyncio.to_thread(node.wait)
+        await asyncio.to_thread(node.stop)
 
 
 if __name__ == "__main__":

@@ -4,7 +4,7 @@
     python3 benches/caps.py target/dist/crane [--without-caps]
 
 It also measures the time that a cap adds to a call on a node that does not own the caps. It fails if the provider sees
-more than a cap allows; `--without-caps` shows that it would. It needs PostgreSQL's programs, pydantic and Linux. One
+more than a cap allows; `--without-caps` shows that it would. It needs PostgreSQL's programs and Linux. One
 line of JSON a figure.
 """
 
@@ -12,24 +12,16 @@ import argparse
 import json
 import os
 import signal
-import socket
 import statistics
 import sys
-import threading
 import time
-from collections.abc import Callable, Generator, Iterable
-from contextlib import ExitStack, closing, contextmanager, suppress
-from http.client import HTTPConnection
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from collections.abc import Generator, Iterable
+from contextlib import contextmanager
 from itertools import accumulate, pairwise
 from pathlib import Path
-from typing import Any
 
-import tomllib
-from compare.postgres import database  # pyright: ignore[reportUnknownVariableType]
-
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "sdks/python/src"))
-import crane.testing
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "tests"))
+from kit import Node, Postgres, Request, Response, Server, cluster, eventually
 
 IS_QUICK = os.environ.get("CRANE_BENCH_QUICK") == "1"
 STEADY_SECONDS = 1 if IS_QUICK else 15
@@ -37,33 +29,22 @@ CHAIN = 20 if IS_QUICK else 100
 LEASE_SECONDS = 3
 RATE, BURST, PARALLEL = 30, 10, 6
 CALL_SECONDS = 0.3
-Node = crane.testing.Server
 
 
-class Provider(ThreadingHTTPServer):
+class Provider(Server):
     """Notes when each request begins and ends."""
-
-    request_queue_size = 256
 
     def __init__(self, seconds: float) -> None:
         self.calls: list[tuple[float, float]] = []
-        calls = self.calls
 
-        class Handler(BaseHTTPRequestHandler):
-            protocol_version = "HTTP/1.1"
+        def respond(_: Request) -> Response:
+            began = time.monotonic()
+            time.sleep(seconds)
+            self.calls.append((began, time.monotonic()))
+            return Response(204)
 
-            def do_GET(self) -> None:
-                began = time.monotonic()
-                time.sleep(seconds)
-                calls.append((began, time.monotonic()))
-                self.wfile.write(b"HTTP/1.1 204 No Content\r\n\r\n")
-
-        super().__init__(("127.0.0.1", 0), Handler)
+        super().__init__(respond, for_load=True)
         self.host = f"127.0.0.1:{self.server_port}"
-        threading.Thread(target=self.serve_forever, daemon=True).start()
-
-    def handle_error(self, request: object, client_address: object) -> None:
-        """Nodes are killed in the middle of their requests."""
 
     def starts(self) -> list[float]:
         return sorted(began for began, _ in self.calls)
@@ -78,33 +59,9 @@ class Provider(ThreadingHTTPServer):
         return max(now - least + 1 for now, least in zip(ahead, accumulate(ahead, min), strict=True))
 
 
-def call(node: Node, method: str, path: str, body: object = None) -> Any:
-    with closing(HTTPConnection(node.url.removeprefix("http://"), timeout=90)) as connection:
-        content = None if body is None else json.dumps(body).encode()
-        connection.request(method, f"/api/v1{path}", content, {"content-type": "application/json"})
-        response = connection.getresponse()
-        text = response.read()
-    if response.status >= 300:
-        raise RuntimeError(f"{method} {path}: {response.status} {text!r}")
-    return json.loads(text or "null")
-
-
-def wait_until(what: str, holds: Callable[[], object]) -> None:
-    deadline = time.monotonic() + 120
-    while not holds():
-        if time.monotonic() > deadline:
-            raise TimeoutError(what)
-        time.sleep(0.1)
-
-
-def free_address() -> str:
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        return f"127.0.0.1:{listener.getsockname()[1]}"
-
-
 def owners(node: Node) -> list[str | None]:
     """The owner of each shard. That of the first owns the caps."""
-    return [shard.get("owner") for shard in call(node, "GET", "/cluster")["shards"]]
+    return [shard.get("owner") for shard in node.api("GET", "/cluster")["shards"]]
 
 
 def is_settled(node: Node) -> bool:
@@ -115,20 +72,11 @@ def is_settled(node: Node) -> bool:
 
 
 @contextmanager
-def cluster(url: str) -> Generator[dict[str, Node]]:
-    addresses = [free_address() for _ in range(3)]
-    with ExitStack() as stack:
-        nodes: dict[str, Node] = {}
-        for number, address in enumerate(addresses):
-            config = f"""
-                node = {{ name = "n{number}" }}
-                store = {{ url = "{url}" }}
-                cluster = {{ listen = "{address}", seeds = {json.dumps(addresses)}, lease = "{LEASE_SECONDS}s" }}
-                tools.http = {{ allow = ["127.0.0.1/32"] }}
-            """
-            nodes[f"n{number}"] = stack.enter_context(crane.testing.server(config=config))
-        wait_until("the shards keep moving", lambda: is_settled(nodes["n0"]))
-        yield nodes
+def settled_cluster() -> Generator[dict[str, Node]]:
+    names, settings = ["n0", "n1", "n2"], f'cluster.lease = "{LEASE_SECONDS}s"\ntools.http.allow = ["127.0.0.1/32"]'
+    with Postgres(durable=True) as database, cluster(settings=database.config + settings, names=names) as nodes:
+        eventually(lambda: is_settled(nodes[0]), lambda: "the shards keep moving")
+        yield dict(zip(names, nodes, strict=True))
 
 
 def by_role(nodes: dict[str, Node], asked: Node) -> list[Node]:
@@ -139,12 +87,12 @@ def by_role(nodes: dict[str, Node], asked: Node) -> list[Node]:
 
 def start_loop(node: Node, provider: Provider, calls: int, at_once: int) -> str:
     """Starts calls on this very node. A run's id decides where it is, so runs that land elsewhere are never let go."""
-    name = tomllib.loads((node.directory / "crane.toml").read_text())["node"]["name"]
+    name = node.variables["CRANE__NODE__NAME"]
     step = {"id": "call", "tool": "http", "input": {"url": f"http://{provider.host}/"}, "depends_on": ["go"]}
     steps = [{"id": "go", "wait": {"signal": "go"}}, step | {"for_each": list(range(calls)), "max_parallel": at_once}]
-    runs = (call(node, "POST", "/runs", {"plan": {"steps": steps}}) for _ in range(100))
+    runs = (node.api("POST", "/runs", {"plan": {"steps": steps}}) for _ in range(100))
     run: str = next(run["run_id"] for run in runs if run["node"] == name)
-    call(node, "POST", f"/runs/{run}/signals/go", {})
+    node.api("POST", f"/runs/{run}/signals/go", {})
     return run
 
 
@@ -153,14 +101,13 @@ def load(nodes: list[Node], provider: Provider, limits: dict[str, object] | None
     """Puts a cap on the provider, and keeps calls to it waiting on each of the nodes."""
     path = f"/caps/p{provider.server_port}"
     if limits:
-        call(nodes[0], "PUT", path, {"on": [f"http:{provider.host}"]} | limits)
+        nodes[0].api("PUT", path, {"on": [f"http:{provider.host}"]} | limits)
     runs = [start_loop(node, provider, 1000 if IS_QUICK else 3000, 16) for node in nodes]
-    wait_until("no call has arrived", lambda: len(provider.calls) > BURST)
+    eventually(lambda: len(provider.calls) > BURST, lambda: "no call has arrived")
     yield
     for run in runs:
         # It may have ended, or be moving to a node that has just returned.
-        with suppress(RuntimeError):
-            call(nodes[0], "DELETE", f"/runs/{run}")
+        nodes[0].ask("DELETE", f"/runs/{run}")
 
 
 def steady(nodes: list[Node], limits: dict[str, object]) -> float:
@@ -179,11 +126,11 @@ def steady(nodes: list[Node], limits: dict[str, object]) -> float:
 def added_milliseconds(node: Node) -> float:
     """The difference between the median times of a call in a chain with a cap that is never reached, and without."""
     free, capped = Provider(0), Provider(0)
-    call(node, "PUT", "/caps/wide", {"on": [f"http:{capped.host}"], "rate": "100000/1s", "parallel": 1000})
+    node.api("PUT", "/caps/wide", {"on": [f"http:{capped.host}"], "rate": "100000/1s", "parallel": 1000})
     for provider in [free, capped] * (1 if IS_QUICK else 3):
         expected = len(provider.calls) + CHAIN
         start_loop(node, provider, CHAIN, 1)
-        wait_until("the chain has not ended", lambda one=provider, count=expected: len(one.calls) >= count)
+        eventually(lambda one=provider, count=expected: len(one.calls) >= count, lambda: "the chain has not ended")
     without, under = (statistics.median(b - a for a, b in pairwise(one.starts())) for one in (free, capped))
     return 1000 * (under - without)
 
@@ -191,15 +138,15 @@ def added_milliseconds(node: Node) -> float:
 def resumed(providers: Iterable[Provider]) -> None:
     since = time.monotonic()
     for provider in providers:
-        wait_until("calls have not resumed", lambda one=provider: sum(at > since for at in one.starts()) > 2 * BURST)
+        eventually(
+            lambda one=provider: sum(at > since for at in one.starts()) > 2 * BURST, lambda: "calls have not resumed"
+        )
 
 
 def pause(node: Node, seconds: float) -> None:
-    process = node._process  # pyright: ignore[reportPrivateUsage]
-    assert process
-    process.send_signal(signal.SIGSTOP)
+    node.process.send_signal(signal.SIGSTOP)
     time.sleep(seconds)
-    process.send_signal(signal.SIGCONT)
+    node.process.send_signal(signal.SIGCONT)
 
 
 def disturbed(nodes: dict[str, Node], has_caps: bool) -> dict[str, float]:
@@ -214,7 +161,7 @@ def disturbed(nodes: dict[str, Node], has_caps: bool) -> dict[str, float]:
             if fault == "kill":
                 node.kill()
                 resumed([quick, slow])
-                node.start()
+                node.start().ready()
             else:
                 pause(node, 2 * LEASE_SECONDS)
             resumed([quick, slow])
@@ -239,7 +186,7 @@ def main() -> None:
     parser.add_argument("--without-caps", action="store_true", help="the control, which has to fail")
     arguments = parser.parse_args()
     os.environ["CRANE_BIN"] = os.path.abspath(arguments.program)
-    with database() as url, cluster(url) as nodes:
+    with settled_cluster() as nodes:
         if not arguments.without_caps:
             owner, other, third = by_role(nodes, nodes["n0"])
             show("added to a call", milliseconds=added_milliseconds(other))

@@ -16,10 +16,7 @@ import asyncio
 import json
 import math
 import os
-import re
 import resource
-import socket
-import subprocess
 import sys
 import tempfile
 import time
@@ -32,10 +29,13 @@ from statistics import median
 from typing import Any
 from urllib.parse import urlsplit
 
-from threads import KEY, SHARE, Node, show, until
+from threads import KEY, SHARE, show
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "sdks/python/src"))
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "tests"))
 import crane
+from kit import Node, Process, Reply, Usage, clusters, eventually
+from kit.wires import chat_chunk, chat_stream, frame
 
 WAYS, PROTOCOLS = ("proxy", "own_agent"), ("ai-sdk", "ag-ui")
 # What one worker, one entry of a model and one node take at once by default.
@@ -123,26 +123,18 @@ async def reply(node: Node, token: str, protocol: str, text: str) -> AsyncIterat
 
 
 async def provide(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-    def write(data: object) -> None:
-        event = f"data: {data if isinstance(data, str) else json.dumps(data)}\n\n"
-        writer.write(f"{len(event):x}\r\n{event}\r\n".encode())
+    def write(event: bytes) -> None:
+        writer.write(b"%x\r\n%b\r\n" % (len(event), event))
 
     head = (await reader.readuntil(b"\r\n\r\n")).decode()
     body = json.loads(await reader.readexactly(int(header(head, "content-length"))))
     writer.write(b"HTTP/1.1 200 OK\r\ncontent-type: text/event-stream\r\ntransfer-encoding: chunked\r\n")
     writer.write(b"connection: close\r\n\r\n")
     async for word in answers.pop(body["messages"][-1]["content"]):
-        write({"choices": [{"index": 0, "delta": {"role": "assistant", "content": word}}]})
-    write({"choices": [{"index": 0, "delta": {"content": ""}, "finish_reason": "stop"}]})
-    write({"choices": [], "usage": {"prompt_tokens": 10, "completion_tokens": 10}})
-    write("[DONE]")
+        write(frame(chat_chunk({"role": "assistant", "content": word})))
+    write(b"".join(chat_stream(Reply(usage=Usage(10, 10)))))
     writer.write(b"0\r\n\r\n")
     writer.close()
-
-
-def free_address() -> str:
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        return f"127.0.0.1:{listener.getsockname()[1]}"
 
 
 @asynccontextmanager
@@ -155,28 +147,19 @@ async def started(
         for name in (f"fake{number}" for number in range(models)):
             settings += f'\nmodels.{name} = {{ wire = "openai", model = "{name}", url = "{provider}" }}'
         with ExitStack() as stack:
-            seeds = [free_address() for _ in range(nodes)]
-            made = [Node(Path(stack.enter_context(tempfile.TemporaryDirectory()))) for _ in seeds]
-            for node, address in zip(made, seeds, strict=True):
-                cluster = f'cluster = {{ listen = "{address}", seeds = {json.dumps(seeds)} }}' if nodes > 1 else ""
-                (node.directory / "crane.toml").write_text(
-                    f'node.name = "{node.directory.name}"\n{cluster}\n{settings}'
+            if nodes > 1:
+                made = stack.enter_context(
+                    clusters.cluster(settings=settings, names=[f"n{number}" for number in range(nodes)])
                 )
-                stack.callback(node.kill)
-            await asyncio.gather(*(asyncio.to_thread(node.start) for node in made))
-            variables = os.environ | {"CRANE_SERVER": ",".join(node.url for node in made)}
+            else:
+                made = [stack.enter_context(Node(settings=settings, variables={"CRANE__NODE__NAME": "n0"}))]
+            variables = {"CRANE_SERVER": ",".join(node.url for node in made)}
             for _ in range(workers):
-                own = subprocess.Popen([sys.executable, __file__, "--worker"], env=variables, stderr=subprocess.DEVNULL)
-                stack.callback(stack.enter_context(own).kill)
-            until(lambda: has_workers(made[0], workers))
+                stack.enter_context(Process(made[0].folder, sys.executable, __file__, "--worker", variables=variables))
+            eventually(
+                lambda: made[0].ask("GET", "/workers"), holds=lambda got: got.status == 200 and len(got.json) == workers
+            )
             yield made, provider
-
-
-def has_workers(node: Node, count: int) -> bool:
-    try:
-        return len(json.loads(node.get("/api/v1/workers"))) == count
-    except OSError:  # A cluster is still forming.
-        return False
 
 
 def spread(times: list[float]) -> dict[str, float]:
@@ -215,11 +198,11 @@ async def first_words(count: int) -> None:
             owners: list[str] = []
 
             def find_owner() -> None:
-                run = json.loads(node.get(f"/api/v1/threads/{way}?key={key}"))["running"]["run_id"]
-                owners.append(json.loads(node.get(f"/api/v1/runs/{run}")).get("node") or node.directory.name)
+                run = node.api("GET", f"/threads/{way}?key={key}")["running"]["run_id"]
+                owners.append(node.api("GET", f"/runs/{run}").get("node") or "n0")
 
             took = await first_word(key, reply(node, await make_pass(node, way, key), protocol, key), find_owner)
-            times[way, protocol, "the owner" if owners == [node.directory.name] else "another node"].append(took)
+            times[way, protocol, "the owner" if owners == ["n0"] else "another node"].append(took)
 
         for number in range(math.ceil(300 * SHARE)):
             took = await first_word("direct", completion(provider, "fake0", "direct"))
@@ -240,8 +223,7 @@ async def cluster(_: Any) -> None:
 
 def resident(node: Node, field: str) -> float:
     """In MB, with the pages of the program itself."""
-    (kibibytes,) = re.findall(rf"{field}:\s*(\d+)", Path(f"/proc/{node.process.pid}/status").read_text())
-    return round(int(kibibytes) * 1024 / 1e6, 1)
+    return round(node.memory(field) / 1e6, 1)
 
 
 async def crowd(node: Node, way: str, chats: int, models: int) -> None:

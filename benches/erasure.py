@@ -9,7 +9,6 @@ Another tenant has as many runs, which stay. One line of JSON a size. Nothing el
 
 import http.client
 import json
-import re
 import subprocess
 import sys
 import tempfile
@@ -20,6 +19,9 @@ from pathlib import Path
 from typing import Any
 
 from quick import scaled  # pyright: ignore[reportUnknownVariableType]
+
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "tests"))
+from kit import Node
 
 RUNS = int(scaled(100_000))  # pyright: ignore[reportUnknownArgumentType]
 CLIENTS = 10
@@ -52,18 +54,13 @@ def erase(address: str) -> int:
 
 
 def measure(program: Path, folder: Path, runs: int) -> dict[str, float]:
-    (folder / "crane.toml").write_text('tenants.label = "customer"\n')
-    command = [program, "serve", "--listen", "127.0.0.1:0"]
-    with subprocess.Popen(command, cwd=folder, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True) as node:
-        try:
-            address = next(found[1] for line in node.stdout or () if (found := re.search(r"http://([\d.:]+)", line)))
-            with ThreadPoolExecutor(CLIENTS) as pool:
-                list(pool.map(fill, [address] * CLIENTS, [runs // CLIENTS] * CLIENTS))
-            began = time.monotonic()
-            erased = erase(address)
-            erase_seconds = time.monotonic() - began
-        finally:
-            node.terminate()
+    with Node(folder, 'tenants.label = "customer"', command=[program]) as node:
+        with ThreadPoolExecutor(CLIENTS) as pool:
+            list(pool.map(fill, [node.address] * CLIENTS, [runs // CLIENTS] * CLIENTS))
+        began = time.monotonic()
+        erased = erase(node.address)
+        erase_seconds = time.monotonic() - began
+        node.stop()
     began = time.monotonic()
     subprocess.run([program, "store", "scrub"], cwd=folder, check=True, capture_output=True)
     return {"runs": erased, "erase_s": round(erase_seconds, 3), "scrub_s": round(time.monotonic() - began, 3)}

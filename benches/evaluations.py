@@ -10,46 +10,30 @@ meanwhile.
 
 import http.client
 import json
-import re
 import subprocess
 import sys
 import tempfile
-import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
 
 from quick import scaled  # pyright: ignore[reportUnknownVariableType]
 
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "tests"))
+from kit import Call, Model, Node, Reply, Request, Response, Usage
+from kit.model import prepared
+
 CASES = int(scaled(1000))  # pyright: ignore[reportUnknownArgumentType]
 CLIENTS = 10
+CALL = prepared(Reply(calls=[Call("todo_store", {"action": "list"})], usage=Usage(10, 10)))
+ANSWER = prepared(Reply("Nothing is left to do.", usage=Usage(10, 10)))
 SCORER = {"steps": [{"id": "a", "tool": "echo"}], "output": {"calls": "${input.calls | length}"}}
 
 
-class Provider(ThreadingHTTPServer):
-    request_queue_size = 128
-
-
-class Model(BaseHTTPRequestHandler):
-    """Speaks the wire `openai`. It calls a tool, and then answers."""
-
-    protocol_version = "HTTP/1.1"
-    disable_nagle_algorithm = True
-
-    def do_POST(self) -> None:
-        request = json.loads(self.rfile.read(int(self.headers["content-length"])))
-        function = {"name": "todo_store", "arguments": '{"action": "list"}'}
-        delta: dict[str, object] = {"tool_calls": [{"index": 0, "id": "1", "function": function}]}
-        if request["messages"][-1]["role"] == "tool":
-            delta = {"content": "Nothing is left to do."}
-        usage = {"prompt_tokens": 10, "completion_tokens": 10}
-        chunk = {"choices": [{"delta": delta, "finish_reason": "stop"}], "usage": usage}
-        body = f"data: {json.dumps(chunk)}\n\ndata: [DONE]\n\n".encode()
-        head = b"HTTP/1.1 200 OK\r\ncontent-type: text/event-stream\r\ncontent-length: %d\r\n\r\n"
-        self.wfile.write(head % len(body) + body)
+def call_a_tool_and_answer(request: Request) -> Response:
+    return ANSWER if request.json["messages"][-1]["role"] == "tool" else CALL
 
 
 def plan(instructions: str) -> dict[str, object]:
@@ -77,27 +61,17 @@ def evaluate(program: Path, folder: Path, address: str, options: str) -> dict[st
     return {"options": options, "cases": CASES, "seconds": round(seconds, 3), "spent_usd": report["cost"]["spent_usd"]}
 
 
-def measure(program: Path, folder: Path, port: int) -> None:
-    model = (
-        f'wire = "openai"\nurl = "http://127.0.0.1:{port}/v1"\nmodel = "fake"\nprice = {{ input = 1, output = 1 }}\n'
-    )
-    (folder / "crane.toml").write_text(f"[models.fake]\n{model}")
+def measure(program: Path, folder: Path, model: Model) -> None:
     (folder / "new.json").write_text(json.dumps(plan("Help, briefly.")))
     (folder / "scorer.json").write_text(json.dumps(SCORER))
-    command = [program, "serve", "--listen", "127.0.0.1:0"]
-    with subprocess.Popen(command, cwd=folder, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True) as node:
-        try:
-            address = next(found[1] for line in node.stdout or () if (found := re.search(r"http://([\d.:]+)", line)))
-            with ThreadPoolExecutor(CLIENTS) as pool:
-                list(pool.map(record, [address] * CLIENTS, [range(first, CASES, CLIENTS) for first in range(CLIENTS)]))
-            for options in ("", "--plan new.json", "--plan new.json --score scorer.json --usd 100"):
-                print(json.dumps(evaluate(program, folder, address, options)), flush=True)
-        finally:
-            node.terminate()
+    with Node(folder, model.config("fake", price=(1, 1)), command=[program]) as node:
+        with ThreadPoolExecutor(CLIENTS) as pool:
+            list(pool.map(record, [node.address] * CLIENTS, [range(first, CASES, CLIENTS) for first in range(CLIENTS)]))
+        for options in ("", "--plan new.json", "--plan new.json --score scorer.json --usd 100"):
+            print(json.dumps(evaluate(program, folder, node.address, options)), flush=True)
+        node.stop()
 
 
 if __name__ == "__main__":
-    with Provider(("127.0.0.1", 0), Model) as provider, tempfile.TemporaryDirectory() as directory:
-        threading.Thread(target=provider.serve_forever, daemon=True).start()
-        measure(Path(sys.argv[1]).resolve(), Path(directory), provider.server_port)
-        provider.shutdown()
+    with Model(call_a_tool_and_answer, for_load=True) as provider, tempfile.TemporaryDirectory() as directory:
+        measure(Path(sys.argv[1]).resolve(), Path(directory), provider)

@@ -9,23 +9,23 @@ prints one line of JSON for each kind of call. `--without-tenants` shows the sam
 """
 
 import argparse
-import http.client
 import json
 import math
 import os
 import queue
-import re
-import subprocess
+import sys
 import tempfile
 import threading
 import time
 from collections import deque
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, suppress
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from contextlib import ExitStack
 from pathlib import Path
-from typing import Any
+
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "tests"))
+from kit import Node, Request, Response, Server, eventually
+from kit.web_client import exchange
 
 PLACES = 8
 SUBMITTERS = 16
@@ -37,56 +37,10 @@ Call = tuple[str, Callable[[], object]]
 """The tenant of a call that has begun, and how to end it."""
 
 
-class Node:
-    """A `crane serve` on a directory of its own."""
-
-    def __init__(self, program: str, directory: Path, has_tenants: bool, active_runs: int) -> None:
-        config = directory / "crane.toml"
-        tenants = '[tenants]\nlabel = "customer"\n' if has_tenants else ""
-        http_tool = f'[tools.http]\nallow = ["127.0.0.1/32"]\nparallel = {PLACES}\n'
-        config.write_text(f"{tenants}{http_tool}[limits]\nactive_runs = {active_runs}\n")
-        self.command = [program, "serve", "--config", str(config), "--data", str(directory / "data")]
-        self.port = 0
-        self.start()
-
-    def start(self) -> None:
-        self.process = subprocess.Popen(
-            [*self.command, "--listen", f"127.0.0.1:{self.port}"],
-            stdout=subprocess.PIPE,
-            stderr=subprocess.DEVNULL,
-            text=True,
-        )
-        self.connections = threading.local()
-        output = self.process.stdout
-        assert output
-        addresses = (re.search(r"http://127\.0\.0\.1:(\d+)", line) for line in output)
-        self.port = int(next(filter(None, addresses))[1])
-        threading.Thread(target=output.read, daemon=True).start()
-        until(lambda: self.send("GET", "/health/ready")[0] == 200)
-
-    def kill(self) -> None:
-        self.process.kill()
-        self.process.wait()
-
-    def send(self, method: str, path: str, body: object = None) -> tuple[int, Any]:
-        if not hasattr(self.connections, "open"):
-            self.connections.open = http.client.HTTPConnection("127.0.0.1", self.port, timeout=PATIENCE)
-        connection: http.client.HTTPConnection = self.connections.open
-        text = None if body is None else json.dumps(body).encode()
-        try:
-            connection.request(method, f"/api/v1{path}", text, {"content-type": "application/json"})
-            response = connection.getresponse()
-        except (http.client.RemoteDisconnected, BrokenPipeError):
-            # The node closes a connection that has been idle.
-            connection.close()
-            connection.request(method, f"/api/v1{path}", text, {"content-type": "application/json"})
-            response = connection.getresponse()
-        return response.status, json.loads(response.read())
-
-    def ask(self, method: str, path: str, body: object = None) -> Any:
-        status, response = self.send(method, path, body)
-        assert status < 300, response
-        return response
+def settings(has_tenants: bool, active_runs: int) -> str:
+    tenants = '[tenants]\nlabel = "customer"\n' if has_tenants else ""
+    http_tool = f'[tools.http]\nallow = ["127.0.0.1/32"]\nparallel = {PLACES}\n'
+    return f"{tenants}{http_tool}[limits]\nactive_runs = {active_runs}\n"
 
 
 class Tasks:
@@ -94,41 +48,30 @@ class Tasks:
 
     def __init__(self, node: Node, _stack: ExitStack) -> None:
         self.node = node
-        node.ask("PUT", "/tools/work", {"timeout": "1h"})
+        node.api("PUT", "/tools/work", {"timeout": "1h"})
 
     def step(self, tenant: str) -> dict[str, object]:
         return {"id": "a", "tool": "work", "input": {"tenant": tenant}}
 
     def take(self) -> Call:
-        tasks: list[Any] = []
-
-        def poll() -> bool:
-            tasks.extend(self.node.ask("POST", "/work", {"tools": ["work"], "wait": "20s"})["tasks"])
-            return bool(tasks)
-
-        until(poll)
+        poll = {"tools": ["work"], "wait": "20s"}
+        tasks = eventually(lambda: self.node.api("POST", "/work", poll)["tasks"], patience=PATIENCE)
         results = {"results": [{"task": tasks[0]["task"], "output": None}]}
-        return tasks[0]["input"]["tenant"], lambda: self.node.ask("POST", "/work", results)
+        return tasks[0]["input"]["tenant"], lambda: self.node.api("POST", "/work", results)
 
 
 class Calls:
     """A server that answers a request only when it is told to."""
 
     def __init__(self, _node: Node, stack: ExitStack) -> None:
-        begun = self.begun = queue.Queue[Call]()
+        self.begun = queue.Queue[Call]()
+        self.server = stack.enter_context(Server(self.respond))
 
-        class Handler(BaseHTTPRequestHandler):
-            def do_GET(self) -> None:
-                may_end = threading.Event()
-                begun.put((self.path[1:], may_end.set))
-                may_end.wait()
-                with suppress(OSError):
-                    self.wfile.write(b"HTTP/1.0 204 No Content\r\n\r\n")
-
-        ThreadingHTTPServer.request_queue_size = 4 * PLACES
-        self.server = stack.enter_context(ThreadingHTTPServer(("127.0.0.1", 0), Handler))
-        threading.Thread(target=self.server.serve_forever, daemon=True).start()
-        stack.callback(self.server.shutdown)
+    def respond(self, request: Request) -> Response:
+        may_end = threading.Event()
+        self.begun.put((request.path[1:], may_end.set))
+        may_end.wait()
+        return Response(204)
 
     def step(self, tenant: str) -> dict[str, object]:
         url = f"http://127.0.0.1:{self.server.server_port}/{tenant}"
@@ -149,21 +92,25 @@ class Places:
         """Returns the id of the last run."""
         body = {"plan": {"steps": [self.callee.step(tenant)]}, "labels": {"customer": tenant}}
 
-        def one(_: int) -> str:
-            return self.node.ask("POST", "/runs", body)["run_id"]
+        def submit_a_share(first: int) -> None:
+            with self.node.connect() as connection:
+                for _ in range(first, count - 1, SUBMITTERS):
+                    response = exchange(connection, "POST", "/api/v1/runs", body)
+                    assert response.status < 300, response
 
         with ThreadPoolExecutor(SUBMITTERS) as pool:
-            return list(pool.map(one, range(count)))[-1]
+            list(pool.map(submit_a_share, range(SUBMITTERS)))
+        return self.node.api("POST", "/runs", body)["run_id"]
 
     def settle(self, run: str) -> None:
         """Waits until the call of a run is in its queue, or for two seconds if the run gets no slot."""
         end = time.monotonic() + 2
 
         def waits() -> bool:
-            status = self.node.ask("GET", f"/runs/{run}")["status"]
+            status = self.node.api("GET", f"/runs/{run}")["status"]
             return status == "waiting" or (status == "pending" and time.monotonic() > end)
 
-        until(waits)
+        eventually(waits, patience=PATIENCE)
 
     def next(self) -> str:
         """Frees a place if all are taken, and returns the tenant that gets one."""
@@ -178,16 +125,9 @@ class Places:
 
     def crash(self) -> None:
         self.node.kill()
-        self.node.start()
+        self.node.start().ready(patience=PATIENCE)
         while self.running:
             self.running.popleft()[1]()
-
-
-def until(holds: Callable[[], bool]) -> None:
-    end = time.monotonic() + PATIENCE
-    while not holds():
-        assert time.monotonic() < end, "the node has made no progress"
-        time.sleep(0.01)
 
 
 def measure(places: Places, runs: int, has_tenants: bool) -> dict[str, object]:
@@ -201,7 +141,7 @@ def measure(places: Places, runs: int, has_tenants: bool) -> dict[str, object]:
     # All places are free after a restart, so the first eight are given at once.
     figures["position_after_kill"] = places.position("survivor", horizon)
     if has_tenants:
-        places.node.ask("PUT", "/tenants/heavy", {"weight": 3})
+        places.node.api("PUT", "/tenants/heavy", {"weight": 3})
         places.settle(places.submit("heavy", 2 * horizon))
         for _ in range(2 * PLACES):
             places.next()
@@ -229,8 +169,8 @@ def main() -> None:
     for kind in arguments.kinds or kinds:
         with ExitStack() as stack:
             directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="fairness-", dir=arguments.dir))
-            node = Node(arguments.program, Path(directory), has_tenants, active_runs)
-            stack.callback(node.kill)
+            command = [os.path.abspath(arguments.program)]
+            node = stack.enter_context(Node(Path(directory), settings(has_tenants, active_runs), command=command))
             figures = measure(Places(node, kinds[kind](node, stack)), arguments.runs, has_tenants)
             print(json.dumps({"kind": kind, "runs": arguments.runs, **figures}), flush=True)
 

@@ -9,7 +9,7 @@ count is made of the responses to their submissions, and the node restarts befor
 replicated store reads its own copy, so there is only one. PostgreSQL gets 5,000 runs, and copies of their rows that
 reach back in time.
 
-It needs pydantic, and for `postgres` PostgreSQL's programs. One line of JSON a query. Nothing else should run
+For `postgres` it needs PostgreSQL's programs. One line of JSON a query. Nothing else should run
 meanwhile.
 """
 
@@ -18,18 +18,21 @@ import asyncio
 import json
 import math
 import os
-import threading
+import sys
 import time
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 from datetime import datetime
-from http.server import ThreadingHTTPServer
+from pathlib import Path
 from statistics import fmean, median
 from typing import Any, NamedTuple
 
-from compare.postgres import database  # pyright: ignore[reportUnknownVariableType]
-from database import ROUNDS, RUNS, Provider, call, connect, crane, free_address, sql
+from database import ANSWER, ROUNDS, RUNS, call, sql
+
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "tests"))
+from kit import Model, Node, Postgres, eventually
+from kit.clusters import memberships
 
 CLIENTS = 64
 COPIES = 199
@@ -95,7 +98,7 @@ async def submit(address: str, numbers: Iterator[int], runs: list[Run]) -> None:
     writer.close()
 
 
-async def fill(node: crane.testing.Server, count: int) -> list[Run]:
+async def fill(node: Node, count: int) -> list[Run]:
     runs: list[Run] = []
     numbers = iter(range(count))
     await asyncio.gather(*(submit(node.url.removeprefix("http://"), numbers, runs) for _ in range(CLIENTS)))
@@ -120,11 +123,11 @@ def check(figures: Any, runs: list[Run], what: str) -> None:
             raise RuntimeError(f"{what}: {name} is {found}, and the count gives {expected}")
 
 
-def measure(node: crane.testing.Server, query: str, runs: list[Run], key: Callable[[Run], str | None] | None) -> float:
+def measure(node: Node, query: str, runs: list[Run], key: Callable[[Run], str | None] | None) -> float:
     """The median time of a query in milliseconds. It must select these runs, and group them by `key`."""
     times: list[float] = []
     stats: Any = None
-    with connect(node) as connection:
+    with node.connect() as connection:
         # PostgreSQL may change its plan after the fifth time.
         for _ in range(4 * ROUNDS):
             began = time.perf_counter()
@@ -144,32 +147,6 @@ def measure(node: crane.testing.Server, query: str, runs: list[Run], key: Callab
     return median(times)
 
 
-def wait_until_ready(node: crane.testing.Server) -> None:
-    for _ in range(3000):
-        with suppress(RuntimeError), connect(node) as connection:
-            call(connection, "/health/ready")
-            return
-        time.sleep(0.2)
-    raise TimeoutError("the node is not ready")
-
-
-def configuration(store: str, url: str) -> str:
-    ThreadingHTTPServer.request_queue_size = CLIENTS
-    provider = ThreadingHTTPServer(("127.0.0.1", 0), Provider)
-    threading.Thread(target=provider.serve_forever, daemon=True).start()
-    address = free_address()
-    cluster = f'cluster = {{ listen = "{address}", seeds = ["{address}"] }}\nnode.name = "n0"'
-    return f"""
-        {cluster if store != "embedded" else ""}
-        {f'store.url = "{url}"' if url else ""}
-        [models.fake]
-        wire = "openai"
-        model = "fake"
-        url = "http://127.0.0.1:{provider.server_port}/v1"
-        price = {{ input = 1, output = 1 }}
-    """
-
-
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("program")
@@ -177,19 +154,18 @@ def main() -> None:
     arguments = parser.parse_args()
     os.environ["CRANE_BIN"] = os.path.abspath(arguments.program)
     with ExitStack() as stack:
-        url: str = stack.enter_context(database()) if arguments.store == "postgres" else ""
-        node = stack.enter_context(crane.testing.server(config=configuration(arguments.store, url)))
-        wait_until_ready(node)
+        url = stack.enter_context(Postgres(durable=True)).url if arguments.store == "postgres" else ""
+        settings = stack.enter_context(Model(lambda _: ANSWER, for_load=True)).config("fake", price=(1, 1))
+        variables = None if arguments.store == "embedded" else memberships(stack, ["n0"])[0]
+        node = stack.enter_context(Node(None, settings + (f'store.url = "{url}"' if url else ""), variables))
         runs = asyncio.run(fill(node, math.ceil(RUNS / (COPIES + 1)) if url else RUNS))
         if url:
-            while sql(url, "SELECT count(*) FROM crane.runs WHERE history IS NULL").strip() != "0":
-                time.sleep(0.2)
+            eventually(lambda: sql(url, "SELECT count(*) FROM crane.runs WHERE history IS NULL").strip() == "0")
             sql(url, COPY)
             sql(url, "VACUUM ANALYZE")
             runs = [run._replace(created=run.created - n * SHIFT) for n in range(COPIES + 1) for run in runs]
         node.kill()
-        node.start()
-        wait_until_ready(node)
+        node.start().ready(patience=600)
         since = sorted(run.created for run in runs)[len(runs) * 9 // 10] // 1
         queries: dict[str, tuple[Callable[[Run], bool], Callable[[Run], str | None] | None]] = {
             "status=": (lambda _: True, None),

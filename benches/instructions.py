@@ -15,6 +15,7 @@ import json
 import re
 import shutil
 import subprocess
+import sys
 import tempfile
 from collections.abc import Generator
 from contextlib import contextmanager
@@ -22,6 +23,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from quick import scaled  # pyright: ignore[reportUnknownVariableType]
+
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "tests"))
+from kit import Node
 
 ROOT = Path(__file__).resolve().parent.parent
 # The runs of each shape are a multiple of the 64 that the checkpointer takes at a time.
@@ -31,7 +35,7 @@ LEAST_WARM_UP, MOST_WARM_UP = 1, 10
 
 
 @dataclass(frozen=True)
-class Node:
+class Profiled:
     """A node under callgrind, and the program that loads it."""
 
     pid: int
@@ -74,22 +78,15 @@ class Node:
 
 
 @contextmanager
-def start(program: str, generator: str, directory: Path, *options: str, counting: bool = True) -> Generator[Node]:
+def start(program: str, generator: str, directory: Path, *options: str, counting: bool = True) -> Generator[Profiled]:
     valgrind = ["valgrind", "--quiet", "--tool=callgrind", "--instr-atstart=no"]
     valgrind.append(f"--callgrind-out-file={directory}/callgrind.out")
-    serve = [program, "serve", "--data", str(directory / "data"), "--listen", "127.0.0.1:0", *options]
-    with subprocess.Popen([*valgrind, *serve] if counting else serve, stdout=subprocess.PIPE, text=True) as process:
-        try:
-            urls = (re.search(r"http://127\.0\.0\.1:\d+", line) for line in process.stdout or ())
-            url = next(filter(None, urls), None)
-            if not url:
-                raise SystemExit(f"{program} has not started{' under valgrind' if counting else ''}")
-            node = Node(process.pid, url[0], directory, generator)
-            if counting:
-                node.control("--instr=on")
-            yield node
-        finally:
-            process.kill()
+    command = [*(valgrind if counting else []), Path(program).absolute()]
+    with Node(directory / "node", command=command, arguments=options) as node:
+        profiled = Profiled(node.process.pid, node.url, directory, generator)
+        if counting:
+            profiled.control("--instr=on")
+        yield profiled
 
 
 def measure(program: str, generator: str, profiles: Path | None) -> dict[str, int]:

@@ -10,21 +10,16 @@ with 1 if one misses its target. With CRANE_BENCH_QUICK=1 it does a fraction of 
 import argparse
 import json
 import os
-import re
-import socket
 import statistics
-import subprocess
 import sys
-import tempfile
-import threading
 import time
-import urllib.request
 from collections.abc import Generator
 from contextlib import contextmanager
-from dataclasses import dataclass
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
+
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "tests"))
+from kit import Node, Request, Response, Server, eventually
 
 IS_QUICK = os.environ.get("CRANE_BENCH_QUICK") == "1"
 MIB = 1 << 20
@@ -36,61 +31,21 @@ PATIENCE_SECONDS = 1800
 Document = dict[str, Any]
 
 
-@dataclass
-class Node:
-    """A running node."""
-
-    pid: int
-    url: str
-
-    def ask(self, path: str, body: Document | None = None) -> Document:
-        """Sends a GET request, or a POST request with a body."""
-        data = None if body is None else json.dumps(body).encode()
-        request = urllib.request.Request(f"{self.url}/api/v1{path}", data, {"content-type": "application/json"})
-        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=120) as response:
-            return json.load(response)
-
-    def result(self, run: Document) -> object:
-        """Waits until a run has completed, and returns its result."""
-        deadline = time.monotonic() + PATIENCE_SECONDS
-        while run["completed_at"] is None and time.monotonic() < deadline:
-            time.sleep(0.2)
-            run = self.ask(f"/runs/{run['run_id']}")
-        assert run["status"] == "completed", f"the run is {run['status']}: {run.get('error')}"
-        return run["result"]
-
-    def processor_seconds(self) -> float:
-        """Reads the clock that clock_getcpuclockid(3) names; /proc counts only hundredths of a second."""
-        return time.clock_gettime((~self.pid << 3) | 2)
-
-    def peak_bytes(self) -> int:
-        """The most memory that was resident."""
-        return int(re.findall(r"VmHWM:\s+(\d+)", Path(f"/proc/{self.pid}/status").read_text())[0]) << 10
+def result(node: Node, run: Document) -> object:
+    """Waits until a run has completed, and returns its result."""
+    if not run["completed_at"]:
+        path = f"/runs/{run['run_id']}"
+        run = eventually(
+            lambda: node.api("GET", path), holds=lambda now: now["completed_at"], patience=PATIENCE_SECONDS
+        )
+    assert run["status"] == "completed", f"the run is {run['status']}: {run.get('error')}"
+    return run["result"]
 
 
-@contextmanager
-def start_node(program: Path, limit_mib: int | None = None) -> Generator[Node]:
-    """Starts a node on an empty directory, and waits until it is ready."""
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        address = f"127.0.0.1:{free.getsockname()[1]}"
-    settings = f'[api]\nlisten = "{address}"\n[tools.http]\nallow = ["127.0.0.1"]\n'
-    if limit_mib is not None:
-        settings += f'[limits]\nmemory_bytes = "{limit_mib}MiB"\n'
-    with tempfile.TemporaryDirectory() as directory:
-        Path(directory, "crane.toml").write_text(settings)
-        with subprocess.Popen([program, "serve"], cwd=directory, stdout=subprocess.DEVNULL) as process:
-            try:
-                node = Node(process.pid, f"http://{address}")
-                for _ in range(600):
-                    try:
-                        node.ask("/health/ready")
-                        break
-                    except OSError:
-                        assert process.poll() is None, "the node has ended"
-                        time.sleep(0.1)
-                yield node
-            finally:
-                process.kill()
+def start_node(program: Path, limit_mib: int | None = None) -> Node:
+    """Starts a node on an empty directory."""
+    limit = "" if limit_mib is None else f'limits.memory_bytes = "{limit_mib}MiB"'
+    return Node(settings=f'tools.http.allow = ["127.0.0.1"]\n{limit}', command=[program])
 
 
 def loop_requests(count: int, round_number: int) -> dict[str, Document]:
@@ -117,7 +72,7 @@ def loop_seconds(program: Path, count: int, reads: str) -> float:
         for round_number in range(2 if IS_QUICK else 6):
             request = loop_requests(count, round_number)[reads]
             before = node.processor_seconds()
-            node.result(node.ask("/runs?wait=60s", request))
+            result(node, node.api("POST", "/runs?wait=60s", request))
             times.append(node.processor_seconds() - before)
     return statistics.median(times[1:])
 
@@ -140,28 +95,13 @@ def serve_records(size: int) -> Generator[tuple[str, int]]:
     count = size // 46
     records = b"".join(b',{"id":%d,"name":"tea","in_stock":true}' % (10_000_000 + n) for n in range(count)) + b"]"
 
-    class Handler(BaseHTTPRequestHandler):
-        def do_GET(self) -> None:
-            first = b"[" + json.dumps(self.path).encode()
-            self.send_response(200)
-            self.send_header("content-type", "application/json")
-            self.send_header("content-length", str(len(first) + len(records)))
-            self.end_headers()
-            self.wfile.write(first)
-            self.wfile.write(records)
+    def respond(request: Request) -> Response:
+        first = b"[" + json.dumps(request.path).encode()
+        headers = {"content-type": "application/json", "content-length": str(len(first) + len(records))}
+        return Response(200, [first, records], headers)
 
-        def log_message(self, format: str, *args: object) -> None:
-            pass
-
-    class Server(ThreadingHTTPServer):
-        request_queue_size = 1024
-
-    with Server(("127.0.0.1", 0), Handler) as server:
-        threading.Thread(target=server.serve_forever, daemon=True).start()
-        try:
-            yield f"http://127.0.0.1:{server.server_port}", count + 1
-        finally:
-            server.shutdown()
+    with Server(respond) as server:
+        yield server.url, count + 1
 
 
 def measure_memory(program: Path, runs: int, megabytes: float, limit_mib: int) -> bool:
@@ -171,11 +111,13 @@ def measure_memory(program: Path, runs: int, megabytes: float, limit_mib: int) -
         {"id": "count", "tool": "echo", "input": {"length": "${steps.fetch.output.json | length}"}},
     ]
     with serve_records(int(megabytes * 1e6)) as (url, length), start_node(program, limit_mib) as node:
-        idle, began = node.peak_bytes(), time.monotonic()
-        started = [node.ask("/runs", {"input": {"url": f"{url}/{n}"}, "plan": {"steps": steps}}) for n in range(runs)]
+        idle, began = node.memory("VmHWM"), time.monotonic()
+        started = [
+            node.api("POST", "/runs", {"input": {"url": f"{url}/{n}"}, "plan": {"steps": steps}}) for n in range(runs)
+        ]
         for run in started:
-            assert node.result(run) == {"length": length}
-        peak = node.peak_bytes()
+            assert result(node, run) == {"length": length}
+        peak = node.memory("VmHWM")
         figure = {
             "outputs": runs,
             "megabytes_each": megabytes,

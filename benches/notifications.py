@@ -9,11 +9,9 @@ The delay is the time from the event's timestamp, which precedes all syncs, unti
 import argparse
 import asyncio
 import json
-import os
 import re
 import statistics
-import subprocess
-import tempfile
+import sys
 import time
 import urllib.request
 from datetime import datetime
@@ -21,6 +19,9 @@ from pathlib import Path
 from typing import Any
 
 from quick import scaled  # pyright: ignore[reportUnknownVariableType]
+
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "tests"))
+from kit import Node
 
 PLAN: dict[str, Any] = {"steps": [{"id": "a", "tool": "echo", "input": {}}]}
 HTTP = urllib.request.build_opener(urllib.request.ProxyHandler({}))
@@ -90,17 +91,9 @@ async def measure(api: str) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("program", type=Path)
-    command = [parser.parse_args().program.resolve(), "serve", "--listen", "127.0.0.1:0"]
-    settings = os.environ | {"CRANE__TOOLS__HTTP__ALLOW": "127.0.0.1", "CRANE__LOG__FILTER": "error"}
-    with (
-        tempfile.TemporaryDirectory() as folder,
-        subprocess.Popen(command, cwd=folder, env=settings, stdout=subprocess.PIPE, text=True) as node,
-    ):
-        try:
-            url = next(found[0] for line in node.stdout or [] if (found := re.search(r"http://[\d.:]+", line)))
-            asyncio.run(measure(f"{url}/api/v1"))
-        finally:
-            node.kill()
+    settings = 'tools.http.allow = ["127.0.0.1"]\nlog.filter = "error"'
+    with Node(settings=settings, command=[parser.parse_args().program.resolve()]) as node:
+        asyncio.run(measure(f"{node.url}/api/v1"))
 
 
 if __name__ == "__main__":

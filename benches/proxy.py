@@ -13,12 +13,12 @@ import http.client
 import json
 import math
 import os
+import signal
 import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from statistics import median
 from urllib.parse import urlsplit
@@ -26,31 +26,26 @@ from urllib.parse import urlsplit
 from quick import scaled  # pyright: ignore[reportUnknownVariableType]
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "sdks/python/src"))
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "tests"))
 import crane
+from kit import Model, Reply, Request, Response, Usage
+from kit.model import EVENT_STREAM
+from kit.wires import chat_stream
 
 REQUESTS = math.ceil(500 * float(scaled(1.0)))  # pyright: ignore[reportUnknownArgumentType]
 PAGE = 4096
-CHUNKS: list[dict[str, object]] = [
-    {"choices": [{"index": 0, "delta": {"role": "assistant", "content": "Hello"}}]},
-    {"choices": [{"index": 0, "delta": {}, "finish_reason": "stop"}]},
-    {"choices": [], "usage": {"prompt_tokens": 10, "completion_tokens": 1}},
-]
-FIRST, *REST = [f"data: {data}\n\n".encode() for data in (*map(json.dumps, CHUNKS), "[DONE]")]
+FIRST, *REST = chat_stream(Reply(["Hello", "!"], usage=Usage(10, 1)))
 worker = crane.Worker()
 
 
-class Provider(BaseHTTPRequestHandler):
-    protocol_version = "HTTP/1.1"
-    disable_nagle_algorithm = True
-
-    def do_POST(self) -> None:
-        self.rfile.read(int(self.headers["content-length"]))
-        rest = b"".join(REST)
-        head = b"HTTP/1.1 200 OK\r\ncontent-type: text/event-stream\r\ncontent-length: %d\r\n\r\n"
-        self.wfile.write(head % (len(FIRST) + len(rest)) + FIRST)
+def greet(_: Request) -> Response:
+    def frames() -> Iterator[bytes]:
+        yield FIRST
         # Like a real answer, this one does not end before its beginning has reached the client.
         time.sleep(0.003)
-        self.wfile.write(rest)
+        yield b"".join(REST)
+
+    return Response(200, frames(), {**EVENT_STREAM, "content-length": str(sum(map(len, [FIRST, *REST])))})
 
 
 def asker(base_url: str) -> Callable[[str], float]:
@@ -93,9 +88,9 @@ def measure(provider: str, prompt_bytes: int) -> list[float]:
 
 
 def provide() -> None:
-    server = ThreadingHTTPServer(("127.0.0.1", 0), Provider)
-    print(f"http://127.0.0.1:{server.server_port}/v1", flush=True)
-    server.serve_forever()
+    with Model(greet, for_load=True) as model:
+        print(f"{model.url}/v1", flush=True)
+        signal.pause()
 
 
 def report(provider: str) -> None:

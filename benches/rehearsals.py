@@ -8,21 +8,20 @@ Each run has made five steps, and waits for an approval. One line of JSON for th
 Nothing else should run meanwhile.
 """
 
-import http.client
 import json
 import os
-import re
 import shlex
 import subprocess
 import sys
 import tempfile
 import time
-from contextlib import closing
 from pathlib import Path
 from typing import Any
 
-from fairness import until
 from quick import scaled  # pyright: ignore[reportUnknownVariableType]
+
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "tests"))
+from kit import Node, eventually
 
 RUNS = int(scaled(1000))  # pyright: ignore[reportUnknownArgumentType]
 APP = """
@@ -49,17 +48,10 @@ def work(factor: int) -> str:
     return shlex.join([sys.executable, "app.py", str(factor)])
 
 
-def send(address: str, path: str, body: object = None) -> Any:
-    with closing(http.client.HTTPConnection(address)) as connection:
-        method, text = ("GET", None) if body is None else ("POST", json.dumps(body))
-        connection.request(method, f"/api/v1{path}", text, {"content-type": "application/json"})
-        return json.load(connection.getresponse())
-
-
-def open_runs(address: str) -> None:
-    until(lambda: "workflow" in send(address, "/tools/order"))
-    for run in [send(address, "/runs", {"workflow": "order"})["run_id"] for _ in range(RUNS)]:
-        until(lambda run=run: send(address, f"/runs/{run}?view=summary")["status"] == "waiting")
+def open_runs(node: Node) -> None:
+    eventually(lambda: "workflow" in node.ask("GET", "/tools/order").json, lambda: node.log)
+    for run in [node.api("POST", "/runs", {"workflow": "order"})["run_id"] for _ in range(RUNS)]:
+        node.until(run, "waiting")
 
 
 def rehearse(program: Path, folder: Path, address: str, factor: int, verdict: str) -> dict[str, Any]:
@@ -73,15 +65,11 @@ def rehearse(program: Path, folder: Path, address: str, factor: int, verdict: st
 
 def measure(program: Path, folder: Path) -> None:
     (folder / "app.py").write_text(APP)
-    command = [program, "serve", "--listen", "127.0.0.1:0", "--work", work(1)]
-    with subprocess.Popen(command, cwd=folder, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True) as node:
-        try:
-            address = next(found[1] for line in node.stdout or () if (found := re.search(r"http://([\d.:]+)", line)))
-            open_runs(address)
-            for factor, verdict in [(1, "continues"), (2, "would_be_held")]:
-                print(json.dumps(rehearse(program, folder, address, factor, verdict)), flush=True)
-        finally:
-            node.terminate()
+    with Node(folder, command=[program], arguments=["--work", work(1)]) as node:
+        open_runs(node)
+        for factor, verdict in [(1, "continues"), (2, "would_be_held")]:
+            print(json.dumps(rehearse(program, folder, node.address, factor, verdict)), flush=True)
+        node.stop()
 
 
 if __name__ == "__main__":

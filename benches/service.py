@@ -11,18 +11,22 @@ and `ratio` is the median of the rounds' ratios of runs a second.
 """
 
 import argparse
-import http.client
 import json
 import os
 import shutil
-import signal
 import statistics
 import subprocess
+import sys
 import tempfile
 import threading
 import time
+from pathlib import Path
 
 from quick import scaled
+
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "tests"))
+from kit import Node
+from kit.web_client import connect
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 CRANE = subprocess.check_output([os.path.join(ROOT, "packaging", "program")], text=True).strip()
@@ -32,41 +36,14 @@ THROUGHPUT = [("chain:1", 64, 60_000), ("chain:10", 64, 30_000), ("diamond", 256
 LATENCY = [("chain:10", 1, 1_000), ("fanout:100", 1, 500)]
 
 
-class Node:
+class Subject(Node):
     """A started `crane serve` on a directory of its own."""
 
     def __init__(self, directory, program=CRANE, generator=CRANE):
-        self.directory = directory
         self.program = program
         self.generator = generator
-        self.port = 0
-        self.start()
-
-    def start(self):
-        """Starts it, on the port that it had before, and waits until it is ready."""
-        self.process = subprocess.Popen(
-            [self.program, "serve", "--data", self.directory, "--listen", f"127.0.0.1:{self.port}"],
-            stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True)
-        for line in self.process.stdout:
-            if "http://127.0.0.1:" in line:
-                self.port = int(line.split("http://127.0.0.1:")[1].split("/")[0].split()[0])
-                break
-        threading.Thread(target=self.process.stdout.read, daemon=True).start()
-        while self.get("/api/v1/health/ready")[0] != 200:
-            time.sleep(0.005)
-
-    def kill(self):
-        self.process.send_signal(signal.SIGKILL)
-        self.process.wait()
-
-    def connection(self):
-        return http.client.HTTPConnection("127.0.0.1", self.port, timeout=30)
-
-    def get(self, path):
-        connection = self.connection()
-        connection.request("GET", path)
-        answer = connection.getresponse()
-        return answer.status, answer.read()
+        super().__init__(Path(directory), command=[os.path.abspath(program)])
+        self.ready()
 
     def bench(self, shape, concurrency, runs):
         out = subprocess.run(
@@ -75,11 +52,9 @@ class Node:
             check=True, stdout=subprocess.PIPE, text=True).stdout
         return json.loads(out)
 
-    def memory(self):
+    def megabytes(self):
         """Resident memory now and at most, in MB."""
-        with open(f"/proc/{self.process.pid}/status", encoding="ascii") as status:
-            fields = dict(line.split(":", 1) for line in status)
-        return [round(int(fields[name].split()[0]) / 1_000) for name in ("VmRSS", "VmHWM")]
+        return [round(self.memory(name) / 1_024_000) for name in ("VmRSS", "VmHWM")]
 
 
 def fdatasync(directory, count=1_000):
@@ -109,7 +84,7 @@ def median(values):
 
 def speed(directory, rounds, against=None):
     programs = [against, CRANE] if against else [CRANE]
-    nodes = [Node(os.path.join(directory, str(place)), program, programs[0])
+    nodes = [Subject(os.path.join(directory, str(place)), program, programs[0])
              for place, program in enumerate(programs)]
     results = {}
     # The speed of a shared machine drifts within seconds, so two programs take many short turns.
@@ -134,17 +109,17 @@ def speed(directory, rounds, against=None):
 
 
 def memory(directory, _rounds):
-    node = Node(directory)
-    show(runs=0, rss_mb=node.memory())
+    node = Subject(directory)
+    show(runs=0, rss_mb=node.megabytes())
     for more, total in ((30_000, 30_000), (270_000, 300_000)):
         node.bench("chain:10", 64, more)
-        show(runs=total, rss_mb=node.memory())
+        show(runs=total, rss_mb=node.megabytes())
     node.kill()
 
 
 def restart(directory, rounds):
     """Kills a node with 100,000 unfinished runs; a run that was under way must go on."""
-    node, sleepers = Node(directory), scaled(100_000)
+    node, sleepers = Subject(directory), scaled(100_000)
     steps = [{"id": f"s{n}", "tool": "sleep", "input": {"milliseconds": 20},
               "depends_on": [f"s{n - 1}"] if n else []} for n in range(3_000)]
     sleeper = {"steps": [{"id": "a", "tool": "sleep", "input": {"milliseconds": 3_600_000},
@@ -158,10 +133,10 @@ def restart(directory, rounds):
         assert answer.status == 201, body
         return body["run_id"]
 
-    chain = submit(node.connection(), {"steps": steps})
+    chain = submit(connect(node.url), {"steps": steps})
 
     def work(count):
-        connection = node.connection()
+        connection = connect(node.url)
         for _ in range(count):
             submit(connection, sleeper)
 
@@ -172,7 +147,7 @@ def restart(directory, rounds):
         thread.join()
 
     def done():
-        run = json.loads(node.get(f"/api/v1/runs/{chain}")[1])
+        run = node.api("GET", f"/runs/{chain}")
         return sum(step["status"] == "completed" for step in run["execution_log"])
 
     times = []
@@ -181,7 +156,7 @@ def restart(directory, rounds):
         before = done()
         begun = time.perf_counter()
         node.kill()
-        node.start()
+        node.start().ready(pause=0.005)
         while done() <= before + 1:
             time.sleep(0.004)
         times.append(time.perf_counter() - begun)

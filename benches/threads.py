@@ -15,13 +15,10 @@ import asyncio
 import json
 import math
 import os
-import re
-import subprocess
 import sys
 import tempfile
 import time
-import urllib.request
-from collections.abc import Callable, Generator, Iterable, Iterator
+from collections.abc import Generator, Iterable, Iterator
 from contextlib import contextmanager
 from itertools import repeat
 from pathlib import Path
@@ -32,7 +29,9 @@ from typing import Any
 from quick import scaled  # pyright: ignore[reportUnknownVariableType]
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "sdks/python/src"))
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "tests"))
 import crane
+from kit import Node, Process, eventually
 
 SHARE = float(scaled(1.0))  # pyright: ignore[reportUnknownArgumentType]
 KEY = {"key": "${input.key}"}
@@ -85,13 +84,13 @@ def show(**figures: object) -> None:
     print(json.dumps(figures), flush=True)
 
 
-class Node(crane.testing.Server):
-    @property
-    def process(self) -> subprocess.Popen[str]:
-        assert self._process
-        return self._process
+SYNCS = "crane_journal_batch_records_count"
 
-    def send(self, *clients: Iterable[Request]) -> list[float]:
+
+class Subject(Node):
+    """The node that is measured."""
+
+    def load(self, *clients: Iterable[Request]) -> list[float]:
         """Each client has a connection, and waits for the end of each run. Returns the milliseconds of all requests."""
         address, times = self.url.removeprefix("http://"), list[float]()
 
@@ -114,106 +113,76 @@ class Node(crane.testing.Server):
         asyncio.run(together())
         return times
 
-    def get(self, path: str) -> str:
-        with urllib.request.urlopen(f"{self.url}{path}") as response:
-            return response.read().decode()
-
-    def syncs(self) -> float:
-        return float(re.findall(r"(?m)^crane_journal_batch_records_count\S* (\S+)$", self.get("/metrics"))[0])
-
-    def processor_ms(self) -> float:
-        # The clock of another process, as clock_getcpuclockid(3) names it.
-        return 1000 * time.clock_gettime(~self.process.pid << 3 | 2)
-
     def megabytes(self) -> float:
         """Its memory, without the pages of files."""
-        (kilobytes,) = re.findall(r"RssAnon:\s*(\d+)", Path(f"/proc/{self.process.pid}/status").read_text())
-        return round(int(kilobytes) / 1000, 1)
+        return round(self.memory("RssAnon") / 1_024_000, 1)
 
-    def stop(self) -> None:
-        self.process.terminate()
-        self.process.wait()
-        self.kill()
-
-    def restart(self) -> float:
+    def time_a_start(self) -> float:
         """Stops it in order, and returns the seconds of the next start."""
         self.stop()
         began = time.perf_counter()
-        self.start()
+        self.start().ready(pause=0.002)
         return time.perf_counter() - began
 
     def forget_runs(self) -> None:
         """Waits until retention has removed all runs."""
-        (self.directory / "crane.toml").write_text(SHORT_RETENTION)
-        self.restart()
-        until(lambda: self.get("/api/v1/runs?limit=1") == "[]")
+        (self.folder / "crane.toml").write_text(SHORT_RETENTION)
+        self.time_a_start()
+        eventually(lambda: self.api("GET", "/runs?limit=1") == [], patience=300)
 
     def stored(self) -> dict[str, int]:
         """The bytes in each part of the data directory after a stop, without the journal, whose space is reused."""
-        self.restart()
-        parts = (part for part in (self.directory / "crane-data").iterdir() if part.is_dir() and part.name != "journal")
+        self.time_a_start()
+        parts = (part for part in (self.folder / "crane-data").iterdir() if part.is_dir() and part.name != "journal")
         return {part.name: sum(path.stat().st_size for path in part.rglob("*") if path.is_file()) for part in parts}
 
 
-def until(holds: Callable[[], object]) -> None:
-    deadline = time.monotonic() + 300
-    while not holds():
-        if time.monotonic() > deadline:
-            raise TimeoutError("the node has not got there in five minutes")
-        time.sleep(0.2)
-
-
 @contextmanager
-def started() -> Generator[Node]:
+def started() -> Generator[Subject]:
     """A node, and this file as its worker."""
-    with tempfile.TemporaryDirectory() as directory:
-        node = Node(Path(directory))
-        node.start()
-        command, variables = [sys.executable, __file__, "--worker"], os.environ | {"CRANE_SERVER": node.url}
-        with subprocess.Popen(command, env=variables, stderr=subprocess.DEVNULL) as own:
-            try:
-                until(lambda: node.get("/api/v1/workers") != "[]")
-                yield node
-            finally:
-                own.kill()
-                node.kill()
+    with (
+        Subject() as node,
+        Process(node.folder, sys.executable, __file__, "--worker", variables={"CRANE_SERVER": node.url}),
+    ):
+        eventually(lambda: node.api("GET", "/workers"), lambda: node.log)
+        yield node
 
 
-def age(node: Node, _: Any) -> None:
+def age(node: Subject, _: Any) -> None:
     """An old thread takes turns with young ones, so that both meet the same node."""
     turns, samples = math.ceil(10_000 * SHARE), math.ceil(200 * SHARE)
     young = [f"young{number}" for number in range(samples)]
-    node.send(repeat(submission("thread", "old"), turns - 1))
-    node.send(submission("thread", key) for key in young * 9)
-    times = node.send(submission("thread", key) for own in young for key in (own, "old"))
+    node.load(repeat(submission("thread", "old"), turns - 1))
+    node.load(submission("thread", key) for key in young * 9)
+    times = node.load(submission("thread", key) for own in young for key in (own, "old"))
     early, late = median(times[::2]), median(times[1::2])
     show(figure="age", turn=turns, ms=round(late, 2), turn_10_ms=round(early, 2), ratio=round(late / early, 2))
 
 
-def syncs(node: Node, _: Any) -> None:
+def syncs(node: Subject, _: Any) -> None:
     """Of a run of one step that is alone, with those that come after its response."""
 
     def count(kind: str) -> tuple[float, float]:
-        before = node.syncs()
-        (took,) = node.send([submission(kind, "alone")])
+        before = node.metric(SYNCS)
+        (took,) = node.load([submission(kind, "alone")])
         time.sleep(0.05)
-        return node.syncs() - before, took
+        return node.metric(SYNCS) - before, took
 
     for kind in KINDS:
         counts, times = zip(*(count(kind) for _ in range(2 + math.ceil(100 * SHARE))), strict=True)
         show(figure="syncs", kind=kind, syncs=median(counts), ms=round(median(times), 2))
 
 
-def processor(node: Node, _: Any) -> None:
+def processor(node: Subject, _: Any) -> None:
     """The node's time for a run of one step, with 100 clients that each have a key. The kinds take turns."""
     each = math.ceil(50 * SHARE)
 
     def cost(kind: str) -> tuple[float, float]:
-        before, began = node.processor_ms(), time.perf_counter()
-        runs = len(node.send(*(repeat(submission(kind, str(key)), each) for key in range(100))))
+        before, began = node.processor_seconds(), time.perf_counter()
+        runs = len(node.load(*(repeat(submission(kind, str(key)), each) for key in range(100))))
         rate = runs / (time.perf_counter() - began)
         time.sleep(0.2)
-        return (node.processor_ms() - before) / runs, rate
+        return 1000 * (node.processor_seconds() - before) / runs, rate
 
     # The first round warms up.
     rounds = [{kind: cost(kind) for kind in KINDS} for _ in range(1 + math.ceil(5 * SHARE))][1:]
@@ -223,7 +192,7 @@ def processor(node: Node, _: Any) -> None:
         show(figure="processor", kind=kind, node_ms=round(took, 3), ratio=round(ratio, 2), runs_a_second=round(rate))
 
 
-def idle(node: Node, arguments: Any) -> None:
+def idle(node: Subject, arguments: Any) -> None:
     """Each thread has one turn and a state of 100 bytes, and retention has removed the runs."""
 
     def writes(keys: Iterable[int]) -> Iterator[Request]:
@@ -231,18 +200,18 @@ def idle(node: Node, arguments: Any) -> None:
 
     made = 0
     for count in (0, arguments.threads // 10, arguments.threads):
-        node.send(*repeat(writes(range(made, count)), 64))
+        node.load(*repeat(writes(range(made, count)), 64))
         made = count
         node.forget_runs()
-        start = median(node.restart() for _ in range(3))
+        start = median(node.time_a_start() for _ in range(3))
         at_start = node.megabytes()
         for key in Random(1).sample(range(count), min(count, math.ceil(10_000 * SHARE))):
-            assert json.loads(node.get(f"/api/v1/threads/thread?key={key}"))["state"] == prose(key, 100)
+            assert node.api("GET", f"/threads/thread?key={key}")["state"] == prose(key, 100)
         figures = {"start_s": round(start, 3), "mb": at_start, "mb_after_reads": node.megabytes()}
         show(figure="idle", threads=count, **figures, stored_mb=round(sum(node.stored().values()) / 1e6, 1))
 
 
-def space(node: Node, _: Any) -> None:
+def space(node: Subject, _: Any) -> None:
     """What a chat adds to the data directory. A message and its reply have 1 KB together."""
     turns, empty = math.ceil(500 * SHARE), node.stored()
 
@@ -252,11 +221,11 @@ def space(node: Node, _: Any) -> None:
             figure="space", turns=turns, when=when, times_the_text=round(sum(parts.values()) / turns / 1000, 1), **parts
         )
 
-    node.send(submission("chat", "one", text=prose(number, 500)) for number in range(turns))
+    node.load(submission("chat", "one", text=prose(number, 500)) for number in range(turns))
     added("before retention")
     node.forget_runs()
     added("after retention")
-    assert len(json.loads(node.get("/api/v1/threads/chat?key=one"))["state"]) == 2 * turns
+    assert len(node.api("GET", "/threads/chat?key=one")["state"]) == 2 * turns
 
 
 def main() -> None:

@@ -28,7 +28,7 @@ from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
 
-from instructions import Node, start
+from instructions import Profiled, start
 from quick import scaled  # pyright: ignore[reportUnknownVariableType]
 
 # The turns of each token, and the requests of a turn: a multiple of the 64 runs that the checkpointer takes at a time.
@@ -94,7 +94,7 @@ def configure(program: str, url: str, key: Path, config: Path) -> dict[str, str]
     return tokens | {name: jwt(url, key, groups) for name, groups in GROUPS.items()}
 
 
-def send(node: Node, token: str, path: str, body: bytes | None, times: int) -> Any:
+def send(node: Profiled, token: str, path: str, body: bytes | None, times: int) -> Any:
     """Returns the last answer."""
     connection = http.client.HTTPConnection(node.url.removeprefix("http://"), timeout=120)
     headers = {"authorization": f"Bearer {token}", "content-type": "application/json"}
@@ -109,7 +109,7 @@ def send(node: Node, token: str, path: str, body: bytes | None, times: int) -> A
     return json.loads(content)
 
 
-def microseconds(node: Node, work: Callable[[], object]) -> float:
+def microseconds(node: Profiled, work: Callable[[], object]) -> float:
     # Linux gives each process a clock of its processor time, with this id.
     clock = (~node.pid << 3) | 2
     before = time.clock_gettime_ns(clock)
@@ -117,13 +117,13 @@ def microseconds(node: Node, work: Callable[[], object]) -> float:
     return (time.clock_gettime_ns(clock) - before) / 1_000
 
 
-def instructions(node: Node, work: Callable[[], object]) -> float:
+def instructions(node: Profiled, work: Callable[[], object]) -> float:
     node.control("--zero")
     work()
     return node.dump("tokens")
 
 
-def compare(node: Node, tokens: dict[str, str], figure: str) -> None:
+def compare(node: Profiled, tokens: dict[str, str], figure: str) -> None:
     turns, requests = (scaled(size) for size in SIZES[figure])
     cost_of, unit = (microseconds, "microseconds") if figure == "time" else (instructions, "instructions")
     submit = ("/runs?wait=60s", RUN)

@@ -16,7 +16,6 @@ import sys
 import threading
 import time
 import uuid
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from statistics import median
 from typing import Any
@@ -25,8 +24,10 @@ from urllib.parse import urlsplit
 from quick import scaled  # pyright: ignore[reportUnknownVariableType]
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "sdks/python/src"))
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "tests"))
 import crane
 from crane._response import Response
+from kit import Call, Model, Reply, Usage
 
 SHARE = float(scaled(1.0))  # pyright: ignore[reportUnknownArgumentType]
 STEPS, TURNS = 10, max(10, math.ceil(200 * SHARE))
@@ -97,19 +98,6 @@ def measure_download() -> None:
     show(bytes_that_run_receives=sum(sizes))
 
 
-class Provider(BaseHTTPRequestHandler):
-    protocol_version = "HTTP/1.1"
-    disable_nagle_algorithm = True
-
-    def do_POST(self) -> None:
-        self.rfile.read(int(self.headers["content-length"]))
-        call = {"id": uuid.uuid4().hex, "type": "function", "function": {"name": "lookup", "arguments": '{"n":1}'}}
-        choice = {"index": 0, "finish_reason": "tool_calls", "message": {"role": "assistant", "tool_calls": [call]}}
-        body = json.dumps({"choices": [choice], "usage": {"prompt_tokens": 10, "completion_tokens": 1}}).encode()
-        self.wfile.write(b"HTTP/1.1 200 OK\r\ncontent-type: application/json\r\n")
-        self.wfile.write(b"content-length: %d\r\n\r\n%b" % (len(body), body))
-
-
 @crane.step
 def lookup(n: int) -> str:
     return (f'Line {n} of a file that the agent has read, with a "quote" and 42 numbers.\n' * 100)[:5000]
@@ -138,8 +126,7 @@ def main() -> None:
     parser.add_argument("program")
     os.environ["CRANE_BIN"] = os.path.abspath(parser.parse_args().program)
     os.environ["FAKE_KEY"] = "sk-fake-0123456789abcdefghijklmnopqrstuvwxyz"
-    provider = ThreadingHTTPServer(("127.0.0.1", 0), Provider)
-    threading.Thread(target=provider.serve_forever, daemon=True).start()
+    provider = Model(lambda _: Reply(calls=[Call("lookup", {"n": 1})], usage=Usage(10, 1)), for_load=True)
     with crane.testing.server(worker, config=CONFIG.format(port=provider.server_port)) as server:
         process = server._process  # pyright: ignore[reportPrivateUsage]
         assert process

@@ -16,37 +16,21 @@ import os
 import sys
 import threading
 import time
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
 
 from quick import scaled  # pyright: ignore[reportUnknownVariableType]
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "sdks/python/src"))
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "tests"))
 import crane
+from kit import Model, Reply, Usage
 
 httpx: Any = importlib.import_module("httpx")
 SHARE = float(scaled(1.0))  # pyright: ignore[reportUnknownArgumentType]
 TURNS = math.ceil(200 * SHARE)
 workers = {"default": crane.Worker(), "replayed": crane.Worker(max_stay=0)}
 waiting = threading.Semaphore(0)
-
-
-class Provider(BaseHTTPRequestHandler):
-    def do_POST(self) -> None:
-        self.rfile.read(int(self.headers["content-length"]))
-        choice = {
-            "index": 0,
-            "message": {"role": "assistant", "content": "Read on."},
-            "finish_reason": "stop",
-        }
-        body = json.dumps(
-            {
-                "choices": [choice],
-                "usage": {"prompt_tokens": 10, "completion_tokens": 2},
-            }
-        ).encode()
-        self.wfile.write(b"HTTP/1.0 200 OK\r\ncontent-type: application/json\r\n\r\n" + body)
 
 
 @crane.step
@@ -75,14 +59,12 @@ def main() -> None:
     parser.add_argument("--wait", type=float, default=60 * SHARE)
     arguments = parser.parse_args()
     os.environ["CRANE_BIN"] = os.path.abspath(arguments.program)
-    provider = ThreadingHTTPServer(("127.0.0.1", 0), Provider)
-    threading.Thread(target=provider.serve_forever, daemon=True).start()
-    url = f"http://127.0.0.1:{provider.server_port}/v1"
+    provider = Model(lambda _: Reply("Read on.", usage=Usage(10, 2)), for_load=True)
+    url = f"{provider.url}/v1"
     flows = {name: worker.workflow(agent, name=name) for name, worker in workers.items()}
     crane.instrument()
-    config = f'[models.fake]\nwire = "openai"\nmodel = "fake"\nurl = "{url}"\n'
     with (
-        crane.testing.server(*workers.values(), config=config) as server,
+        crane.testing.server(*workers.values(), config=provider.config("fake")) as server,
         server.client() as client,
     ):
         runs = {name: flow.start(url) for name, flow in flows.items()}

@@ -7,28 +7,25 @@ It counts all traffic on the loopback interface, with the headers of TCP and IP:
 between nodes. What the cluster sends while its workers poll without getting tasks is subtracted, and shown apart. The
 nodes reach their PostgreSQL through a Unix socket, since its bytes would flatter the ratio.
 
-It needs PostgreSQL's programs, pydantic and Linux. Nothing else may use the interface meanwhile; `unshare --net` with
+It needs PostgreSQL's programs and Linux. Nothing else may use the interface meanwhile; `unshare --net` with
 `ip link set lo up` makes sure of that. One line of JSON a figure.
 """
 
 import argparse
 import json
 import os
-import socket
 import sys
 import time
 from collections.abc import Generator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import contextmanager
 from http.client import HTTPConnection
 from pathlib import Path
 from threading import Event
 from typing import Any
 
-from compare.postgres import database  # pyright: ignore[reportUnknownVariableType]
-
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "sdks/python/src"))
-import crane.testing
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "tests"))
+from kit import Node, Postgres, members, wait_for_owners
 
 IS_QUICK = os.environ.get("CRANE_BENCH_QUICK") == "1"
 STEPS = 5 if IS_QUICK else 20
@@ -36,10 +33,6 @@ RUNS = 3 if IS_QUICK else 60
 IDLE_SECONDS = 0.5 if IS_QUICK else 5
 # Runs at once, workers, and the slots of each.
 LOADS = {"one task at a time": (1, 8, 1), "backlog": (30, 2, 8)}
-
-
-def connect(node: crane.testing.Server) -> closing[HTTPConnection]:
-    return closing(HTTPConnection(node.url.removeprefix("http://"), timeout=120))
 
 
 def call(connection: HTTPConnection, method: str, path: str, body: object = None) -> Any:
@@ -51,64 +44,49 @@ def call(connection: HTTPConnection, method: str, path: str, body: object = None
     return json.load(response)
 
 
-def free_address() -> str:
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        return f"127.0.0.1:{listener.getsockname()[1]}"
-
-
 def loopback_bytes() -> int:
     lines = (line.split(":") for line in Path("/proc/net/dev").read_text().splitlines())
     return next(int(line[1].split()[0]) for line in lines if line[0].strip() == "lo")
 
 
 @contextmanager
-def cluster(url: str, size: int, has_tenants: bool) -> Generator[list[crane.testing.Server]]:
+def cluster(url: str, size: int, has_tenants: bool) -> Generator[list[Node]]:
     """Yields the nodes once they all agree that each of them owns shards."""
-    addresses = [free_address() for _ in range(size)]
-    with ExitStack() as stack:
-        nodes: list[crane.testing.Server] = []
-        for number, address in enumerate(addresses):
-            config = f"""
-                node = {{ name = "n{number}", drain_timeout = "1s" }}
-                store = {{ url = "{url}", schema = "crane_{size}" }}
-                cluster = {{ listen = "{address}", seeds = {json.dumps(addresses)}, lease = "20s" }}
-                {'tenants = { label = "customer" }' if has_tenants else ""}
-            """
-            nodes.append(stack.enter_context(crane.testing.server(config=config)))
+    settings = f"""
+        store = {{ url = "{url}", schema = "crane_{size}" }}
+        cluster.lease = "20s"
+        {'tenants.label = "customer"' if has_tenants else ""}
+    """
+    with members(settings=settings, names=[f"n{number}" for number in range(size)]) as nodes:
         for node in nodes:
-            with connect(node) as connection:
-                for _ in range(600):
-                    owners = {shard.get("owner") for shard in call(connection, "GET", "/cluster")["shards"]}
-                    if len(owners) == size and None not in owners:
-                        break
-                    time.sleep(0.2)
-                else:
-                    raise RuntimeError("some node has no shards")
-                call(connection, "PUT", "/tools/noop", {"timeout": "5m"})
+            node.start().ready()
+        for node in nodes:
+            wait_for_owners([node, *nodes])
+            node.api("PUT", "/tools/noop", {"timeout": "5m"})
         yield nodes
 
 
-def work(node: crane.testing.Server, session: str, slots: int, done: Event) -> None:
+def work(node: Node, session: str, slots: int, done: Event) -> None:
     """Completes each task at once, and sends the results with the next poll, as the SDKs do with quick ones."""
     results: list[dict[str, object]] = []
-    with connect(node) as connection:
+    with node.connect() as connection:
         while not done.is_set():
             poll = {"session": session, "tools": ["noop"], "slots": slots, "wait": "1s", "results": results}
             results = [{"task": task["task"], "output": 1} for task in call(connection, "POST", "/work", poll)["tasks"]]
         call(connection, "POST", "/work", {"session": session, "closing": True})
 
 
-def complete(node: crane.testing.Server, number: int) -> None:
+def complete(node: Node, number: int) -> None:
     """Runs a chain. The request and its response add a share to each of its tasks."""
     steps = [{"id": f"s{n}", "tool": "noop", "depends_on": [f"s{n - 1}"] if n else []} for n in range(STEPS)]
     request = {"plan": {"steps": steps}, "labels": {"customer": f"c{number % 4}"}}
-    with connect(node) as connection:
+    with node.connect() as connection:
         run = call(connection, "POST", "/runs?wait=60s", request)
     if run["status"] != "completed":
         raise RuntimeError(f"a run is {run['status']}")
 
 
-def bytes_a_task(nodes: list[crane.testing.Server], load: str) -> tuple[float, float]:
+def bytes_a_task(nodes: list[Node], load: str) -> tuple[float, float]:
     """Returns these, and the bytes a second without tasks."""
     (at_once, workers, slots), done = LOADS[load], Event()
     with ThreadPoolExecutor(workers) as serving, ThreadPoolExecutor(at_once) as clients:
@@ -138,7 +116,10 @@ def main() -> None:
     costs: dict[str, dict[int, int]] = {load: {} for load in LOADS}
     idle: dict[str, dict[int, int]] = {load: {} for load in LOADS}
     for size in arguments.nodes:
-        with database(on_socket=True) as url, cluster(url, size, arguments.tenants) as nodes:
+        with (
+            Postgres(durable=True, on_socket=True) as database,
+            cluster(database.url, size, arguments.tenants) as nodes,
+        ):
             for load in LOADS:
                 costs[load][size], idle[load][size] = map(round, bytes_a_task(nodes, load))
     for load, by_size in costs.items():

@@ -3,7 +3,7 @@
 
     .ci/pages/blocks.py PAGE 'TEXT'      the only block of the page that contains the text
 
-commands.py finds such calls in the scripts of .ci/, and leaves their blocks to them.
+commands.py finds such calls in the scripts of .ci/ and in tests/e2e, and leaves their blocks to them.
 """
 
 import re

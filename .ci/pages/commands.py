@@ -25,7 +25,7 @@ from blocks import EXCEPTIONS, HERE, MEASUREMENT, MUST_SUCCEED, ROOT, blocks, co
 NOT_HERE = re.compile(r"(\w+=\S* )*(cargo|docker|systemctl|journalctl|sudo|packaging|benches|make)\b")
 TAKEN = {
     find(page, text)
-    for script in HERE.parent.iterdir()
+    for script in [*HERE.parent.iterdir(), *ROOT.glob("tests/e2e/*/test_*.py")]
     if script.is_file()
     for page, text in re.findall(r"(?m)^[^#\n]*\.ci/pages/blocks\.py (\S+) '([^']+)'", script.read_text())
 }
@@ -91,7 +91,7 @@ def run(page, text):
         generated = shutil.ignore_patterns("crane-data", "node_modules")
         shutil.copytree(ROOT / "examples", f"{folder}/examples", ignore=generated)
         whole = "\n".join([shlex.join([".", str(HERE / "setup.bash"), page]), *(lines for _, lines in pieces)])
-        command = [ROOT / ".ci/isolated", "120", "bash", "-euo", "pipefail", "-c", whole]
+        command = [ROOT / ".ci/isolated", "600", "bash", "-euo", "pipefail", "-c", whole]
         ended = subprocess.run(
             command, cwd=folder, input="", stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
         )

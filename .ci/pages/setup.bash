@@ -127,8 +127,8 @@ has_waiting() {
 postgres() {
     # The server is killed with the page, so its files and its shared memory must end with the namespaces.
     mount -t tmpfs tmpfs /dev/shm
-    unshare --ipc python -c 'import postgres, signal
-with postgres.database("/dev/shm", "postgres"): signal.pause()' &
+    unshare --ipc python -c 'import kit, signal
+with kit.Postgres("/dev/shm", durable=True, superuser="postgres", port=5432): signal.pause()' &
     disown
     export PGHOST=127.0.0.1 PGUSER=postgres
     await psql --command ''

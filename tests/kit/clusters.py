@@ -1,5 +1,6 @@
 """Several nodes that know each other. They replicate their store, unless their settings have a `store.url`."""
 
+from collections import Counter
 from collections.abc import Generator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
@@ -54,12 +55,15 @@ def cluster(
         yield [node.ready() for node in nodes]
 
 
-def wait_for_owners(nodes: Sequence[Node]) -> None:
-    """Waits until these members own all shards, and each of them has one."""
+def wait_for_owners(nodes: Sequence[Node], *, evenly: bool = False) -> None:
+    """Waits until these members own all shards, and each has one. With `evenly`, they have about equally many."""
 
-    def owners() -> set[str | None]:
+    def shares() -> Counter[str | None]:
         # While shards move, the response can be an error.
-        return {shard.get("owner") for shard in nodes[0].ask("GET", "/cluster").json.get("shards", [])}
+        return Counter(shard.get("owner") for shard in nodes[0].ask("GET", "/cluster").json.get("shards", []))
+
+    def is_settled(found: Counter[str | None]) -> bool:
+        return set(found) == names and (not evenly or min(found.values()) >= 0.8 * max(found.values()))
 
     names = {node.variables["CRANE__NODE__NAME"] for node in nodes}
-    eventually(owners, holds=lambda found: found == names, pause=0.5)
+    eventually(shares, holds=is_settled, pause=0.5)

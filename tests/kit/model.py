@@ -1,11 +1,12 @@
 """A fake provider of models, whose answers a test writes."""
 
+import json
 import re
 from collections.abc import Callable
 
 from . import wires
 from .web_server import Request, Response, Server
-from .wires import Reply
+from .wires import Reply, Usage
 
 EVENT_STREAM = {"content-type": "text/event-stream"}
 
@@ -28,6 +29,18 @@ class Model(Server):
         priced = f"price = {{ input = {price[0]}, output = {price[1]} }}" if price else ""
         members = [f'wire = "openai", url = "{self.url}/v1", model = "{name}"', priced, more]
         return f"models.{name} = {{ {', '.join(filter(None, members))} }}\n"
+
+
+def parrot(request: Request) -> Reply | Response:
+    """Repeats all that it is sent: the messages, for 1,000 and 500 tokens, or the path of a GET, in an error."""
+    if request.method == "GET":
+        return Response(500, f"cannot get {request.path}".encode(), {"content-type": "text/plain"})
+    return Reply(json.dumps(request.json["messages"]), usage=Usage(1000, 500))
+
+
+def prepared(reply: Reply) -> Response:
+    """Returns a stream of Chat Completions that a benchmark can send many times, at no further cost."""
+    return Response(200, b"".join(wires.chat_stream(reply)), EVENT_STREAM)
 
 
 def refusal(status: int, message: str = "refused") -> Response:

@@ -29,7 +29,7 @@ class Request:
 class Response:
     """A response, whose headers have names in lower case.
 
-    A body in pieces is sent as they come, in chunks if `transfer-encoding` says so, and ends the connection.
+    A body in pieces is sent as they come, in chunks if `transfer-encoding` says so.
     """
 
     status: int = 200
@@ -82,7 +82,8 @@ class _Handler(BaseHTTPRequestHandler):
         if not server.for_load:
             server.requests.append(request)
         response = server.responder(request)
-        self.close_connection |= not (server.for_load and isinstance(response.body, bytes))
+        has_length = isinstance(response.body, bytes) or "content-length" in response.headers
+        self.close_connection |= not (server.for_load and has_length)
         self._send(response)
 
     do_GET = do_PUT = do_PATCH = do_DELETE = do_POST

@@ -235,3 +235,12 @@ def frame(event: Json | str) -> bytes:
         return f"data: {event}\n\n".encode()
     name = f"event: {event['type']}\n" if "type" in event else ""
     return f"{name}data: {json.dumps(event)}\n\n".encode()
+
+
+def chat_stream(reply: Reply) -> list[bytes]:
+    """The frames of Chat Completions with usage and no more events than it takes, for the server of a benchmark."""
+    deltas: list[Json] = [{"role": "assistant", "content": piece} for piece in reply.pieces()]
+    deltas += [{"tool_calls": [{"index": index, **call}]} for index, call in enumerate(_chat_calls(reply))]
+    *first, last = deltas or [Json()]
+    end = chat_chunk(last, _chat_reason(reply)) | {"usage": _chat_usage(reply.usage or Usage(0, 0))}
+    return [*(frame(chat_chunk(delta)) for delta in first), frame(end), frame("[DONE]")]

@@ -1,6 +1,6 @@
 """Crane on PostgreSQL."""
 
-import postgres
+import kit
 
 from . import crane
 
@@ -14,4 +14,4 @@ def version():
 
 
 async def start(stack):
-    return await crane.start(stack, CRANE__STORE__URL=stack.enter_context(postgres.database()))
+    return await crane.start(stack, CRANE__STORE__URL=stack.enter_context(kit.Postgres(durable=True)).url)

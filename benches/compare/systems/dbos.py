@@ -3,7 +3,7 @@
 import asyncio
 from importlib import metadata
 
-import postgres
+import kit
 from dbos import DBOS
 
 from .common import STEPS
@@ -33,7 +33,7 @@ def version():
 
 
 async def start(stack):
-    url = stack.enter_context(postgres.database())
+    url = stack.enter_context(kit.Postgres(durable=True)).url
     DBOS(config={"name": "bench", "system_database_url": url, "log_level": "WARNING"})
     DBOS.launch()
     stack.callback(DBOS.destroy)

@@ -1,0 +1,116 @@
+"""A model that follows a script, and a bank. A test can hold both at any point, and they count what they do."""
+
+import json
+import re
+import secrets
+from dataclasses import dataclass
+
+import kit
+from kit import PATIENCE
+from kit.model import refusal
+from kit.stops import Stops
+
+# The answer of a provider that refuses a request has this in its text.
+PROVIDER_ERROR = "HIDDEN-error-of-the-provider"
+
+
+@dataclass
+class Reply:
+    """So many words, and then a call of each tool. With `status`, the provider refuses the request instead."""
+
+    words: int = 3
+    calls: tuple[str, ...] = ()
+    status: int = 200
+
+
+ANSWER = (Reply(),)
+LOOKUP = (Reply(2, ("get_order",)), Reply())
+ONE_REFUND = (Reply(1, ("refund",)), Reply())
+REFUND = (Reply(2, ("get_order",)), Reply(2, ("refund",)), Reply())
+
+
+class Script(Stops):
+    """The replies to a message that contains `ticket`. Each request gets other words, so a repeated one shows.
+
+    The points are "reply R, word W" before each word, "reply R, end" after the last one, and "TOOL begins" and
+    "TOOL ends" around a tool's effect. All count from 0. A point that is reached again gets " 2", " 3" and so on.
+    `paid` has "reply R" for each request, and `effects` the name of each tool that has had its effect.
+    """
+
+    def __init__(self, replies, stop_at):
+        super().__init__(stop_at)
+        self.ticket, self.replies = f"ticket-{secrets.token_hex(6)}", replies
+        self.requests, self.paid, self.effects = [], [], []
+        self.breaks_at = None
+        """The point in a reply at which the provider hangs up, once."""
+        self.texts = {}
+        """The whole text of each reply's latest attempt."""
+
+    def words(self, reply, count):
+        """The beginning of a reply's text."""
+        return "".join(re.findall(r"\S+ ?", self.texts[reply])[:count])
+
+    def speak(self, reply, words):
+        for index, word in enumerate(words):
+            self.reach(point := f"reply {reply}, word {index}")
+            if self.breaks_at == point:
+                self.breaks_at = None
+                raise ConnectionAbortedError
+            yield word
+        self.reach(f"reply {reply}, end")
+
+    def held(self):
+        assert self.has_stopped.wait(PATIENCE), f"{self.stop_at} was not reached, only {list(self.points)}"
+
+    def release(self):
+        self.move_stop("")
+
+
+class ScriptedModel(kit.Model):
+    """Also serves `/tool` for the tools of the apps. `settings` is its entry for crane.toml."""
+
+    def __init__(self):
+        super().__init__(
+            lambda request: self.use_tool(**request.json) if request.path == "/tool" else self.reply(request)
+        )
+        self.settings = self.config(price=(1, 1), more="max_output = 1000")
+        self.scripts = {}
+
+    def script(self, replies=ANSWER, hold=""):
+        script = Script(replies, hold)
+        self.scripts[script.ticket] = script
+        return script
+
+    def release(self):
+        for script in self.scripts.values():
+            script.release()
+
+    def server_close(self):
+        self.release()
+        super().server_close()
+
+    def use_tool(self, order, tool):
+        script = self.scripts[order]
+        script.reach(f"{tool} begins")
+        script.effects.append(tool)
+        script.reach(f"{tool} ends")
+        return kit.Response.json(None)
+
+    def reply(self, request):
+        """The last ticket that a user has named chooses the script, and the answers behind it count its replies."""
+        script, number = None, 0
+        for message in request.json["messages"]:
+            number += message["role"] == "assistant"
+            if message["role"] == "user" and (named := re.findall(r"ticket-[0-9a-f]{12}", json.dumps(message))):
+                script, number = self.scripts[named[-1]], 0
+        reply = script.replies[number]
+        script.requests.append(request)
+        if reply.status != 200:
+            return refusal(reply.status, PROVIDER_ERROR)
+
+        wording = secrets.token_hex(3)
+        words = [f"{wording}-{index}é " for index in range(reply.words)]
+        script.texts[number] = "".join(words)
+        script.paid.append(f"reply {number}")
+        calls = [kit.Call(tool, {"order": script.ticket}) for tool in reply.calls]
+        return kit.Reply(script.speak(number, words), calls, kit.Usage(1000, 1000))
