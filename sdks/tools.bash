@@ -27,9 +27,18 @@ copy_sources() {
         xargs -0 cp --parents -t "$1"
 }
 
+# An environment on the PATH may have no pip, unlike the Python that it is made from.
+install_uv() {
+    "$(python3 -c 'import sys; print(sys.base_prefix)')/bin/python3" -m pip install -q --disable-pip-version-check \
+        --root-user-action ignore --no-compile --upgrade --target "$1" "uv==${1##*-}"
+}
+
+# uv takes a fraction of pip's time, and unpacks a package once for all environments.
 install_python() {
-    "$2" -m venv --clear --without-pip "$1" &&
-        "$2" -m pip --python "$1" install -q --disable-pip-version-check --no-compile "${@:3}"
+    local uv=$cache/uv-0.13.8
+    install_once "$uv" install_uv &&
+        "$2" -m venv --clear --without-pip "$1" &&
+        "$uv/bin/uv" pip install --quiet --cache-dir "$uv/cache" --python "$1" "${@:3}"
 }
 
 python_environment() {
@@ -38,18 +47,10 @@ python_environment() {
     install_once "$directory" install_python "$@" && echo "$directory"
 }
 
-# pip needs minutes for so many files.
-install_locked() {
-    local uv
-    uv=$(python_environment python3 uv==0.13.8)/bin/uv &&
-        python3 -m venv --clear --without-pip "$1" &&
-        "$uv" pip install --quiet --no-cache --no-deps --python "$1" --requirements "$2"
-}
-
 locked_environment() {
     local directory
     directory=$cache/$1-$({ python3 --version; cat "$2"; } | sha256sum | cut -c -12)
-    install_once "$directory" install_locked "$2" && echo "$directory"
+    install_once "$directory" install_python python3 --no-deps --requirements "$2" && echo "$directory"
 }
 
 install_conda() {

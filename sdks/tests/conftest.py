@@ -6,25 +6,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from harness import COMMANDS, IS_FULL, Harness
-
-
-def pytest_itemcollected(item: pytest.Item) -> None:
-    """Is called only for the tests in this directory."""
-    item.add_marker(pytest.mark.shared)
-
-
-def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Leaves out the long tests, and the cases in which a second language would only show the same rule again."""
-    left_out = [] if IS_FULL else [item for item in items if _is_twin(item) or item.get_closest_marker("long")]
-    config.hook.pytest_deselected(items=left_out)
-    items[:] = [item for item in items if item not in left_out]
-
-
-def _is_twin(item: pytest.Item) -> bool:
-    case: dict[str, object] = getattr(getattr(item, "callspec", None), "params", {})
-    marks = item.iter_markers("only_in")
-    return any(case["language"] != mark.args[0] and mark.kwargs.items() <= case.items() for mark in marks)
+from harness import COMMANDS, Harness
 
 
 def pytest_runtest_setup(item: pytest.Item) -> None:

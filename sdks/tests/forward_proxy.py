@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from harness import eventually, reserve_port
+from kit import eventually, reserve_port
 
 
 @dataclass
@@ -31,8 +31,7 @@ class ForwardProxy:
 @contextmanager
 def forward_proxy(folder: Path) -> Generator[ForwardProxy, None, None]:
     """Runs a proxy that asks for a password."""
-    with reserve_port() as reservation:
-        port = reservation.getsockname()[1]
+    with reserve_port() as port:
         config, log = folder / "tinyproxy.conf", folder / "tinyproxy.log"
         config.write_text(f'Listen 127.0.0.1\nPort {port}\nTimeout 600\nBasicAuth me pass\nLogFile "{log}"\n')
 
@@ -42,7 +41,7 @@ def forward_proxy(folder: Path) -> Generator[ForwardProxy, None, None]:
 
         with subprocess.Popen(["tinyproxy", "-d", "-c", config]) as process:
             try:
-                eventually(lambda: process.poll() is not None or is_listening(), 0.01)
+                eventually(lambda: process.poll() is not None or is_listening())
                 assert process.poll() is None
                 yield ForwardProxy(f"127.0.0.1:{port}", log)
             finally:

@@ -2,11 +2,8 @@
 
 import json
 import os
-import socket
 import subprocess
 import sys
-import time
-from collections.abc import Callable
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
@@ -15,26 +12,14 @@ import crane
 from proxy import Proxy
 
 SDKS = Path(__file__).parent.parent
+BUILD = Path(os.environ["SDK_BUILD"])
+"""Where prepare.bash has put `typescript`, with its compiled tests."""
 IS_FULL = os.environ.get("CRANE_SDK_TESTS") == "all"
 """Whether every case runs in both languages, and the large tests at their full size."""
 COMMANDS = {
     "python": [sys.executable, str(SDKS / "tests/tools.py")],
-    "typescript": ["node", str(SDKS / "typescript/build/tools.js")],
+    "typescript": ["node", str(BUILD / "typescript/build/tools.js")],
 }
-
-
-def eventually(condition: Callable[[], object], pause: float = 0.05) -> None:
-    """Polls for a state that has no event."""
-    while not condition():
-        time.sleep(pause)
-
-
-def reserve_port() -> socket.socket:
-    """Returns a socket whose port no other test gets, while a server with SO_REUSEADDR can listen on it."""
-    reservation = socket.socket()
-    reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-    reservation.bind(("127.0.0.1", 0))
-    return reservation
 
 
 class WorkerProcess(subprocess.Popen[str]):

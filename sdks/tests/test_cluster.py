@@ -11,10 +11,11 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
 import pytest
+from kit import eventually
 
 import crane
 from cluster import Cluster
-from harness import Harness, eventually
+from harness import Harness
 
 RUNS = 50
 STEPS = 20

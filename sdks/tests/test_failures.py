@@ -3,8 +3,9 @@
 import signal
 
 import pytest
+from kit import eventually
 
-from harness import Harness, eventually
+from harness import Harness
 
 
 def test_keeps_lease_when_event_loop_is_blocked(system: Harness):
@@ -79,7 +80,7 @@ def test_counts_current_result_when_two_workers_send_one(system: Harness):
     run = system.submit("once", delivery="at_least_once")
     first.expect("started")
     first.send_signal(signal.SIGSTOP)
-    second = system.worker("second", lease=4)
+    second = system.worker("second")
     second.expect("started")
     first.open_gate()
     first.send_signal(signal.SIGCONT)

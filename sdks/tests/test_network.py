@@ -7,9 +7,10 @@ import subprocess
 from pathlib import Path
 
 import pytest
+from kit import reserve_port
 
 import crane
-from harness import Harness, reserve_port
+from harness import Harness
 
 # Everything but `proxy_pass` only keeps this instance apart from the machine's own.
 NGINX = """
@@ -66,7 +67,7 @@ def test_repeats_step_when_worker_dies_between_questions(system: Harness):
     run = system.submit("hold")
     first.expect("started")
     first.kill()
-    system.worker("second", lease=4).open_gate()
+    system.worker("second").open_gate()
     assert system.result(run) == "second"
     assert system.count(run, "step_attempt_lost") == 1
 
@@ -91,7 +92,7 @@ def test_stops_old_attempt_when_cut_outlasts_lease(system: Harness):
     run = system.submit("hold")
     first.expect("started")
     proxy.connected.clear()
-    system.worker("second", lease=4).open_gate()
+    system.worker("second").open_gate()
     assert system.result(run) == "second"
     proxy.connected.set()
     assert first.expect("cancelled")["reason"] != "timeout"
@@ -124,8 +125,9 @@ def test_moves_to_other_node_when_its_own_fails(system: Harness, failure: str):
     other.expect(lambda exchange: exchange.request["results"])
 
 
+@pytest.mark.only_in("python")
 def test_works_when_behind_nginx(system: Harness, tmp_path: Path):
-    port = system.stack.enter_context(reserve_port()).getsockname()[1]
+    port = system.stack.enter_context(reserve_port())
     (tmp_path / "nginx.conf").write_text(NGINX % (port, system.server.url))
     command = [shutil.which("nginx") or "/usr/sbin/nginx", "-p", str(tmp_path), "-c", "nginx.conf", "-e", "stderr"]
     system.stack.callback(system.stack.enter_context(subprocess.Popen(command)).kill)

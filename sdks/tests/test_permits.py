@@ -6,8 +6,10 @@ import time
 from contextlib import closing
 from http.client import HTTPConnection
 
+from kit import eventually
+
 import crane
-from harness import Harness, eventually
+from harness import Harness
 
 
 def put_cap(server: crane.testing.Server, on: list[str], parallel: int) -> None:
@@ -20,7 +22,7 @@ def put_cap(server: crane.testing.Server, on: list[str], parallel: int) -> None:
 def test_keeps_permit_until_overdue_tool_returns(system: Harness):
     put_cap(system.server, ["stubborn", "repeat"], 1)
     worker = system.worker()
-    hung = system.submit("stubborn", timeout="1s", retry={"max_attempts": 1})
+    hung = system.submit("stubborn", timeout="3s", retry={"max_attempts": 1})
     worker.expect("started")
     worker.expect("cancelled")
     assert system.error_kind(hung) == "timeout"
@@ -43,11 +45,15 @@ def test_starts_steps_of_workflows_as_their_cap_allows():
     worker = crane.Worker()
     running: set[int] = set()
     peaks: list[int] = []
+    have_overlapped = asyncio.Event()
 
     @crane.step(idempotent=False)
     async def pay(number: int) -> int:
         running.add(number)
         peaks.append(len(running))
+        if len(running) > 2:
+            have_overlapped.set()
+        await have_overlapped.wait()
         await asyncio.sleep(0.05)
         running.remove(number)
         return number

@@ -1,7 +1,7 @@
 """Runs the examples of a README as they stand, in an empty folder.
 
 A block that begins with a file's name in a comment is saved; `sh` blocks are run; a `text` block is part of the
-output of the command before it. The examples begin behind the installation, which .ci/sdks performs.
+output of the command before it. The examples begin behind the installation, which .ci/installs performs.
 """
 
 import os
@@ -12,9 +12,10 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
+from kit import eventually, reserve_port
 
 import crane
-from harness import SDKS, eventually, reserve_port
+from harness import SDKS
 
 
 @pytest.mark.timeout(300)
@@ -43,7 +44,7 @@ def test_examples_work_when_copied(language: str, tmp_path: Path):
 
 def serve(command: str, folder: Path, environment: dict[str, str], stack: ExitStack) -> str:
     """Runs the command of the second terminal on a free port, and waits until it is ready."""
-    address = f"127.0.0.1:{stack.enter_context(reserve_port()).getsockname()[1]}"
+    address = f"127.0.0.1:{stack.enter_context(reserve_port())}"
     environment = {**environment, "CRANE__API__LISTEN": address}
     server = stack.enter_context(subprocess.Popen(["bash", "-c", f"exec {command}"], cwd=folder, env=environment))
     stack.callback(server.terminate)

@@ -100,7 +100,7 @@ def model() -> Iterator[Model]:
 def way(request: pytest.FixtureRequest, model: Model) -> Iterator[Way]:
     with ExitStack() as stack, warnings.catch_warnings():
         warnings.simplefilter("ignore", crane.ReplayWarning)
-        yield Way(stack, f'{model.config}[tenants]\nlabel = "customer"\n', request.param == "replayed")
+        yield Way(stack, f'{model.config()}[tenants]\nlabel = "customer"\n', request.param == "replayed")
         stack.close()
 
 

@@ -1,11 +1,10 @@
 """The client with an agent, whose model is a script."""
 
-import json
 import threading
 from collections.abc import Iterator
-from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import pytest
+from kit import Call, Model, Reply, Request
 
 import crane
 from crane._text import fresh
@@ -14,32 +13,21 @@ from crane.sync import Client
 TEXT_ARRIVED = threading.Event()
 
 
-class Model(BaseHTTPRequestHandler):
-    def do_POST(self):
-        last = json.loads(self.rfile.read(int(self.headers["content-length"])))["messages"][-1]
-        self.wfile.write(b"HTTP/1.0 200 OK\r\ncontent-type: text/event-stream\r\n\r\n")
-        if last["role"] == "tool":
-            self.send({"content": "😀 "})
-            TEXT_ARRIVED.wait(60)
-            self.send({"content": "done"}, "stop")
-        else:
-            call = {"index": 0, "id": "c", "function": {"name": "echo", "arguments": '{"n": 1}'}}
-            self.send({"tool_calls": [call]}, "tool_calls")
-        self.wfile.write(b"data: [DONE]\n\n")
+def pieces() -> Iterator[str]:
+    yield "😀 "
+    TEXT_ARRIVED.wait(60)
+    yield "done"
 
-    def send(self, delta: object, end: str | None = None):
-        chunk = {"choices": [{"index": 0, "delta": delta, "finish_reason": end}]}
-        self.wfile.write(f"data: {json.dumps(chunk)}\n\n".encode())
+
+def reply(request: Request) -> Reply:
+    has_result = request.json["messages"][-1]["role"] == "tool"
+    return Reply(pieces()) if has_result else Reply(calls=[Call("echo", {"n": 1}, "c")])
 
 
 @pytest.fixture(scope="module")
 def client() -> Iterator[Client]:
-    with HTTPServer(("127.0.0.1", 0), Model) as model:
-        threading.Thread(target=model.serve_forever, daemon=True).start()
-        config = f'[models.m]\nwire = "openai"\nurl = "http://127.0.0.1:{model.server_port}/v1"\nmodel = "m"'
-        with crane.testing.server(config=config) as server, server.client() as client:
-            yield client
-        model.shutdown()
+    with Model(reply) as model, crane.testing.server(config=model.config()) as server, server.client() as client:
+        yield client
 
 
 def test_follows_agent_when_approved_and_given_more_budget(client: Client):

@@ -105,7 +105,7 @@ def model() -> Iterator[Model]:
 
 @pytest.fixture(scope="module")
 def client(model: Model) -> Iterator[Client]:
-    config = f'{model.config}[limits]\npayload_bytes = "9MiB"'
+    config = f'{model.config()}[limits]\npayload_bytes = "9MiB"'
     with crane.testing.server(worker, config=config, replay=True) as server, server.client() as client:
         yield client
 
@@ -171,7 +171,7 @@ def test_a_person_and_a_model_get_a_file(client: Client, model: Model):
     assert json.loads(str(wait.text).removeprefix("Read it? ")) == scan.to_json()
     client.approve(wait, wait.step)
     assert handle.result() == "said parts"
-    sent = model.requests[-1]
+    sent = model.requests[-1].json
     assert (sent["temperature"], sent["reasoning_effort"]) == (0, "low") and "data:image/png" in json.dumps(sent)
 
 
@@ -180,7 +180,7 @@ def test_an_agents_tool_gets_fixed_arguments_and_labels(client: Client, model: M
     step = crane.agent_step("chat", prompt="My orders?", tools=[entry], continue_=None)
     run = client.wait(client.submit([step], input={"user": "ada"}, labels={"region": "eu"}))
     assert "orders of ada in eu" in run.result["text"]
-    assert "customer" not in json.dumps(model.requests[-1]["tools"])
+    assert "customer" not in json.dumps(model.requests[-1].json["tools"])
     with pytest.raises(TypeError, match='cannot fix "user" of tool "orders"; its parameters are customer'):
         orders.for_agent(input={"user": "ada"})
 

@@ -13,6 +13,8 @@ from crane._errors import Unreachable
 from crane._http import Endpoint
 from crane._response import Response
 
+pytestmark = pytest.mark.interpreter
+
 Read = Callable[[float], Awaitable[bytes]]
 
 

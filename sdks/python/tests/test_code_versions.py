@@ -16,6 +16,8 @@ import pytest
 
 import crane
 
+pytestmark = pytest.mark.interpreter
+
 FLOW = "def flow(text: str = '') -> str:\n    return text\n"
 SCRIPT = {"shop.py": FLOW, "prices.py": "TEA = 5\n"}
 PACKAGE = {"shop/__init__.py": "", "shop/flows/order.py": FLOW, "shop/steps/prices.py": "TEA = 5\n"}

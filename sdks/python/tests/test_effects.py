@@ -19,10 +19,12 @@ import pytest
 import requests
 import urllib3
 from exceptiongroup import ExceptionGroup
+from kit import reserve_port
 from pydantic import BaseModel, field_serializer
 
 import crane
-from harness import reserve_port
+
+pytestmark = pytest.mark.interpreter
 
 worker = crane.Worker()
 keys: list[str] = []
@@ -189,7 +191,7 @@ def test_knows_when_a_request_got_no_answer(client: crane.sync.Client, library: 
         with service(talk) as port:
             assert kind(port, 0.05 if reply is None else 60) == "outcome_unknown", how
     with reserve_port() as closed:
-        assert kind(closed.getsockname()[1]) == "transient"
+        assert kind(closed) == "transient"
 
 
 def test_knows_when_other_protocols_got_no_answer(client: crane.sync.Client):

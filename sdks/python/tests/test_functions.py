@@ -15,6 +15,8 @@ import pytest
 
 import crane
 
+pytestmark = pytest.mark.interpreter
+
 if TYPE_CHECKING:
     from decimal import Decimal
 

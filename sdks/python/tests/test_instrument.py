@@ -28,8 +28,13 @@ worker = crane.Worker()
 programs: dict[str, Callable[[crane.Flow], Awaitable[object]]] = {}
 
 
-@worker.workflow(lease="3s")
+@worker.workflow(lease=300)
 async def asking(ctx: crane.Flow, program: str) -> Any:
+    return await programs[program](ctx)
+
+
+@worker.workflow(lease="3s")
+async def expiring(ctx: crane.Flow, program: str) -> Any:
     return await programs[program](ctx)
 
 
@@ -47,7 +52,7 @@ def provider() -> Iterator[Model]:
 @pytest.fixture(scope="module")
 def server(provider: Model) -> Iterator[crane.testing.Server]:
     crane.instrument()
-    with crane.testing.server(worker, config=provider.config) as server:
+    with crane.testing.server(worker, config=provider.config()) as server:
         yield server
 
 
@@ -121,22 +126,22 @@ def test_every_kind_of_client_is_answered_from_the_record(model: Model, server: 
 
     @crane.step(retry={"initial": 0.01})
     async def nested() -> str:
-        said = await ask(model.url, "nested")
+        said = await ask(model.base_url, "nested")
         assert crane.current().attempt > 1
         return said
 
     async def program(ctx: crane.Flow) -> object:
-        said = [await ask(model.url, "a", transport=refusing), ask_blocking(model.url, "b"), await nested()]
-        said.append(await asyncio.to_thread(ask_blocking, model.url, "c"))
+        said = [await ask(model.base_url, "a", transport=refusing), ask_blocking(model.base_url, "b"), await nested()]
+        said.append(await asyncio.to_thread(ask_blocking, model.base_url, "c"))
         if ctx.attempt == 1:
             raise crane.Transient("once more", retry_after=0.01)
         return said
 
     handle = start(program)
     assert handle.result() == ["said a", "said b", "said nested", "said c"]
-    assert [request["authorization"] for request in model.requests] == [None] * 4
-    assert asyncio.run(ask(model.url, "outside")) == "said outside"
-    assert model.requests[-1]["authorization"] == "Bearer own"
+    assert [request.headers.get("authorization") for request in model.requests] == [None] * 4
+    assert asyncio.run(ask(model.base_url, "outside")) == "said outside"
+    assert model.requests[-1].headers.get("authorization") == "Bearer own"
 
 
 def test_an_output_is_stored_before_a_request_leaves(
@@ -158,9 +163,9 @@ def test_an_output_is_stored_before_a_request_leaves(
 
     async def program(_: crane.Flow) -> object:
         async with httpx.AsyncClient(verify=False) as http:
-            await http.post(f"{model.url}/chat/completions", json=question("first"))
+            await http.post(f"{model.base_url}/chat/completions", json=question("first"))
             monkeypatch.setattr(Transport, "open", looking)
-            await http.post(f"{model.url}/chat/completions", json=question(prompt := draw()))
+            await http.post(f"{model.base_url}/chat/completions", json=question(prompt := draw()))
             return prompt
 
     with server.client() as client:
@@ -179,7 +184,7 @@ def test_a_stream_goes_on_after_its_connection_breaks(model: Model, monkeypatch:
 
     monkeypatch.setattr(Incoming, "read", breaking)
     model.midway = has_broken.wait
-    assert start(lambda _: ask(model.url, "whole", lambda: breaks.append(True))).result() == "said whole"
+    assert start(lambda _: ask(model.base_url, "whole", lambda: breaks.append(True))).result() == "said whole"
     assert len(model.requests) == 1
 
 
@@ -189,13 +194,14 @@ def test_a_stream_that_dies_with_the_node_is_never_continued_by_another(model: M
 
     async def program(_: crane.Flow) -> object:
         try:
-            ends.append(await ask(model.url, "again", has_begun.set))
+            ends.append(await ask(model.base_url, "again", has_begun.set))
         except BaseException as error:
             ends.append(isinstance(error, Exception))
             raise
 
     model.midway = is_back.wait
-    handle = start(program)
+    programs["dying"] = program
+    handle = expiring.start("dying")
     has_begun.wait()
     server.kill()
     is_back.set()
@@ -219,7 +225,7 @@ def test_a_budget_ends_a_function_that_swallows_errors_after_its_payment(model: 
         await is_paying.wait()
         for turn in range(5):
             try:
-                await ask(model.url, f"turn {turn}")
+                await ask(model.base_url, f"turn {turn}")
             except Exception as error:
                 errors.append(error)
             is_refused.set()
@@ -248,7 +254,9 @@ def test_a_function_is_not_suspended_while_a_model_answers(
     model.midway = lambda: (has_begun.set(), time.sleep(1))
 
     async def program(ctx: crane.Flow) -> object:
-        answer = asyncio.create_task(ask(model.url, "slowly") if is_seen else asyncio.to_thread(ask_unseen, "slowly"))
+        answer = asyncio.create_task(
+            ask(model.base_url, "slowly") if is_seen else asyncio.to_thread(ask_unseen, "slowly")
+        )
         await asyncio.to_thread(has_begun.wait, 60)
         await asyncio.wait([answer, asyncio.ensure_future(ctx.sleep("3s"))], return_when=asyncio.FIRST_COMPLETED)
         return [await answer, ctx.attempt]
@@ -267,7 +275,7 @@ def test_the_guard_waits_for_a_branch_that_asks_a_model(
         return room
 
     async def slowly() -> int:
-        await ask(model.url, "slowly")
+        await ask(model.base_url, "slowly")
         return await book(1)
 
     async def program(ctx: crane.Flow) -> object:
@@ -285,14 +293,15 @@ def test_a_worker_that_stops_sends_no_further_request(model: Model):
     @leaving.workflow
     async def talk() -> None:
         for turn in range(3):
-            said.append(await ask(model.url, str(turn)))
+            said.append(await ask(model.base_url, str(turn)))
 
     async def main() -> None:
-        has_begun = threading.Event()
-        model.midway = lambda: (has_begun.set(), time.sleep(0.3))
+        has_begun, is_leaving = threading.Event(), threading.Event()
+        model.midway = lambda: (has_begun.set(), is_leaving.wait(), time.sleep(0.3))
         async with leaving.running():
             handle = await talk.start_async()
             await asyncio.to_thread(has_begun.wait)
+            is_leaving.set()
         assert len(model.requests) == 1
         model.midway = lambda: None
         async with leaving.running():
@@ -323,7 +332,7 @@ def test_the_token_is_in_no_log_and_no_error(
 
 
 def test_a_call_past_the_node_is_listed_and_logged_once(model: Model, caplog: pytest.LogCaptureFixture):
-    other = model.url.replace("/v1", "/other")
+    other = model.base_url.replace("/v1", "/other")
 
     async def program(_: crane.Flow) -> object:
         survey = httpx.AsyncClient(transport=httpx.MockTransport(lambda _: httpx.Response(201)))
@@ -356,7 +365,7 @@ def test_an_id_that_the_framework_has_invented_does_not_count(model: Model, serv
         await balance(SimpleNamespace(tool_call_id="before any answer"))
         asked = question("hi") | {"tools": [{"type": "function", "function": {"name": "balance"}}] * 2}
         async with httpx.AsyncClient(verify=False) as http:
-            await http.post(f"{model.url}/chat/completions", json=asked)
+            await http.post(f"{model.base_url}/chat/completions", json=asked)
         for id in ("call-1", "invented"):
             await balance(SimpleNamespace(tool_call_id=id))
 

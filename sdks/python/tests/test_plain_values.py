@@ -19,6 +19,8 @@ from crane._workflows.copies import Copies, Held
 from crane._workflows.plain import Snapshot, round_trip
 from crane._workflows.returns import not_plain
 
+pytestmark = pytest.mark.interpreter
+
 
 class Text(str):
     pass

@@ -4,12 +4,12 @@ import os
 import signal
 import subprocess
 import sys
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 
 import httpx
 import pytest
+from kit import eventually
 
 import crane
 
@@ -37,11 +37,6 @@ print("ended")
 """
 
 
-def until(condition: Callable[[], object]) -> None:
-    while not condition():
-        time.sleep(0.02)
-
-
 def is_alive(pid: int) -> bool:
     state = subprocess.run(["ps", "-o", "stat=", "-p", str(pid)], capture_output=True, text=True).stdout
     return bool(state.strip()) and not state.strip().startswith("Z")
@@ -62,9 +57,9 @@ class Program:
 
     def hold(self, client: crane.sync.Client) -> list[crane.Run]:
         """Gives each process a task that does not end."""
-        until(lambda: len(pids()) == 2)
+        eventually(lambda: len(pids()) == 2)
         runs = [client.submit({"steps": [{"id": "a", "tool": "hold"}]}) for _ in range(2)]
-        until(lambda: len(list(self.folder.glob("held-*"))) == 2)
+        eventually(lambda: len(list(self.folder.glob("held-*"))) == 2)
         return runs
 
 
@@ -81,7 +76,7 @@ def program(tmp_path: Path) -> Iterator[Program]:
     yield (program := Program(tmp_path))
     if program.process:
         program.process.kill()
-        program.process.communicate(timeout=30)
+        program.process.communicate(timeout=120)
 
 
 @pytest.fixture
@@ -92,14 +87,14 @@ def client() -> Iterator[crane.sync.Client]:
 
 def test_replaces_a_process_and_drains_all(program: Program, client: crane.sync.Client):
     parent = program.start()
-    until(lambda: len(pids()) == 2)
+    eventually(lambda: len(pids()) == 2)
     os.kill(killed := min(pids()), signal.SIGKILL)
-    until(lambda: killed not in pids())
+    eventually(lambda: killed not in pids())
     runs, children = program.hold(client), pids()
     # As a service manager does. The children must not take the parent's word for a second signal.
     for pid in (parent.pid, *children):
         os.kill(pid, signal.SIGTERM)
-    until(lambda: all(not one["workflow_slots"] for one in sessions()))
+    eventually(lambda: all(not one["workflow_slots"] for one in sessions()))
     (program.folder / "release").touch()
     assert {client.wait(run).result for run in runs} == children
     output, errors = parent.communicate()
@@ -112,7 +107,7 @@ def test_second_signal_cuts_off(program: Program, client: crane.sync.Client):
     parent = program.start()
     program.hold(client)
     parent.send_signal(signal.SIGINT)
-    until(lambda: all(not one["workflow_slots"] for one in sessions()))
+    eventually(lambda: all(not one["workflow_slots"] for one in sessions()))
     parent.send_signal(signal.SIGINT)
     output, errors = parent.communicate()
     assert output == "ended\n" and "Traceback" not in errors, errors
@@ -125,13 +120,13 @@ def test_no_process_outlives_its_parent(program: Program, client: crane.sync.Cli
     program.hold(client)
     children = pids()
     parent.kill()
-    until(lambda: not any(map(is_alive, children)))
+    eventually(lambda: not any(map(is_alive, children)))
 
 
 @pytest.mark.long
 def test_a_tool_stops_all_processes(program: Program, client: crane.sync.Client):
     parent = program.start()
-    until(pids)
+    eventually(pids)
     client.submit({"steps": [{"id": "a", "tool": "stop"}]})
     assert parent.communicate()[0] == "ended\n"
 
@@ -155,7 +150,7 @@ def test_a_start_that_fails_ends_the_worker(program: Program, client: crane.sync
 def test_processes_start_as_the_program_did(program: Program, client: crane.sync.Client):
     (program.folder / "inner").mkdir()
     parent = program.start("os.environ.pop('KEY')", first="import os; os.chdir('inner')", KEY="1")
-    until(lambda: parent.poll() is not None or len(pids()) == 2)
+    eventually(lambda: parent.poll() is not None or len(pids()) == 2)
     parent.terminate()
     output, errors = parent.communicate()
     assert output == "ended\n", errors

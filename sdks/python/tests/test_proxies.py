@@ -7,10 +7,10 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
+from kit import reserve_port
 
 import crane
 from forward_proxy import ForwardProxy, forward_proxy
-from harness import reserve_port
 
 PLAN = [{"id": "a", "tool": "repeat", "input": {"text": "x" * 600_000}}]
 
@@ -85,14 +85,14 @@ def test_reads_the_variable_and_reports_a_wrong_password(
 
 def test_moves_to_the_next_node_when_the_proxy_cannot_reach_one(url: str, proxy: ForwardProxy):
     with reserve_port() as closed:
-        dead = f"{url.rpartition(':')[0]}:{closed.getsockname()[1]}"
+        dead = f"{url.rpartition(':')[0]}:{closed}"
         with crane.sync.Client(f"{dead},{url}", proxy=proxy.url) as client:
             assert client.list() == []
 
 
 def test_names_the_proxy_without_its_password():
     with reserve_port() as closed:
-        address = f"127.0.0.1:{closed.getsockname()[1]}"
+        address = f"127.0.0.1:{closed}"
         with pytest.raises(crane.Unreachable, match=f"through the proxy {address}") as unreachable:
             crane.sync.Client(f"http://{address}", proxy=f"http://me:s3cret@{address}", retry_for=0).list()
     assert "s3cret" not in str(unreachable.value)

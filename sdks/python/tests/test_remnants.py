@@ -7,6 +7,8 @@ from pathlib import Path
 
 import pytest
 
+pytestmark = pytest.mark.interpreter
+
 PROGRAM = """
 import asyncio, contextvars, gc, sys, threading
 import crane

@@ -2,12 +2,12 @@
 
 import asyncio
 import math
-import time
 from dataclasses import dataclass
 from datetime import date, datetime, timezone
 from typing import Any
 
 import pytest
+from kit import eventually
 from pydantic import BaseModel, computed_field
 from replays import Seen, Way, effect, effects
 
@@ -29,8 +29,8 @@ class Order:
 def approved(way: Way, program: Any) -> Seen:
     """Runs a program, and approves its call once it has had the effect "changed"."""
     handle, client = way.start(program), way.server.client()
-    while "changed" not in effects or not (waits := [one for one in client.waits() if one.run_id == handle.run_id]):
-        time.sleep(0.02)
+    eventually(lambda: "changed" in effects)
+    waits = eventually(lambda: [one for one in client.waits() if one.run_id == handle.run_id])
     client.approve(handle.run_id, waits[0].step)
     return way.end(handle)
 
@@ -137,7 +137,7 @@ def test_parent_that_waits_for_its_child_frees_its_place():
 
     with crane.testing.server(worker) as server:
         server.client().put_cap("one", on=["parent", "child"], parallel=1)
-        assert parent.start().result(timeout=30) == 1
+        assert parent.start().result() == 1
 
 
 @pytest.mark.parametrize("way", ["undisturbed"], indirect=True)

@@ -169,7 +169,7 @@ def test_jobs_of_a_thread_pool_are_recorded(way: Way, model: Model):
 
     def ask(prompt: str) -> bool:
         body = {"model": "m", "stream": True, "messages": [{"role": "user", "content": prompt}]}
-        return prompt in requests.post(f"{model.url}/chat/completions", json=body).text
+        return prompt in requests.post(f"{model.base_url}/chat/completions", json=body).text
 
     def program(_: object):
         with ThreadPoolExecutor(3) as pool:

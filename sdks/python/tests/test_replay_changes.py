@@ -4,7 +4,6 @@ import asyncio
 import contextvars
 import json
 import threading
-import time
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -15,6 +14,7 @@ from types import SimpleNamespace
 from typing import Any, cast
 
 import pytest
+from kit import eventually
 from pydantic import BaseModel, SecretStr
 from replays import Way, effects, pause
 
@@ -210,10 +210,7 @@ def test_constant_does_not_tie_overlapping_steps_together(way: Way, common: obje
         await lasting
 
     handle = way.start(program)
-    deadline = time.monotonic() + 60
-    while not began.is_set() or handle.get().status != "waiting":
-        assert time.monotonic() < deadline
-        time.sleep(0.02)
+    eventually(lambda: began.is_set() and handle.get().status == "waiting")
     handle.signal("go", "now")
     seen = way.end(handle)
     assert (seen.result, list(seen.warnings)) == (None, ["unrecorded_change"] if isinstance(common, list) else [])
@@ -251,7 +248,7 @@ def test_caller_that_leaves_a_changing_step_gives_a_warning(way: Way):
 def test_change_after_a_timeout_gives_a_warning(way: Way):
     has_timed_out, has_ended = threading.Event(), threading.Event()
 
-    @crane.step(timeout=0.05, retry=1)
+    @crane.step(timeout=2, retry=1)
     def late(found: list[int]) -> None:
         has_timed_out.wait()
         found.append(1)
@@ -263,8 +260,7 @@ def test_change_after_a_timeout_gives_a_warning(way: Way):
         has_ended.wait()
 
     handle = way.start(program)
-    while not handle.get().warnings:
-        time.sleep(0.02)
+    eventually(lambda: handle.get().warnings)
     has_ended.set()
     assert "after its timeout" in way.end(handle).warnings["unrecorded_change"]
 

@@ -15,6 +15,8 @@ import crane
 from crane._instrument import providers
 from crane._workflows import timers, upkeep
 
+pytestmark = pytest.mark.interpreter
+
 
 @pytest.fixture(autouse=True)
 def impatient(monkeypatch: pytest.MonkeyPatch):
@@ -194,7 +196,7 @@ def test_timer_that_has_beaten_an_answer_waits_for_its_request(way: Way, model: 
         # The replay's client is slower than its timer.
         await asyncio.to_thread(time.sleep, 0.2 if effects else 0)
         body = {"model": "m", "stream": True, "messages": [{"role": "user", "content": "a"}]}
-        await by_httpx(f"{model.url}/chat/completions", body)
+        await by_httpx(f"{model.base_url}/chat/completions", body)
 
     async def program(_: object):
         task = asyncio.create_task(ask())
@@ -217,7 +219,7 @@ def test_requests_keep_their_order_while_providers_are_listed(way: Way, model: M
 
     async def step_of(client: httpx.AsyncClient) -> str:
         body = {"model": "m", "stream": True, "messages": [{"role": "user", "content": "a"}]}
-        return (await client.post(f"{model.url}/chat/completions", json=body)).headers["x-crane-step"][-1]
+        return (await client.post(f"{model.base_url}/chat/completions", json=body)).headers["x-crane-step"][-1]
 
     async def program(_: object):
         async with httpx.AsyncClient(verify=False) as client:
@@ -240,7 +242,7 @@ def test_timer_that_fires_while_providers_are_listed_beats_the_answer_again(
     async def program(_: object):
         body = {"model": "m", "stream": True, "messages": [{"role": "user", "content": "a"}]}
         async with httpx.AsyncClient(verify=False) as client:
-            request = asyncio.create_task(client.post(f"{model.url}/chat/completions", json=body))
+            request = asyncio.create_task(client.post(f"{model.base_url}/chat/completions", json=body))
             await asyncio.sleep(0)
             # In a replay, the recorded answer would be there long before the timer.
             done, _ = await asyncio.wait([request], timeout=3000 if "answered" in effects else 0.001)
@@ -260,7 +262,7 @@ def test_answer_that_has_beaten_a_timer_beats_it_again(way: Way, model: Model):
     async def program(_: object):
         body = {"model": "m", "stream": True, "messages": [{"role": "user", "content": "a"}]}
         # The replay is slower than its timer.
-        await asyncio.wait_for(by_httpx(f"{model.url}/chat/completions", body), 0.001 if effects else 3000)
+        await asyncio.wait_for(by_httpx(f"{model.base_url}/chat/completions", body), 0.001 if effects else 3000)
         return await effect("in time")
 
     way.check(program, "in time", "in time")
@@ -275,7 +277,7 @@ def test_answers_of_models_come_in_their_recorded_order(way: Way, model: Model, 
 
     async def ask(prompt: str) -> str:
         body = {"model": "m", "stream": True, "messages": [{"role": "user", "content": prompt}]}
-        assert "said " in await post(f"{model.url}/chat/completions", body)
+        assert "said " in await post(f"{model.base_url}/chat/completions", body)
         return prompt
 
     async def program(_: object):

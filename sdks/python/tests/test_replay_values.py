@@ -17,6 +17,8 @@ from typing_extensions import TypedDict
 
 import crane
 
+pytestmark = pytest.mark.interpreter
+
 if sys.version_info < (3, 11):
     from exceptiongroup import ExceptionGroup
 

@@ -4,12 +4,12 @@ import asyncio
 import os
 import subprocess
 import sys
-import time
 from collections.abc import Iterator
 from typing import Any
 
 import httpx
 import pytest
+from kit import eventually
 
 import crane
 from crane._transport import Transport
@@ -38,8 +38,7 @@ def test_worker_lingers_without_taking_runs(client: crane.sync.Client, monkeypat
     assert [one["session"] for one in sessions("lingering")] == [before["session"]]
     assert worker.workflow(lambda: 2, name="later").run() == 2
     monkeypatch.setattr(serving, "LINGER_SECONDS", 0)
-    while sessions("lingering"):
-        time.sleep(0.02)
+    eventually(lambda: not sessions("lingering"))
 
 
 def test_script_exits_while_its_worker_lingers_and_imports_no_models(client: crane.sync.Client):

@@ -55,7 +55,7 @@ def impatient(monkeypatch: pytest.MonkeyPatch):
 @pytest.fixture(scope="module")
 def client(model: Model) -> Iterator[crane.sync.Client]:
     crane.instrument()
-    with crane.testing.server(worker, config=model.config) as server, server.client() as client:
+    with crane.testing.server(worker, config=model.config()) as server, server.client() as client:
         yield client
 
 
@@ -75,7 +75,7 @@ def attempts(client: crane.sync.Client, run: Any) -> int:
 
 
 def test_only_an_expensive_function_stays(client: crane.sync.Client, model: Model):
-    large, talking = waiting(client, waiter, BIG), waiting(client, waiter, 1, model.url)
+    large, talking = waiting(client, waiter, BIG), waiting(client, waiter, 1, model.base_url)
     until(client, small := waiting(client, waiter, 1), "code_suspended")
     assert [attempts(client, run) for run in (large, talking, small)] == [1, 1, 2]
 

@@ -6,7 +6,6 @@ import os
 import signal
 import subprocess
 import sys
-import time
 import uuid
 import warnings
 from collections.abc import Callable, Iterator
@@ -17,6 +16,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from kit import eventually
 from pydantic import BaseModel, SecretStr
 from scripted_model import Model
 
@@ -79,7 +79,7 @@ class Login(BaseModel):
 
 @pytest.fixture(scope="module", params=["undisturbed", "replayed"])
 def server(request: pytest.FixtureRequest, model: Model) -> Iterator[Server]:
-    config = f'{model.config}[tenants]\nlabel = "customer"\n'
+    config = f'{model.config()}[tenants]\nlabel = "customer"\n'
     with crane.testing.server(worker, config=config, replay=request.param == "replayed") as server:
         yield server
         # Each test has read the warnings of its runs.
@@ -231,7 +231,7 @@ def test_agent_continues_the_thread_and_is_steered(model: Model):
     model.requests.clear()
     awaiting.run(key, "one")
     assert awaiting.run(key, "two") == "said two"
-    said = [one["content"] for one in model.requests[-1]["messages"] if one["role"] == "user"]
+    said = [one["content"] for one in model.requests[-1].json["messages"] if one["role"] == "user"]
     assert said == ["one", "also this", "two"]
     assert awaiting.thread(key).get().state[-1]["content"] == "said two"
 
@@ -242,7 +242,7 @@ def test_agent_continues_the_thread_and_is_steered(model: Model):
     blocking.run(key, "")
     programs[key] = program
     awaiting.run(key, "three")
-    assert [one["content"] for one in model.requests[-1]["messages"]] == ["two", "said two", "three"]
+    assert [one["content"] for one in model.requests[-1].json["messages"]] == ["two", "said two", "three"]
 
 
 @crane.step
@@ -429,9 +429,7 @@ def test_requests_of_a_workflow_happen_once_and_within_its_tenant(server: Server
 
     thread = awaiting.thread(key := new(wait), tenant="acme")
     run = outsider.options(labels={"customer": "acme"}).start(new(program))
-    while not ((view := thread.get()).waiting and view.running and view.running.workflow):
-        assert run.get().status != "failed"
-        time.sleep(0.02)
+    eventually(thread.get, run.get, holds=lambda view: view.waiting and view.running and view.running.workflow)
     run.signal("go")
     assert (run.result(), warned(run)) == (["seed", 1, 3, True], {})
     assert [turn.status == "cancelled" for turn in thread.turns()] == [False, True, False]

@@ -1,4 +1,4 @@
-"""The token in CRANE_TOKEN_FILE. tests/identity renews it under running workers and streams."""
+"""The token in CRANE_TOKEN_FILE. tests/e2e/identity renews it under running workers and streams."""
 
 import re
 from pathlib import Path

@@ -10,6 +10,8 @@ from pydantic import BaseModel, Field
 
 import crane
 
+pytestmark = pytest.mark.interpreter
+
 worker = crane.Worker()
 
 

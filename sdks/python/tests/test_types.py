@@ -27,7 +27,7 @@ from typing_extensions import TypedDict
 
 import crane
 
-pytestmark = pytest.mark.filterwarnings("ignore:.*excluded field")
+pytestmark = [pytest.mark.interpreter, pytest.mark.filterwarnings("ignore:.*excluded field")]
 T = TypeVar("T")
 
 

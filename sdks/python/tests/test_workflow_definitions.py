@@ -21,6 +21,8 @@ from crane._values import encode
 from crane._workflows.identity import Parameters, digest
 from crane._workflows.options import Form
 
+pytestmark = pytest.mark.interpreter
+
 
 class Cat(BaseModel):
     kind: Literal["cat"] = "cat"

@@ -1,17 +1,15 @@
 """Workflows that the testing kit replays after each call, with a model that is a script."""
 
 import asyncio
-import json
 import logging
-import threading
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterator
 from dataclasses import dataclass
 from datetime import date
-from http.server import BaseHTTPRequestHandler, HTTPServer
 from typing import Any
 
 import pytest
+from kit import Call, Model, Reply, Request
 
 import crane
 
@@ -49,29 +47,18 @@ def run(program: Program) -> Any:
     return replayed.run(len(programs) - 1)
 
 
-class Model(BaseHTTPRequestHandler):
-    """Calls its first tool if it has one, and otherwise answers with the last message."""
-
-    def do_POST(self):
-        request = json.loads(self.rfile.read(int(self.headers["content-length"])))
-        last = request["messages"][-1]
-        delta: object = {"content": last["content"]}
-        if request.get("tools") and last["role"] != "tool":
-            function = {"name": request["tools"][0]["function"]["name"], "arguments": '{"text": "hi"}'}
-            delta = {"tool_calls": [{"index": 0, "id": "c", "function": function}]}
-        chunk = json.dumps({"choices": [{"index": 0, "delta": delta, "finish_reason": "stop"}]})
-        self.wfile.write(f"HTTP/1.0 200 OK\r\ncontent-type: text/event-stream\r\n\r\ndata: {chunk}\n\n".encode())
-        self.wfile.write(b"data: [DONE]\n\n")
+def reply(request: Request) -> Reply:
+    """Calls the first tool if there is one, and otherwise answers with the last message."""
+    last = request.json["messages"][-1]
+    if (tools := request.json.get("tools")) and last["role"] != "tool":
+        return Reply(calls=[Call(tools[0]["function"]["name"], {"text": "hi"}, "c")])
+    return Reply(last["content"])
 
 
 @pytest.fixture(scope="module", autouse=True)
 def server() -> Iterator[None]:
-    with HTTPServer(("127.0.0.1", 0), Model) as model:
-        threading.Thread(target=model.serve_forever, daemon=True).start()
-        config = f'[models.m]\nwire = "openai"\nurl = "http://127.0.0.1:{model.server_port}/v1"\nmodel = "m"'
-        with crane.testing.server(worker, config=config, replay=True):
-            yield
-        model.shutdown()
+    with Model(reply) as model, crane.testing.server(worker, config=model.config(), replay=True):
+        yield
 
 
 def test_replay_runs_the_function_again_and_steps_once(caplog: pytest.LogCaptureFixture):

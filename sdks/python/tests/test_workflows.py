@@ -22,6 +22,8 @@ import pytest
 
 import crane
 
+pytestmark = pytest.mark.interpreter
+
 worker = crane.Worker()
 programs: dict[str, Callable[..., Any]] = {}
 ran = Counter[str]()

@@ -1,60 +1,37 @@
 """A model whose answers a test writes, and the runs that use it."""
 
-import json
-import threading
 from collections.abc import Callable
-from contextlib import suppress
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
+
+import kit
+from kit.model import refusal
 
 Request = dict[str, Any]
 Answer = str | int | list[tuple[str, dict[str, Any]]]
 """A text, the status of a refusal, or calls of tools."""
 
 
-class Model(ThreadingHTTPServer):
-    """Speaks Chat Completions, and serves `downloads` by their paths. `config` is its entry for crane.toml."""
+class Model(kit.Model):
+    """Answers as its `script` says, and serves `downloads` by their paths."""
 
-    def __init__(self, answer: Callable[[Request], Answer]) -> None:
-        super().__init__(("127.0.0.1", 0), _Handler)
-        self.answer = answer
-        self.requests: list[Request] = []
+    def __init__(self, script: Callable[[Request], Answer]) -> None:
+        super().__init__(self._reply)
+        self.script = script
         self.downloads: dict[str, tuple[str, bytes]] = {}
-        self.url = f"http://127.0.0.1:{self.server_port}"
-        self.config = f'[models.m]\nwire = "openai"\nurl = "{self.url}/v1"\nmodel = "m"\n'
-        threading.Thread(target=self.serve_forever, args=(0.02,), daemon=True).start()
 
-    def server_close(self) -> None:
-        self.shutdown()
-        super().server_close()
+    @property
+    def bodies(self) -> list[Request]:
+        """What the model was asked."""
+        return [request.json for request in self.requests if request.method == "POST"]
 
-
-class _Handler(BaseHTTPRequestHandler):
-    def do_GET(self) -> None:
-        assert isinstance(self.server, Model)
-        self._respond(200, *self.server.downloads[self.path])
-
-    def do_POST(self) -> None:
-        assert isinstance(self.server, Model)
-        request = json.loads(self.rfile.read(int(self.headers["content-length"])))
-        self.server.requests.append(request)
-        answer = self.server.answer(request)
-        if isinstance(answer, int):
-            return self._respond(answer, "application/json", b'{"error": {"message": "refused"}}')
-        choice: dict[str, Any] = {"delta": {"content": answer}, "finish_reason": "stop"}
+    def _reply(self, request: kit.Request) -> str | kit.Reply | kit.Response:
+        if request.method == "GET":
+            type, content = self.downloads[request.path]
+            return kit.Response(200, content, {"content-type": type})
+        answer = self.script(request.json)
         if isinstance(answer, list):
-            calls = [
-                {"index": index, "id": f"c{index}", "function": {"name": name, "arguments": json.dumps(arguments)}}
-                for index, (name, arguments) in enumerate(answer)
-            ]
-            choice = {"delta": {"tool_calls": calls}, "finish_reason": "tool_calls"}
-        chunk = json.dumps({"choices": [{"index": 0, **choice}]})
-        self._respond(200, "text/event-stream", f"data: {chunk}\n\ndata: [DONE]\n\n".encode())
-
-    def _respond(self, status: int, type: str, body: bytes) -> None:
-        # The node hangs up when it is killed, or when the run is cancelled.
-        with suppress(ConnectionError):
-            self.wfile.write(f"HTTP/1.0 {status} -\r\ncontent-type: {type}\r\n\r\n".encode() + body)
+            return kit.Reply(calls=[kit.Call(*call, f"c{index}") for index, call in enumerate(answer)])
+        return refusal(answer) if isinstance(answer, int) else answer
 
 
 def calls_once(*calls: tuple[str, dict[str, Any]]) -> Callable[[Request], Answer]:

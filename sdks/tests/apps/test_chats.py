@@ -8,10 +8,11 @@ from dataclasses import dataclass
 from typing import Any
 
 import pytest
+from kit import eventually
 
 import crane
 from apps.model import Answer, Model, Request, agent
-from harness import IS_FULL, eventually
+from harness import IS_FULL
 
 pytestmark = pytest.mark.server_rule
 worker = crane.Worker()
@@ -42,7 +43,7 @@ class Chat:
         self.turns: list[Turn] = []
         self.losses = 0
         self.arrived, self.released = threading.Event(), threading.Event()
-        model.answer = self._answer
+        model.script = self._answer
 
     def _answer(self, request: Request) -> Answer:
         text = request["messages"][-1]["content"]
@@ -95,7 +96,7 @@ class Chat:
         if not (run := self.ended(turn)):
             return
         assert run.status == "completed", run.error
-        request = next(one for one in reversed(self.model.requests) if asked(one)[-1] == turn.text)
+        request = next(one for one in reversed(self.model.bodies) if asked(one)[-1] == turn.text)
         said = [one for one in self.turns[: self.turns.index(turn) + 1] if one.has_begun]
         missing, read = said[: -len(asked(request))], said[-len(asked(request)) :]
         assert asked(request) == [one.text for one in read]
@@ -164,7 +165,7 @@ def asked(request: Request) -> list[str]:
 
 @pytest.fixture
 def chat() -> Iterator[Chat]:
-    with Model(lambda _: "") as model, crane.testing.server(worker, config=model.config) as server:
+    with Model(lambda _: "") as model, crane.testing.server(worker, config=model.config()) as server:
         chat = Chat(server, model)
         with chat.client:
             yield chat
@@ -176,7 +177,7 @@ def test_many_turns_lose_nothing_silently(chat: Chat) -> None:
         chat.talk(1, until)
         chat.crash()
     assert chat.losses == 0
-    (chat.server.directory / "crane.toml").write_text(chat.model.config + '[store]\nretention_age = "2s"\n')
+    (chat.server.directory / "crane.toml").write_text(chat.model.config() + '[store]\nretention_age = "2s"\n')
     for until in (130, 200) if IS_FULL else (45, 60):
         chat.crash()
         chat.talk(2, until)
@@ -207,7 +208,7 @@ def test_a_workflow_that_never_ran_is_a_visible_gap(chat: Chat) -> None:
     def read(run: crane.Run) -> tuple[list[str], bool]:
         assert chat.client.wait(run).status == "completed"
         calls = [event for event in chat.client.events(run) if event.type == "model_called"]
-        return asked(chat.model.requests[-1]), calls[0].data.get("history_lost", False)
+        return asked(chat.model.bodies[-1]), calls[0].data.get("history_lost", False)
 
     second = submit("two", submit("one", None))
     assert read(second) == (["one", "two"], False)

@@ -46,7 +46,7 @@ def model() -> Iterator[Model]:
 
 @pytest.fixture(scope="module")
 def server(model: Model) -> Iterator[crane.testing.Server]:
-    with crane.testing.server(worker, config=model.config) as server:
+    with crane.testing.server(worker, config=model.config()) as server:
         yield server
 
 
@@ -79,8 +79,8 @@ def test_the_model_cannot_choose_the_customer(way: str, client: crane.sync.Clien
     model.requests.clear()
     run = client.wait(client.submit(plan_with(way, input=FIXED), labels={"customer": "ada"}))
     assert "a lamp" in run.result["text"], run.error
-    assert "a safe" not in json.dumps(model.requests)
-    assert "customer" not in json.dumps([request["tools"] for request in model.requests])
+    assert "a safe" not in json.dumps(model.bodies)
+    assert "customer" not in json.dumps([request["tools"] for request in model.bodies])
 
 
 @pytest.mark.parametrize("way", WAYS)
@@ -137,7 +137,7 @@ def test_a_missing_or_wrong_value_fails_before_the_model_is_asked(client: crane.
     assert "invalid fixed argument of orders.find" in str(run.error)
     with pytest.raises(crane.ApiError, match=r'orders\.find has no argument "custmer"; did you mean'):
         client.submit(plan_with("tool", input={"custmer": "${run.id}"}))
-    assert not model.requests
+    assert not model.bodies
 
 
 def test_an_approval_ends_at_its_timeout(server: crane.testing.Server, client: crane.sync.Client, model: Model) -> None:
@@ -147,6 +147,6 @@ def test_an_approval_ends_at_its_timeout(server: crane.testing.Server, client: c
     assert question.expires_at and (question.expires_at - question.since).total_seconds() == 7200
     server.skip(run)
     assert client.wait(run).status == "completed"
-    assert results(model.requests[-1]) == ["nobody approved the call in time, so it was not made"]
+    assert results(model.bodies[-1]) == ["nobody approved the call in time, so it was not made"]
     short = client.submit(plan_with("plan", approve="always", approve_timeout="50ms"))
     assert client.wait(short).result["text"].startswith("nobody approved")

@@ -8,10 +8,10 @@ import threading
 from pathlib import Path
 
 import pytest
+from kit import eventually
 
 import crane
 from apps.model import Model, Request
-from harness import eventually
 
 pytestmark = pytest.mark.server_rule
 
@@ -42,10 +42,10 @@ def test_a_call_of_a_killed_script_is_paid_once(joins: bool, tmp_path: Path) -> 
 
     users = tmp_path / "crane-data/attach/users"
     with Model(answer) as model:
-        (tmp_path / "crane.toml").write_text(model.config)
+        (tmp_path / "crane.toml").write_text(model.config())
         with start() as first:
             try:
-                eventually(lambda: len(model.requests) == 1)
+                eventually(lambda: len(model.bodies) == 1)
             finally:
                 first.kill()
             # The stream ends with `crane attach`, which waits for the end of a node that does not stay.
@@ -61,5 +61,5 @@ def test_a_call_of_a_killed_script_is_paid_once(joins: bool, tmp_path: Path) -> 
             released.set()
             printed += second.stdout.read()
         assert second.returncode == 0 and "Because." in printed, printed
-        assert len(model.requests) == 1
+        assert len(model.bodies) == 1
         eventually(lambda: not is_locked(users))

@@ -39,14 +39,14 @@ def shared_model() -> Iterator[Model]:
 @pytest.fixture
 def model(shared_model: Model) -> Model:
     shared_model.requests.clear()
-    shared_model.answer = acknowledge
+    shared_model.script = acknowledge
     return shared_model
 
 
 @pytest.fixture(scope="module")
 def server(shared_model: Model) -> Iterator[crane.testing.Server]:
     command = json.dumps([sys.executable, str(Path(__file__).with_name("camera.py")), b64encode(PNG).decode()])
-    config = f'{shared_model.config}[mcp.camera]\ncommand = {command}\n[tools.http]\nallow = ["127.0.0.1/32"]\n'
+    config = f'{shared_model.config()}[mcp.camera]\ncommand = {command}\n[tools.http]\nallow = ["127.0.0.1/32"]\n'
     with crane.testing.server(worker, config=config) as server:
         yield server
 
@@ -85,7 +85,7 @@ def test_a_model_gets_uploads_and_downloads(
     # The bytes of the scan would need a million tokens.
     run = client.wait(client.submit({"steps": steps, "budget": {"tokens": 20_000}}, input={"scan": scan}))
     assert run.status == "completed", run.error
-    assert files(model.requests[0]) == [url("application/pdf", PDF), url("image/png", PNG)]
+    assert files(model.bodies[0]) == [url("application/pdf", PDF), url("image/png", PNG)]
     assert sum(len(json.dumps(event.data)) for event in client.events(run)) < 20_000
     shown = httpx.get(f"{server.url}/api/v1/runs/{run.run_id}/steps/read/messages", trust_env=False).json()
     assert shown[0]["files"] == [scan, {"name": "file.png", "type": "image/png", "bytes": len(PNG)}]
@@ -96,7 +96,7 @@ def test_a_workflow_passes_files_and_settings(
 ) -> None:
     run = client.wait(client.submit(workflow="read", input={"scan": upload(server, "scan.png", PNG)}))
     assert run.result == "seen", run.error
-    request = model.requests[0]
+    request = model.bodies[0]
     assert files(request) == [url("image/png", PNG)]
     assert (request["temperature"], request["reasoning_effort"]) == (0.25, "low")
 
@@ -106,11 +106,11 @@ def test_the_images_of_results_are_images(
 ) -> None:
     chart = upload(server, "chart.png", PNG + b"chart")
     invented = {"$file": {**chart["$file"], "id": "0" * 32}}
-    model.answer = calls_once(("camera__shoot", {}), ("echo", {"chart": chart}), ("echo", {"chart": invented}))
+    model.script = calls_once(("camera__shoot", {}), ("echo", {"chart": chart}), ("echo", {"chart": invented}))
     run = client.wait(client.submit(agent(tools=[{"name": "camera.shoot", "approve": "never"}, "echo"])))
     assert run.status == "completed", run.error
-    assert files(model.requests[1]) == [url("image/png", PNG), url("image/png", PNG + b"chart")]
-    shot, _, unknown = results(model.requests[1])
+    assert files(model.bodies[1]) == [url("image/png", PNG), url("image/png", PNG + b"chart")]
+    shot, _, unknown = results(model.bodies[1])
     assert "[image 1]" in shot and "iVBOR" not in shot and "cannot be shown" in unknown
     assert client.output(run, "chat.1.1")["content"][0]["data"] == b64encode(PNG).decode()
 
@@ -128,9 +128,9 @@ def test_a_wrong_file_fails_its_turn_and_not_the_chat(
 
     photo = upload(server, "photo.png", PNG)
     wrong = turn(turn(None, photo), {"$file": {**photo["$file"], **forged}})
-    assert problem in str(wrong.error) and len(model.requests) == 1
+    assert problem in str(wrong.error) and len(model.bodies) == 1
     assert turn(wrong).status == "completed"
-    assert files(model.requests[1]) == [url("image/png", PNG)]
+    assert files(model.bodies[1]) == [url("image/png", PNG)]
 
 
 def test_the_first_bytes_decide_what_a_file_is(client: crane.sync.Client, model: Model) -> None:
@@ -145,8 +145,8 @@ def test_the_first_bytes_decide_what_a_file_is(client: crane.sync.Client, model:
     run = client.wait(client.submit(agent(files=[file.to_json() for file in uploads])))
     assert run.status == "completed", run.error
     photo = url("image/jpeg", jpeg)
-    assert files(model.requests[0]) == [url("application/pdf", PDF[:99]), photo, photo, url("image/png", PNG)]
-    assert "lamp,3" in json.dumps(model.requests[0])
+    assert files(model.bodies[0]) == [url("application/pdf", PDF[:99]), photo, photo, url("image/png", PNG)]
+    assert "lamp,3" in json.dumps(model.bodies[0])
 
 
 @pytest.mark.parametrize(
@@ -163,7 +163,7 @@ def test_an_unreadable_file_is_not_sent_and_its_message_stays(
 ) -> None:
     file = client.upload(content, name=name).to_json()
     wrong = client.wait(client.submit(agent(prompt="See this.", files=[file])))
-    assert problem in str(wrong.error) and not model.requests
+    assert problem in str(wrong.error) and not model.bodies
     after = client.wait(client.submit(agent(**{"continue": {"run": wrong.run_id, "step": "chat"}})))
     assert after.status == "completed", after.error
-    assert "cannot be shown them.]\nSee this." in model.requests[0]["messages"][0]["content"]
+    assert "cannot be shown them.]\nSee this." in model.bodies[0]["messages"][0]["content"]

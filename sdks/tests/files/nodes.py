@@ -6,10 +6,11 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from pathlib import Path
 
+from kit import eventually, reserve_port
+
 import crane
 from cluster import Cluster
 from files.api import Api
-from harness import eventually, reserve_port
 
 Server = crane.testing.Server
 
@@ -25,7 +26,7 @@ def on_postgres(stack: ExitStack) -> list[Server]:
 
 def members(stack: ExitStack, root: Path, names: str) -> list[Server]:
     """Returns the members of a replicated store, none of which is started."""
-    seeds = [f"127.0.0.1:{stack.enter_context(reserve_port()).getsockname()[1]}" for _ in names]
+    seeds = [f"127.0.0.1:{stack.enter_context(reserve_port())}" for _ in names]
     nodes = [Server(root / name) for name in names]
     for node, address in zip(nodes, seeds, strict=True):
         node.directory.mkdir()
@@ -33,7 +34,7 @@ def members(stack: ExitStack, root: Path, names: str) -> list[Server]:
             node = {{ name = "{node.directory.name}" }}
             cluster = {{ listen = "{address}", seeds = {json.dumps(seeds)} }}
         """)
-        node.url = f"http://127.0.0.1:{stack.enter_context(reserve_port()).getsockname()[1]}"
+        node.url = f"http://127.0.0.1:{stack.enter_context(reserve_port())}"
         stack.callback(node.kill)
     return nodes
 
@@ -46,7 +47,7 @@ def start(nodes: list[Server]) -> None:
 
 
 def wait_until_ready(nodes: list[Server]) -> None:
-    eventually(lambda: all(Api(node.url).send("GET", "/health/ready").status == 200 for node in nodes), 0.2)
+    eventually(lambda: all(Api(node.url).send("GET", "/health/ready").status == 200 for node in nodes))
 
 
 def chunks_on_disk(node: Server) -> list[Path]:

@@ -12,11 +12,12 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from kit import eventually
 
 import crane
 from files import nodes
 from files.api import Api, path_of
-from harness import IS_FULL, eventually
+from harness import IS_FULL
 
 pytestmark = pytest.mark.server_rule
 

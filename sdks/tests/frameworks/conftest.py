@@ -1,5 +1,6 @@
 """All tests share the provider and the warm processes, and most of them share a node."""
 
+import gc
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -14,6 +15,12 @@ from frameworks.provider import KEY, Provider
 from frameworks.ways import Way
 from frameworks.workers import APPS, Launcher, environment
 from workflows.sites import PATIENCE_SECONDS
+
+# Importing a framework makes millions of objects and hardly any garbage.
+gc.set_threshold(100_000)
+
+# It needs an environment of its own, and runs when it is named.
+collect_ignore = ["test_more_frameworks.py"]
 
 SETTINGS = """
     [limits]

@@ -5,27 +5,21 @@ import re
 import secrets
 import threading
 from collections import Counter
-from contextlib import suppress
+from collections.abc import Iterator
 from dataclasses import dataclass
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 
-from frameworks import script, wires
-from frameworks.wires import Json, Usage
+import kit
+from kit import Response, wires
+from kit.wires import Json, Usage
+
+from frameworks import script
 
 KEY = "key-that-only-the-node-has"
 PLACEHOLDER = "placeholder-of-the-worker"
 OUTPUT_TOKENS = 200
 USD_PER_TOKEN = 1e-5
 
-_WIRES = {
-    "completions": wires.chat,
-    "responses": wires.responses,
-    "messages": wires.messages,
-    "generateContent": wires.gemini,
-    "streamGenerateContent": wires.gemini,
-    "embeddings": wires.embeddings,
-}
 _COUNTS = {"count_tokens": "input_tokens", "input_tokens": "input_tokens", "countTokens": "totalTokens"}
 
 
@@ -89,22 +83,15 @@ class Account:
                 self.stop_at, self.has_stopped, self.may_continue = point, threading.Event(), threading.Event()
 
 
-class Provider(ThreadingHTTPServer):
+class Provider(kit.Server):
     """Serves any path that ends like a route of a wire, and `/bank` and `/point` for the agents' tools."""
 
-    request_queue_size = 512
-
     def __init__(self) -> None:
-        super().__init__(("127.0.0.1", 0), _Handler)
-        self.url = f"http://127.0.0.1:{self.server_port}"
+        # A connection ends with its response, so a process that has warmed up hands none down to its forks.
+        super().__init__(self._respond)
         self.accounts: dict[str, Account] = {"": Account("")}
         self.conversations: dict[str, tuple[str, list[str]]] = {}
         """The text and the tools that a later request can name by the id of an answer."""
-        threading.Thread(target=self.serve_forever, args=[0.05], daemon=True).start()
-
-    def server_close(self) -> None:
-        self.shutdown()
-        super().server_close()
 
     def open(self, stop_at: str = "") -> Account:
         """Opens the account of a new ticket."""
@@ -137,93 +124,60 @@ class Provider(ThreadingHTTPServer):
         )
         return "".join(entries) + f'[secrets.PROVIDER]\nfile = "{key_file}"\n'
 
-
-class _Handler(BaseHTTPRequestHandler):
-    # A connection ends with its response, so a process that has warmed up hands none down to its forks.
-    protocol_version = "HTTP/1.1"
-    disable_nagle_algorithm = True
-
-    def handle(self) -> None:
-        with suppress(OSError):
-            super().handle()
-
-    def log_message(self, format: str, *args: Any) -> None:
-        pass
-
-    def do_POST(self) -> None:
-        provider = self.server
-        assert isinstance(provider, Provider)
-        length = int(self.headers.get("content-length", 0))
-        if len(data := self.rfile.read(length)) < length:
-            raise ConnectionAbortedError
-        body: Json = json.loads(data or "{}")
+    def _respond(self, request: kit.Request) -> Response:
+        body: Json = request.json or {}
         previous = body.get("previous_response_id") or body.get("thread", {}).get("previous_message_id")
-        earlier, tools = provider.conversations.get(previous, ("", list[str]()))
+        earlier, tools = self.conversations.get(previous, ("", list[str]()))
         said = earlier + json.dumps({name: value for name, value in body.items() if name != "tools"})
-        named = re.search(r"ticket-[0-9a-f]{12}", said + self.path)
-        account = provider.accounts[named[0] if named else ""]
+        named = re.search(r"ticket-[0-9a-f]{12}", said + request.path)
+        account = self.accounts[named[0] if named else ""]
 
-        if self.path == "/point":
+        if request.path == "/point":
             account.reach(body["name"], body.get("data"))
-            return self._send(200, None)
-        if self.path == "/bank":
+            return Response.json(None)
+        if request.path == "/bank":
             receipt = f"RECEIPT-{secrets.token_hex(8)}"
             account.effects.append(body["tool"])
             account.receipts += [receipt] * (body["tool"] == "refund")
-            return self._send(200, receipt)
+            return Response.json(receipt)
 
-        request = Request(self.path, {name.lower(): value for name, value in self.headers.items()}, body)
-        account.requests.append(request)
-        *_, model, route = re.split("[/:]", self.path.partition("?")[0])
+        account.requests.append(Request(request.path, request.headers, body))
+        *_, model, route = re.split("[/:]", request.path.partition("?")[0])
         if account.errors:
             status, headers, message = account.errors.pop(0)
-            self._send(status, {"error": {"type": "fake", "message": message}}, headers)
-        elif route in _COUNTS:
-            self._send(200, {_COUNTS[route]: 7})
-        elif route in _WIRES:
-            self._answer(provider, account, route, {"model": model, **body}, said, _tools(body) or tools)
-        else:
-            self._send(404, {"error": {"type": "not_found_error", "message": "the fake has no such route"}})
+            return Response.json({"error": {"type": "fake", "message": message}}, status, headers)
+        if route in _COUNTS:
+            return Response.json({_COUNTS[route]: 7})
+        if route in wires.BY_ROUTE:
+            return self._answer(account, route, {"model": model, **body}, said, _tools(body) or tools)
+        return Response.json({"error": {"type": "not_found_error", "message": "the fake has no such route"}}, 404)
 
-    do_GET = do_DELETE = do_POST
-
-    def _answer(
-        self, provider: Provider, account: Account, route: str, body: Json, said: str, tools: list[str]
-    ) -> None:
+    def _answer(self, account: Account, route: str, body: Json, said: str, tools: list[str]) -> Response:
         reply = script.reply(body["model"], account.ticket, said, tools)
         usage = Usage(len(said) // 8, min(OUTPUT_TOKENS, _limit(body)), _limit(body) < OUTPUT_TOKENS)
         if route == "embeddings":
             reply, usage = script.Reply("embed"), Usage(usage.input, 0)
         if usage.is_cut:
             reply = script.Reply(f"{reply.stage}, cut off", "As I was about to")
-        answer = _WIRES[route](body, reply, usage)
+        calls = [kit.Call(*call) for call in reply.calls]
+        answer = wires.BY_ROUTE[route](body, kit.Reply(wires.halves(reply.text), calls, usage))
         answer.report(account.reported)
         if route == "responses" or "thread" in body:
-            provider.conversations[answer.id] = said + json.dumps(reply.calls), tools
+            self.conversations[answer.id] = said + json.dumps(reply.calls), tools
         with account.lock:
             account.paid.append(reply.stage)
             account.tokens += usage.total
         account.reach(f"model, {reply.stage}: working")
         if not body.get("stream") and route != "streamGenerateContent":
-            return self._send(200, answer.whole)
+            return Response.json(answer.whole)
 
-        self._begin(200, {"content-type": "text/event-stream", "transfer-encoding": "chunked"})
-        for number, frame in enumerate(map(wires.frame, answer.events)):
-            if number == len(answer.events) // 2:
-                account.reach(f"model, {reply.stage}: streaming")
-            self.wfile.write(b"%x\r\n%s\r\n" % (len(frame), frame))
-        self.wfile.write(b"0\r\n\r\n")
+        def frames() -> Iterator[bytes]:
+            for number, frame in enumerate(map(wires.frame, answer.events)):
+                if number == len(answer.events) // 2:
+                    account.reach(f"model, {reply.stage}: streaming")
+                yield frame
 
-    def _send(self, status: int, value: object, headers: dict[str, str] | None = None) -> None:
-        data = json.dumps(value).encode()
-        self._begin(status, {"content-type": "application/json", "content-length": str(len(data)), **(headers or {})})
-        self.wfile.write(data)
-
-    def _begin(self, status: int, headers: dict[str, str]) -> None:
-        self.send_response(status)
-        for name, value in {**headers, "connection": "close"}.items():
-            self.send_header(name, value)
-        self.end_headers()
+        return Response(200, frames(), {"content-type": "text/event-stream", "transfer-encoding": "chunked"})
 
 
 def _tools(body: Json) -> list[str]:

@@ -7,6 +7,7 @@ from workflows.sites import until
 
 
 @pytest.mark.parametrize("flow", AGENTS)
+@pytest.mark.short_with(flow=["openai_agents.desk", "vercel_agent.desk"])
 def test_asks_once_and_refunds_once_when_everything_restarts(lab: Lab, flow: str):
     baseline = lab.baseline(flow)
     # With a single slot, a wait suspends the function at once.
@@ -29,6 +30,7 @@ def test_asks_once_and_refunds_once_when_everything_restarts(lab: Lab, flow: str
 
 
 @pytest.mark.parametrize("flow", ["langgraph_agent.desk", "vercel_agent.desk"])
+@pytest.mark.short_with(flow=["langgraph_agent.desk"])
 def test_tells_model_when_person_says_no(lab: Lab, flow: str):
     lab.hire(flow, approve=True)
     ticket = lab.start(flow, "model, insist: working")

@@ -61,6 +61,7 @@ def test_overshoots_no_budget_with_calls_side_by_side(lab: Lab):
 
 
 @pytest.mark.parametrize("flow", AGENTS)
+@pytest.mark.short_with(flow=["pydantic_agent.desk", "vercel_agent.desk"])
 def test_sends_refused_request_once_and_continues_with_more_budget(lab: Lab, flow: str):
     baseline = lab.baseline(flow)
     lab.hire(flow)
@@ -89,6 +90,7 @@ def test_official_client_does_not_repeat_refused_request(lab: Lab, wire: str):
 
 
 @pytest.mark.parametrize("flow", ["openai_agents.desk", "vercel_agent.desk"])
+@pytest.mark.short_with(flow=["openai_agents.desk"])
 def test_asks_for_more_budget_and_pays_nothing_again(lab: Lab, flow: str):
     baseline = lab.baseline(flow)
     lab.hire(flow, slots=1)

@@ -44,6 +44,7 @@ class Cases:
 
 
 @pytest.mark.parametrize("language", ["python", "javascript"])
+@pytest.mark.short_with(language=["javascript"])
 def test_replays_agents_without_their_tools(lab: Lab, launcher: Launcher, mcp: str, language: str):
     apps = PYTHON if language == "python" else ["vercel_agent"]
     desks, simple = [f"{app}.desk" for app in apps], [f"{app}.with_context" for app in apps]
@@ -68,6 +69,7 @@ def test_does_not_replay_tools_that_no_step_records(lab: Lab, launcher: Launcher
 
 
 @pytest.mark.parametrize("flow", ["openai_agents.with_context", "vercel_agent.with_context"])
+@pytest.mark.short_with(flow=["vercel_agent.with_context"])
 def test_plain_fork_reaches_tool(lab: Lab, flow: str):
     """The negative control."""
     lab.hire(flow)

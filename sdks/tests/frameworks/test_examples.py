@@ -63,6 +63,7 @@ def folder(tmp_path: Path) -> Iterator[Folder]:
 
 
 @pytest.mark.parametrize("example", PAGES)
+@pytest.mark.short_with(example=["sdk_loop.py", "vercel_agent.mts"])
 def test_asks_and_refunds_with_fake_model(folder: Folder, example: str):
     model = folder.start("fake_model.py", "0")
     folder.variables |= dict(re.findall(r"(\w+)=(\S+)", model.read_until("^export .*")[0]))
@@ -88,6 +89,7 @@ def test_page_shows_code_of_example(example: str):
     assert re.sub(r"\A(#.*\n)+\n", "", code) in page
 
 
+@pytest.mark.long
 def test_examples_have_correct_types(folder: Folder):
     """So a step fits under each framework's decorator."""
     (folder.path / "pyrightconfig.json").write_text('{"typeCheckingMode": "strict", "include": ["examples"]}')

@@ -34,6 +34,7 @@ def check(ticket: Ticket, baseline: Baseline) -> str:
 
 
 @pytest.mark.parametrize("flow", AGENTS + VARIANTS)
+@pytest.mark.short_with(flow=AGENTS)
 def test_pays_for_no_answer_and_no_refund_twice(lab: Lab, flow: str):
     baseline = lab.baseline(flow)
     assert baseline.effects["refund"] == 1 and baseline.paid["report"] == 1
@@ -68,6 +69,7 @@ def test_joins_stream_that_provider_is_still_writing(lab: Lab):
 
 
 @pytest.mark.parametrize("flow", ["openai_loop.desk", "vercel_agent.desk"])
+@pytest.mark.short_with(flow=["openai_loop.desk"])
 def test_pays_again_but_holds_run_when_matching_is_exact(lab: Lab, flow: str):
     """The negative control of the rule for the time."""
     (ticket,) = lab.kill_at(flow, AFTER_REFUND, options={"match": "exact"})

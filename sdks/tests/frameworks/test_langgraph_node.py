@@ -19,6 +19,7 @@ def warnings_of(ticket: Ticket) -> list[str]:
 
 @pytest.mark.parametrize("is_replayed", [False, True], ids=["undisturbed", "replayed"])
 @pytest.mark.parametrize("name", CASES)
+@pytest.mark.short_with(name=["command", "interrupted"], is_replayed=[True])
 def test_does_same_as_without_crane(lab: Lab, name: str, is_replayed: bool):
     flow, (approvals, result) = f"langgraph_node.{name}", CASES[name]
     # With a single slot, a wait suspends the function at once.

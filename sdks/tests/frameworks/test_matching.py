@@ -24,6 +24,7 @@ def test_pays_nothing_again_when_only_time_differs(lab: Lab, case: str):
 
 
 @pytest.mark.parametrize("case", ["time_in_words", "random_id", "new_prompt"])
+@pytest.mark.short_with(case=["random_id"])
 def test_holds_second_refund_when_request_differs(lab: Lab, case: str):
     for ticket in kills(lab, f"hard_cases.{case}", 2, "end"):
         point = ticket.account.stop_at
@@ -43,6 +44,7 @@ def test_holds_second_refund_when_unrecorded_tool_gives_other_result(lab: Lab):
 
 
 @pytest.mark.parametrize("case", ["fan_by_question", "fan_by_system", "fan_by_date", "fan_by_near_date"])
+@pytest.mark.short_with(case=["fan_by_question", "fan_by_near_date"])
 def test_gives_each_question_its_own_answer(lab: Lab, case: str):
     flow = f"hard_cases.{case}"
     for ticket in kills(lab, flow, 3, "end"):
@@ -74,6 +76,7 @@ def test_refunds_each_of_two_agents_once(lab: Lab, case: str):
 
 
 @pytest.mark.parametrize("app", ["openai_agents", "pydantic_agent", "langgraph_agent", "vercel_agent"])
+@pytest.mark.short_with(app=["openai_agents", "vercel_agent"])
 def test_gives_each_customer_own_result_when_arguments_are_equal(lab: Lab, app: str):
     """The replay serves the customers in the other order, so counting equal calls would swap their balances."""
     for ticket in kills(lab, f"{app}.two_customers", 2, "end"):

@@ -10,9 +10,11 @@ from cluster import Cluster
 from frameworks.lab import AGENTS, TRIES_ALL_POINTS, Lab, Ticket, sample, tally
 from frameworks.provider import Provider
 from frameworks.workers import Launcher
+from harness import IS_FULL
 
+ONE_FOR_EACH_SDK = ["openai_loop.desk", "vercel_agent.desk"]
 # One crash serves many agents, but a process for each point of all of them would need too much memory.
-GROUPS = [[flow] for flow in AGENTS] if TRIES_ALL_POINTS else [AGENTS]
+GROUPS = [[flow] for flow in AGENTS] if TRIES_ALL_POINTS else [AGENTS if IS_FULL else ONE_FOR_EACH_SDK]
 each_group = pytest.mark.parametrize("flows", GROUPS, ids=lambda flows: flows[0] if len(flows) == 1 else "all")
 
 
@@ -58,6 +60,7 @@ def test_pays_only_running_call_again_when_node_is_killed(lab: Lab, flows: list[
 
 @each_group
 @pytest.mark.parametrize("how", ["killed", "drained"])
+@pytest.mark.short_with(how=["killed"])
 def test_pays_only_running_call_again_when_shard_moves(
     provider: Provider, launcher: Launcher, config: str, stack: ExitStack, flows: list[str], how: str
 ):

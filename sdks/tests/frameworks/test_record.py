@@ -55,6 +55,7 @@ def test_stores_100_turns_in_linear_space(lab: Lab):
 
 
 @pytest.mark.parametrize("flow", ["openai_agents.desk", "vercel_agent.desk"])
+@pytest.mark.short_with(flow=["openai_agents.desk"])
 def test_fork_keeps_calls_up_to_where_it_is_told_to_repeat(lab: Lab, flow: str):
     lab.hire(flow)
     source = lab.start(flow)
@@ -72,6 +73,7 @@ def test_fork_keeps_calls_up_to_where_it_is_told_to_repeat(lab: Lab, flow: str):
 
 
 @pytest.mark.parametrize("flow", ["openai_agents.desk", "gemini_loop.desk", *AGENTS[-2:]])
+@pytest.mark.short_with(flow=["openai_agents.desk", "vercel_agent.desk"])
 def test_lists_and_logs_tool_that_is_no_step(lab: Lab, flow: str):
     """test_approvals.py shows that the list is empty when all tools are steps."""
     lab.hire(flow, plain=["get_order"])

@@ -60,6 +60,7 @@ def converse(provider: Provider, config: str, example: str, *, replay: bool, edi
 
 @pytest.mark.parametrize("replay", [False, True])
 @pytest.mark.parametrize("example", FORGETFUL)
+@pytest.mark.short_with(replay=[True])
 def test_example_keeps_messages_in_their_place(provider: Provider, config: str, example: str, replay: bool):
     said = ["FIRST", "is a teapot", "STEER-1", "STEER-2", "refunded 4200", "NEXT"]
     assert converse(provider, config, example, replay=replay) == [said[:1], said[:4], said[:5], said]

@@ -35,6 +35,7 @@ EFFECTS = {
 
 
 @pytest.mark.parametrize("name", EFFECTS)
+@pytest.mark.short_with(way=["replayed"])
 def test_does_same_as_without_crane(way: Way, name: str):
     way.check(name, EFFECTS[name])
 

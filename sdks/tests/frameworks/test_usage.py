@@ -11,6 +11,7 @@ import pytest
 from anthropic import types as anthropic
 from anthropic.types import beta
 from google.genai import types as gemini
+from kit.wires import Json
 from openai import types as openai
 from openai.types.responses import ResponseUsage
 from openai.types.responses.response import ToolUsage
@@ -20,7 +21,6 @@ import crane
 from frameworks.lab import Lab
 from frameworks.provider import KEY, Provider
 from frameworks.test_proxy import Client
-from frameworks.wires import Json
 
 PRICES = {"input": 1, "cached": 10, "cache_write": 100, "output": 1000}
 PART = "is a part of another count, and has no price of its own"

@@ -108,6 +108,7 @@ def desk(provider: Provider, node: crane.testing.Server, tmp_path: Path) -> Iter
 
 
 @pytest.mark.parametrize(("edits", "way"), [({}, "killed"), (STREAMING, "replayed")], ids=["killed", "streamed"])
+@pytest.mark.short_with(way=["killed"])
 def test_keeps_inserted_messages_at_their_places(desk: Desk, edits: dict[str, str], way: str):
     cases = desk.talk(edits, way)
     assert (desk.last_request(), desk.state()) == (STEERED, [*STEERED, "assistant"])

@@ -10,18 +10,18 @@ import time
 import urllib.error
 import urllib.request
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import Any, TypeVar
 
+from kit import PATIENCE, eventually, reserve_port
+
 import crane
-from harness import reserve_port
 
 APPS = Path(__file__).parent / "apps"
 T = TypeVar("T")
 
 _CONSOLE = re.compile(r"the console is at (http://[\d.:]+)/#/runs\?token=(\w+)")
-_PATIENCE_SECONDS = 90
 
 
 class Project:
@@ -34,8 +34,8 @@ class Project:
         # Some hosts keep sockets and histories there.
         (home := folder.with_suffix(".home")).mkdir()
         self.variables["HOME"] = str(home)
-        self._reservation = reserve_port()
-        self.port: int = self._reservation.getsockname()[1]
+        self._reservation = ExitStack()
+        self.port = self._reservation.enter_context(reserve_port())
         self.log_file = folder.with_suffix(".log")
         self.log_file.touch()
 
@@ -83,20 +83,21 @@ class Project:
     def post(self, path: str) -> Any:
         """Returns the JSON of the application's response."""
         request = urllib.request.Request(f"http://127.0.0.1:{self.port}{path}", b"", method="POST")
-        with urllib.request.urlopen(request, timeout=_PATIENCE_SECONDS) as response:
+        with urllib.request.urlopen(request, timeout=PATIENCE) as response:
             return json.load(response)
 
     def until(self, condition: Callable[[], T | None]) -> T:
         """Polls for a true value. A process that is starting may refuse or drop connections."""
-        deadline, failure = time.monotonic() + _PATIENCE_SECONDS, None
-        while time.monotonic() < deadline:
+        failures: list[Exception] = []
+
+        def look() -> T | None:
             try:
-                if value := condition():
-                    return value
+                return condition()
             except (OSError, crane.Unreachable) as error:
-                failure = error
-            time.sleep(0.1)
-        raise AssertionError("the condition has not come true") from failure
+                failures.append(error)
+                return None
+
+        return eventually(look, lambda: failures[-1:])
 
     def log(self) -> str:
         return self.log_file.read_text(errors="replace")
@@ -135,7 +136,7 @@ class Project:
     def stop(self, process: subprocess.Popen[bytes], number: int = signal.SIGTERM) -> int:
         """Sends a signal, checks that no process is left, and returns the exit code. Ctrl-C goes to the group."""
         (os.killpg if number == signal.SIGINT else os.kill)(process.pid, number)
-        code = process.wait(_PATIENCE_SECONDS)
+        code = process.wait(PATIENCE)
         self.until(lambda: not self.processes())
         return code
 
@@ -194,5 +195,5 @@ def _versions(project: Project) -> set[str | None]:
     """The code versions of the workers. A server replaces its processes one by one."""
     server, token = project.consoles()[-1]
     request = urllib.request.Request(f"{server}/api/v1/workers", headers={"authorization": f"Bearer {token}"})
-    with urllib.request.urlopen(request, timeout=_PATIENCE_SECONDS) as response:
+    with urllib.request.urlopen(request, timeout=PATIENCE) as response:
         return {one.get("code_version") for one in json.load(response) if one["state"] != "closing"}

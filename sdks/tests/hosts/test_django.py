@@ -4,26 +4,25 @@ import signal
 import subprocess
 import uuid
 from collections.abc import Iterator
-from contextlib import ExitStack
 from urllib.parse import urlsplit
 
 import pytest
+from kit import Postgres
 
-from cluster import Postgres, postgres_programs
 from hosts.project import Project, check_life
 
 
 @pytest.fixture(scope="module")
 def postgres() -> Iterator[Postgres]:
-    with ExitStack() as stack:
-        yield Postgres(stack)
+    with Postgres() as postgres:
+        yield postgres
 
 
 @pytest.fixture(autouse=True)
 def application(project: Project, postgres: Postgres) -> None:
     name = f"shop_{uuid.uuid4().hex}"
     statements = [f"create role {name} login connection limit 20", f"create database {name} owner {name}"]
-    subprocess.run([postgres_programs() / "psql", "-q", postgres.url, *(f"-c{one}" for one in statements)], check=True)
+    subprocess.run([postgres.programs / "psql", "-q", postgres.url, *(f"-c{one}" for one in statements)], check=True)
     project.variables |= {"DATABASE_NAME": name, "DATABASE_PORT": str(urlsplit(postgres.url).port)}
     project.copy("django")
     assert project.start("python manage.py migrate --run-syncdb").wait() == 0

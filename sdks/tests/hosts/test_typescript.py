@@ -58,6 +58,7 @@ def edit_twice(project: Project) -> Callable[[subprocess.Popen[bytes]], None]:
 
 
 @pytest.mark.parametrize(("app", "command"), [("deno", "deno run --allow-all --watch"), ("bun", "bun --hot")])
+@pytest.mark.short_with(app=["bun"])
 def test_runtime_survives_reload_and_kill(plain: Project, app: str, command: str):
     plain.copy(app)
     check_life(plain, f"{command} app.ts", edit_twice(plain), signal.SIGINT)
@@ -76,6 +77,7 @@ def test_script_ends_by_itself_and_starts_anew(plain: Project, runtime: str):
 
 
 @pytest.mark.parametrize("runtime", RUNTIMES)
+@pytest.mark.short_with(runtime=["deno"])
 def test_runtime_works_against_a_server(plain: Project, runtime: str):
     with crane.testing.server() as server:
         plain.variables["CRANE_SERVER"] = server.url

@@ -64,7 +64,7 @@ def test_sends_each_cloud_its_path_and_credentials():
             answer = result(client, "llm", model=model, prompt="Hello")
             request = fake.requests.pop()
             credentials = {name: value for name, value in request.headers.items() if "key" in name or "auth" in name}
-            assert (request.path, credentials, request.body.get("model")) == expected
+            assert (request.path, credentials, request.json.get("model")) == expected
             assert request.headers.get("x-goog-user-project") == ("my-project" if model == "vertex" else None)
             assert "***" in answer and "-of-" not in answer
 

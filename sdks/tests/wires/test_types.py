@@ -54,7 +54,7 @@ def sent(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Bodies]:
             for wire in WIRES:
                 run = client.wait(client.submit(plan(wire, files)))
                 assert run.status == "completed", run.error
-                bodies[wire] = [request.body for request in fake.requests]
+                bodies[wire] = [request.json for request in fake.requests]
                 fake.requests.clear()
     yield bodies
 

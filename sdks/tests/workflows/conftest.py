@@ -42,7 +42,7 @@ def sites(provider: Provider, tmp_path_factory: pytest.TempPathFactory) -> Itera
         @cache
         def site(language: str) -> Site:
             server = crane.testing.Server(tmp_path_factory.mktemp("node"))
-            (server.directory / "crane.toml").write_text(provider.config)
+            (server.directory / "crane.toml").write_text(provider.config())
             stack.callback(server.kill)
             server.start()
             site = Site(language, tmp_path_factory.mktemp(language), server)

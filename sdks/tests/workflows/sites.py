@@ -4,7 +4,6 @@ import json
 import os
 import subprocess
 import sys
-import time
 import uuid
 from collections import defaultdict
 from collections.abc import Callable
@@ -13,8 +12,10 @@ from http.client import HTTPConnection
 from pathlib import Path
 from typing import Any, TypeVar
 
+from kit import eventually
+
 import crane
-from harness import SDKS
+from harness import BUILD, SDKS
 from workflows.programs import Program
 
 T = TypeVar("T")
@@ -36,16 +37,12 @@ def command(language: str, app: str, sdks: Path = SDKS) -> list[str]:
     if language == "python":
         path = [] if sdks == SDKS else ["env", f"PYTHONPATH={sdks / 'python/src'}"]
         return [*path, sys.executable, str(SDKS / f"tests/workflows/apps/{app}.py")]
-    return ["node", str(sdks / f"typescript/build/cases/{app}.js")]
+    return ["node", str((BUILD if sdks == SDKS else sdks) / f"typescript/build/cases/{app}.js")]
 
 
 def until(find: Callable[[], T | None], what: Callable[[], object] = lambda: "") -> T:
-    """Polls for something that has no event, and returns it."""
-    deadline, pause = time.monotonic() + PATIENCE_SECONDS, 0.02
-    while not (found := find()):
-        assert time.monotonic() < deadline, f"waited in vain: {what()}"
-        time.sleep(pause := min(pause * 1.4, 0.5))
-    return found
+    """`eventually` with the patience that thousands of calls need."""
+    return eventually(find, what, pause=0.5, patience=PATIENCE_SECONDS)
 
 
 def ask(url: str, method: str, path: str, body: object = None, token: str = "") -> tuple[int, Any]:

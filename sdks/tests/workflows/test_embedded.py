@@ -15,9 +15,9 @@ from contextlib import ExitStack, suppress
 from pathlib import Path
 
 import pytest
+from kit import Postgres
 
 import crane
-from cluster import Postgres
 from workflows.sites import Site, ask, command, until
 
 pytestmark = pytest.mark.server_rule
@@ -156,6 +156,7 @@ def test_continues_when_same_command_follows_signal(folder: Folder, end: signal.
         assert folder.charges() == [*items, "tea"]
 
 
+@pytest.mark.only_in("typescript")
 def test_mentions_interrupted_run_when_input_has_changed(folder: Folder):
     first = folder.run("ask")
     run_id = first.read_until(r"runs approve (\S+)")[1]
@@ -167,6 +168,7 @@ def test_mentions_interrupted_run_when_input_has_changed(folder: Folder):
     assert f"runs show {run_id}" in output and f"runs cancel {run_id}" in output
 
 
+@pytest.mark.only_in("python")
 def test_completes_held_run_when_script_is_fixed(folder: Folder):
     for version, variables, line in (("v1", dict[str, str](), "packing slow"), ("v2", {"CHARGE": "more"}, "is held")):
         script = folder.run("slow", CRANE_CODE_VERSION=version, **variables)
@@ -203,6 +205,7 @@ def test_pays_once_when_supervisor_restarts_script_after_unknown_outcome(folder:
     assert folder.charges() == ["tea", "stuck", "stuck", "tea"]
 
 
+@pytest.mark.only_in("typescript")
 def test_shares_node_but_no_run_when_processes_live_side_by_side(folder: Folder):
     first, second = folder.run("slow"), folder.run("slow", "slower")
     addresses = {script.read_until(r"http://\S+")[0] for script in (first, second)}
@@ -220,6 +223,7 @@ def test_shares_node_but_no_run_when_processes_live_side_by_side(folder: Folder)
     until(lambda: has_ended(url))
 
 
+@pytest.mark.only_in("python")
 def test_serves_run_only_by_script_that_started_it(folder: Folder):
     *interpreter, original = folder.script
     # A copy beside the original finds the same packages. It is hidden, or it would change the code version of others.
@@ -283,7 +287,7 @@ def test_keeps_connections_of_module_from_run_to_run(folder: Folder):
     """A connection works only on the event loop that has opened it."""
     with ExitStack() as stack:
         web = stack.enter_context(crane.testing.server())
-        database = Postgres(stack)
+        database = stack.enter_context(Postgres())
         output = folder.start(*command("python", "clients"), web.url, database.url).rest()
     seen = re.findall(r"^connections: (.*)", output, re.MULTILINE)
     assert len(seen) == 3 and len(set(seen)) == 1 and "rows: 9" in output
@@ -300,6 +304,7 @@ def test_serves_for_lifespan_of_web_application(folder: Folder):
     assert re.search(r"^[0-9a-f-]{36} run_completed packed web$", folder.run("web").rest(), re.MULTILINE)
 
 
+@pytest.mark.only_in("typescript")
 def test_uses_server_when_one_is_named(folder: Folder, site: Site):
     assert "packed tea" in folder.run("tea", CRANE_SERVER=site.server.url).rest()
     assert site.api("GET", "/runs?limit=1")[0]["result"] == "packed tea"

@@ -128,12 +128,14 @@ def test_fails_when_limit_of_steps_is_passed(language: str, tmp_path: Path):
 
 
 @pytest.mark.parametrize("program", [many(1_001, forms=True), nested(9)], ids=["forms", "levels"])
+@pytest.mark.only_in("typescript")
 def test_fails_when_limit_is_passed(site: Site, program: Program):
     case = site.start(program)
     assert (case.rest().get("reason"), case.effects()) == ("limit_exceeded", [])
 
 
 @pytest.mark.parametrize(("count", "size"), [pytest.param(10_000, 1, marks=pytest.mark.long), (1_000, 16 * 1024)])
+@pytest.mark.only_in("python")
 def test_completes_large_workflow_with_default_settings(site: Site, count: int, size: int):
     """Values do not count as steps."""
     case = site.start(value("{uuid} {now} {random}"), many(count, size=size))

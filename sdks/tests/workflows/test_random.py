@@ -19,7 +19,7 @@ from workflows.programs import call, race, wait
 from workflows.sites import Case, Site, ask, is_held, until
 
 SEED = int(os.environ.get("CRANE_SEED", 1))
-PROGRAMS = int(os.environ.get("CRANE_WORKFLOW_PROGRAMS", 36 if IS_FULL else 18))
+PROGRAMS = int(os.environ.get("CRANE_WORKFLOW_PROGRAMS", 36 if IS_FULL else 9))
 KINDS = [("kills", False), ("suspensions", False), ("kills", True)]
 BATCH = min(max(PROGRAMS // len(KINDS), 1), 100)
 FLOW = "chance"

@@ -19,6 +19,7 @@ def problems(sent: list[str], state: list[str]) -> list[str]:
 
 
 @pytest.mark.server_rule
+@pytest.mark.only_in("typescript")
 def test_each_message_reaches_one_completed_turn_in_order(site: Site):
     first = SEED * 1_000_000 + (site.language == "python") * 500_000 + 400_000
     random = Random(first)

@@ -26,7 +26,7 @@ def alone(language: str, tmp_path: Path, provider: Provider) -> Iterator[Site]:
     """A node without other open runs."""
     server = crane.testing.Server(tmp_path / "node")
     server.directory.mkdir(exist_ok=True)
-    (server.directory / "crane.toml").write_text(provider.config)
+    (server.directory / "crane.toml").write_text(provider.config())
     server.start()
     site = Site(language, tmp_path, server)
     yield site
@@ -48,6 +48,7 @@ def verdicts(printed: str) -> dict[str, dict[str, Any]]:
     return {case["source"]: case for case in json.loads(printed)["cases"]}
 
 
+@pytest.mark.only_in("typescript")
 def test_tells_what_deployment_then_does_and_has_no_effect(alone: Site, provider: Provider):
     charge, asked = call("charge", "{uuid}"), model("llm", "old")
     edits = {
@@ -92,6 +93,7 @@ def test_tells_what_deployment_then_does_and_has_no_effect(alone: Site, provider
     until(lambda: ask(alone.server.url, "GET", f"/runs/{held['replay']}")[0] == 404)
 
 
+@pytest.mark.only_in("python")
 def test_follows_children_inner_workflows_and_declared_steps(alone: Site):
     inside = [call("mail"), wait("signal", "never")]
     parts = [workflow(*inside, child=True), workflow(*inside), step(*inside, replay="enter")]
@@ -151,6 +153,7 @@ def test_run_cannot_start_if_new_code_lacks_its_workflow(alone: Site):
     assert found["verdict"] == "cannot_start" and "does not serve the workflow replayed" in found["reason"]
 
 
+@pytest.mark.only_in("python")
 def test_refuses_what_does_not_belong_to_rehearsal(site: Site):
     group = {"open": True, "worker_group": "replay:1"}
     for field, request in {

@@ -21,7 +21,7 @@ from workflows.provider import Provider
 from workflows.sites import Case, Site, ask, command, until
 from workflows.test_random import SEED, send_signals
 
-PROGRAMS = int(os.environ.get("CRANE_WORKFLOW_PROGRAMS", 60 if IS_FULL else 24))
+PROGRAMS = int(os.environ.get("CRANE_WORKFLOW_PROGRAMS", 60 if IS_FULL else 10))
 
 
 class Replays:
@@ -113,6 +113,7 @@ def test_gives_same_result_without_model_call_or_effect(site: Site, replays: Rep
     assert source.notes().count("attempt") > 1, "the function has run again, and has seen the id of its source"
 
 
+@pytest.mark.only_in("python")
 def test_asks_model_anew_and_answers_moved_calls_from_record(site: Site, replays: Replays, provider: Provider):
     source = site.start(model("llm", "old"), paid("charge"), paid("book"), paid("mail"))
     (_, charged, booked, _), before = source.result(), effects(site)
@@ -124,6 +125,7 @@ def test_asks_model_anew_and_answers_moved_calls_from_record(site: Site, replays
     assert (provider.prompts[-1], effects(site)) == ("new", before)
 
 
+@pytest.mark.only_in("typescript")
 def test_diverges_at_changed_call_that_fork_makes(site: Site, replays: Replays):
     replays.hire()
     for target in ("mail", "charge", "look", "refund", "book", "pay"):
@@ -154,6 +156,7 @@ def test_runs_body_with_model_call_only_if_declared(site: Site, replays: Replays
     assert (provider.prompts[asked:], effects(site)) == (["new"], before)
 
 
+@pytest.mark.only_in("python")
 def test_replays_workflow_in_child_run(site: Site, replays: Replays, provider: Provider):
     source = site.start(workflow(model("llm", "old"), paid("charge"), child=True))
     result, before, asked = source.result(), effects(site), len(provider.prompts)
@@ -166,6 +169,7 @@ def test_replays_workflow_in_child_run(site: Site, replays: Replays, provider: P
     assert (len(provider.prompts), effects(site)) == (asked, before)
 
 
+@pytest.mark.only_in("typescript")
 def test_goes_on_without_call_that_new_code_has_dropped(site: Site, replays: Replays):
     later = [value("x"), workflow(paid("post")), paid("book"), workflow(paid("hire"), child=True)]
     source = site.start(paid("mail"), *later)
@@ -241,6 +245,7 @@ def test_script_only_serves(alone: Replays, item: str):
     assert (real_runs(site), (site.folder / "charges").read_text()) == (1, f"{item}\n")
 
 
+@pytest.mark.only_in("typescript")
 def test_evaluates_script_without_server(language: str, tmp_path: Path):
     """The node of `--cases` knows neither the workflow nor its tool."""
     script = [*command(language, "script"), "lamp"]

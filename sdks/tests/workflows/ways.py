@@ -6,11 +6,12 @@ import threading
 import time
 from collections import Counter, defaultdict
 from collections.abc import Iterable
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 from dataclasses import dataclass, field
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
+
+from kit import Model, Reply, Request, Response, wires
 
 import crane
 from workflows import sites
@@ -21,49 +22,26 @@ WAYS = ("undisturbed", "replayed")
 _OPEN_RUNS = 24
 
 
-class Outside(ThreadingHTTPServer):
+class Outside(Model):
     """A model, and any other service. A prompt is `RUN TEXT`, and one that ends in `GATE!` waits for that gate."""
 
-    request_queue_size = 128
-
     def __init__(self) -> None:
-        super().__init__(("127.0.0.1", 0), _Handler)
-        self.url = f"http://127.0.0.1:{self.server_port}"
-        self.config = f'[models.m]\nwire = "openai"\nurl = "{self.url}/v1"\nmodel = "m"\n'
+        super().__init__(self._reply)
         self.effects: defaultdict[str, list[str]] = defaultdict(list)
         self.opened: set[tuple[str, str]] = set()
         self.changed = threading.Condition()
-        threading.Thread(target=self.serve_forever, daemon=True).start()
 
-    def server_close(self) -> None:
-        self.shutdown()
-        super().server_close()
-
-
-class _Handler(BaseHTTPRequestHandler):
-    def do_POST(self) -> None:
-        server = self.server
-        assert isinstance(server, Outside)
-        request = json.loads(self.rfile.read(int(self.headers["content-length"])))
-        run, _, text = (request.get("text") or request["messages"][-1]["content"]).partition(" ")
-        with server.changed:
-            if self.path == "/open":
-                server.opened.add((run, text))
-                server.changed.notify_all()
+    def _reply(self, request: Request) -> str | Response:
+        run, _, text = (request.json.get("text") or request.json["messages"][-1]["content"]).partition(" ")
+        with self.changed:
+            if request.path == "/open":
+                self.opened.add((run, text))
+                self.changed.notify_all()
             else:
-                server.effects[run].append(text)
-            answer = f"{text} #{server.effects[run].count(text)}"
-            server.changed.wait_for(lambda: not text.endswith("!") or (run, text.split()[-1][:-1]) in server.opened)
-        choice = {"index": 0, "finish_reason": "stop", "message": {"role": "assistant", "content": answer}}
-        body, kind = json.dumps({"choices": [choice]}), "application/json"
-        if request.get("stream"):
-            choice["delta"] = choice.pop("message")
-            body, kind = f"data: {json.dumps({'choices': [choice]})}\n\ndata: [DONE]\n\n", "text/event-stream"
-        with suppress(OSError):
-            self.wfile.write(f"HTTP/1.0 200 OK\r\ncontent-type: {kind}\r\n\r\n{body}".encode())
-
-    def log_message(self, format: str, *args: Any) -> None:
-        pass
+                self.effects[run].append(text)
+            answer = f"{text} #{self.effects[run].count(text)}"
+            self.changed.wait_for(lambda: not text.endswith("!") or (run, text.split()[-1][:-1]) in self.opened)
+        return answer if "messages" in request.json else Response.json(wires.chat({"model": "m"}, Reply(answer)).whole)
 
 
 @dataclass
@@ -129,7 +107,7 @@ class Ways:
         self._outside = outside = stack.enter_context(Outside())
         self._count = 0
         (folder / "node").mkdir()
-        (folder / "node/crane.toml").write_text(outside.config)
+        (folder / "node/crane.toml").write_text(outside.config())
         server = crane.testing.Server(folder / "node")
         stack.callback(server.kill)
         server.start()

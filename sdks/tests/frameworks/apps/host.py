@@ -99,6 +99,8 @@ def fork(settings: dict[str, Any]) -> int:
         os._exit(1)
 
 
+# Importing a framework makes millions of objects and hardly any garbage.
+gc.set_threshold(100_000)
 if sys.argv[1:]:
     own = json.loads(sys.argv[1])
     asyncio.run(serve({flow: load(flow) for flow in own["serve"]}, own))

@@ -9,10 +9,9 @@ from typing import Any
 from urllib.parse import urlencode
 
 import pytest
+from kit import Postgres, reserve_port
 
 import crane
-from cluster import Postgres
-from harness import reserve_port
 from workflows.sites import Case, Site, ask, until
 
 HOOK_SECRET = "what the sender signs with"
@@ -28,12 +27,12 @@ def opened(
     with ExitStack() as stack:
         lines: list[str] = []
         if store == "replicated":
-            address = f"127.0.0.1:{stack.enter_context(reserve_port()).getsockname()[1]}"
+            address = f"127.0.0.1:{stack.enter_context(reserve_port())}"
             lines += ['node.name = "a"', f'cluster = {{ listen = "{address}", seeds = ["{address}"] }}']
         elif store == "postgres":
-            lines += [f'store.url = "{Postgres(stack).url}"', "store.allow_unsafe = true"]
+            lines += [f'store.url = "{stack.enter_context(Postgres()).url}"', "store.allow_unsafe = true"]
         server = crane.testing.Server(folder / "node")
-        server.url = f"http://127.0.0.1:{stack.enter_context(reserve_port()).getsockname()[1]}"
+        server.url = f"http://127.0.0.1:{stack.enter_context(reserve_port())}"
         server.directory.mkdir()
         (server.directory / "crane.toml").write_text("\n".join([*lines, config]))
         allow_hook(server)

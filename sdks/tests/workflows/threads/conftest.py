@@ -17,7 +17,7 @@ def threaded(provider: Provider, tmp_path_factory: pytest.TempPathFactory) -> It
 
         @cache
         def site(language: str) -> Site:
-            return stack.enter_context(opened(language, tmp_path_factory.mktemp("threads"), provider.config))
+            return stack.enter_context(opened(language, tmp_path_factory.mktemp("threads"), provider.config()))
 
         yield site
 

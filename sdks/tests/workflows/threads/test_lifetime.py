@@ -1,4 +1,4 @@
-"""Threads through crashes, backups, retention, erasing and upgrades. tests/erasure looks at the bytes on disk."""
+"""Threads through crashes, backups, retention, erasing and upgrades. tests/e2e/erasure looks at the bytes on disk."""
 
 import shutil
 import time

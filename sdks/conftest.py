@@ -1,0 +1,55 @@
+"""Prepares what the suites need besides Python's packages, and chooses the cases of the short form."""
+
+import os
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+from typing import Any
+
+import kit
+import pytest
+
+import crane
+
+SDKS = Path(__file__).parent
+SUITES = {"python/tests": "python", "tests/wires": "python", "tests/frameworks": "frameworks", "tests/hosts": "hosts"}
+"""The argument of `prepare_tests` for each folder that is not in the suite `main`."""
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    os.environ["CRANE_BIN"] = kit.program()
+    for wait in (crane.testing.Server.question, crane.testing.Server.skip):
+        wait.__kwdefaults__ = {"timeout": kit.PATIENCE}
+    # The scripts of CI prepare before they cut off the network, and the processes of xdist inherit the result.
+    if "SDK_BUILD" not in os.environ:
+        folder = tempfile.TemporaryDirectory(prefix="crane-sdks-")
+        config.add_cleanup(folder.cleanup)
+        paths = [(config.invocation_params.dir / one).resolve() for one in config.args]
+        suites = {next((SUITES[one] for one in SUITES if path.is_relative_to(SDKS / one)), "main") for path in paths}
+        if len(suites := suites - {"python"} or suites) > 1:
+            raise pytest.UsageError(f"the suites {sorted(suites)} need different packages; run one at a time")
+        script = 'set -euo pipefail; . "$0"; prepare_tests "$@" >&2; env -0'
+        command = ["bash", "-c", script, SDKS / "tests/prepare.bash", folder.name, *suites]
+        for variable in subprocess.check_output(command, text=True).split("\0")[:-1]:
+            name, _, value = variable.partition("=")
+            os.environ[name] = value
+    os.environ["PATH"] = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
+
+
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    if os.environ.get("CRANE_SDK_TESTS") != "all":
+        config.hook.pytest_deselected(items=[item for item in items if _is_long(item)])
+        items[:] = [item for item in items if not _is_long(item)]
+
+
+def _is_long(item: pytest.Item) -> bool:
+    """Whether it is slow, or a variant that would only show the same rule again."""
+    case: dict[str, Any] = getattr(getattr(item, "callspec", None), "params", {})
+    languages = [mark.args[0] for mark in item.iter_markers("only_in") if mark.kwargs.items() <= case.items()]
+    chosen = [pair for mark in item.iter_markers("short_with") for pair in mark.kwargs.items()]
+    return (
+        item.get_closest_marker("long") is not None
+        or any(case["language"] != language for language in languages)
+        or any(case[name] not in values for name, values in chosen)
+    )

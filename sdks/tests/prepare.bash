@@ -1,0 +1,98 @@
+# shellcheck shell=bash
+# Sourced by conftest.py and by the scripts of CI. Provides what the tests need besides Python's packages.
+#   prepare_tests DIRECTORY SUITE    fills the directory for `main`, `frameworks`, `hosts` or `python`, and exports the
+#                                    variables that lead there
+#   framework_packages               prints the directory with the frameworks for Node
+# shellcheck disable=SC2154    # tools.bash sets sdks, cache and node_modules
+
+. "$(dirname "${BASH_SOURCE[0]}")/../tools.bash"
+
+is_full() {
+    [[ ${CRANE_SDK_TESTS:-} == all ]]
+}
+
+prepare_tests() {
+    export SDK_BUILD=$1 SDK_NODE_MODULES=$1/installed/node_modules PYTHONPATH=$sdks/python/src
+    mkdir -p "$SDK_NODE_MODULES"
+    if [[ $2 != python ]]; then
+        use_tools
+        "prepare_$2"
+    fi
+    # Each process would compile its libraries again, and Node would parse certificates that no test needs.
+    unset PYTHONDONTWRITEBYTECODE NODE_EXTRA_CA_CERTS
+}
+
+compile_sdk() {
+    mkdir -p "$1" &&
+        cp -r "$sdks"/typescript/{src,package.json,tsconfig.json} "$1" &&
+        ln -sfn "$node_modules" "$1/node_modules" &&
+        tsc --project "$1"
+}
+
+# Adds the TypeScript SDK with its declarations. All suites share one compilation, which fails at an error of types.
+add_typed_sdk() {
+    local compiled
+    compiled=$cache/typescript-$(cd "$sdks/typescript" && find src ./*.json -type f -exec sha256sum {} + | sort |
+        sha256sum | cut -c -12)
+    install_once "$compiled" compile_sdk
+    mkdir -p "$SDK_NODE_MODULES/crane-runtime"
+    cp -r "$compiled"/{dist,package.json} "$SDK_NODE_MODULES/crane-runtime"
+}
+
+# The suites that run examples also check their types.
+add_example_tools() {
+    add_typed_sdk
+    mkdir -p "$SDK_NODE_MODULES/.bin"
+    ln -s "$node_modules"/{tsx,@types} "$SDK_NODE_MODULES"
+    ln -s "$node_modules/.bin/tsx" "$SDK_NODE_MODULES/.bin"
+    PATH=$(pyright_directory)/node_modules/.bin:$PATH
+}
+
+prepare_main() {
+    add_example_tools
+    ln -s "$node_modules/zod" "$SDK_NODE_MODULES"
+    (cd "$sdks" && copy_sources "$SDK_BUILD" typescript)
+    ln -s "$node_modules" "$SDK_BUILD/typescript/node_modules"
+    cp -r "$SDK_NODE_MODULES/crane-runtime/dist" "$SDK_BUILD/typescript"
+    tsc --strict --project "$SDK_BUILD/typescript/test"
+}
+
+install_frameworks() {
+    mkdir -p "$1" &&
+        cp "$sdks"/tests/frameworks/package{,-lock}.json "$1" &&
+        (cd "$1" && npm ci --loglevel error --no-audit --no-fund --ignore-scripts)
+}
+
+framework_packages() {
+    local directory
+    directory=$cache/frameworks-node-$(sha256sum <"$sdks/tests/frameworks/package-lock.json" | cut -c -12)
+    install_once "$directory" install_frameworks && echo "$directory"
+}
+
+prepare_frameworks() {
+    local packages example
+    packages=$(framework_packages)
+    add_example_tools
+    ln -s "$packages"/node_modules/{ai,zod,@ai-sdk,@langchain,@mastra,@modelcontextprotocol} "$SDK_NODE_MODULES"
+    PAGE_COMMANDS=$(
+        cd "$sdks/.." || exit
+        for example in fake_model.py openai_agents.py; do .ci/pages/blocks.py docs/frameworks.md "$example"; done
+        for example in pydantic_agent.py langgraph_agent.py vercel_agent.mts sdk_loop.py; do
+            .ci/pages/blocks.py docs/frameworks-each.md "$example"
+        done
+    )
+    export PAGE_COMMANDS
+}
+
+prepare_hosts() {
+    PATH=$(conda_environment deno=2.8.0)/bin:$PATH
+    PATH=$(conda_environment bun=1.3.11)/bin:$PATH
+    transpile_sdk "$SDK_NODE_MODULES"
+    if is_full; then
+        NEXT_NODE_MODULES=$(node_environment next@16.5.3 react@19.3.1 react-dom@19.3.1 zod@4.6.7 typescript@5.9.3 \
+            @types/node@20.19.43 @types/react@19.2.2)/node_modules
+        export NEXT_NODE_MODULES
+        # `next build` checks the application's types.
+        add_typed_sdk
+    fi
+}
