@@ -1,12 +1,6 @@
 # shellcheck shell=bash
 # The tests of this release's SDKs that .ci/compatibility runs against today's program. Paths are below its sdks/.
 
-short_form() {
-    build_typescript
-    python_tests python/tests/test_{client,workflows}.py tests/test_protocol.py tests/workflows/test_steps.py
-    node_tests typescript/build/{client,sdk,workflows}.test.js
-}
-
 broad_form() {
     build_typescript
     python_tests python/tests/test_{administration,agents,applications,client,functions,schedules,scores}.py \

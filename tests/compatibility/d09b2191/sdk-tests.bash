@@ -1,10 +1,6 @@
 # shellcheck shell=bash
 # The tests of this release's SDKs that .ci/compatibility runs against today's program. Paths are below its sdks/.
 
-short_form() {
-    python_tests -k 'not typescript' python/tests/test_{agents,client,schedules}.py tests/test_protocol.py
-}
-
 broad_form() {
     build_typescript
     python_tests python/tests/test_{agents,client,schedules}.py tests/test_{protocol,failures}.py

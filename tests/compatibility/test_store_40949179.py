@@ -7,25 +7,19 @@ the network of .ci/isolated.
 import base64
 import hmac
 import json
-import os
 import socket
-import subprocess
-import sys
-import tarfile
-import time
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 from urllib.parse import urlsplit
 from urllib.request import Request, urlopen
 
 import crane
-import pytest
+import stores
 from test_controls import changed
 
-STORE = Path(__file__).parents[1] / "stores/40949179.tar.gz"
-KEPT = json.loads(STORE.with_name("40949179.json").read_text())
+KEPT = stores.report("40949179")
 WAITING = KEPT["waiting"]
 APPLICATION = (Path(__file__).parent / "40949179/desk.py").read_text()
 MODEL = """
@@ -40,41 +34,20 @@ price = {{ input = 10, output = 20 }}
 @contextmanager
 def kept_node(folder: Path, settings: str = "") -> Iterator[crane.testing.Server]:
     """Starts a node whose model refuses connections, so that only the record can answer a call of it."""
-    with tarfile.open(STORE) as archive:
-        archive.extractall(folder, filter="data")
-    (folder / "d").rename(folder / "crane-data")
-    node = crane.testing.Server(folder)
-    with pytest.MonkeyPatch.context() as patch, ExitStack() as stack:
-        provider = stack.enter_context(socket.socket())
+    with socket.socket() as provider:
         provider.bind(("127.0.0.1", 0))
         model = MODEL.format(port=provider.getsockname()[1])
-        (folder / "crane.toml").write_text(KEPT["settings"] + model + settings)
-        for name, value in KEPT["environment"].items():
-            patch.setenv(name, value)
-        stack.callback(node.kill)
-        node.start()
-        yield node
+        with stores.node("40949179", folder, KEPT["settings"] + model + settings, **KEPT["environment"]) as node:
+            yield node
 
 
 def answer_and_serve(folder: Path, application: str) -> tuple[crane.Run, list[str]]:
     """Answers by the link that the release has issued. Returns the run once it has ended or is held, and what ran."""
-    (folder / "desk.py").write_text(application)
-    with kept_node(folder) as node, node.client() as client:
+    with kept_node(folder) as node:
         answer = json.dumps(WAITING["answer"]).encode()
         urlopen(Request(node.url + WAITING["answer_path"], answer, {"content-type": "application/json"})).close()
-        command, environment = [sys.executable, folder / "desk.py"], os.environ | {"CRANE_SERVER": node.url}
-        with subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, text=True) as worker:
-            try:
-                while not is_over(run := client.get(WAITING["run_id"])):
-                    assert worker.poll() is None
-                    time.sleep(0.1)
-            finally:
-                worker.kill()
-            return run, worker.communicate()[0].splitlines()
-
-
-def is_over(run: crane.Run) -> bool:
-    return run.completed_at is not None or (run.waiting_for is not None and run.waiting_for.kind == "diverged")
+        with stores.worker(node, application) as worker:
+            return worker.finish(WAITING["run_id"]), worker.printed()
 
 
 def test_the_waiting_workflow_continues_and_repeats_no_call(tmp_path: Path) -> None:
@@ -104,8 +77,6 @@ def test_the_open_delivery_arrives_with_the_kept_secret_and_link(tmp_path: Path)
     url = urlsplit(subscription["url"])
     allowed = f'[tools.http]\nallow = ["{url.hostname}"]\n'
     with HTTPServer((url.hostname, url.port), Receiver) as receiver, kept_node(tmp_path, allowed) as node:
-        # The next attempt has a date, which may lie ahead of this machine's clock.
-        subprocess.run([crane.testing.binary(), "runs", "try-now", delivery, "--server", node.url], check=False)
         receiver.handle_request()
         with node.client() as client:
             assert client.wait(delivery).status == "completed"
