@@ -4,7 +4,7 @@ import base64
 import json
 import os
 import zlib
-from collections.abc import Iterator
+from collections.abc import Generator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
@@ -99,7 +99,7 @@ class Browser:
         self.send("/actions", {"actions": [{"type": "key", "id": "keyboard", "actions": strokes}]})
 
     @contextmanager
-    def another_tab(self) -> Iterator[None]:
+    def another_tab(self) -> Generator[None, None, None]:
         """Works in a new tab, and closes it."""
         first = self.send("/window")
         self.send("/window", {"handle": self.send("/window/new", {"type": "tab"})["handle"]})
@@ -151,7 +151,7 @@ class Browser:
 
 
 @contextmanager
-def start_chromium(folder: Path, *, audits_both_views: bool = True) -> Iterator[Browser]:
+def start_chromium(folder: Path, *, audits_both_views: bool = True) -> Generator[Browser, None, None]:
     """Yields a browser whose profile and downloads are in a folder."""
     (folder / "downloads").mkdir()
     with Process(
