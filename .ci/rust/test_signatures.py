@@ -55,7 +55,7 @@ def release(tmp_path_factory: pytest.TempPathFactory) -> Surface:
 
 def test_accepts_moves_additions_and_other_spellings(release: Surface, tmp_path: Path) -> None:
     inner = changed(
-        INNER + BENCH,
+        f"{INNER} {BENCH} pub use bench::*;",
         ("pub size: u8", "pub size: u8, pub added: u8"),
         ("pub event: Event", "pub event: Event, pub added: u8"),
         ("{ code: u8 }", "{ code: u8, added: u8 }, Added"),
@@ -64,7 +64,7 @@ def test_accepts_moves_additions_and_other_spellings(release: Surface, tmp_path:
         ("<'a, T: Clone + Send>(items: &'a [T], visit: impl Fn(&T)", "<'b, U: Send>(all: &'b [U], f: impl Fn(&U)"),
         ("Outcome<&'a T>", "Result<&'b U, std::io::Error> where U: Clone"),
     )
-    outer = changed(OUTER, (BENCH, "pub use inner::bench;"), ("-> Self", "-> Client"), ("Client(())", "Client(u8, u8)"))
+    outer = changed(OUTER, (BENCH, "pub use inner as bench;"), ("-> Self", "-> Client"), ("Client(())", "Client(u8)"))
     assert not list(rules.faults({"first": release}, surface(tmp_path, inner, outer)))
     assert unit(tmp_path, "example", EXAMPLE).compiles(tmp_path)
 
