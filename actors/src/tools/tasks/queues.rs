@@ -7,6 +7,7 @@
 //!                  └─ never arrived ──┘
 //! ```
 
+mod acknowledged;
 mod claim;
 mod dismissal;
 mod due;
@@ -26,7 +27,7 @@ mod tool;
 mod versions;
 mod view;
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
@@ -44,6 +45,7 @@ use crate::admission::caps::CapWaker;
 use crate::admission::gate::Verdict;
 use crate::observe::metrics::CallEnd;
 use crate::observe::metrics::tasks::{TaskMetrics, TaskOutcome};
+use acknowledged::Acknowledged;
 pub(crate) use claim::Offer;
 use dismissal::Dismissed;
 pub(crate) use due::{TaskUpdate, unavailable};
@@ -139,8 +141,7 @@ pub(crate) struct TaskQueues {
     due: BTreeSet<(Timestamp, TaskId)>,
     /// What the sweeper has to do besides.
     updates: Vec<TaskUpdate>,
-    /// Tasks whose outputs have become durable lately, in two generations. Their workers may still name them.
-    acknowledged: [HashSet<TaskId>; 2],
+    acknowledged: Acknowledged,
     swept_at: Timestamp,
     /// Since when this node has been running without a pause: silence before that is not the workers' fault.
     awake_since: Timestamp,
@@ -178,7 +179,7 @@ impl TaskQueues {
             rosters: Rosters::default(),
             due: BTreeSet::new(),
             updates: Vec::new(),
-            acknowledged: Default::default(),
+            acknowledged: Acknowledged::default(),
             swept_at: Timestamp::default(),
             awake_since: Timestamp::default(),
         }
@@ -243,7 +244,13 @@ impl TaskQueues {
     }
 
     /// Puts a task in the queues, and into the lists that its state puts it in.
-    pub(crate) fn insert(&mut self, mut task: Box<Task>) {
+    pub(crate) fn insert(&mut self, task: Box<Task>) {
+        self.acknowledged.remove(task.id);
+        self.put_back(task);
+    }
+
+    /// Inserts a task that was taken out a moment ago, and so cannot be acknowledged.
+    fn put_back(&mut self, mut task: Box<Task>) {
         if task.term.is_over() {
             return task.hand_over();
         }
@@ -316,7 +323,7 @@ impl TaskQueues {
     ) -> Option<T> {
         let mut task = self.take_out(id)?;
         let result = change(&mut task);
-        self.insert(task);
+        self.put_back(task);
         Some(result)
     }
 
@@ -352,7 +359,7 @@ impl TaskQueues {
         let session = task.session().and_then(|id| self.sessions.get_mut(id));
         match (end.stop(), session, &task.token) {
             (None, ..) if end.outcome == TaskOutcome::Completed || task.is_function => {
-                self.acknowledge(id)
+                self.acknowledged.insert(id, task.term.clone())
             }
             (Some(reason), Some(session), Some(token)) => {
                 session.stop(token, reason);
@@ -385,15 +392,7 @@ impl TaskQueues {
         queue.unblock();
     }
 
-    pub(crate) fn acknowledge(&mut self, id: TaskId) {
-        if self.acknowledged[0].len() >= limits::ACKNOWLEDGED_TASKS {
-            self.acknowledged.swap(0, 1);
-            self.acknowledged[0].clear();
-        }
-        self.acknowledged[0].insert(id);
-    }
-
     pub(crate) fn is_acknowledged(&self, id: TaskId) -> bool {
-        self.acknowledged.iter().any(|ids| ids.contains(&id))
+        self.acknowledged.contains(id)
     }
 }
