@@ -28,11 +28,6 @@ class Account(BaseModel):
     _lock: Any = PrivateAttr(default_factory=threading.Lock)
 
 
-@dataclass
-class Answer:
-    text: str
-
-
 CONSTANTS: dict[str, tuple[Any, Callable[[Any], list[str]]]] = {
     "dictionary": ({"names": []}, lambda value: value["names"]),
     "defaultdict": (defaultdict(list), lambda value: value["names"]),
@@ -43,7 +38,7 @@ CONSTANTS: dict[str, tuple[Any, Callable[[Any], list[str]]]] = {
     "read-only view": (MappingProxyType({"names": []}), lambda value: value["names"]),
 }
 """Each default, with the way to a list inside it."""
-MISSING, NO_ANSWER, NO_FILES = object(), Answer("none"), Folder()
+MISSING, NO_FILES = object(), Folder()
 THREAD: Any = {"key": "${input.key}"}
 worker = crane.Worker()
 
@@ -70,12 +65,8 @@ def blocking(ctx: crane.sync.Flow, key: str, kind: str) -> list[str]:
 
 
 @worker.workflow
-def waiting(ctx: crane.sync.Flow, key: str) -> list[list[str]]:
-    assert ctx.signal("answer", timeout=0, default=NO_ANSWER) is NO_ANSWER
-    folders = [wait("files", Folder, timeout=0, default=NO_FILES) for wait in (ctx.signal, ctx.ask)]
-    for folder in folders:
-        folder.names.append(key)
-    return [folder.names for folder in folders]
+def waiting(ctx: crane.sync.Flow) -> list[bool]:
+    return [wait("files", Folder, timeout=0, default=NO_FILES) is NO_FILES for wait in (ctx.signal, ctx.ask)]
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -91,5 +82,5 @@ def test_each_thread_and_replay_begins_with_its_own_state(flow: Any, kind: str):
         assert flow.run(key, kind) == flow.thread(key).get().state == [key]
 
 
-def test_each_wait_returns_its_own_default():
-    assert [waiting.run(key) for key in "ab"] == [[["a"], ["a"]], [["b"], ["b"]]]
+def test_a_timeout_is_recognized_by_the_identity_of_its_default():
+    assert waiting.run() == [True, True]

@@ -141,16 +141,7 @@ it('shares such a constant while it stays the same, and warns if that cannot be 
   assert.match(await warnings(new Counter()), /^misuse: a default has a Counter/)
 })
 
-it('copies the default of a wait, unless it is a marker', async () => {
-  const [empty, late] = [new Folder(), { isLate: true }]
-  for (const name of 'ab') {
-    const names = await run(async (ctx) => {
-      assert.equal(await ctx.approve('Go?', { timeout: 0, default: late }), late)
-      const folder = await ctx.signal('files', { timeout: 0, default: empty })
-      assert.ok(folder instanceof Folder)
-      folder.names.push(name)
-      return folder.names
-    })
-    assert.deepEqual(names, [name])
-  }
+it('lets a timeout be recognized by the identity of its default', async () => {
+  const empty = new Folder()
+  assert.equal(await run(async (ctx) => (await ctx.signal('files', { timeout: 0, default: empty })) === empty), true)
 })

@@ -189,7 +189,7 @@ export class Flow<M = unknown> {
 
   /** Waits for a person's yes. A no throws `Rejected`. A replay asks again if the text differs. */
   approve<const D = never>(text: string, options: ApprovalOptions<D> = {}): Promise<Approval | NoInfer<D>> {
-    return this.#make(() => question(this.#scope, 'approval', text, undefined, options))
+    return this.#make(() => question('approval', text, undefined, options))
   }
 
   /** Waits for a person's answer, which must fit the schema. */
@@ -244,7 +244,7 @@ export class Flow<M = unknown> {
   #question(kind: 'ask' | 'signal', text: string, second?: object, third?: object): Promise<unknown> {
     const [schema, options] =
       second instanceof z.core.$ZodType ? [second as z.ZodType, third] : [undefined, second ?? third]
-    const build = () => question(this.#scope, kind, text, schema, options ?? {})
+    const build = () => question(kind, text, schema, options ?? {})
     return kind === 'signal' && schema ? untilFit(this.#scope, build) : this.#make(build)
   }
 }

@@ -1,4 +1,4 @@
-// Copies of the defaults that a workflow passes to `ctx`. A default may be a constant, which all runs share.
+// Copies of the defaults that a workflow passes to `ctx.state`. A default may be a constant, which all runs share.
 
 import { inspect, types } from 'node:util'
 import type { z } from 'zod'
@@ -66,13 +66,6 @@ export function copyAdded(value: unknown, json: unknown): unknown {
     else if (!(value instanceof Map)) Reflect.set(value, key as string, clone(member, new Set()))
   }
   return value
-}
-
-/** Whether it is a record of scalars, which a program may recognize with `===`. */
-export function isMarker(value: unknown): boolean {
-  if (!isObject(value) || Symbol.iterator in value || (!isPlain(value) && hasPrivateState(value))) return false
-  const members = Object.values(value)
-  return members.length > 0 && !members.some(isObject)
 }
 
 /** Adds the objects that it cannot copy to `shared`. */

@@ -5,7 +5,6 @@ import type { FileValue } from '../files/value.js'
 import { encode } from '../json/encode.js'
 import { type Approvers, type Duration, duration, milliseconds } from '../values.js'
 import { Call, type Request } from './call.js'
-import { copyOf, isMarker } from './defaults.js'
 import { canonical } from './identity.js'
 import { reader } from './outputs.js'
 import { checkApprovers, checkOptions, make, members } from './requests.js'
@@ -75,7 +74,6 @@ export function sleep(time: Duration | Date, options: SleepOptions): Request {
 
 /** The request for an approval, a question or a signal. */
 export function question(
-  scope: Scope,
   kind: keyof typeof METHODS,
   text: string,
   schema: z.ZodType | undefined,
@@ -104,11 +102,10 @@ export function question(
     approvers: options.approvers,
   }
   const read = reader(schema, method)
-  const byDefault = () => (isMarker(options.default) ? options.default : copyOf(scope, options.default, schema))
   return {
     ...request(kind === 'signal' ? `signal:${text}` : kind, wait, text, options),
     // The default need not fit the schema.
-    read: (output) => (fallback && canonical(output) === fallback ? byDefault() : read(output)),
+    read: (output) => (fallback && canonical(output) === fallback ? options.default : read(output)),
   }
 }
 

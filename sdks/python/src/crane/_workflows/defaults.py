@@ -1,4 +1,4 @@
-"""Copies of the defaults that a workflow passes to `ctx`. A default may be a constant, which all runs share."""
+"""Copies of the defaults that a workflow passes to `ctx.state`. A default may be a constant, which all runs share."""
 
 import copy
 from collections import deque
@@ -18,11 +18,6 @@ def copy_of(default: T) -> T:
     memo: dict[int, Any] = {}
     _prepare(default, memo, {})
     return copy.deepcopy(default, memo)
-
-
-def is_marker(default: object) -> bool:
-    """Whether it is a model or a dataclass of scalars, which a program may recognize with `is`."""
-    return fields(default) is not None and not any(_is_data(part) for part in _parts(default))
 
 
 def _prepare(value: Any, memo: dict[int, Any], seen: dict[int, object]) -> None:

@@ -8,7 +8,6 @@ from pydantic import BaseModel
 from pydantic_core import from_json
 
 from .._values import Approvers, Duration, duration, encode, present, seconds
-from .defaults import copy_of, is_marker
 from .identity import canonical, digest
 from .options import Form, checked_approvers
 from .returns import Returns, output_of, typed
@@ -39,9 +38,7 @@ class _WithDefault(Returns):
         self._default = default
 
     def read(self, data: bytes) -> Any:
-        if from_json(data) != from_json(encode(self._default)):
-            return self._answer.read(data)
-        return self._default if is_marker(self._default) else copy_of(self._default)
+        return self._default if from_json(data) == from_json(encode(self._default)) else self._answer.read(data)
 
 
 class _Messages(Returns):
