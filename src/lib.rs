@@ -11,12 +11,13 @@
 //! No rule of the domain lives here: the crates below decide what a plan may contain, when a step is
 //! retried and what is durable.
 
-pub mod bench;
 pub mod cli;
 pub mod client;
 pub mod live;
 pub mod route;
 
+#[doc(inline)]
+pub use crane_bench as bench;
 #[doc(inline)]
 pub use crane_server::{
     api, cluster, commit, config, life, metrics, node, output, plan_file, plan_view, server,

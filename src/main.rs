@@ -2,10 +2,8 @@
 
 use std::process::ExitCode;
 
-// 27 % (chains) to 60 % (diamonds) more runs a second than with the system's allocator.
 #[cfg(feature = "mimalloc")]
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+use crane_allocator as _;
 
 pub(crate) fn main() -> ExitCode {
     crane::commit::set(crane_stamp::commit!());

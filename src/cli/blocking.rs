@@ -1,5 +1,7 @@
 //! Runs a command to its end on the threads of the operating system that it needs.
 
+use std::pin::Pin;
+
 use super::failure::Failure;
 
 /// Runs a command that needs a node.
@@ -22,6 +24,8 @@ fn run_on<T>(
         .enable_all()
         .build()
         .map_err(|error| Failure::failed(format!("cannot start threads: {error}")))?;
+    // As a trait object, so that the schedulers are not compiled for each command.
+    let command: Pin<Box<dyn Future<Output = _>>> = Box::pin(command);
     let outcome = runtime.block_on(command);
     // A tool that is stuck in a blocking call must not keep the process from ending.
     runtime.shutdown_background();

@@ -119,7 +119,7 @@ pub(super) async fn run(arguments: Arguments, log: Option<String>) -> Result<u8,
     let stopped = tokio::select! {
         stopped = attend(&node, &workers, config, &life, &mut interrupt, &mut serving) => stopped,
         // These never end.
-        () = Box::pin(node.runtime().keep_schedules()) => Ok(0),
+        () = node.runtime().keep_schedules() => Ok(0),
         () = reload(tls, hangups) => Ok(0),
         () = watch(&node) => Ok(0),
     };

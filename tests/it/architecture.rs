@@ -18,6 +18,8 @@ const BELOW: &[(&str, &[&str])] = &[
     ("crane-core", &[]),
     ("crane-consensus", &[]),
     ("crane-system", &[]),
+    ("crane-seal", &[]),
+    ("crane-allocator", &[]),
     ("protobuf-build", &[]),
     ("protoc-bin-vendored", &[]),
     ("crane-api-types", &["crane-core"]),
@@ -36,7 +38,7 @@ const BELOW: &[(&str, &[&str])] = &[
     ),
     (
         "crane-cluster",
-        &["crane-core", "crane-store", "crane-system"],
+        &["crane-core", "crane-seal", "crane-store", "crane-system"],
     ),
     ("crane-mcp", &["crane-core", "crane-actors"]),
     ("crane-traces", &["crane-core", "crane-actors"]),
@@ -62,11 +64,17 @@ const BELOW: &[(&str, &[&str])] = &[
             "crane-system",
         ],
     ),
+    (
+        "crane-bench",
+        &["crane-core", "crane-actors", "crane-client", "crane-system"],
+    ),
     ("crane-stamp", &[]),
     (
         "crane",
         &[
             "crane-server",
+            "crane-allocator",
+            "crane-bench",
             "crane-stamp",
             "crane-system",
             "crane-core",

@@ -16,6 +16,16 @@ impl Runtime {
     /// Starts the runs of schedules, and sweeps concurrency keys and threads, until it is dropped. Only a node that
     /// serves calls it.
     pub async fn keep_schedules(&self) {
+        self.keep_schedules_boxed().await;
+    }
+
+    /// Keeps the code in this crate, which is optimized also where the caller is not.
+    #[inline(never)]
+    fn keep_schedules_boxed(&self) -> futures_util::future::BoxFuture<'_, ()> {
+        Box::pin(self.tick_and_sweep())
+    }
+
+    async fn tick_and_sweep(&self) {
         let runtime = self.clone();
         let plans: PlanReader = Arc::new(move |name| {
             let runtime = runtime.clone();

@@ -101,9 +101,9 @@ impl Runtime {
         source: RunId,
     ) -> oneshot::Receiver<Result<Submitted, SubmitError>> {
         let (this, request, (sender, answer)) = (self.clone(), request.clone(), oneshot::channel());
-        background(Box::pin(async move {
+        background(async move {
             drop(sender.send(this.take_in_copy(request, watch, source).await));
-        }));
+        });
         answer
     }
 

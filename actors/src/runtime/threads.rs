@@ -179,7 +179,7 @@ impl Runtime {
     /// always knows whether a run with a place may still come.
     pub(super) fn open(&self, mut submit: Box<Submit>, opening: Box<Opening>) {
         let this = self.clone();
-        background(Box::pin(async move {
+        background(async move {
             let (sender, answer) = oneshot::channel();
             let reply = std::mem::replace(&mut submit.reply, sender);
             let answer = this.send_opened(submit, opening, answer).await;
@@ -187,7 +187,7 @@ impl Runtime {
             if let Some(answer) = answer.transpose() {
                 drop(reply.send(answer));
             }
-        }));
+        });
     }
 
     async fn send_opened(

@@ -12,12 +12,10 @@
 use std::collections::HashMap;
 use std::fmt;
 
-use chacha20poly1305::aead::{Aead, KeyInit, Payload};
-use chacha20poly1305::{XChaCha20Poly1305, XNonce};
 use crane_core::limits;
+use crane_seal::{Cipher, NONCE};
 use sha2::{Digest, Sha256};
 
-const NONCE: usize = 24;
 const TAG: usize = 16;
 /// What sealing adds, in bytes.
 pub(crate) const OVERHEAD: usize = NONCE + TAG;
@@ -71,7 +69,7 @@ pub(crate) struct Seal {
     cluster: String,
     tag: [u8; 4],
     /// The first seals, all open.
-    keys: Vec<XChaCha20Poly1305>,
+    keys: Vec<Cipher>,
     sender: [u8; 12],
     counter: u64,
     windows: HashMap<[u8; 12], Window>,
@@ -91,10 +89,7 @@ impl Seal {
         Self {
             cluster: cluster.to_owned(),
             tag: [hash[0], hash[1], hash[2], hash[3]],
-            keys: keys
-                .iter()
-                .map(|key| XChaCha20Poly1305::new(key.into()))
-                .collect(),
+            keys: keys.iter().map(Cipher::new).collect(),
             sender,
             counter: 0,
             windows: HashMap::new(),
@@ -109,16 +104,12 @@ impl Seal {
         nonce[..4].copy_from_slice(&self.tag);
         nonce[4..16].copy_from_slice(&self.sender);
         nonce[16..].copy_from_slice(&self.counter.to_be_bytes());
-        let payload = Payload {
-            msg: message,
-            aad: self.cluster.as_bytes(),
-        };
         let sealed = self
             .keys
             .first()?
-            .encrypt(XNonce::from_slice(&nonce), payload);
+            .seal(&nonce, message, self.cluster.as_bytes())?;
         let mut datagram = nonce.to_vec();
-        datagram.extend(sealed.ok()?);
+        datagram.extend(sealed);
         Some(datagram)
     }
 
@@ -127,15 +118,15 @@ impl Seal {
         if datagram.len() < OVERHEAD {
             return Err(Dropped::Truncated);
         }
-        let (nonce, sealed) = datagram.split_at(NONCE);
+        let (nonce, sealed) = datagram.split_first_chunk().ok_or(Dropped::Truncated)?;
         if nonce[..4] != self.tag {
             return Err(Dropped::Foreign);
         }
-        let opened = self.keys.iter().find_map(|key| {
-            let aad = self.cluster.as_bytes();
-            let payload = Payload { msg: sealed, aad };
-            key.decrypt(XNonce::from_slice(nonce), payload).ok()
-        });
+        let aad = self.cluster.as_bytes();
+        let opened = self
+            .keys
+            .iter()
+            .find_map(|key| key.open(nonce, sealed, aad));
         let message = opened.ok_or(Dropped::Forged)?;
         let mut sender = [0; 12];
         sender.copy_from_slice(&nonce[4..16]);

@@ -69,8 +69,6 @@ mod stats;
 mod subscriptions;
 mod supervision;
 mod tenants;
-#[cfg(test)]
-mod tests;
 mod threads;
 mod time_limit;
 mod tools;

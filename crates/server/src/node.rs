@@ -291,8 +291,8 @@ impl Node {
     }
 
     /// A node of parts that a test has put together.
-    #[cfg(test)]
-    pub(crate) fn of(runtime: Runtime, router: Router, store: Arc<dyn RunStore>) -> Self {
+    #[doc(hidden)]
+    pub fn of(runtime: Runtime, router: Router, store: Arc<dyn RunStore>) -> Self {
         Self {
             runtime,
             router,

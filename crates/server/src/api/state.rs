@@ -1,5 +1,7 @@
 //! What the handlers share: the node, its limits, and where it is in its life.
 
+use std::borrow::Borrow;
+use std::fmt;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -16,8 +18,16 @@ use crate::life::{Life, Phase};
 use crate::node::Node;
 
 /// What the handlers share. Cheap to clone.
-#[derive(Clone, Debug)]
-pub struct Api(Arc<Shared>);
+// A trait object, since the compiler would otherwise walk through all types of a node for each bound of each handler,
+// to prove them `Send` and `Sync`.
+#[derive(Clone)]
+pub struct Api(Arc<dyn Borrow<Shared> + Send + Sync>);
+
+impl fmt::Debug for Api {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Api").field(self.shared()).finish()
+    }
+}
 
 #[derive(Debug)]
 struct Shared {
@@ -55,6 +65,10 @@ impl Api {
         }))
     }
 
+    fn shared(&self) -> &Shared {
+        (*self.0).borrow()
+    }
+
     /// Refuses new work while this node stops, unless there are other nodes to pass it on to.
     pub(super) fn admit(&self) -> Result<(), ApiError> {
         let admits = self.life.phase() == Phase::Serving || self.node.router().has_peers();
@@ -74,17 +88,17 @@ impl Api {
 
     /// The identity providers whose tokens this API accepts.
     pub(super) fn issuers(&self) -> &Issuers {
-        &self.0.issuers
+        &self.shared().issuers
     }
 
     /// The backups that were ordered through this API.
     pub(super) fn backups(&self) -> &BackupList {
-        &self.0.backups
+        &self.shared().backups
     }
 
     /// The text of the OpenAPI document, once somebody has asked for it.
     pub(super) fn document(&self) -> &OnceLock<Option<Bytes>> {
-        &self.0.document
+        &self.shared().document
     }
 }
 
@@ -92,6 +106,6 @@ impl std::ops::Deref for Api {
     type Target = Parts;
 
     fn deref(&self) -> &Parts {
-        &self.0.parts
+        &self.shared().parts
     }
 }

@@ -64,7 +64,7 @@ fn with_keeper<T>(
             cancelled: BTreeSet::new(),
             verified: None,
         };
-        background(Box::pin(keeper.keep()));
+        background(keeper.keep());
         LocalLine::default()
     };
     let mut lines = services.queues.threads.lock();

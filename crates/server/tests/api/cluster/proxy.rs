@@ -9,7 +9,6 @@ use crane_models::Wire;
 use crane_models::testing::{FakeProvider, Hold, ProviderFault, Scripted};
 
 use super::*;
-use crate::config::Sources;
 
 const SECRET: &str = "sk-ripe-plum";
 /// Keys of functions, each with its SHA-256.
@@ -40,14 +39,8 @@ struct Agent {
 }
 
 fn config(provider: &FakeProvider, settings: &str) -> Config {
-    let file = tempfile::NamedTempFile::new().unwrap();
     let toml = provider.toml("m", Wire::OpenAi) + "price = { input = 1, output = 2 }\n" + settings;
-    std::fs::write(file.path(), toml).unwrap();
-    let sources = Sources {
-        file: Some(file.path().to_owned()),
-        ..Sources::default()
-    };
-    let mut config = Config::load(sources).unwrap().config;
+    let mut config = loaded(&toml);
     let (source, tools) = (Source::Value(Ok(SECRET.to_owned())), Vec::new());
     config
         .secrets

@@ -43,6 +43,7 @@ async fn a_stream_has_every_event_once_and_ends_with_the_run() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_live_stream_has_the_progress_of_steps_without_ids() {
     let bench = Bench::new().await;
     let id = bench

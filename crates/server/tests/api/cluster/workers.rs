@@ -11,7 +11,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use super::*;
-use crate::api::tests::workers::keep_pace;
+use crate::workers::keep_pace;
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -52,7 +52,7 @@ impl Fleet {
                 config: config.api.clone(),
                 life: Life::default(),
             });
-            let router = crate::api::router(api.clone());
+            let router = crane_server::api::router(api.clone());
             nodes.push(Bench { api, router });
         }
         let fences = store.acquire((0..SHARD_COUNT).map(ShardId).collect()).await;

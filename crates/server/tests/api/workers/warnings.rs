@@ -34,12 +34,12 @@ async fn warnings_are_stored_without_secrets_and_find_their_run() {
     let shop = shop.crash().await;
     assert_eq!(shop.entry(&task, last).await["warnings"], wanted);
     assert_eq!(shop.run(&run).await["warnings"], wanted);
-    let document = crate::api::tests::documents::document(&shop).await;
+    let document = crate::documents::document(&shop).await;
     for (query, id, warnings) in [("true", &run, &wanted), ("false", &other, &Value::Null)] {
         let listed = shop
             .get(&format!("/runs?view=summary&warnings={query}"))
             .await;
-        crate::api::tests::documents::fits(&document, "get", "/runs", &listed);
+        crate::documents::fits(&document, "get", "/runs", &listed);
         let listed = listed.json();
         assert_eq!(
             (&listed[0]["run_id"], &listed[0]["warnings"]),

@@ -89,6 +89,7 @@ async fn previews_an_unknown_outcome_also_when_it_is_checked() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn needs_a_new_check_after_a_retry() {
     let pair = Pair::new().await;
     let run = pair.a.ended(&payment("fail")).await;

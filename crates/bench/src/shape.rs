@@ -156,7 +156,8 @@ mod tests {
 
     #[test]
     fn every_shape_gives_valid_plans_of_its_size() {
-        let catalog = crate::node::catalog(crane_tools::ToolsConfig::default()).unwrap();
+        let tools = crane_tools::standard(crane_tools::ToolsConfig::default());
+        let catalog = crane_actors::tools::ToolSet::new(tools).unwrap();
         for shape in [
             Shape::Chain(10),
             Shape::Effects(10),

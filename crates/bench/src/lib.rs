@@ -20,6 +20,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use serde::Serialize;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -120,6 +121,26 @@ impl Load {
 /// # Errors
 /// When the measuring itself fails, or every run of the warm-up; later runs that fail are counted.
 pub async fn measure(
+    source: &Source,
+    shape: &Shape,
+    concurrency: usize,
+    amount: Option<Amount>,
+) -> Result<Measured, Error> {
+    boxed(source, shape, concurrency, amount).await
+}
+
+/// Keeps the load's code in this crate, which is optimized also where the caller is not.
+#[inline(never)]
+fn boxed<'a>(
+    source: &'a Source,
+    shape: &'a Shape,
+    concurrency: usize,
+    amount: Option<Amount>,
+) -> BoxFuture<'a, Result<Measured, Error>> {
+    Box::pin(warm_up_and_measure(source, shape, concurrency, amount))
+}
+
+async fn warm_up_and_measure(
     source: &Source,
     shape: &Shape,
     concurrency: usize,

@@ -1,7 +1,7 @@
 //! Declarations, their schemas, and who may make them.
 
 use super::*;
-use crate::token::{Caller, TokenHash};
+use crane_server::token::{Caller, TokenHash};
 
 fn requiring(member: &str) -> Value {
     json!({ "input_schema": { "type": "object", "required": [member] } })

@@ -305,7 +305,7 @@ async fn the_schema_of_a_plan_admits_examples_and_has_the_limits() {
             .extension()
             .is_some_and(|extension| extension == "yaml")
         {
-            let plan = crate::plan_file::read(&path, 1 << 20).unwrap().value;
+            let plan = crane_server::plan_file::read(&path, 1 << 20).unwrap().value;
             assert!(schema.is_valid(&plan), "{}", path.display());
             count += 1;
         }

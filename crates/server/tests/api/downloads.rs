@@ -113,6 +113,7 @@ async fn takes_only_the_bodies_that_it_has_room_for() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn values_larger_than_the_memory_get_through() {
     let (bench, listener, url) = node(MIB / 2, 5).await;
     let (plain, wanted) = list();

@@ -3,7 +3,7 @@
 use super::super::cluster::Pair;
 use super::super::documents::{document, fits};
 use super::*;
-use crate::token::{Caller, TokenHash};
+use crane_server::token::{Caller, TokenHash};
 
 const THREAD: &str = "/threads/t?key=k";
 

@@ -1,7 +1,7 @@
 //! The streams and pages of a chat.
 
 use super::*;
-use crate::life::Phase;
+use crane_server::life::Phase;
 
 const RESUME: &str = "/chat/ai-sdk/any/stream";
 

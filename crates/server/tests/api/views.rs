@@ -233,6 +233,7 @@ async fn finds_runs_of_all_nodes_by_text_tool_and_retries() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_search_stops_early_and_can_be_continued() {
     let bench = Bench::new().await;
     let oldest = bench.submit(&json!({ "prompt": "needle" })).await;

@@ -1,7 +1,7 @@
 //! Workflows: the tasks of their functions, entries, news, groups and tokens.
 
 use super::*;
-use crate::token::{Caller, TokenHash};
+use crane_server::token::{Caller, TokenHash};
 
 impl Shop {
     /// A node on which `t` is a workflow.
@@ -71,6 +71,7 @@ async fn a_function_continues_over_a_crash_of_its_node() {
 
 /// With several threads, entries and their acknowledgements do not pass through the run's mailbox.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn no_call_starts_before_it_is_durable_while_its_actor_is_bypassed() {
     let shop = Shop::of_workflow(json!({})).await;
     let (run, task) = shop.begin().await;

@@ -4,7 +4,7 @@ use crane_core::Json;
 use crane_core::run::{Signal, SignalKind, SignalTo};
 
 use super::*;
-use crate::api::tests::links::ended;
+use crate::links::ended;
 
 fn waiting(wait: &Value) -> Value {
     json!({ "plan": { "steps": [{ "id": "w", "wait": wait }] } })

@@ -1,6 +1,11 @@
 //! The API as a function from request to response, on a node that keeps nothing. What it takes a
 //! socket or a second process for is in tests/it/http.
 
+#![allow(
+    clippy::unwrap_used,
+    reason = "helpers of a test may panic like the test"
+)]
+
 mod access;
 mod activity;
 mod bulk;
@@ -42,10 +47,11 @@ use http_body_util::BodyExt;
 use serde_json::{Value, json};
 use tower::ServiceExt;
 
-use super::*;
-use crate::config::Config;
-use crate::life::{Life, Phase};
-use crate::node::Node;
+use axum::Router;
+use crane_server::api::{Api, Parts, router};
+use crane_server::config::{Config, Sources};
+use crane_server::life::{Life, Phase};
+use crane_server::node::Node;
 
 /// A runtime with all tools on a store that nodes of a cluster have, or have in common.
 fn options(store: Arc<dyn RunStore>, config: &Config, owning: Owning) -> Options {
@@ -63,6 +69,17 @@ fn options(store: Arc<dyn RunStore>, config: &Config, owning: Owning) -> Options
         restore: Restore::All,
         shards: 2,
     }
+}
+
+/// The configuration that a file with this text gives.
+fn loaded(toml: &str) -> Config {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(file.path(), toml).unwrap();
+    let sources = Sources {
+        file: Some(file.path().to_owned()),
+        ..Sources::default()
+    };
+    Config::load(sources).unwrap().config
 }
 
 /// An API and what it answers with.

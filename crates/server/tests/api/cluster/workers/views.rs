@@ -5,7 +5,7 @@ use crane_core::bulk::BulkAction;
 use crane_core::run::view::Search;
 
 use super::*;
-use crate::api::tests::documents::{document, fits};
+use crate::documents::{document, fits};
 
 /// Text that a query could mistake.
 const ODD: &str = "a&b='%_";

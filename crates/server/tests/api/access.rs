@@ -3,7 +3,7 @@
 use crane_api_types::Role;
 
 use super::*;
-use crate::token::{Caller, Known, TokenHash, Tokens};
+use crane_server::token::{Caller, TokenHash};
 
 /// Each operation of the document that changes something, with the role that it needs.
 const CHANGES: &[(&str, &str, Role)] = &[
@@ -167,16 +167,26 @@ async fn a_token_with_two_roles_may_do_what_either_allows_and_no_more() {
         ),
     ] {
         let mut config = Config::default();
-        config.api.tokens = Tokens::of(vec![Known {
-            hash: TokenHash::of(role.as_str().as_bytes()),
-            caller: Caller {
-                role,
-                tools: Some([crane_core::ToolName::new("own")].into()),
-                ..Caller::admin()
-            },
-            also_works,
-            bound: None,
-        }]);
+        let (name, hash) = (role.as_str(), TokenHash::of(role.as_str().as_bytes()));
+        if also_works {
+            let entry = format!(
+                "hash = '{}', role = ['work', '{name}'], tools = ['own']",
+                hash.line()
+            );
+            config.api.tokens = loaded(&format!("api.tokens.both = {{ {entry} }}"))
+                .api
+                .tokens;
+        } else {
+            let tools = Some([crane_core::ToolName::new("own")].into());
+            config.api.tokens.add(
+                hash,
+                Caller {
+                    role,
+                    tools,
+                    ..Caller::admin()
+                },
+            );
+        }
         let bench = Bench::with(config).await;
         let mut forbidden = Vec::new();
         for (method, path) in [

@@ -1,4 +1,4 @@
-//! Making chat passes, and what the node does with the requests that have one. tests/chat has the real clients.
+//! Making chat passes, and what the node does with the requests that have one. tests/e2e/chat has the real clients.
 
 mod streams;
 

@@ -9,6 +9,7 @@ mod leases;
 mod long_runs;
 mod memory;
 mod passes;
+mod reused_keys;
 mod spreading;
 mod tasks;
 mod threads;
