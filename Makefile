@@ -24,9 +24,9 @@ bench:
 
 # Thirty rounds of kill -9 with a checker, and its negative control; 500 random failures of the store.
 soak:
-	CRANE_SOAK_ROUNDS=30 cargo test --release --test it soak -- --nocapture
-	CRANE_FAILURE_ROUNDS=500 cargo test -p crane-store random_failures
-	CRANE_CONSENSUS_SEEDS=10000 cargo test --release -p crane-consensus --lib consensus_holds
+	CRANE_SOAK_ROUNDS=30 cargo test --release --test it soak -- --include-ignored --nocapture
+	CRANE_FAILURE_ROUNDS=500 cargo test -p crane-store random_failures -- --include-ignored
+	CRANE_CONSENSUS_SEEDS=10000 cargo test --release -p crane-consensus --lib consensus_holds -- --include-ignored
 
 # Licenses, bans and sources of all dependencies; needs `cargo install cargo-deny --locked`.
 deny:

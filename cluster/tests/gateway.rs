@@ -151,6 +151,7 @@ fn stops_the_session_of_a_node_while_gossip_has_lost_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_connection_that_proves_nothing_is_closed() {
     use std::io::Read as _;
     let a = Node::start("a", SECRET, None);
@@ -163,6 +164,7 @@ fn a_connection_that_proves_nothing_is_closed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn accepts_only_certificates_of_its_authority() {
     let (ours, theirs) = (Certificates::make(), Certificates::make());
     let a = Node::start("a", SECRET, Some(&ours));

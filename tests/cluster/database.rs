@@ -47,7 +47,7 @@ impl Database {
         let user = unprivileged();
         chown(dir.path(), Some(user.0), Some(user.1)).unwrap();
         let mut database = Self {
-            bin: installed().unwrap(),
+            bin: installed(),
             dir,
             user,
             address,

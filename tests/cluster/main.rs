@@ -12,13 +12,12 @@
 //! ```
 //!
 //! The program is used as its users do: its command line, its configuration, its API. Nodes are
-//! deployed as those of docker/compose.yaml, with docker/crane.toml as it is. As anybody but root, or
-//! where `ip`, `iptables`, `setpriv`, `mkfs.ext4` or PostgreSQL are missing, these tests print "skipped", and fail
-//! when CRANE_REQUIRE_ALL=1 is set.
+//! deployed as those of docker/compose.yaml, with docker/crane.toml as it is. The tests need root, `ip`,
+//! `iptables`, `setpriv`, `mkfs.ext4` and PostgreSQL, so they run only with `--ignored`.
 //!
 //! * `CRANE_SOAK_ROUNDS=N`: N rounds of every nemesis.
 //! * `disturbed -- --ignored`: the soaks with every disturbance, one of them with ten nodes.
-//! * `CRANE_SEED=N`: the same choices again.
+//! * `CRANE_SEED=N`: other choices.
 //! * `CRANE_BIN=FILE`: another program, such as one that was built for release.
 //! * `CRANE_OLD_BIN=FILE`: the program of a release, for `a_rolling_upgrade -- --ignored`.
 //! * `CRANE_KEEP=1`: keeps the logs of the nodes, and prints their directory.

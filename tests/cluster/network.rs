@@ -292,14 +292,13 @@ fn sweep() {
 }
 
 #[test]
+#[ignore = "needs root, iptables and PostgreSQL"]
 fn nothing_leaves_this_machine_once_a_network_is_gone() {
     use std::net::SocketAddr;
 
     use crate::wire::{Failure, ask};
 
-    let Some(_turn) = crate::system::turn() else {
-        return;
-    };
+    let _turn = crate::system::turn();
     let network = Network::new(1);
     let address = SocketAddr::from((network.address(0), 1));
     let space = network.space(0);

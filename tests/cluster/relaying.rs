@@ -28,8 +28,9 @@ fn submit_for(node: &Node, owner: &Node) -> String {
 }
 
 #[test]
+#[ignore = "needs root, iptables and PostgreSQL"]
 fn relays_requests_when_the_link_to_the_owner_is_cut() {
-    let Some(_turn) = system::turn() else { return };
+    let _turn = system::turn();
     let fleet = Fleet::start(Shape {
         nodes: 3,
         // No shard may move: a slow node keeps this lease.

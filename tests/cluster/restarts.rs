@@ -101,12 +101,13 @@ pub(crate) fn users(
 }
 
 #[test]
+#[ignore = "needs root, iptables and PostgreSQL"]
 fn a_rolling_restart_fails_no_request() {
     rolling_restart(Shape::replicated());
 }
 
 #[test]
-#[ignore = "the same on the other store"]
+#[ignore = "long: the same on the other store"]
 fn a_rolling_restart_fails_no_request_on_postgres() {
     rolling_restart(Shape {
         nodes: 3,
@@ -115,7 +116,7 @@ fn a_rolling_restart_fails_no_request_on_postgres() {
 }
 
 fn rolling_restart(shape: Shape) {
-    let Some(_turn) = system::turn() else { return };
+    let _turn = system::turn();
     let mut fleet = Fleet::start(shape);
     let shared = Arc::new(Shared::of(fleet.nodes.iter().map(Node::api).collect()));
     let _end = EndOfClients(shared.clone());

@@ -136,9 +136,9 @@ fn listed(node: SocketAddr, parents: &[String]) -> Option<BTreeSet<(String, Stri
 }
 
 #[test]
-#[ignore = "takes a minute"]
+#[ignore = "long: takes a minute"]
 fn parents_end_and_repeat_no_child_that_retention_removes() {
-    let Some(_turn) = system::turn() else { return };
+    let _turn = system::turn();
     let mut fleet = Fleet::start_with(
         Shape::replicated(),
         &[("CRANE__STORE__RETENTION_AGE", "8s")],
@@ -183,9 +183,9 @@ fn parents_end_and_repeat_no_child_that_retention_removes() {
 }
 
 #[test]
-#[ignore = "the same on the other store"]
+#[ignore = "long: the same on the other store"]
 fn parents_repeat_no_removed_child_on_postgres() {
-    let Some(_turn) = system::turn() else { return };
+    let _turn = system::turn();
     let mut fleet = Fleet::start(Shape {
         nodes: 3,
         ..Shape::default()

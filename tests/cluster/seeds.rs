@@ -28,8 +28,9 @@ fn company(node: &Node) -> Vec<(String, bool)> {
 }
 
 #[test]
+#[ignore = "needs root, iptables and PostgreSQL"]
 fn nodes_whose_only_seed_is_a_name_meet_once_it_has_addresses() {
-    let Some(_turn) = system::turn() else { return };
+    let _turn = system::turn();
     let shape = Shape {
         nodes: 3,
         spare: 1,

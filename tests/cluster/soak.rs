@@ -98,15 +98,17 @@ fn soak_copies(fleet: &mut Fleet, acts: &[Act]) {
 }
 
 #[test]
+#[ignore = "needs root, iptables and PostgreSQL"]
 fn replicas_survive_a_few_disturbances() {
-    let Some(_turn) = system::turn() else { return };
+    let _turn = system::turn();
     let acts: [_; FEW_ACTS] = [Act::KillLeader, Act::CutLeader, Act::Wipe];
     soak_copies(&mut Fleet::start(Shape::replicated()), &acts);
 }
 
 #[test]
+#[ignore = "needs root, iptables and PostgreSQL"]
 fn nodes_on_postgres_survive_a_few_disturbances() {
-    let Some(_turn) = system::turn() else { return };
+    let _turn = system::turn();
     let mut fleet = Fleet::start(Shape {
         nodes: 3,
         ..Shape::default()
@@ -117,9 +119,9 @@ fn nodes_on_postgres_survive_a_few_disturbances() {
 }
 
 #[test]
-#[ignore = "takes minutes"]
+#[ignore = "long: takes minutes"]
 fn three_disturbed_replicas_lose_nothing_and_repeat_nothing() {
-    let Some(_turn) = system::turn() else { return };
+    let _turn = system::turn();
     let mut fleet = Fleet::start(Shape {
         spare: 2,
         ..Shape::replicated()
@@ -133,8 +135,9 @@ fn three_disturbed_replicas_lose_nothing_and_repeat_nothing() {
 }
 
 #[test]
+#[ignore = "needs root, iptables and PostgreSQL"]
 fn replicas_lose_nothing_when_all_lose_their_power() {
-    let Some(_turn) = system::turn() else { return };
+    let _turn = system::turn();
     let mut fleet = Fleet::start(Shape {
         has_disks: true,
         ..Shape::replicated()
@@ -143,9 +146,9 @@ fn replicas_lose_nothing_when_all_lose_their_power() {
 }
 
 #[test]
-#[ignore = "takes minutes"]
+#[ignore = "long: takes minutes"]
 fn five_disturbed_nodes_lose_nothing_and_repeat_nothing() {
-    let Some(_turn) = system::turn() else { return };
+    let _turn = system::turn();
     // The strangers have the spare ones.
     let mut fleet = Fleet::start(Shape {
         spare: 2,
@@ -156,9 +159,9 @@ fn five_disturbed_nodes_lose_nothing_and_repeat_nothing() {
 }
 
 #[test]
-#[ignore = "takes several minutes on a small machine"]
+#[ignore = "long: takes several minutes on a small machine"]
 fn ten_disturbed_nodes_lose_nothing_and_repeat_nothing() {
-    let Some(_turn) = system::turn() else { return };
+    let _turn = system::turn();
     let mut fleet = Fleet::start(Shape {
         nodes: 10,
         spare: 2,
@@ -173,7 +176,7 @@ fn ten_disturbed_nodes_lose_nothing_and_repeat_nothing() {
 /// Old and new nodes forward requests to each other, and continue each other's runs after kills.
 /// If the old program has workflows, their runs are among these.
 #[test]
-#[ignore = "needs the program of a release, in CRANE_OLD_BIN"]
+#[ignore = "upgrade: needs the program of a release, in CRANE_OLD_BIN"]
 fn a_rolling_upgrade_loses_nothing_and_repeats_nothing() {
     upgrade(Shape::replicated());
     upgrade(Shape {
@@ -183,7 +186,7 @@ fn a_rolling_upgrade_loses_nothing_and_repeats_nothing() {
 }
 
 fn upgrade(shape: Shape) {
-    let Some(_turn) = system::turn() else { return };
+    let _turn = system::turn();
     let mut fleet = Fleet::prepare(shape);
     for node in &mut fleet.nodes {
         node.program = std::env::var_os("CRANE_OLD_BIN")
@@ -224,8 +227,9 @@ fn has_workflows(fleet: &Fleet) -> bool {
 }
 
 #[test]
+#[ignore = "needs root, iptables and PostgreSQL"]
 fn the_checker_finds_deleted_events_and_nothing_else() {
-    let Some(_turn) = system::turn() else { return };
+    let _turn = system::turn();
     let fleet = Fleet::start(Shape {
         nodes: 2,
         ..Shape::default()
@@ -248,21 +252,21 @@ fn the_checker_finds_deleted_events_and_nothing_else() {
 }
 
 #[test]
-#[ignore = "the same on the other store"]
+#[ignore = "long: the same on the other store"]
 fn without_fences_the_checker_turns_red() {
     unfenced(Store::Replicated);
 }
 
 #[test]
+#[ignore = "needs root, iptables and PostgreSQL"]
 fn without_fences_the_checker_turns_red_on_postgres() {
     unfenced(Store::Postgres);
 }
 
 fn unfenced(store: Store) {
-    let Some(_turn) = system::turn() else { return };
+    let _turn = system::turn();
     if !cfg!(debug_assertions) {
-        println!("skipped: a build for use is always fenced");
-        return;
+        panic!("a build for use is always fenced; use the dev profile");
     }
     let shape = Shape {
         store,

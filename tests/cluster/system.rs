@@ -6,8 +6,6 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::programs;
-
 /// Longest time that anything may take which is bound to happen.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -17,32 +15,19 @@ const PROGRAMS: [&str; 4] = ["ip", "iptables", "setpriv", "mkfs.ext4"];
 /// Five nodes are enough for the machine.
 static TURN: Mutex<()> = Mutex::new(());
 
-/// The right to run a test now; `None`, and "skipped" is printed, where that is impossible.
-pub(crate) fn turn() -> Option<MutexGuard<'static, ()>> {
-    let missing = missing();
-    if let Some(missing) = missing {
-        let required = std::env::var("CRANE_REQUIRE_ALL").is_ok_and(|value| value == "1");
-        assert!(!required, "{missing}, and CRANE_REQUIRE_ALL=1 is set");
-        println!("skipped: {missing}");
-        return None;
+/// The right to run a test now. Panics if the machine lacks what the tests need.
+pub(crate) fn turn() -> MutexGuard<'static, ()> {
+    assert!(
+        rustix::process::geteuid().is_root(),
+        "this test needs root, for network namespaces"
+    );
+    let paths = std::env::var_os("PATH").unwrap_or_default();
+    for name in PROGRAMS {
+        let is_installed = std::env::split_paths(&paths).any(|path| path.join(name).is_file());
+        assert!(is_installed, "this test needs {name} on the PATH");
     }
     // A test that failed has cleaned up all the same.
-    Some(TURN.lock().unwrap_or_else(PoisonError::into_inner))
-}
-
-fn missing() -> Option<String> {
-    if !rustix::process::geteuid().is_root() {
-        return Some("namespaces need root".to_owned());
-    }
-    let paths = std::env::var_os("PATH").unwrap_or_default();
-    let has = |name: &&str| std::env::split_paths(&paths).any(|path| path.join(name).is_file());
-    let program = PROGRAMS.iter().find(|name| !has(name));
-    let program = program.map(|name| format!("{name} is missing"));
-    program.or_else(|| {
-        programs::installed()
-            .is_none()
-            .then(|| "PostgreSQL is missing".to_owned())
-    })
+    TURN.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// The program under test.
@@ -94,14 +79,10 @@ pub(crate) fn rounds() -> u32 {
 pub(crate) struct Random(u64);
 
 impl Random {
-    /// From CRANE_SEED, or another one each time.
+    /// From CRANE_SEED, or 1.
     pub(crate) fn from_env() -> Self {
         let seed = std::env::var("CRANE_SEED").ok();
-        let seed = seed.and_then(|text| text.parse().ok()).unwrap_or_else(|| {
-            let now = std::time::SystemTime::now();
-            let since = now.duration_since(std::time::UNIX_EPOCH);
-            since.map_or(1, |since| u64::from(since.subsec_nanos()) | 1)
-        });
+        let seed = seed.and_then(|text| text.parse().ok()).unwrap_or(1);
         println!("CRANE_SEED={seed}");
         Self(seed)
     }

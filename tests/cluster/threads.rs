@@ -133,12 +133,11 @@ fn turn(attempt: &mut Attempt<'_>) -> Option<()> {
 }
 
 #[test]
-#[ignore = "waits for a race"]
+#[ignore = "long: waits for a race"]
 fn without_conditional_writes_the_checker_turns_red() {
-    let Some(_turn) = system::turn() else { return };
+    let _turn = system::turn();
     if !cfg!(debug_assertions) {
-        println!("skipped: the writes of a build for use are always conditional");
-        return;
+        panic!("the writes of a build for use are always conditional; use the dev profile");
     }
     let fleet = Fleet::start_with(Shape::replicated(), &[(UNCONDITIONAL, "1")]);
     let mut threads = Threads::start_with(&fleet, &mut Random::from_env(), Duration::ZERO);

@@ -15,8 +15,9 @@ fn get(node: &Node, path: &str) -> Value {
 }
 
 #[test]
+#[ignore = "needs root, iptables and PostgreSQL"]
 fn a_node_reports_on_another_and_on_its_takeover() {
-    let Some(_turn) = system::turn() else { return };
+    let _turn = system::turn();
     let mut fleet = Fleet::start(Shape {
         nodes: 2,
         // Statistics miss a batch whose shard is lost before its acknowledgement, so no shard may move: a slow
@@ -60,8 +61,9 @@ fn a_node_reports_on_another_and_on_its_takeover() {
 }
 
 #[test]
+#[ignore = "needs root, iptables and PostgreSQL"]
 fn selects_by_a_wait_that_only_the_owner_knows() {
-    let Some(_turn) = system::turn() else { return };
+    let _turn = system::turn();
     let fleet = Fleet::start(Shape {
         nodes: 2,
         // No shard may move, also while its node is paused.

@@ -38,10 +38,8 @@ use crane_core::ids::SHARD_COUNT;
 use serde_json::{Value, json};
 
 use crate::program::Home;
+use crate::program::process::eventually;
 use crate::program::serving::{BASE, Serving};
-
-/// What has not happened by then never will.
-const PATIENCE: Duration = Duration::from_secs(90);
 
 /// A node of a cluster, in a directory of its own.
 struct Node {
@@ -176,17 +174,6 @@ impl Drop for Waiting {
         // The process may have ended already.
         let _ = self.child.kill();
         let _ = self.child.wait();
-    }
-}
-
-/// Looks again and again until it is so.
-#[track_caller]
-#[allow(clippy::disallowed_methods, reason = "time is real here")]
-fn eventually(what: &str, mut is_so: impl FnMut() -> bool) {
-    let start = Instant::now();
-    while !is_so() {
-        assert!(start.elapsed() < PATIENCE, "still waiting for: {what}");
-        thread::sleep(Duration::from_millis(50));
     }
 }
 

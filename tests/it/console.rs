@@ -37,15 +37,14 @@ impl std::ops::Deref for Console {
 }
 
 impl Console {
-    /// `None` where the browser is not installed.
-    fn start(settings: &str) -> Option<Self> {
+    fn start(settings: &str) -> Self {
         let home = Home::new();
         home.file("crane.toml", settings);
-        Some(Self {
-            browser: Browser::start(&home)?,
+        Self {
+            browser: Browser::start(&home),
             node: Serving::start(&home),
             home,
-        })
+        }
     }
 
     /// Opens an address such as `/runs?status=failed`.

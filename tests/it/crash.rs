@@ -76,7 +76,12 @@ pub(crate) fn spawn_child(
 ) -> Child {
     let mut command = Command::new(std::env::current_exe().expect("this test's own path"));
     command
-        .args(["crash::child::child_process", "--exact", "--nocapture"])
+        .args([
+            "crash::child::child_process",
+            "--exact",
+            "--ignored",
+            "--nocapture",
+        ])
         .env(child::DATA, data)
         .env(child::NOTES, notes.dir.path())
         .env(child::GENERATION, generation.to_string())
@@ -109,11 +114,7 @@ impl Random {
         let seed = std::env::var("CRANE_SEED")
             .ok()
             .and_then(|text| text.parse().ok())
-            .unwrap_or_else(|| {
-                let now = std::time::SystemTime::now();
-                let since = now.duration_since(std::time::UNIX_EPOCH);
-                since.map_or(1, |since| since.as_micros() as u64 | 1)
-            });
+            .unwrap_or(1);
         println!("CRANE_SEED={seed}");
         Self(seed)
     }
@@ -124,25 +125,6 @@ impl Random {
         self.0 ^= self.0 >> 27;
         (self.0.wrapping_mul(0x2545_f491_4f6c_dd1d) >> 33) % bound
     }
-}
-
-/// Whether this test may run; as anything but root it is skipped, or fails when everything is
-/// required.
-pub(crate) fn is_root(what: &str) -> bool {
-    let root = std::fs::metadata("/proc/self").is_ok_and(|meta| {
-        use std::os::unix::fs::MetadataExt;
-        meta.uid() == 0
-    });
-    if root {
-        return true;
-    }
-    let required = std::env::var("CRANE_REQUIRE_ALL").is_ok_and(|value| value == "1");
-    assert!(
-        !required,
-        "{what} needs root and CRANE_REQUIRE_ALL=1 is set"
-    );
-    println!("skipped: {what} needs root");
-    false
 }
 
 /// Runs a system command to its end and fails with its output when it fails.

@@ -27,6 +27,7 @@ fn page(name: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_plan_of_the_document_is_valid_and_prints_its_result() {
     let home = Home::new();
     let document: String = PAGES_WITH_PLANS.iter().copied().map(page).collect();

@@ -1,4 +1,4 @@
-//! MCP in both directions, against a shell script and against Crane itself. `.ci/mcp` has the tests with public
+//! MCP in both directions, against a shell script and against Crane itself. `tests/e2e/mcp` has the tests with public
 //! servers and clients.
 
 mod agents;

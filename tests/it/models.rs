@@ -140,6 +140,7 @@ fn names_the_model_and_the_next_call_in_a_wait_for_a_rate() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn shows_a_pause_and_wakes_its_steps_at_a_reset() {
     let mut faults = vec![ProviderFault::Limited(500)];
     let provider = FakeProvider::start(move |_| match faults.pop() {

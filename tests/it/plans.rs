@@ -120,7 +120,7 @@ async fn a_refund_is_paid_only_when_approved() {
 }
 
 #[tokio::test]
-#[ignore = "a large case"]
+#[ignore = "long: a large case"]
 async fn research_reads_200_pages_of_200_kibibytes() {
     let urls: Vec<String> = (0..200)
         .map(|page| format!("https://pages/{page}"))

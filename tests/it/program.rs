@@ -77,6 +77,8 @@ impl Home {
             .args(arguments)
             .env("CRANE__TOOLS__HTTP__ALLOW_PRIVATE", "true")
             .envs(self.server.iter().map(|url| ("CRANE_SERVER", url)))
+            // Thousands of short processes would each have huge pages cleared for them.
+            .env("MIMALLOC_ALLOW_THP", "0")
             .env_remove("USER")
             .env_remove("LOGNAME")
             .current_dir(self.directory.path())

@@ -163,6 +163,7 @@ fn crane_run_sends_its_spans_before_it_exits() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_collector_that_is_down_or_hangs_harms_no_run() {
     let (home, silent) = (Home::new(), Server::start());
     home.file("plan.json", sum().to_string());

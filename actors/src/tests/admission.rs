@@ -52,6 +52,7 @@ async fn waiting_runs_survive_a_crash() {
 
 /// All of them get a slot in one go, which must not take stack for each: hence the small stack.
 #[test]
+#[ignore = "slow"]
 fn a_node_starts_with_as_many_waiting_runs_as_it_has_slots() {
     let body = async {
         let mut node = Node::with(small(1, 5_000)).await;

@@ -39,6 +39,7 @@ async fn wait_for_actors(node: &Node, count: u64) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn answers_to_sleeping_runs_need_no_slot_and_take_none() {
     let limits = Limits {
         active_runs: 2,

@@ -162,6 +162,7 @@ async fn taken_back(seed: u64, lying: bool) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn nothing_that_escaped_is_taken_back_by_a_kill() {
     for seed in SEEDS {
         let wrong = taken_back(seed, false).await;

@@ -233,6 +233,7 @@ fn with_killers(runs: usize, killers: &[usize], seconds: f64) -> Vec<Value> {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn only_the_steps_that_kill_their_node_are_poisoned() {
     for take_over in [false, true] {
         for (runs, killers, seconds, most) in [

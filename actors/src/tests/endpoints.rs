@@ -107,6 +107,7 @@ async fn makes_a_queued_call_when_its_node_has_crashed() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn runs_outlast_an_endpoint_that_is_away() {
     let node = Node::start().await;
     node.world.failing.store(true, Ordering::SeqCst);

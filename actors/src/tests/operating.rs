@@ -57,6 +57,7 @@ async fn probed(node: &Node, wanted: impl Fn(&Probed) -> bool) -> Probed {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_shard_that_is_stuck_is_noticed_and_so_is_its_recovery() {
     let node = Node::start().await;
     let id = node.submit(chain(1)).await;

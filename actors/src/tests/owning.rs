@@ -144,6 +144,7 @@ async fn a_timer_of_an_old_epoch_does_not_replace_one_of_the_new() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn shards_that_come_and_go_often_end_up_as_the_last_call_wants() {
     let member = Member::start().await;
     let mut fence = member.open(&[]).await;

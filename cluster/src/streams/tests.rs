@@ -120,8 +120,11 @@ async fn passes_other_connections_to_the_gateway_while_it_runs() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn closes_the_oldest_silent_connection_at_the_limit() {
+    // The paused clock stands still while a blocking task runs.
+    let (_running, ended) = std::sync::mpsc::channel::<()>();
+    tokio::task::spawn_blocking(move || ended.recv_timeout(Duration::from_secs(60)));
     let ours = node("c", SECRET, tls());
     let started = tokio::time::Instant::now();
     let mut silent = Vec::new();

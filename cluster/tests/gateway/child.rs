@@ -58,6 +58,7 @@ fn say(id: &str, text: &str) {
 }
 
 #[test]
+#[ignore = "child: a process of another test"]
 fn child() {
     let Ok(info) = std::env::var(CHILD) else {
         return;

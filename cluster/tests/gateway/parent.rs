@@ -67,6 +67,7 @@ impl Node {
         let mut child = Command::new(std::env::current_exe().expect("this test's own path"))
             .args([
                 "--exact",
+                "--ignored",
                 "child::child",
                 "--nocapture",
                 "--test-threads",

@@ -54,11 +54,13 @@ pub type Retire = Box<dyn Fn(Arc<dyn RunStore>) -> BoxFuture<'static, ()> + Send
 ///
 /// With `retire: EXPRESSION` also of those properties that need retention to remove runs; that
 /// expression gives an `Open` and the `Retire` that belongs to it.
+///
+/// An attribute in front, such as `#[ignore = "slow"]`, goes on every test.
 #[macro_export]
 macro_rules! conformance_suite {
-    ($open:expr, retire: $pair:expr) => {
-        $crate::conformance_suite!($open);
-        $crate::conformance_suite!(@retire $pair;
+    (#[$each:meta] $open:expr, retire: $pair:expr) => {
+        $crate::conformance_suite!(#[$each] $open);
+        $crate::conformance_suite!(@retire $each, $pair;
             receipts_are_forgotten_with_their_run,
             a_retired_run_is_gone,
             a_payload_goes_with_its_last_run,
@@ -71,8 +73,8 @@ macro_rules! conformance_suite {
             a_large_row_spares_a_run,
         );
     };
-    ($open:expr) => {
-        $crate::conformance_suite!(@tests $open;
+    (#[$each:meta] $open:expr) => {
+        $crate::conformance_suite!(@tests $each, $open;
             a_run_is_loaded_as_it_was_appended,
             a_large_event_is_loaded_as_it_was_appended,
             appends_of_a_run_keep_their_order,
@@ -131,18 +133,23 @@ macro_rules! conformance_suite {
             scores_are_erased_with_their_run,
         );
     };
-    (@retire $pair:expr; $($name:ident),+ $(,)?) => {
+    ($open:expr $(, retire: $pair:expr)?) => {
+        $crate::conformance_suite!(#[cfg(true)] $open $(, retire: $pair)?);
+    };
+    (@retire $each:meta, $pair:expr; $($name:ident),+ $(,)?) => {
         $(
             #[tokio::test]
+            #[$each]
             async fn $name() {
                 let (open, retire) = $pair;
                 $crate::conformance::$name(&open, &retire).await;
             }
         )+
     };
-    (@tests $open:expr; $($name:ident),+ $(,)?) => {
+    (@tests $each:meta, $open:expr; $($name:ident),+ $(,)?) => {
         $(
             #[tokio::test]
+            #[$each]
             async fn $name() {
                 $crate::conformance::$name(&$open).await;
             }

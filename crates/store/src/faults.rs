@@ -7,7 +7,9 @@
 //! Nothing here decides when to fail: the test does.
 
 use std::fmt;
+use std::fs;
 use std::io;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -175,6 +177,39 @@ impl Installed {
             Order::Skip => Ok(!SKIPPABLE.contains(&point)),
         }
     }
+}
+
+/// Drops `handles`, and takes back what they write to `dir` meanwhile: a dead process closes its files, and flushes
+/// nothing.
+pub(crate) fn drop_without_writes<T>(handles: T, dir: &Path) {
+    let image = dir.with_extension("crashed");
+    // sled's compaction may remove a file under the copy. If the test has removed all, nobody looks at them.
+    let is_copied = (0..10).any(|_| {
+        let _ = fs::remove_dir_all(&image);
+        copy_directory(dir, &image).is_ok()
+    });
+    assert!(is_copied || !dir.exists(), "cannot copy {}", dir.display());
+    drop(handles);
+    if is_copied {
+        let restored = fs::remove_dir_all(dir).and_then(|()| fs::rename(&image, dir));
+        restored.expect("the files are put back");
+    }
+}
+
+/// Copies a directory with everything in it.
+pub(crate) fn copy_directory(from: &Path, to: &Path) -> io::Result<()> {
+    let entries = fs::read_dir(from)?;
+    fs::create_dir_all(to)?;
+    for entry in entries {
+        let entry = entry?;
+        let target = to.join(entry.file_name());
+        if entry.file_type()?.is_dir() {
+            copy_directory(&entry.path(), &target)?;
+        } else {
+            fs::copy(entry.path(), &target)?;
+        }
+    }
+    Ok(())
 }
 
 impl fmt::Debug for Faults {

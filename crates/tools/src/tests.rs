@@ -12,8 +12,8 @@ use crane_actors::tools::ToolSet;
 use crane_core::tool::{ToolCatalog, ToolError};
 use crane_core::{Address, Attempt, Round, RunId, StepIndex, Timestamp};
 use futures_util::future::{BoxFuture, FutureExt};
+use rustix::time::{ClockId, clock_gettime};
 use serde_json::{Value, json};
-use tokio::time::Instant;
 
 use super::*;
 pub(crate) use double::Double;
@@ -67,12 +67,13 @@ pub(crate) fn attempt(attempt: u32) -> CallContext {
     }
 }
 
-/// Whether the work can be done in that time: ten tries, since others use the machine as well.
+/// Whether the work needs less processor time than `limit`. The best of ten counts, since the first has cold caches.
 pub(crate) fn takes_less_than(limit: Duration, mut work: impl FnMut()) -> bool {
+    let used = || Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap();
     (0..10).any(|_| {
-        let start = Instant::now();
+        let before = used();
         work();
-        start.elapsed() < limit
+        used() - before < limit
     })
 }
 

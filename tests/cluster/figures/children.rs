@@ -55,9 +55,9 @@ fn measure(fleet: &mut Fleet, kills: bool) -> Value {
 }
 
 #[test]
-#[ignore = "a figure"]
+#[ignore = "benchmark: prints a figure"]
 fn figures_of_children() {
-    let Some(_turn) = system::turn() else { return };
+    let _turn = system::turn();
     let mut fleet = Fleet::start(super::shape());
     for kills in [false, true] {
         let rounds: Vec<_> = (0..samples()).map(|_| measure(&mut fleet, kills)).collect();

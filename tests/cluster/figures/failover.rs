@@ -142,25 +142,25 @@ fn progress_after(end: End, lease: Duration) {
 }
 
 #[test]
-#[ignore = "a figure"]
+#[ignore = "benchmark: prints a figure"]
 fn figures_of_a_kill() {
-    let Some(_turn) = system::turn() else { return };
+    let _turn = system::turn();
     progress_after(End::Kill, Duration::from_secs(3));
     progress_after(End::Kill, Duration::from_secs(1));
 }
 
 #[test]
-#[ignore = "a figure"]
+#[ignore = "benchmark: prints a figure"]
 fn figures_of_being_cut_off() {
-    let Some(_turn) = system::turn() else { return };
+    let _turn = system::turn();
     progress_after(End::Cut, Duration::from_secs(3));
     progress_after(End::Cut, Duration::from_secs(1));
 }
 
 #[test]
-#[ignore = "a figure"]
+#[ignore = "benchmark: prints a figure"]
 fn figures_of_a_rolling_restart() {
-    let Some(_turn) = system::turn() else { return };
+    let _turn = system::turn();
     let mut fleet = Fleet::start(super::shape());
     fleet.balanced();
     let shared = std::sync::Arc::new(Shared::of(fleet.nodes.iter().map(Node::api).collect()));

@@ -93,7 +93,7 @@ fn fail(fleet: &mut Fleet, victim: usize, failure: Failure) -> (Duration, Durati
 
 /// Prints the figures of one kind of failure, of the leader or of a follower.
 fn failures(is_leader: bool, failure: Failure) {
-    let Some(_turn) = system::turn() else { return };
+    let _turn = system::turn();
     let mut fleet = Fleet::start(Shape {
         has_disks: failure == Failure::StalledDisk,
         ..Shape::replicated()
@@ -122,37 +122,37 @@ fn failures(is_leader: bool, failure: Failure) {
 }
 
 #[test]
-#[ignore = "a figure"]
+#[ignore = "benchmark: prints a figure"]
 fn figures_of_a_leader_that_is_killed() {
     failures(true, Failure::Kill);
 }
 
 #[test]
-#[ignore = "a figure"]
+#[ignore = "benchmark: prints a figure"]
 fn figures_of_a_leader_that_is_paused() {
     failures(true, Failure::Pause);
 }
 
 #[test]
-#[ignore = "a figure"]
+#[ignore = "benchmark: prints a figure"]
 fn figures_of_a_leader_whose_disk_stalls() {
     failures(true, Failure::StalledDisk);
 }
 
 #[test]
-#[ignore = "a figure"]
+#[ignore = "benchmark: prints a figure"]
 fn figures_of_a_follower_that_is_killed() {
     failures(false, Failure::Kill);
 }
 
 #[test]
-#[ignore = "a figure"]
+#[ignore = "benchmark: prints a figure"]
 fn figures_of_a_follower_that_is_paused() {
     failures(false, Failure::Pause);
 }
 
 #[test]
-#[ignore = "a figure"]
+#[ignore = "benchmark: prints a figure"]
 fn figures_of_a_follower_whose_disk_stalls() {
     failures(false, Failure::StalledDisk);
 }
@@ -194,9 +194,9 @@ fn latencies(nodes: &[SocketAddr], meanwhile: impl FnOnce()) -> (Vec<Duration>, 
 }
 
 #[test]
-#[ignore = "a figure"]
+#[ignore = "benchmark: prints a figure"]
 fn figures_of_copying_a_history() {
-    let Some(_turn) = system::turn() else { return };
+    let _turn = system::turn();
     let fleet = Fleet::start(Shape {
         spare: 1,
         ..Shape::replicated()

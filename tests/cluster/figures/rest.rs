@@ -11,9 +11,9 @@ use crate::node::Node;
 use crate::system::{self, PATIENCE, until};
 
 #[test]
-#[ignore = "a figure"]
+#[ignore = "benchmark: prints a figure"]
 fn figures_of_joining() {
-    let Some(_turn) = system::turn() else { return };
+    let _turn = system::turn();
     let mut fleet = Fleet::start(super::shape());
     let (mut serves, mut ready, mut owns) = (Vec::new(), Vec::new(), Vec::new());
     for _ in 0..samples() {
@@ -78,9 +78,9 @@ fn idle(fleet: &Fleet) -> Value {
 }
 
 #[test]
-#[ignore = "a figure"]
+#[ignore = "benchmark: prints a figure"]
 fn figures_of_idleness() {
-    let Some(_turn) = system::turn() else { return };
+    let _turn = system::turn();
     for nodes in [3, 5] {
         let fleet = Fleet::start(Shape {
             nodes,

@@ -109,9 +109,9 @@ const STORES: [Option<(Store, usize)>; 4] = [
 
 /// Each has its turn in each round, so that a machine that changes is the same to all.
 #[test]
-#[ignore = "a figure"]
+#[ignore = "benchmark: prints a figure"]
 fn figures_of_throughput() {
-    let Some(_turn) = system::turn() else { return };
+    let _turn = system::turn();
     let mut measured = STORES.map(|_| Vec::new());
     for round in 1..=samples() {
         for (nodes, rounds) in STORES.into_iter().zip(&mut measured) {

@@ -147,7 +147,7 @@ fn a_full_context_is_summarized_on_all_wires() {
 }
 
 #[test]
-#[ignore = "a large case"]
+#[ignore = "long: a large case"]
 fn a_hundred_calls_on_a_long_context_stay_small() {
     let agency = Agency::start(|asked| match asked.turn() {
         100 => Scripted::text(

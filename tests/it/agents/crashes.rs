@@ -37,6 +37,7 @@ fn only_the_lost_model_call_is_made_again() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_unfinished_calls_that_may_be_repeated_run_again() {
     for (wire, delivery) in Wire::ALL
         .into_iter()
@@ -83,6 +84,7 @@ fn only_unfinished_calls_that_may_be_repeated_run_again() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn approvals_count_once_and_for_their_own_call() {
     for wire in Wire::ALL {
         let service = Server::start();
@@ -166,6 +168,7 @@ fn a_shortened_conversation_stays_short() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_saved_answer_and_an_empty_account_are_remembered() {
     for (empty, wire) in Wire::ALL.into_iter().zip(Wire::ALL.into_iter().rev()) {
         let agency = Agency::start(move |asked| match asked.number {

@@ -14,6 +14,7 @@ pub(super) fn assert_notes(ended: &Ended, code: i32, part: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn suggests_assume_or_repeat_when_a_worker_is_lost() {
     let home = Home::new();
     let node = Serving::start(&home);
@@ -95,6 +96,7 @@ const PAYMENT: &str = "steps: [{id: pay, tool: sleep, input: {milliseconds: 6000
   delivery: at_most_once, on_error: continue}]";
 
 #[test]
+#[ignore = "slow"]
 fn forks_an_unknown_outcome_only_when_it_is_named() {
     on_both(|home| {
         home.file("p.yaml", PAYMENT);
@@ -117,6 +119,7 @@ fn forks_an_unknown_outcome_only_when_it_is_named() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn repeats_a_call_in_a_second_fork_only_with_a_new_key() {
     on_both(|home| {
         home.file("p.yaml", PAYMENT);
@@ -146,6 +149,7 @@ fn repeats_a_call_in_a_second_fork_only_with_a_new_key() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn stops_listing_an_unknown_outcome_when_it_is_checked() {
     on_both(|home| {
         home.file("p.yaml", PAYMENT);

@@ -28,6 +28,7 @@ fn write_plan(home: &Home, on_exhausted: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn commands_change_a_call_add_to_the_budget_and_show_both() {
     let (_provider, config) = model();
     on_both_with(&config, |home| {

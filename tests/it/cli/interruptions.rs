@@ -157,6 +157,7 @@ fn other_unfinished_runs_are_counted_and_left_alone() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_directory_in_use_is_refused_to_everybody_else() {
     let (home, server) = (Home::new(), Server::start());
     let plan = held_plan(&home, &server);

@@ -192,6 +192,7 @@ const PLANS: &[(&str, &str)] = &[
 ];
 
 #[test]
+#[ignore = "slow"]
 fn an_invalid_plan_is_refused_with_one_error_and_not_stored() {
     on_both(|home| {
         for (plan, expected) in PLANS {

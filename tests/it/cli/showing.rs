@@ -82,6 +82,7 @@ fn shows_the_body_of_a_response_before_its_headers() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_retry_repeats_an_unanswered_call_with_its_key() {
     on_both(|home| {
         let server = Server::start();

@@ -88,6 +88,7 @@ fn counts_the_queued_runs_when_a_wait_blocks_them() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn counts_a_step_and_shows_why_when_it_sleeps_for_a_breaker() {
     let home = Home::new();
     let node = Serving::start(&home);

@@ -87,6 +87,7 @@ fn approves_a_question_that_has_replaced_another_only_by_its_step() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn shows_code_versions_and_what_no_worker_accepts() {
     let home = Home::new();
     let node = serve(&home);

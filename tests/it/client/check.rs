@@ -10,6 +10,7 @@ use super::Node;
 use crate::program::Home;
 
 #[test]
+#[ignore = "slow"]
 fn a_node_is_sound_while_it_works_and_after_retries() {
     let home = Home::new();
     let node = Node::start(&home);

@@ -77,6 +77,7 @@ fn a_follower_of_events_sees_each_once_over_a_restart() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_bench_counts_the_runs_that_an_outage_cost() {
     let home = Home::new();
     let node = Node::start(&home);

@@ -6,6 +6,7 @@ use crate::program::Home;
 use crate::program::targets::on_both;
 
 #[test]
+#[ignore = "slow"]
 fn commands_print_values_that_responses_leave_out() {
     on_both(|home| {
         let texts = ["a", "b"].map(|letter| letter.repeat(1_100_000));

@@ -17,6 +17,7 @@ fn refused(ended: &Ended, code: i32, expected: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_refusal_is_one_error_with_the_code_of_its_kind() {
     on_both(|home| {
         home.file("good.yaml", "steps: [{id: a, tool: echo, input: {}}]");

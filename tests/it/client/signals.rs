@@ -83,6 +83,7 @@ fn expected() -> Value {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_run_continues_with_what_is_sent() {
     on_both(|home| {
         let id = waiting(home, PLAN, "to continue paid");
@@ -124,6 +125,7 @@ fn a_step_must_be_named_when_several_wait() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn last_is_the_only_run_that_waits_for_the_message() {
     on_both(|home| {
         let asks = |wait: &str| {

@@ -119,6 +119,7 @@ fn differences(server: &Server, address: &str, cases: &[Case<'_>]) -> Vec<String
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn the_options_of_libpq_work_in_both_forms() {
     // An address of this process alone, so that the usual port is free.
     let id = std::process::id();
@@ -138,7 +139,6 @@ fn the_options_of_libpq_work_in_both_forms() {
         write_expired(directory);
         settings(directory, "server", "server")
     });
-    let Some(server) = server else { return };
     let roles =
         format!("CREATE USER scram SUPERUSER PASSWORD '{SECRET}'; CREATE USER certified SUPERUSER");
     server.psql("postgres", &roles);

@@ -5,11 +5,10 @@ use crate::program::Server;
 use crate::program::browser::Browser;
 
 #[test]
+#[ignore = "needs Chromium and PostgreSQL"]
 fn follows_a_run_of_another_node_and_drains_that_node() {
     let home = Home::new();
-    let (Some(browser), Some(nodes)) = (Browser::start(&home), shared::three()) else {
-        return;
-    };
+    let (browser, nodes) = (Browser::start(&home), shared::three());
     let address = nodes[0].serving.address;
     let visit = |place: &str| browser.open(&format!("http://{address}/#{place}"));
     let service = Server::start();

@@ -4,10 +4,9 @@ use super::postgres::Server;
 use super::*;
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_damaged_run_is_named_and_all_others_are_told_as_before() {
-    let Some(server) = Server::shared() else {
-        return;
-    };
+    let server = Server::shared();
     let database = server.database();
     let port = free_port();
     let node = Node::start("a", port, port, &super::shared::store_in(server, &database));

@@ -8,6 +8,7 @@ use crane_models::testing::{FakeProvider, Scripted};
 use super::*;
 
 #[test]
+#[ignore = "slow"]
 fn an_evaluation_replays_and_scores_on_all_nodes() {
     let provider = FakeProvider::start(|asked| Scripted::text(asked.prompt()));
     let (model, seed) = (provider.toml("any", Wire::OpenAi), free_port());

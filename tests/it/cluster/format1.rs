@@ -30,6 +30,7 @@ fn start_all<const N: usize>(homes: [(&'static str, Home); N]) -> [Node; N] {
 }
 
 #[test]
+#[ignore = "slow"]
 fn nodes_that_kept_their_own_runs_become_a_replicated_cluster() {
     let (ports, homes) = (Ports::new(), ["a", "b", "c"].map(|name| (name, kept())));
     for (name, home) in &homes {
@@ -54,10 +55,9 @@ fn nodes_that_kept_their_own_runs_become_a_replicated_cluster() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn nodes_that_start_together_migrate_their_database() {
-    let Some(server) = Server::shared() else {
-        return;
-    };
+    let server = Server::shared();
     let database = server.database();
     let dump = repository("tests/stores/format-1-postgresql.sql.gz");
     let sql = Command::new("gzip").arg("-dc").arg(dump).output().unwrap();

@@ -6,8 +6,9 @@ use crane_models::testing::{FakeProvider, Scripted};
 use super::*;
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn parallel_runs_on_two_nodes_stay_within_a_daily_budget() {
-    let Some(store) = shared::store() else { return };
+    let store = shared::store();
     // A call reserves $0.10 and costs $0.04, so 23 of them fit.
     let provider = FakeProvider::start(|_| Scripted::text("ok").tokens(10, 400));
     let model = provider.toml("m", Wire::OpenAi);

@@ -3,6 +3,7 @@
 use super::*;
 
 #[test]
+#[ignore = "slow"]
 fn the_name_of_a_living_node_is_refused_and_of_a_killed_one_not() {
     let ports = [free_port(), free_port()];
     let nodes = [("a", ports[0]), ("b", ports[1])]

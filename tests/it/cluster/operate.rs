@@ -31,10 +31,9 @@ pub(super) fn completed(node: &Node, id: &str) -> Value {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn runs_continue_on_other_nodes_when_an_operator_drains_theirs() {
-    let Some(nodes) = three() else {
-        return;
-    };
+    let nodes = three();
     status_and_metrics_say_who_is_there(&nodes);
     a_name_belongs_to_one_node(&nodes);
     // A node that is sent away by its name, at another one.
@@ -130,10 +129,9 @@ fn a_name_belongs_to_one_node(nodes: &[Node]) {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_standby_takes_over_when_the_first_node_is_gone() {
-    let Some(store) = store() else {
-        return;
-    };
+    let store = store();
     let start = |name: &'static str| {
         let home = Home::new();
         let config = format!("[node]\nname = \"{name}\"\n{store}\n[cluster]\nlease = \"1s\"\n");

@@ -136,6 +136,7 @@ fn every_node_answers_for_every_run() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_mcp_client_may_use_another_node_for_each_call() {
     let (nodes, _) = three();
     let call = |node: usize, name, arguments: Value| {
@@ -149,7 +150,7 @@ fn an_mcp_client_may_use_another_node_for_each_call() {
 }
 
 #[test]
-#[ignore = "tests/cluster wipes a disk too"]
+#[ignore = "long: tests/cluster wipes a disk too"]
 fn runs_continue_when_a_node_loses_its_disk() {
     let (mut nodes, ports) = three();
     let mut runs = run_on_each(&nodes);
@@ -172,6 +173,7 @@ fn runs_continue_when_a_node_loses_its_disk() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_with_runs_grows_to_three() {
     // Not the lowest name, which would found the cluster if no node had runs.
     let (home, run) = used_alone("before");
@@ -192,7 +194,7 @@ fn a_node_with_runs_grows_to_three() {
 }
 
 #[test]
-#[ignore = "tests/cluster has a rolling restart too"]
+#[ignore = "long: tests/cluster has a rolling restart too"]
 fn a_rolling_restart_interrupts_no_step() {
     let (mut nodes, ports) = three();
     let mut runs = Vec::new();
@@ -214,6 +216,7 @@ fn a_rolling_restart_interrupts_no_step() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn runs_continue_after_all_nodes_were_killed() {
     let (nodes, ports) = three();
     let ended = run_on_each(&nodes);
@@ -231,6 +234,7 @@ fn runs_continue_after_all_nodes_were_killed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_last_node_serves_reads_and_stops_without_a_majority() {
     let (nodes, _) = three();
     let runs = run_on_each(&nodes);
@@ -254,6 +258,7 @@ fn the_last_node_serves_reads_and_stops_without_a_majority() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_that_waits_for_its_seeds_stops_at_sigterm() {
     let (ports, home) = (Ports::new(), Home::new());
     let waiting = Waiting::start(&home, &ports.config("a", &home));
@@ -278,6 +283,7 @@ fn explains_how_to_move_the_files_of_a_separate_store() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_with_runs_of_its_own_does_not_join() {
     let seed = free_port();
     let _first = Node::start("a", seed, seed, "");

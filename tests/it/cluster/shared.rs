@@ -5,10 +5,10 @@ use super::*;
 
 const JSON: &str = "content-type: application/json\r\n";
 
-/// The settings of a store in a database of its own; `None` where PostgreSQL is not installed.
-pub(super) fn store() -> Option<String> {
-    let server = Server::shared()?;
-    Some(store_in(server, &server.database()))
+/// The settings of a store in a database of its own.
+pub(super) fn store() -> String {
+    let server = Server::shared();
+    store_in(server, &server.database())
 }
 
 /// The settings of a store in this database.
@@ -41,14 +41,14 @@ pub(super) fn rest(nodes: &[Node]) {
     });
 }
 
-/// Three nodes that each own something, where nothing moves; `None` where PostgreSQL is not installed.
-pub(super) fn three() -> Option<Vec<Node>> {
+/// Three nodes that each own something, where nothing moves.
+pub(super) fn three() -> Vec<Node> {
     three_with("")
 }
 
 /// The same with further sections of the configuration.
-pub(super) fn three_with(sections: &str) -> Option<Vec<Node>> {
-    let store = store()? + sections;
+pub(super) fn three_with(sections: &str) -> Vec<Node> {
+    let store = store() + sections;
     let ports: Vec<u16> = (0..3).map(|_| free_port()).collect();
     let names = ["a", "b", "c"];
     let nodes: Vec<Node> = names
@@ -57,7 +57,7 @@ pub(super) fn three_with(sections: &str) -> Option<Vec<Node>> {
         .map(|(name, port)| Node::start(name, *port, ports[0], &store))
         .collect();
     settle(&nodes);
-    Some(nodes)
+    nodes
 }
 
 /// Submits runs of a kind at `nodes[0]` until one is owned by `owner`; its id.
@@ -75,10 +75,9 @@ pub(super) fn run_of(nodes: &[Node], owner: &str, body: &Value) -> String {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn every_node_answers_for_every_run() {
-    let Some(nodes) = three() else {
-        return;
-    };
+    let nodes = three();
     let body = json!({ "prompt": "calculate (10 + 5) * 2", "labels": { "kind": "sum" } });
     let mut ended = Vec::new();
     for number in 0..6 {
@@ -179,10 +178,9 @@ pub(super) fn without(mut nodes: Vec<Node>, name: &str) -> (Vec<Node>, Node) {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn streams_and_waits_follow_a_run_whose_node_goes_or_is_killed() {
-    let Some(nodes) = three() else {
-        return;
-    };
+    let nodes = three();
     // The runs cannot end before they are released, however long a node takes to go.
     let mut plan = chain(8, 500);
     let gate = json!({"id": "gate", "wait": {"signal": "go"}});

@@ -60,10 +60,9 @@ fn expect(home: &Home, node: &Serving, url: &str, warning: Option<&str>) {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn local_commits_and_asynchronous_standbys_cause_a_warning() {
-    let Some(server) = Server::start("-c wal_level=logical") else {
-        return;
-    };
+    let server = Server::start("-c wal_level=logical");
     // Such a user sees only some columns of pg_stat_replication.
     let owner = "CREATE USER app; CREATE SCHEMA crane AUTHORIZATION app";
     server.psql("postgres", owner);

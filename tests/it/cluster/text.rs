@@ -7,6 +7,7 @@ use super::*;
 use crate::streaming::{check_readers, cut_once};
 
 #[test]
+#[ignore = "slow"]
 fn streams_text_through_nodes_with_a_replicated_store() {
     let hold = Hold::default();
     let provider = cut_once(&hold);
@@ -18,13 +19,13 @@ fn streams_text_through_nodes_with_a_replicated_store() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn streams_text_through_nodes_that_are_not_the_owner() {
     let hold = Hold::default();
     let provider = cut_once(&hold);
-    if let Some(nodes) = shared::three_with(&provider.toml("m", Wire::Gemini)) {
-        check_readers(
-            &nodes.iter().map(|node| &node.serving).collect::<Vec<_>>(),
-            &hold,
-        );
-    }
+    let nodes = shared::three_with(&provider.toml("m", Wire::Gemini));
+    check_readers(
+        &nodes.iter().map(|node| &node.serving).collect::<Vec<_>>(),
+        &hold,
+    );
 }

@@ -55,6 +55,7 @@ fn prepare(
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_nodes_with_certificates_of_one_authority_connect() {
     let (authority, other) = (Authority::new(), Authority::new());
     let seed = free_port();

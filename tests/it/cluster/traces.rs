@@ -16,11 +16,10 @@ fn take_sender(nodes: &mut Vec<Node>, span: &Value) -> Node {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_trace_is_whole_after_takeover_handover_and_retry() {
     let (receiver, service) = (Receiver::start(), Server::start());
-    let Some(mut nodes) = shared::three_with(&receiver.toml) else {
-        return;
-    };
+    let mut nodes = shared::three_with(&receiver.toml);
     let body = json!({"plan": {"steps": [{"id": "all", "steps": [
         {"id": "go", "wait": {"approval": "Go?"}},
         {"id": "call", "tool": "http", "input": {"url": service.url}, "depends_on": ["go"]},

@@ -113,8 +113,9 @@ fn join(name: &'static str, seed: Option<u16>, store: &str) -> (Node, u16) {
 
 /// The same tasks through all failures, since each costs a lease. Shards move with each node that joins.
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn tasks_continue_when_door_owner_or_both_are_killed() {
-    let Some(store) = store() else { return };
+    let store = store();
     let (a, port) = join("a", None, &store);
     let (mut worker, runs) = loaded(&a);
     let (b, _) = worker.during(|| {
@@ -149,8 +150,9 @@ fn tasks_continue_when_door_owner_or_both_are_killed() {
 
 /// The negative control: the same count finds both faults.
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn tasks_are_lost_when_the_worker_is_cut_off_as_well() {
-    let Some(store) = store() else { return };
+    let store = store();
     let (a, port) = join("a", None, &store);
     let (mut worker, runs) = loaded(&a);
     let (b, _) = worker.during(|| {
@@ -167,8 +169,9 @@ fn tasks_are_lost_when_the_worker_is_cut_off_as_well() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn young_tasks_continue_when_their_node_leaves() {
-    let Some(store) = store() else { return };
+    let store = store();
     let (a, port) = join("a", None, &store);
     let (b, _) = join("b", Some(port), &store);
     let (mut worker, runs) = loaded(&a);
@@ -179,10 +182,9 @@ fn young_tasks_continue_when_their_node_leaves() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn results_wait_when_the_database_is_away() {
-    let Some(server) = Server::start("") else {
-        return;
-    };
+    let server = Server::start("");
     let (node, _) = join("a", None, &store_in(&server, &server.database()));
     let (mut worker, runs) = loaded(&node);
     worker.during(|| {
@@ -196,6 +198,7 @@ fn results_wait_when_the_database_is_away() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn any_node_takes_any_request_without_a_common_store() {
     let seed = free_port();
     let first = Node::start("a", seed, seed, "");

@@ -45,10 +45,9 @@ fn serves_files_without_a_token_and_with_a_strict_policy() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn asks_for_a_token_and_offers_what_its_role_allows() {
-    let Some(console) = Console::start(&tokens()) else {
-        return;
-    };
+    let console = Console::start(&tokens());
     let plan = json!({"plan": {"steps": approval("Pay?")}});
     console
         .node

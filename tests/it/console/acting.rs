@@ -7,10 +7,9 @@ use super::*;
 use crate::program::Server;
 
 #[test]
+#[ignore = "needs Chromium"]
 fn starts_explains_and_retries_a_run() {
-    let Some(console) = Console::start("") else {
-        return;
-    };
+    let console = Console::start("");
     let server = Server::start();
     console.visit("");
     console.click("a", "Start the first one");
@@ -43,10 +42,9 @@ fn starts_explains_and_retries_a_run() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn tries_a_step_now_and_shows_what_led_to_a_question() {
-    let Some(console) = Console::start("") else {
-        return;
-    };
+    let console = Console::start("");
     let server = Server::start();
     let retry = json!({"max_attempts": 2, "initial": "1d", "max": "1d"});
     let steps = json!([
@@ -74,6 +72,7 @@ fn tries_a_step_now_and_shows_what_led_to_a_question() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn follows_an_agent_and_changes_its_call() {
     let hold = Hold::default();
     let last = Scripted::pieces(["Dear 😀", " Ada"]).held_after(1, &hold);
@@ -81,9 +80,7 @@ fn follows_an_agent_and_changes_its_call() {
     let mut answers = [call, last].into_iter();
     let provider = FakeProvider::start(move |_| answers.next().unwrap().tokens(1_000, 100));
     let settings = provider.toml("m", Wire::OpenAi) + "price = { input = 1, output = 10 }\n";
-    let Some(console) = Console::start(&settings) else {
-        return;
-    };
+    let console = Console::start(&settings);
     let input = json!({"prompt": "Refund it.", "tools": [{"name": "echo", "approve": "always"}]});
     let plan = json!({
         "budget": {"usd": 0.5, "model_calls": 1, "on_exhausted": "ask"},
@@ -119,10 +116,9 @@ fn follows_an_agent_and_changes_its_call() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn answers_cancels_and_operates() {
-    let Some(console) = Console::start("") else {
-        return;
-    };
+    let console = Console::start("");
     answer_in_the_inbox(&console);
     cancel_chosen_runs(&console);
 

@@ -3,10 +3,9 @@
 use super::*;
 
 #[test]
+#[ignore = "needs Chromium"]
 fn forks_a_run_and_acts_on_all_that_match() {
-    let Some(console) = Console::start("") else {
-        return;
-    };
+    let console = Console::start("");
     let steps = json!([
         {"id": "one", "tool": "echo"},
         {"id": "two", "tool": "echo", "depends_on": ["one"], "input": {"word": "${input.word | default('old')}"}},
@@ -37,10 +36,9 @@ fn forks_a_run_and_acts_on_all_that_match() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn asks_before_a_fork_repeats_an_unknown_outcome() {
-    let Some(console) = Console::start("") else {
-        return;
-    };
+    let console = Console::start("");
     let steps = json!([{"id": "pay", "tool": "sleep", "input": {"milliseconds": 600_000},
         "timeout": "1s", "delivery": "at_most_once", "on_error": "continue"}]);
     console.visit(&console.submit("source", &steps));
@@ -56,10 +54,9 @@ fn asks_before_a_fork_repeats_an_unknown_outcome() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn visits_children_pauses_and_repeats_undos() {
-    let Some(console) = Console::start("") else {
-        return;
-    };
+    let console = Console::start("");
     let server = crate::program::Server::start();
     let steps = json!([
         {"id": "book", "tool": "echo", "undo": {"tool": "http", "input": {"url": server.url}}},

@@ -8,11 +8,9 @@ use super::*;
 use crate::program::Server;
 
 #[test]
-#[ignore = "a large case"]
+#[ignore = "long: a large case"]
 fn keeps_the_page_small_with_ten_thousand_steps() {
-    let Some(console) = Console::start("") else {
-        return;
-    };
+    let console = Console::start("");
     // A chain cannot be grouped, so the graph is too large to be drawn whole.
     let link = |n: usize| json!({"id": format!("s{n}"), "tool": "echo", "input": {}, "depends_on": [format!("s{}", n - 1)]});
     let mut steps = vec![json!({"id": "s0", "wait": {"approval": "Begin?"}})];
@@ -39,10 +37,9 @@ fn keeps_the_page_small_with_ten_thousand_steps() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn stays_live_in_more_tabs_than_a_browser_has_connections() {
-    let Some(console) = Console::start("") else {
-        return;
-    };
+    let console = Console::start("");
     let run = console.submit("popular", &approval("Pay?"));
     let tabs = [(); 7].map(|()| {
         let tab = console.new_tab();
@@ -79,10 +76,9 @@ fn relay(target: Arc<Mutex<Option<SocketAddr>>>) -> SocketAddr {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn resumes_its_streams_when_the_node_restarts() {
-    let Some(console) = Console::start("") else {
-        return;
-    };
+    let console = Console::start("");
     let target = Arc::new(Mutex::new(Some(console.node.address)));
     // The browser reaches the new node only after that has accepted a run.
     let restart = |mut console: Console, name: &str| {

@@ -14,18 +14,10 @@ pub(super) fn markup(field: &str) -> String {
 }
 
 /// The source of axe-core, from the file that `AXE_CORE` names.
-#[allow(clippy::print_stdout, reason = "reports what is skipped")]
-pub(super) fn axe() -> Option<String> {
+pub(super) fn axe() -> String {
     let path = std::env::var_os("AXE_CORE");
-    if path.is_none() {
-        let is_required = std::env::var_os("CRANE_REQUIRE_ALL").is_some_and(|value| value == "1");
-        assert!(
-            !is_required,
-            "AXE_CORE is missing and CRANE_REQUIRE_ALL=1 is set"
-        );
-        println!("skipped: accessibility; set AXE_CORE to the path of axe.min.js");
-    }
-    Some(std::fs::read_to_string(path?).unwrap())
+    let path = path.expect("this test needs the path of axe.min.js in AXE_CORE");
+    std::fs::read_to_string(path).unwrap()
 }
 
 /// Barriers and overflow of the page as it is.
@@ -95,10 +87,9 @@ fn worker(node: &Serving) -> Connection {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn pauses_resumes_and_runs_a_schedule() {
-    let Some(console) = Console::start("") else {
-        return;
-    };
+    let console = Console::start("");
     let plan = json!({"schedule": {"cron": "0 0 29 2 *"}, "steps": [{"id": "a", "tool": "echo"}]});
     console.node.ask(
         "PUT",
@@ -118,10 +109,9 @@ fn pauses_resumes_and_runs_a_schedule() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn shows_markup_as_text_in_keys_undos_children_and_dialogs() {
-    let Some(console) = Console::start("") else {
-        return;
-    };
+    let console = Console::start("");
     let undo = json!({"tool": "fail", "input": {"kind": "permanent", "message": markup("undo")}});
     let plan = json!({"name": markup("name"), "concurrency": {"key": markup("key")}, "steps": [
         {"id": "book", "tool": "echo", "undo": undo},
@@ -129,9 +119,7 @@ fn shows_markup_as_text_in_keys_undos_children_and_dialogs() {
     ]});
     let [holder, queued] = [(); 2].map(|()| console.node.submit(&json!({"plan": plan})));
     console.visit(&format!("/runs/{queued}"));
-    if let Some(source) = axe() {
-        console.inject(&source);
-    }
+    console.inject(&axe());
     see_as_text(&console, "name key");
     console.visit(&format!("/runs/{holder}"));
     console.click("a", "1 child run");
@@ -156,6 +144,7 @@ fn shows_markup_as_text_in_keys_undos_children_and_dialogs() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn shows_markup_as_text_on_accessible_pages() {
     let hold = Hold::default();
     let calls = Scripted::text(markup("answer"))
@@ -164,20 +153,16 @@ fn shows_markup_as_text_on_accessible_pages() {
     let last = Scripted::pieces([markup("delta"), markup("result")]).held_after(1, &hold);
     let mut answers = [calls, last].into_iter();
     let provider = FakeProvider::start(move |_| answers.next().unwrap());
-    let Some(console) = Console::start(&provider.toml("m", Wire::OpenAi)) else {
-        return;
-    };
+    let console = Console::start(&provider.toml("m", Wire::OpenAi));
     let [failed, waiting] = plant(&console.node);
     console.visit("/runs");
-    if let Some(source) = axe() {
-        console.inject(&source);
-        console.run("document.body.append(window.nameless = document.createElement('button'))");
-        assert!(
-            console.run(AUDIT).contains("button-name"),
-            "axe finds a barrier"
-        );
-        console.run("nameless.remove()");
-    }
+    console.inject(&axe());
+    console.run("document.body.append(window.nameless = document.createElement('button'))");
+    assert!(
+        console.run(AUDIT).contains("button-name"),
+        "axe finds a barrier"
+    );
+    console.run("nameless.remove()");
     check(&console, "prompt goal name error label");
     console.visit(&format!("/runs/{failed}?step=a"));
     console.see("#graph .box", "");

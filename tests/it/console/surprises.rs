@@ -6,10 +6,9 @@ use crane_models::testing::{FakeProvider, Scripted};
 use super::*;
 
 #[test]
+#[ignore = "needs Chromium"]
 fn survives_a_lost_file_odd_questions_and_an_old_dialog() {
-    let Some(console) = Console::start("") else {
-        return;
-    };
+    let console = Console::start("");
     console.devtools("Network.enable", &json!({}));
     console.devtools("Network.setBlockedURLs", &json!({"urls": ["*/model.js"]}));
     console.visit("/waiting");
@@ -61,6 +60,7 @@ fn follow_the_active_step(console: &Console) {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn shows_an_edit_raises_a_budget_and_blocks_models() {
     let mut answers = [
         Scripted::call("refund", r#"{"amount":41}"#),
@@ -69,9 +69,7 @@ fn shows_an_edit_raises_a_budget_and_blocks_models() {
     .into_iter();
     let provider = FakeProvider::start(move |_| answers.next().unwrap().tokens(1_000, 100));
     let settings = provider.toml("m", Wire::OpenAi) + "price = { input = 1, output = 10 }\n";
-    let Some(console) = Console::start(&settings) else {
-        return;
-    };
+    let console = Console::start(&settings);
     let input = json!({"prompt": "Refund it.", "tools": [{"plan": "refund", "approve": "always"}]});
     let plan = json!({
         "budget": {"model_calls": 1},

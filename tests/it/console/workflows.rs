@@ -5,10 +5,9 @@ use super::*;
 use crate::program::workflow::Function;
 
 #[test]
+#[ignore = "needs Chromium"]
 fn starts_a_workflow_and_compares_the_calls_that_hold_it() {
-    let Some(console) = Console::start("") else {
-        return;
-    };
+    let console = Console::start("");
     Function::declare(&console.node);
     console.visit("/new?source=workflow&token=secret");
     console.fill(".fields textarea", "visa");
@@ -23,9 +22,7 @@ fn starts_a_workflow_and_compares_the_calls_that_hold_it() {
     console.see(".sides mark", "4200");
     console.see(".sides mark", "4300");
     assert!(!console.has(".sides mark", "card"));
-    if let Some(source) = axe() {
-        console.inject(&source);
-    }
+    console.inject(&axe());
     check(&console, "card");
 
     console.visit("/waiting");
@@ -36,10 +33,9 @@ fn starts_a_workflow_and_compares_the_calls_that_hold_it() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn shows_code_versions_as_text_and_answers_all_held_runs() {
-    let Some(console) = Console::start("") else {
-        return;
-    };
+    let console = Console::start("");
     let (node, old) = (&console.node, "'><img/src=x/id=planted>&old");
     Function::declare(node);
     for version in [old, "2f9c41d07ab3"] {
@@ -49,9 +45,7 @@ fn shows_code_versions_as_text_and_answers_all_held_runs() {
     console.visit("/tools");
     console.see("td", "takes new runs");
     console.see("td", old);
-    if let Some(source) = axe() {
-        console.inject(&source);
-    }
+    console.inject(&axe());
     check(&console, "");
     console.click("tr[data-key$=old] a", "1 run");
     console.see(".chip", &format!("version: {old}"));
@@ -76,10 +70,9 @@ fn shows_code_versions_as_text_and_answers_all_held_runs() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn marks_a_run_with_warnings_and_shows_them_as_text() {
-    let Some(console) = Console::start("") else {
-        return;
-    };
+    let console = Console::start("");
     Function::declare(&console.node);
     console.node.post("/runs", &json!({"workflow": "order"}));
     Function::warn(&console.node, &markup("warned"));
@@ -89,9 +82,7 @@ fn marks_a_run_with_warnings_and_shows_them_as_text() {
     console.see(".runs .warned", "1 warning");
     console.click(".runs a.name", "order");
     console.see(".warning", "2 times");
-    if let Some(source) = axe() {
-        console.inject(&source);
-    }
+    console.inject(&axe());
     check(&console, "warned");
     console.click(".warning a", "order.note.1");
     console.see("#side dd", "history");

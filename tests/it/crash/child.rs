@@ -40,6 +40,7 @@ const UNFINISHED: usize = 48;
 
 /// Not a real test: it does nothing unless a test has started this process as its child.
 #[test]
+#[ignore = "child: a process of another test"]
 fn child_process() {
     let Ok(data) = std::env::var(DATA) else {
         return;

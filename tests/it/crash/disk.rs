@@ -12,7 +12,7 @@ use crane_store::Error;
 use crane_store::embedded::EmbeddedStore;
 use serde_json::{Value, json};
 
-use super::{Notes, child, is_root, system};
+use super::{Notes, child, system};
 
 /// A file system of a few MiB in memory.
 struct SmallDisk {
@@ -109,10 +109,8 @@ async fn until_accepted(runtime: &Runtime) -> RunId {
 }
 
 #[test]
+#[ignore = "needs root, to mount"]
 fn a_full_disk_refuses_new_runs_and_loses_no_accepted_one() {
-    if !is_root("filling a disk") {
-        return;
-    }
     let notes = Notes::new();
     let disk = SmallDisk::new(&notes, 24);
     let data = disk.mount.join("data");

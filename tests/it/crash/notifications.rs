@@ -30,7 +30,7 @@ use futures_util::future::{BoxFuture, join_all};
 use serde_json::{Value, json};
 
 use super::power::Disk;
-use super::{Notes, Random, child, is_root, kill, system};
+use super::{Notes, Random, child, kill, system};
 use crate::program::process::eventually;
 
 const MARKS: &str = "crane.outbox.1";
@@ -100,6 +100,7 @@ impl Double for Sabotaged {
 
 /// Not a real test: it does nothing unless a test has started this process as its child.
 #[test]
+#[ignore = "child: a process of another test"]
 fn child_process() {
     let Ok(data) = std::env::var(child::DATA) else {
         return;
@@ -237,7 +238,7 @@ fn spawn(data: &Path, notes: &Notes, task: &str, sabotage: &str) -> Child {
     let this = "crash::notifications::child_process";
     let mut command = Command::new(std::env::current_exe().expect("this test's own path"));
     command
-        .args([this, "--exact", "--nocapture"])
+        .args([this, "--exact", "--ignored", "--nocapture"])
         .env(child::DATA, data)
         .env(child::NOTES, notes.path(""))
         .env(child::TASK, task)
@@ -294,27 +295,23 @@ fn soak(runs: usize, rounds: usize, cut: usize, sabotage: &str) -> Wrong {
 }
 
 #[test]
+#[ignore = "needs root, to mount"]
 fn every_durable_event_is_reported_and_no_other() {
-    if !is_root("cutting the power of a loop device") {
-        return;
-    }
     let runs = std::env::var("CRANE_NOTIFIED_RUNS").ok();
     let runs = runs.and_then(|runs| runs.parse().ok()).unwrap_or(200);
     assert_eq!(soak(runs, 6 + runs / 250, 2, ""), Wrong::default());
 }
 
 #[test]
+#[ignore = "needs root, to mount"]
 fn without_marks_a_notification_is_missing() {
-    if is_root("cutting the power of a loop device") {
-        let misses = || !soak(64, 4, 2, NO_MARKS).missing.is_empty();
-        assert!((0..10).any(|_| misses()));
-    }
+    let misses = || !soak(64, 4, 2, NO_MARKS).missing.is_empty();
+    assert!((0..10).any(|_| misses()));
 }
 
 #[test]
+#[ignore = "needs root, to mount"]
 fn without_fsync_an_event_is_reported_that_is_not_durable() {
-    if is_root("cutting the power of a loop device") {
-        let loses = || !soak(32, 1, 1, NO_SYNC).not_durable.is_empty();
-        assert!((0..10).any(|_| loses()));
-    }
+    let loses = || !soak(32, 1, 1, NO_SYNC).not_durable.is_empty();
+    assert!((0..10).any(|_| loses()));
 }

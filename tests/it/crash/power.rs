@@ -10,7 +10,7 @@ use crane_core::RunId;
 
 use crate::program::process::eventually;
 
-use super::{Notes, Random, Task, checker, is_root, kill, spawn_child, system};
+use super::{Notes, Random, Task, checker, kill, spawn_child, system};
 
 const ROUNDS: u32 = 8;
 const IMAGE_MIB: u64 = 64;
@@ -108,18 +108,14 @@ fn cut_power(rounds: u32, sabotage: Option<&str>) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "needs root, to mount"]
 fn nothing_acknowledged_is_lost_when_the_power_goes() {
-    if !is_root("cutting the power of a loop device") {
-        return;
-    }
     assert_eq!(cut_power(ROUNDS, None), Vec::<String>::new());
 }
 
 #[test]
+#[ignore = "needs root, to mount"]
 fn the_power_loss_test_goes_red_without_fsync() {
-    if !is_root("cutting the power of a loop device") {
-        return;
-    }
     let wrong = cut_power(3, Some("journal.sync=skip"));
     assert!(!wrong.is_empty(), "a journal without fsync was not noticed");
 }

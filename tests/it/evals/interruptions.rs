@@ -40,6 +40,7 @@ fn after_a_crash_only_the_lost_answers_are_paid_again() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn ctrl_c_cancels_the_evaluation_and_its_replays() {
     for is_served in [true, false] {
         let desk = Desk::new();

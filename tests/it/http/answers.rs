@@ -252,6 +252,7 @@ fn documents_describe_what_there_is() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_draining_node_takes_nothing_and_answers_who_waits() {
     let home = Home::new();
     let node = Node::start(&home);

@@ -13,6 +13,7 @@ fn end(node: &Serving, id: &str) -> Value {
 }
 
 #[test]
+#[ignore = "slow"]
 fn kills_in_a_row_fail_no_run() {
     let (home, service) = (Home::new(), Server::start());
     let mut node = Serving::start(&home);
@@ -34,6 +35,7 @@ fn kills_in_a_row_fail_no_run() {
 
 /// The negative control: the node dies whenever the call arrives, and only then.
 #[test]
+#[ignore = "slow"]
 fn a_call_that_kills_its_node_poisons_its_run() {
     let (home, service) = (Home::new(), Server::start());
     let mut node = Serving::start(&home);

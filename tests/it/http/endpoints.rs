@@ -74,7 +74,7 @@ const ALL: &[(&str, &str, &str, &str, u16)] = &[
         r#"{"state":1}"#,
         201,
     ),
-    // tests/chat has workflows with threads.
+    // tests/e2e/chat has workflows with threads.
     ("POST", "/passes", "/passes", r#"{"workflow":"w"}"#, 422),
     ("GET", "/threads", "/threads", "", 200),
     ("GET", "/threads/{name}", "/threads/chat?key=a", "", 200),
@@ -204,7 +204,7 @@ const ALL: &[(&str, &str, &str, &str, u16)] = &[
     ("POST", "/plans/{name}/run", "/plans/one/run", "", 201),
     ("POST", "/plans/{name}/pause", "/plans/one/pause", "", 409),
     ("POST", "/plans/{name}/resume", "/plans/two/resume", "", 404),
-    // tests/webhooks has plans with hooks.
+    // tests/e2e/webhooks has plans with hooks.
     (
         "POST",
         "/plans/{name}/try-hook",

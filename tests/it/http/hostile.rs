@@ -112,7 +112,7 @@ fn refuses_each_hostile_request_and_keeps_running() {
 }
 
 #[test]
-#[ignore = "a large case"]
+#[ignore = "long: a large case"]
 fn hostile_requests_again_and_again_take_no_memory() {
     let home = Home::new();
     let serving = Serving::start(&home);

@@ -23,6 +23,7 @@ fn at_least(serving: &Serving, query: &str, count: usize) -> Vec<Value> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_tick_has_one_run_over_kills() {
     let home = Home::new();
     let plan = home.file(

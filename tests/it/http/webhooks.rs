@@ -62,6 +62,7 @@ impl Receiver {
 }
 
 #[test]
+#[ignore = "needs curl"]
 fn a_signal_gets_all_that_was_sent() {
     let receiver = Receiver::start();
     let (name, wei) = (
@@ -130,6 +131,7 @@ fn a_signal_gets_all_that_was_sent() {
 }
 
 #[test]
+#[ignore = "needs curl"]
 fn a_multipart_form_answers_questions_and_approvals() {
     let receiver = Receiver::start();
     let schema =
@@ -145,6 +147,7 @@ fn a_multipart_form_answers_questions_and_approvals() {
 }
 
 #[test]
+#[ignore = "needs curl"]
 fn a_body_that_cannot_be_read_leaves_the_run_waiting() {
     let receiver = Receiver::start();
     let (id, link) = receiver.waiting(&json!({ "signal": "w" }));

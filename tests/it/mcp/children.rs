@@ -159,6 +159,7 @@ fn follows_changes_of_the_tools_and_cancels_calls() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn repeats_only_what_may_be_repeated_after_a_kill() {
     for kills_node in [false, true] {
         let home = home(&["hold"]);

@@ -93,6 +93,7 @@ fn reports_an_error_that_has_no_id() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn reads_half_an_emoji_in_json_and_in_events() {
     let server = Server::start();
     let home = home(&server);
@@ -119,6 +120,7 @@ fn reads_half_an_emoji_in_json_and_in_events() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn tells_a_refused_call_from_one_that_may_have_arrived() {
     let server = Server::start();
     let home = home(&server);

@@ -133,10 +133,9 @@ fn continued((series, value): (String, f64)) -> Value {
 }
 
 #[test]
+#[ignore = "needs promtool"]
 fn every_panel_has_data_and_every_alert_fires() {
-    let Some(mut promtool) = program("promtool") else {
-        return;
-    };
+    let mut promtool = program("promtool");
     let read = |path: &str| std::fs::read_to_string(repository(path)).unwrap();
     let dashboard = read("docker/grafana/agents.json")
         .replace("$job", "crane")
@@ -181,10 +180,9 @@ fn every_panel_has_data_and_every_alert_fires() {
 }
 
 #[test]
+#[ignore = "needs promtool"]
 fn counts_the_runs_of_a_shared_store_once() {
-    let Some(mut promtool) = program("promtool") else {
-        return;
-    };
+    let mut promtool = program("promtool");
     let text = std::fs::read_to_string(repository("docker/grafana/crane.json")).unwrap();
     let dashboard: Value =
         serde_json::from_str(&text.replace("$job", "crane").replace("$instance", ".*")).unwrap();

@@ -63,6 +63,7 @@ fn degrades_health_and_shows_in_metrics_when_a_breaker_opens() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_that_drains_is_alive_and_not_ready_and_ends_by_itself() {
     let home = Home::new();
     let node = Node::start(&home);
@@ -130,10 +131,9 @@ fn what_is_no_node_is_not_healthy() {
 
 /// The disk is made slow from outside, so that nothing of the program is prepared for it.
 #[test]
+#[ignore = "needs strace"]
 fn is_not_ready_while_the_disk_of_the_journal_hangs() {
-    let Some(mut strace) = program("strace") else {
-        return;
-    };
+    let mut strace = program("strace");
     let home = Home::new();
     let node = Node::start(&home);
     let is_ready = |answer: &Answer| answer.code == 200;

@@ -66,27 +66,25 @@ fn every_metric_of_the_contract_is_there_from_the_first_scrape() {
 }
 
 #[test]
+#[ignore = "needs promtool"]
 fn promtool_finds_nothing_wrong_with_a_live_scrape() {
     let home = Home::new();
     let node = Node::start(&home);
     mixed_load(&node);
-    let Some(said) = promtool(&node.scrape()) else {
-        return;
-    };
+    let said = promtool(&node.scrape());
     assert_eq!(said, "");
 }
 
 #[test]
+#[ignore = "needs promtool"]
 fn promtool_finds_what_is_wrong() {
-    let Some(said) = promtool("# TYPE crane_things gauge\ncrane_things_total 1\n") else {
-        return;
-    };
+    let said = promtool("# TYPE crane_things gauge\ncrane_things_total 1\n");
     assert_ne!(said, "");
 }
 
-/// What `promtool check metrics` reports about a scrape; `None` without promtool.
-fn promtool(text: &str) -> Option<String> {
-    let mut child = program("promtool")?
+/// What `promtool check metrics` reports about a scrape.
+fn promtool(text: &str) -> String {
+    let mut child = program("promtool")
         .args(["check", "metrics"])
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
@@ -103,7 +101,7 @@ fn promtool(text: &str) -> Option<String> {
     let said = [output.stdout, output.stderr].concat();
     let said = String::from_utf8(said).unwrap();
     assert_eq!(output.status.success(), said.is_empty(), "{said}");
-    Some(said)
+    said
 }
 
 #[test]
@@ -357,11 +355,10 @@ fn every_alert_has_a_description_a_command_and_a_runbook() {
 }
 
 #[test]
+#[ignore = "needs promtool"]
 fn promtool_finds_the_alerts_to_do_what_they_say() {
     for (verb, file) in [("check", WATCHERS[0]), ("test", WATCHERS[1])] {
-        let Some(mut promtool) = program("promtool") else {
-            return;
-        };
+        let mut promtool = program("promtool");
         let output = promtool
             .args([verb, "rules"])
             .arg(repository(file))

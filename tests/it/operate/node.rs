@@ -158,18 +158,11 @@ pub(crate) fn signal(pid: u32, signal: Signal) {
     kill_process(pid, signal).unwrap();
 }
 
-/// A program of the system; where it is missing the test is skipped, or fails when everything is
-/// required.
-pub(crate) fn program(name: &str) -> Option<Command> {
+/// A program of the system, which must be installed.
+#[track_caller]
+pub(crate) fn program(name: &str) -> Command {
     let paths = std::env::var_os("PATH").unwrap_or_default();
-    if std::env::split_paths(&paths).any(|path| path.join(name).is_file()) {
-        return Some(Command::new(name));
-    }
-    let required = std::env::var("CRANE_REQUIRE_ALL").is_ok_and(|value| value == "1");
-    assert!(
-        !required,
-        "{name} is missing and CRANE_REQUIRE_ALL=1 is set"
-    );
-    println!("skipped: {name} is missing");
-    None
+    let is_installed = std::env::split_paths(&paths).any(|path| path.join(name).is_file());
+    assert!(is_installed, "this test needs {name} on the PATH");
+    Command::new(name)
 }

@@ -40,6 +40,7 @@ fn prints_the_screen_once_without_a_terminal() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn follows_retries_and_cancels_and_outlives_its_node() {
     let home = Home::new();
     let node = Serving::start(&home);

@@ -39,19 +39,19 @@ struct Driver {
 
 impl Driver {
     /// Returns it with its URL once it listens.
-    fn start(home: &Home) -> Option<(Self, String)> {
+    fn start(home: &Home) -> (Self, String) {
         // It takes a free port of IPv6, and exits if another test uses the same number with IPv4.
         for _ in 0..PORT_TRIES {
-            let mut driver = Self::spawn(home)?;
+            let mut driver = Self::spawn(home);
             if let Some(url) = driver.url() {
-                return Some((driver, url));
+                return (driver, url);
             }
         }
         panic!("chromedriver has found no free port");
     }
 
-    fn spawn(home: &Home) -> Option<Self> {
-        let mut process = program("chromedriver")?
+    fn spawn(home: &Home) -> Self {
+        let mut process = program("chromedriver")
             .arg("--port=0")
             .current_dir(home.path(""))
             .env("HOME", home.path(""))
@@ -60,7 +60,7 @@ impl Driver {
             .spawn()
             .unwrap();
         let output = BufReader::new(process.stdout.take().unwrap()).lines();
-        Some(Self { process, output })
+        Self { process, output }
     }
 
     /// Waits until it listens; `None` if its port is taken.
@@ -92,6 +92,11 @@ fn capabilities() -> Capabilities {
     let mut arguments = vec![
         "--headless=new",
         "--window-size=1280,900",
+        // Chromium's own pages and spare processes would take a third of its time.
+        "--disable-features=WebUIOmniboxPopup,WebUIOmniboxAimPopup,WebUIOmniboxFullPopup,InitialWebUI,\
+         WebUIReloadButton,PreloadTopChromeWebUI,SpareRendererForSitePerProcess,OptimizationHints,Translate,MediaRouter",
+        "--disable-extensions",
+        "--disable-software-rasterizer",
         "--disable-gpu",
         "--disable-dev-shm-usage",
         "--disable-background-networking",
@@ -125,10 +130,9 @@ impl WebDriverCompatibleCommand for Extension {
 }
 
 impl Browser {
-    /// `None` where it is not installed.
-    pub(crate) fn start(home: &Home) -> Option<Self> {
-        program("chromium")?;
-        let (driver, url) = Driver::start(home)?;
+    pub(crate) fn start(home: &Home) -> Self {
+        program("chromium");
+        let (driver, url) = Driver::start(home);
         let runtime = Builder::new_multi_thread()
             .worker_threads(1)
             .enable_all()
@@ -137,11 +141,11 @@ impl Browser {
         let mut builder = ClientBuilder::new(HttpConnector::new());
         builder.capabilities(capabilities());
         let client = runtime.block_on(builder.connect(&url)).unwrap();
-        Some(Self {
+        Self {
             client,
             runtime,
             _driver: driver,
-        })
+        }
     }
 
     #[track_caller]

@@ -47,11 +47,10 @@ fn attack_the_console(browser: &Browser, node: &Serving, own: &str) {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn pages_of_other_origins_cannot_stop_or_read_a_node() {
     let home = Home::new();
-    let Some(browser) = Browser::start(&home) else {
-        return;
-    };
+    let browser = Browser::start(&home);
     let page = foreign_page();
     let mut node = Serving::start(&home, "");
     let own = format!("http://{}", node.address);

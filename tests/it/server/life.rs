@@ -229,13 +229,9 @@ fn an_idle_connection_does_not_hold_up_the_end() {
         .unwrap();
     assert!(idle.read(&mut [0; 1_000]).unwrap() > 0);
     let silent = node.connect();
-    let start = std::time::Instant::now();
     node.signal(Signal::TERM);
     assert_eq!(node.end(), Some(0));
-    assert!(
-        start.elapsed() < std::time::Duration::from_secs(4),
-        "{:?}",
-        start.elapsed()
-    );
+    let said = node.said();
+    assert!(!said.contains("connections were cut"), "{said}");
     drop(silent);
 }

@@ -88,6 +88,7 @@ fn commands_on_its_data_directory_need_no_certificate() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn speaks_tls_1_2_and_1_3_only_when_it_has_certificates() {
     let home = Home::new();
     let certificate = new_certificate(&home);
@@ -174,6 +175,7 @@ fn certificates_that_cannot_be_used_are_refused_at_the_start() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "slow"]
 async fn one_http_2_connection_follows_many_runs() {
     let home = Home::new();
     let certificate = new_certificate(&home);

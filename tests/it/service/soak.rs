@@ -157,12 +157,14 @@ fn list(address: SocketAddr) -> Vec<Value> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_key_has_one_run_each_run_ends_and_each_stream_is_whole() {
     let wrong = soak(rounds(ROUNDS), true);
     assert_eq!(wrong, Vec::<String>::new());
 }
 
 #[test]
+#[ignore = "slow"]
 fn without_keys_the_same_clients_make_twins() {
     let wrong = soak(2, false);
     let twins = wrong.iter().filter(|what| what.ends_with(" has 2 runs"));

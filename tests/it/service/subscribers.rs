@@ -148,7 +148,7 @@ fn cost(pid: u32) -> (f64, f64, f64) {
 }
 
 #[test]
-#[ignore = "a large case"]
+#[ignore = "long: a large case"]
 fn a_thousand_listeners_to_a_hundred_runs_get_everything_once() {
     // A socket each, here and in the node.
     crane_system::allow_open_files(u64::MAX);

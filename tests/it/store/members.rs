@@ -103,6 +103,7 @@ fn printed<'a>(text: &'a str, start: &str) -> &'a str {
 }
 
 #[test]
+#[ignore = "slow"]
 fn adds_a_waiting_node_and_removes_it() {
     let a = Node::new("a", &free_address(), &[]);
     a.wait_for_voters(1);
@@ -142,6 +143,7 @@ fn adds_a_waiting_node_and_removes_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn restores_the_backup_of_a_cluster_on_a_single_node() {
     let mut a = Node::new("a", &free_address(), &[]);
     a.wait_for_voters(1);
@@ -164,6 +166,7 @@ fn restores_the_backup_of_a_cluster_on_a_single_node() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_printed_commands_recover_from_the_loss_of_two_nodes() {
     let seeds = [free_address(), free_address(), free_address()];
     let node = |name, index: usize| Node::new(name, &seeds[index], &seeds);

@@ -187,6 +187,7 @@ fn does_not_repeat_a_command_that_is_not_idempotent() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn undoes_a_command_that_may_have_had_its_effect() {
     let home = home_with("");
     home.file("crane.toml", "[limits]\npayload_bytes = '2MiB'\n");

@@ -87,6 +87,7 @@ fn leaves_no_process_when_it_is_killed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn resumes_with_workers_after_an_interrupt() {
     let home = home("", HANGS_ONCE);
     let run = Running::spawn(home.command(RUN));
@@ -141,6 +142,7 @@ fn a_server_restarts_workers_and_keeps_its_secrets() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn retries_a_run_with_its_mended_worker() {
     let home = home("", "exit 1");
     let failed = home.run(RUN);

@@ -440,6 +440,7 @@ fn holds(budget: Budget) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn with_pauses_one_node_acts() {
     holds(pause());
     holds(Budget {
@@ -451,6 +452,7 @@ fn with_pauses_one_node_acts() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_node_acts_when_calls_and_replies_are_lost() {
     let (units, pauses, losses, suspicions, writes) = (5, 0, 1, 1, 1);
     holds(Budget {
@@ -472,6 +474,7 @@ fn one_node_acts_when_calls_and_replies_are_lost() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn with_a_drain_that_is_interrupted_one_node_acts() {
     holds(Budget {
         units: 5,

@@ -41,6 +41,7 @@ fn grown(seed: u64, nodes: usize) -> World {
 }
 
 #[test]
+#[ignore = "slow"]
 fn nodes_settle_and_survive_that_a_tenth_is_killed() {
     let nodes = simulated_nodes();
     let mut world = grown(11, nodes);
@@ -63,6 +64,7 @@ fn nodes_settle_and_survive_that_a_tenth_is_killed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_shard_idles_for_a_second_when_nodes_join_and_drain() {
     let nodes = simulated_nodes().min(40);
     let mut world = grown(12, nodes);
@@ -94,6 +96,7 @@ fn no_shard_idles_for_a_second_when_nodes_join_and_drain() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn with_lost_messages_and_answers_twenty_nodes_settle_too() {
     let mut world = World::new(SHARD_COUNT, 13);
     world.lost_answers = 5;

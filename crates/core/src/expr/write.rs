@@ -222,6 +222,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn depth_and_size_are_bounded() {
         let nest =
             |levels: usize| (0..levels).fold(Value::from(1), |inner, _| Value::from(vec![inner]));

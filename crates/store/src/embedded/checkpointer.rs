@@ -178,7 +178,8 @@ impl Checkpointer {
     /// does not.
     pub(crate) fn die_with_process(mut self) {
         if self.shared.faults.crashed() {
-            std::mem::forget(self.snapshots.take());
+            let handles = [self.snapshots.take(), lock(&self.shared.snapshots).take()];
+            crate::faults::drop_without_writes(handles, &self.shared.dirs.snapshots);
         }
     }
 

@@ -231,6 +231,9 @@ impl std::fmt::Debug for Snapshots {
 impl Snapshots {
     /// Opens or creates the directory. A damaged one may make sled panic, which is an error here.
     pub(crate) fn open(dir: &Path) -> Result<Self, Error> {
+        // sled opens 80 files. The program raises its limit at its start, and tests have no such place.
+        #[cfg(test)]
+        crane_system::allow_open_files(1 << 14);
         let config = sled::Config::new()
             .path(dir)
             .cache_capacity_bytes(CACHE_BYTES)

@@ -53,10 +53,6 @@ impl Drop for EmbeddedStore {
                 let _ = thread.join();
             }
         }
-        if self.shared.faults.crashed() {
-            // As in the checkpointer: sled flushes when it is dropped, and dead processes do not.
-            std::mem::forget(lock(&self.shared.snapshots).take());
-        }
     }
 }
 

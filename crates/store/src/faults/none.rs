@@ -1,6 +1,7 @@
 //! The fault points of a program that is not being tested: nothing is ever made to fail.
 
 use std::io;
+use std::path::Path;
 
 /// Stands for the fault points of the tests, and costs nothing.
 #[derive(Clone, Debug, Default)]
@@ -32,3 +33,6 @@ impl Faults {
         false
     }
 }
+
+/// Only a test makes the process die.
+pub(crate) fn drop_without_writes<T>(_handles: T, _dir: &Path) {}

@@ -1,7 +1,5 @@
 //! The store in PostgreSQL against the suite, with a private server; the folder beside this file
 //! holds what only this store promises.
-//!
-//! Where PostgreSQL is not installed the tests print "skipped", and fail when CRANE_REQUIRE_ALL=1.
 
 #![allow(clippy::unwrap_used)]
 
@@ -29,26 +27,12 @@ use futures_util::FutureExt as _;
 use super::Options;
 use crate::RunStore;
 use crate::conformance::{Open, Retire};
-use crate::memory::MemoryStore;
 use kit::TestClock;
 use server::Server;
 
 /// Opens the store in a database of its own each time.
 fn open_and_retire() -> (Open, Retire) {
-    let Some(server) = Server::shared() else {
-        // The suite has to run against something.
-        let store = Arc::new(MemoryStore::new());
-        let data = Arc::clone(&store);
-        let open: Open = Box::new(move || {
-            let store: Arc<dyn RunStore> = Arc::new(store.reopen());
-            std::future::ready(store).boxed()
-        });
-        let retire: Retire = Box::new(move |_| {
-            data.retire_ended();
-            std::future::ready(()).boxed()
-        });
-        return (open, retire);
-    };
+    let server = Server::shared();
     let url = server.url(&server.database());
     let clock = TestClock::default();
     let ticking = clock.clone();
@@ -68,4 +52,4 @@ fn open_and_retire() -> (Open, Retire) {
     (open, retire)
 }
 
-crate::conformance_suite!(open_and_retire().0, retire: open_and_retire());
+crate::conformance_suite!(#[ignore = "needs PostgreSQL"] open_and_retire().0, retire: open_and_retire());

@@ -138,6 +138,7 @@ fn large_values_are_refused_before_they_exist() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn work_that_the_engine_does_not_charge_for_is_guarded() {
     for source in [
         "([([1]*9000)[8999:]]*9000)|map('list')|list|length",

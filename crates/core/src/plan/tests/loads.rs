@@ -80,6 +80,7 @@ fn time_of(source: &Value) -> f64 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_largest_plans_are_checked_in_linear_time() {
     for shape in [chain as fn(usize) -> Value, fan] {
         let (small, large) = (time_of(&shape(1_000)), time_of(&shape(10_000)));

@@ -1,5 +1,5 @@
 //! Waits and what is sent to them, case by case. The tests are in [`super::waits`], [`super::links`] and here; those
-//! of requests are in `crates/server/src/api/tests`.
+//! of requests are in `crates/server/tests/api`.
 //!
 //! | case | test |
 //! |---|---|

@@ -1,5 +1,5 @@
 //! Forks, case by case. Those with models are in `agents/forks.rs`, those of requests in
-//! `crates/server/src/api/tests/forks.rs`.
+//! `crates/server/tests/api/forks.rs`.
 
 use super::waits::{answer, signal};
 use super::*;

@@ -96,6 +96,7 @@ die_at! {
 /// A full disk stops nothing, except while history is being synced, where nobody knows what the
 /// kernel still holds.
 #[tokio::test]
+#[ignore = "slow"]
 async fn loses_nothing_when_the_disk_is_full_for_a_moment() {
     for point in POINTS.iter().chain(&FAULT_POINTS) {
         if point.starts_with("open.") {
@@ -134,6 +135,7 @@ async fn loses_nothing_when_the_disk_is_full_for_a_moment() {
 
 /// Random plans on random scripts: a few here, many where a variable asks for them.
 #[tokio::test]
+#[ignore = "slow"]
 async fn nothing_is_lost_by_random_failures() {
     #[allow(
         clippy::disallowed_methods,

@@ -35,10 +35,15 @@ pub(crate) fn open(dir: &Path) -> EmbeddedStore {
     EmbeddedStore::open(tight_options(dir)).unwrap()
 }
 
-/// A directory on a file system in memory, if there is one: for tests that keep count of what was
-/// synced themselves, and sync thousands of times.
+/// A directory on a file system in memory, if there is one with room: for tests that keep count of
+/// what was synced themselves, and sync thousands of times.
 pub(crate) fn memory_dir() -> tempfile::TempDir {
-    tempfile::tempdir_in("/dev/shm").unwrap_or_else(|_| tempfile::tempdir().unwrap())
+    // A container has 64 MB.
+    let room = rustix::fs::statvfs("/dev/shm").map_or(0, |disk| disk.f_bavail * disk.f_frsize);
+    let in_memory = (room >= 2 << 30).then(|| tempfile::tempdir_in("/dev/shm").ok());
+    in_memory
+        .flatten()
+        .unwrap_or_else(|| tempfile::tempdir().unwrap())
 }
 
 pub(crate) fn run_id(number: u64) -> RunId {
@@ -213,14 +218,5 @@ pub(crate) fn payload_files(dir: &Path) -> Vec<PathBuf> {
 
 /// Copies a directory with everything in it.
 pub(crate) fn copy(from: &Path, to: &Path) {
-    std::fs::create_dir_all(to).unwrap();
-    for entry in std::fs::read_dir(from).unwrap() {
-        let entry = entry.unwrap();
-        let target = to.join(entry.file_name());
-        if entry.file_type().unwrap().is_dir() {
-            copy(&entry.path(), &target);
-        } else {
-            std::fs::copy(entry.path(), &target).unwrap();
-        }
-    }
+    crate::faults::copy_directory(from, to).unwrap();
 }

@@ -28,10 +28,9 @@ async fn found(database: &Database<'_>, runs: u64, damage: &str) -> Vec<Finding>
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn what_is_wrong_with_one_run_is_found_there() {
-    let Some(database) = Database::shared() else {
-        return;
-    };
+    let database = Database::shared();
     let damages = [
         (
             "DELETE FROM journal WHERE run_id = '{1}' AND after = 4",
@@ -101,10 +100,9 @@ async fn what_is_wrong_with_one_run_is_found_there() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn two_nodes_in_one_epoch_of_a_shard_are_found() {
-    let Some(database) = Database::shared() else {
-        return;
-    };
+    let database = Database::shared();
     let damage = "UPDATE journal SET incarnation = incarnation + 1 \
          WHERE run_id = '{1}' AND after = 4";
     let found = found(&database, 2, damage).await;
@@ -116,10 +114,9 @@ async fn two_nodes_in_one_epoch_of_a_shard_are_found() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn whoever_writes_in_an_epoch_that_nobody_owns_is_found() {
-    let Some(database) = Database::shared() else {
-        return;
-    };
+    let database = Database::shared();
     let damage = "UPDATE journal SET epoch = epoch + 1 WHERE run_id = '{1}'";
     let found = found(&database, 1, damage).await;
     assert!(!found.is_empty());
@@ -129,10 +126,9 @@ async fn whoever_writes_in_an_epoch_that_nobody_owns_is_found() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn what_is_there_twice_is_found_although_an_index_denies_it() {
-    let Some(database) = Database::shared() else {
-        return;
-    };
+    let database = Database::shared();
     let damage = "ALTER TABLE runs DROP CONSTRAINT runs_pkey CASCADE; \
          ALTER TABLE receipts DROP CONSTRAINT receipts_pkey; \
          INSERT INTO runs SELECT * FROM runs; \

@@ -19,10 +19,9 @@ async fn findings(database: &Database<'_>) -> Vec<crate::postgres::Finding> {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn an_append_that_waits_for_a_takeover_is_fenced() {
-    let Some(database) = Database::shared() else {
-        return;
-    };
+    let database = Database::shared();
     let store = database.open_for("a", LONG).await;
     let fences = store.acquire(all_shards()).await.unwrap();
     let mut told = Told::new(1, &fences);
@@ -54,10 +53,9 @@ async fn an_append_that_waits_for_a_takeover_is_fenced() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_takeover_waits_for_an_append_that_is_under_way() {
-    let Some(database) = Database::shared() else {
-        return;
-    };
+    let database = Database::shared();
     let old = database.open_for("a", LONG).await;
     let fences = old.acquire(all_shards()).await.unwrap();
     let mut told = Told::new(1, &fences);
@@ -125,19 +123,17 @@ async fn a_former_owner_goes_on(database: &Database<'_>, fenced: bool) -> Vec<St
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_former_owner_changes_nothing_and_the_checker_agrees() {
-    let Some(database) = Database::shared() else {
-        return;
-    };
+    let database = Database::shared();
     let found = a_former_owner_goes_on(&database, true).await;
     assert_eq!(found, Vec::<String>::new());
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn without_fences_the_checker_turns_red() {
-    let Some(database) = Database::shared() else {
-        return;
-    };
+    let database = Database::shared();
     let found = a_former_owner_goes_on(&database, false).await;
     assert!(
         found.iter().any(|detail| detail.contains("follows")),
@@ -146,10 +142,9 @@ async fn without_fences_the_checker_turns_red() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_lost_answer_is_found_out_and_nothing_is_written_twice() {
-    let Some(database) = Database::shared() else {
-        return;
-    };
+    let database = Database::shared();
     let proxy = Proxy::before(&database);
     let mut options = database.options("a");
     options.url = proxy.url(&database);
@@ -175,10 +170,9 @@ async fn a_lost_answer_is_found_out_and_nothing_is_written_twice() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_statement_that_died_with_its_connection_is_sent_again() {
-    let Some(database) = Database::shared() else {
-        return;
-    };
+    let database = Database::shared();
     let store = database.open_for("a", LONG).await;
     let fences = store.acquire(all_shards()).await.unwrap();
     let mut told = Told::new(1, &fences);
@@ -206,10 +200,9 @@ async fn a_statement_that_died_with_its_connection_is_sent_again() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn batches_that_queue_up_are_told_apart_when_one_is_a_repeat() {
-    let Some(database) = Database::shared() else {
-        return;
-    };
+    let database = Database::shared();
     let store = database.open_for("a", LONG).await;
     let fences = store.acquire(all_shards()).await.unwrap();
     let mut told = Told::new(1, &fences);

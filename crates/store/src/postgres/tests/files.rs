@@ -9,10 +9,9 @@ use crate::postgres::verify;
 use crate::{Error, RunStore};
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_damaged_chunk_is_refused_and_the_checker_finds_it() {
-    let Some(database) = Database::shared() else {
-        return;
-    };
+    let database = Database::shared();
     let store: Arc<dyn RunStore> = Arc::new(database.open("a").await);
     let record = upload_file(&store, &sample_content(CHUNK_BYTES + 9)).await;
     let report = verify(database.options("check")).await.unwrap();

@@ -14,8 +14,8 @@ const REJOIN: &str =
     "INSERT INTO nodes SELECT 99, node, application, now(), now() FROM nodes WHERE node = 'vm'";
 
 /// The kept database, whose node has a lease for this long.
-fn kept(lease: &str) -> Option<Database<'static>> {
-    let database = Database::shared()?;
+fn kept(lease: &str) -> Database<'static> {
+    let database = Database::shared();
     let dump = concat!(
         env!("CARGO_MANIFEST_DIR"),
         "/../../tests/stores/format-1-postgresql.sql.gz"
@@ -25,7 +25,7 @@ fn kept(lease: &str) -> Option<Database<'static>> {
     database.sql(&format!(
         "UPDATE nodes SET lease_until = now() + interval '{lease}'"
     ));
-    Some(database)
+    database
 }
 
 async fn assert_whole(database: &Database<'_>, store: &PostgresStore) {
@@ -43,10 +43,9 @@ async fn assert_whole(database: &Database<'_>, store: &PostgresStore) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
 async fn new_nodes_wait_for_the_leases_of_old_ones_and_migrate_once() {
-    let Some(database) = kept("1 hour") else {
-        return;
-    };
+    let database = kept("1 hour");
     database.sql("CREATE VIEW public.mine AS SELECT status FROM crane_runs");
     let (before, client) = (database.sql(STATE), database.client().await);
     let report = verify(database.options("check")).await.unwrap();
@@ -67,8 +66,9 @@ async fn new_nodes_wait_for_the_leases_of_old_ones_and_migrate_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
 async fn a_node_that_dies_before_the_commit_leaves_the_old_data() {
-    let Some(database) = kept("-1 s") else { return };
+    let database = kept("-1 s");
     let before = database.sql(STATE);
     let (blocker, client) = (database.client().await, database.client().await);
     // The migration changes this row when it has converted everything.
@@ -84,8 +84,9 @@ async fn a_node_that_dies_before_the_commit_leaves_the_old_data() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
 async fn an_old_node_that_returns_can_neither_join_nor_write() {
-    let Some(database) = kept("-1 s") else { return };
+    let database = kept("-1 s");
     let client = database.client().await;
     let events = database.sql("SELECT events FROM journal LIMIT 1");
     let append = format!("INSERT INTO journal VALUES (gen_random_uuid(), 0, 1, 1, 1, '{events}')");

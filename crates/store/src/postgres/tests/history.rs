@@ -14,10 +14,9 @@ use crate::postgres::verify;
 use crate::{Filter, Page, Receipt, RowQuery, RowWrite, RunStore, Table, Write, commit};
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn an_ended_run_can_be_read_by_sql() {
-    let Some(database) = Database::shared() else {
-        return;
-    };
+    let database = Database::shared();
     let store = database.open("a").await;
     let fences = store.acquire(all_shards()).await.unwrap();
     let mut told = Told::new(1, &fences);
@@ -67,10 +66,9 @@ async fn an_ended_run_can_be_read_by_sql() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn describes_missing_runs_when_their_shard_is_acquired() {
-    let Some(database) = Database::shared() else {
-        return;
-    };
+    let database = Database::shared();
     let store = database.open("a").await;
     let fences = store.acquire(all_shards()).await.unwrap();
     for number in 0..150 {
@@ -90,11 +88,10 @@ async fn describes_missing_runs_when_their_shard_is_acquired() {
 
 /// The statements are prepared while the tables are almost empty, and must stay fast when they grow.
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn describes_runs_without_reading_whole_tables() {
     const RUNS: u64 = 300;
-    let Some(database) = Database::shared() else {
-        return;
-    };
+    let database = Database::shared();
     let store = database.open("a").await;
     let fences = store.acquire(all_shards()).await.unwrap();
     store.checkpoint().await.unwrap();
@@ -119,10 +116,9 @@ async fn describes_runs_without_reading_whole_tables() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn the_rows_of_a_long_run_are_merged_and_nothing_is_lost() {
-    let Some(database) = Database::shared() else {
-        return;
-    };
+    let database = Database::shared();
     let store = database.open("a").await;
     let fences = store.acquire(all_shards()).await.unwrap();
     let mut told = Told::new(1, &fences);
@@ -161,10 +157,9 @@ async fn the_rows_of_a_long_run_are_merged_and_nothing_is_lost() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn text_with_zero_characters_is_kept_and_found() {
-    let Some(database) = Database::shared() else {
-        return;
-    };
+    let database = Database::shared();
     let store = database.open("a").await;
     let fences = store.acquire(all_shards()).await.unwrap();
     let mut told = Told::new(1, &fences);
@@ -203,10 +198,9 @@ async fn text_with_zero_characters_is_kept_and_found() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn two_nodes_write_to_one_table_and_each_key_counts_once() {
-    let Some(database) = Database::shared() else {
-        return;
-    };
+    let database = Database::shared();
     let (a, b) = (database.open("a").await, database.open("b").await);
     let write = |key: usize| {
         let value = Some(Json::from_trusted(key.to_string()));
@@ -231,10 +225,9 @@ async fn two_nodes_write_to_one_table_and_each_key_counts_once() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn two_nodes_may_remove_old_runs_at_once() {
-    let Some(database) = Database::shared() else {
-        return;
-    };
+    let database = Database::shared();
     let clock = TestClock::default();
     let open = |node: &str| {
         let mut options = database.options(node);

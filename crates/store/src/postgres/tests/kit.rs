@@ -29,9 +29,9 @@ pub(super) struct Database<'s> {
 }
 
 impl<'s> Database<'s> {
-    /// On the server of this process; `None` (and "skipped" is printed) without one.
-    pub(super) fn shared() -> Option<Database<'static>> {
-        Server::shared().map(Database::on)
+    /// On the server of this process.
+    pub(super) fn shared() -> Database<'static> {
+        Database::on(Server::shared())
     }
 
     pub(super) fn on(server: &'s Server) -> Self {

@@ -20,10 +20,9 @@ fn fill(database: &Database<'_>) {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_page_of_a_tenant_is_read_from_its_index() {
-    let Some(database) = Database::shared() else {
-        return;
-    };
+    let database = Database::shared();
     let plain = database.open("a").await;
     fill(&database);
     let mut options = database.options("b");
@@ -66,10 +65,9 @@ async fn a_page_of_a_tenant_is_read_from_its_index() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn the_index_of_an_empty_table_does_not_make_appends_read_all_runs() {
-    let Some(database) = Database::shared() else {
-        return;
-    };
+    let database = Database::shared();
     let mut options = database.options("a");
     options.tenant_label = Some(LABEL.into());
     let store = kit::open(options).await.unwrap();
@@ -82,10 +80,9 @@ async fn the_index_of_an_empty_table_does_not_make_appends_read_all_runs() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn many_ended_runs_are_counted_now_and_then() {
-    let Some(database) = Database::shared() else {
-        return;
-    };
+    let database = Database::shared();
     let (clock, mut options) = (TestClock::default(), database.options("a"));
     options.now = clock.as_clock();
     let store = kit::open(options).await.unwrap();
@@ -103,10 +100,9 @@ async fn many_ended_runs_are_counted_now_and_then() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn the_views_catch_up_when_they_are_switched_on() {
-    let Some(database) = Database::shared() else {
-        return;
-    };
+    let database = Database::shared();
     for (sql_views, expected) in [(false, "completed|"), (true, "completed|42")] {
         let mut options = database.options("a");
         options.sql_views = sql_views;

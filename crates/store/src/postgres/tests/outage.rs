@@ -9,11 +9,10 @@ use crate::postgres::verify;
 use crate::{Error, RunStore};
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn writes_wait_for_a_database_that_comes_back_in_time() {
     for at_once in [true, false] {
-        let Some(server) = Server::start("") else {
-            return;
-        };
+        let server = Server::start("");
         let database = Database::on(&server);
         // Longer than the outage, also on a busy machine.
         let ttl = Duration::from_secs(30);
@@ -52,10 +51,9 @@ async fn writes_wait_for_a_database_that_comes_back_in_time() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn loses_shards_and_no_event_when_an_outage_outlasts_the_lease() {
-    let Some(server) = Server::start("") else {
-        return;
-    };
+    let server = Server::start("");
     let database = Database::on(&server);
     let store = database.open_for("a", Duration::from_secs(1)).await;
     let fences = store.acquire(all_shards()).await.unwrap();
@@ -99,10 +97,9 @@ async fn loses_shards_and_no_event_when_an_outage_outlasts_the_lease() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_store_that_closes_during_an_outage_does_not_hang() {
-    let Some(server) = Server::start("") else {
-        return;
-    };
+    let server = Server::start("");
     let database = Database::on(&server);
     let store = database.open_for("a", Duration::from_millis(500)).await;
     let fences = store.acquire(all_shards()).await.unwrap();

@@ -18,7 +18,7 @@ const TTL: Duration = Duration::from_secs(1);
 
 /// What the process that is stopped does; run by the test below.
 #[tokio::test]
-#[ignore = "a process of another test"]
+#[ignore = "child: a process of another test"]
 #[allow(clippy::disallowed_methods, reason = "how the test tells it")]
 async fn the_process_that_is_paused() {
     let Ok(url) = std::env::var(URL) else { return };
@@ -93,10 +93,9 @@ impl Drop for Process {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn writes_nothing_when_paused_for_longer_than_the_lease() {
-    let Some(database) = Database::shared() else {
-        return;
-    };
+    let database = Database::shared();
     // A member for a while already: it may take over what has run out.
     let heir = database.open_for("b", TTL).await;
     heir.join().await.unwrap();

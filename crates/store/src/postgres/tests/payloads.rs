@@ -30,10 +30,9 @@ async fn has(store: &dyn RunStore, payload: &Payload) -> bool {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn sql_reads_a_payload_and_the_checker_finds_its_damage() {
-    let Some(database) = Database::shared() else {
-        return;
-    };
+    let database = Database::shared();
     let store = database.open("a").await;
     let fences = store.acquire(all_shards()).await.unwrap();
     let payload = sample_payload(1, 2 * BLOCK_BYTES);
@@ -74,10 +73,9 @@ async fn sql_reads_a_payload_and_the_checker_finds_its_damage() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn other_runs_write_while_the_largest_payload_is_uploaded() {
-    let Some(database) = Database::shared() else {
-        return;
-    };
+    let database = Database::shared();
     let store = database.open("a").await;
     let fences = store.acquire(all_shards()).await.unwrap();
     let payload = sample_payload(1, 64 << 20);
@@ -92,10 +90,9 @@ async fn other_runs_write_while_the_largest_payload_is_uploaded() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn removes_an_upload_when_its_events_cannot_follow() {
-    let Some(database) = Database::shared() else {
-        return;
-    };
+    let database = Database::shared();
     let store = database.open("a").await;
     let fences = store.acquire(all_shards()).await.unwrap();
     let payload = sample_payload(1, limits::STATEMENT_PAYLOAD_BYTES + 1);
@@ -119,10 +116,9 @@ async fn removes_an_upload_when_its_events_cannot_follow() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn inserts_a_payload_again_when_its_removal_commits_first() {
-    let Some(database) = Database::shared() else {
-        return;
-    };
+    let database = Database::shared();
     let store = database.open("a").await;
     let fences = store.acquire(all_shards()).await.unwrap();
     let payload = sample_payload(1, 2_000);

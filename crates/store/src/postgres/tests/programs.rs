@@ -4,8 +4,8 @@ use std::fs;
 use std::path::PathBuf;
 
 /// The directory of the newest version that is installed.
-pub(crate) fn installed() -> Option<PathBuf> {
-    let versions = fs::read_dir("/usr/lib/postgresql").ok()?;
+pub(crate) fn installed() -> PathBuf {
+    let versions = fs::read_dir("/usr/lib/postgresql").into_iter().flatten();
     let mut found: Vec<(u32, PathBuf)> = versions
         .filter_map(|entry| {
             let path = entry.ok()?.path();
@@ -15,7 +15,10 @@ pub(crate) fn installed() -> Option<PathBuf> {
         })
         .collect();
     found.sort();
-    found.pop().map(|(_, bin)| bin)
+    found
+        .pop()
+        .expect("this test needs PostgreSQL in /usr/lib/postgresql; install the package postgresql")
+        .1
 }
 
 /// User and group of `postgres`, or of `nobody`.

@@ -39,7 +39,7 @@ static SHARED: Mutex<(Option<&'static Server>, usize)> = Mutex::new((None, 0));
 
 thread_local! {
     /// Each test has a thread, which is over when what it holds is gone.
-    static USER: OnceCell<Option<User>> = const { OnceCell::new() };
+    static USER: OnceCell<User> = const { OnceCell::new() };
 }
 
 /// A test that uses the shared server. The last one waits for the server's end, so that no test leaves a
@@ -47,14 +47,12 @@ thread_local! {
 struct User(&'static Server);
 
 impl User {
-    fn new() -> Option<Self> {
+    fn new() -> Self {
         let mut shared = SHARED.lock().unwrap_or_else(PoisonError::into_inner);
-        if shared.0.is_none() {
-            let server = Server::start("")?;
-            shared.0 = Some(Box::leak(Box::new(server)));
-        }
+        let start = || &*Box::leak(Box::new(Server::start("")));
+        let server = *shared.0.get_or_insert_with(start);
         shared.1 += 1;
-        shared.0.map(Self)
+        Self(server)
     }
 }
 
@@ -80,31 +78,20 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    /// The one of this process, for as long as this thread lives; `None` where PostgreSQL is not
-    /// installed.
-    pub(crate) fn shared() -> Option<&'static Self> {
-        USER.with(|user| user.get_or_init(User::new).as_ref().map(|user| user.0))
+    /// The one of this process, for as long as this thread lives.
+    pub(crate) fn shared() -> &'static Self {
+        USER.with(|user| user.get_or_init(User::new).0)
     }
 
     /// One of the test's own, with these options in addition.
-    pub(crate) fn start(options: &str) -> Option<Self> {
+    pub(crate) fn start(options: &str) -> Self {
         Self::start_with(|_| options.to_owned())
     }
 
     /// The same, with options that name files which `prepare` has put into its directory.
-    #[allow(clippy::disallowed_methods, reason = "set by those who run the tests")]
-    pub(crate) fn start_with(prepare: impl FnOnce(&Path) -> String) -> Option<Self> {
-        let Some(bin) = installed() else {
-            let required = std::env::var("CRANE_REQUIRE_ALL").is_ok_and(|value| value == "1");
-            assert!(
-                !required,
-                "PostgreSQL is not installed and CRANE_REQUIRE_ALL=1 is set"
-            );
-            eprintln!("skipped: PostgreSQL is not installed");
-            return None;
-        };
+    pub(crate) fn start_with(prepare: impl FnOnce(&Path) -> String) -> Self {
         let server = Self {
-            bin,
+            bin: installed(),
             dir: tempfile::tempdir().expect("a directory").keep(),
             user: rustix::process::geteuid().is_root().then(unprivileged),
             watchers: Mutex::default(),
@@ -140,7 +127,7 @@ impl Server {
             String::from_utf8_lossy(&made.stderr)
         );
         server.run(&options);
-        Some(server)
+        server
     }
 
     /// Starts it, again.

@@ -29,10 +29,9 @@ fn assert_says(text: &str, parts: &[&str]) {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn refuses_a_server_without_fsync_unless_allowed() {
-    let Some(server) = Server::start("-c fsync=off -c full_page_writes=off") else {
-        return;
-    };
+    let server = Server::start("-c fsync=off -c full_page_writes=off");
     let database = Database::on(&server);
     let text = refusal(database.options("a")).await;
     assert_says(
@@ -47,10 +46,9 @@ async fn refuses_a_server_without_fsync_unless_allowed() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_database_without_synchronous_commit_is_refused() {
-    let Some(database) = Database::shared() else {
-        return;
-    };
+    let database = Database::shared();
     let name = &database.name;
     database.sql(&format!(
         "ALTER DATABASE {name} SET synchronous_commit = off"
@@ -60,10 +58,9 @@ async fn a_database_without_synchronous_commit_is_refused() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_database_of_another_encoding_is_refused() {
-    let Some(database) = Database::shared() else {
-        return;
-    };
+    let database = Database::shared();
     let name = format!("{}_latin", database.name);
     let make = format!("CREATE DATABASE {name} ENCODING 'LATIN1' TEMPLATE template0");
     database.sql(&make);
@@ -73,10 +70,9 @@ async fn a_database_of_another_encoding_is_refused() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_missing_database_or_permission_is_told_with_its_remedy() {
-    let Some(database) = Database::shared() else {
-        return;
-    };
+    let database = Database::shared();
     let mut options = database.options("a");
     options.url = database.server.url("nowhere");
     assert_says(&refusal(options).await, &["nowhere", "CREATE DATABASE"]);
@@ -133,10 +129,9 @@ async fn settings_that_cannot_be_are_refused_before_connecting() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn nodes_that_start_together_migrate_once() {
-    let Some(database) = Database::shared() else {
-        return;
-    };
+    let database = Database::shared();
     let opening = (0..4).map(|number| {
         let options = database.options(&format!("n{number}"));
         kit::open(options)
@@ -149,10 +144,9 @@ async fn nodes_that_start_together_migrate_once() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn an_older_schema_is_brought_forward_with_its_runs() {
-    let Some(database) = Database::shared() else {
-        return;
-    };
+    let database = Database::shared();
     let connector = Connector::new(&database.options("a"), Handle::current()).unwrap();
     migrate(&connector, 1).await.unwrap();
     assert!(MIGRATIONS.len() > 1);
@@ -172,10 +166,9 @@ async fn an_older_schema_is_brought_forward_with_its_runs() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_run_that_an_older_node_has_changed_is_in_doubt() {
-    let Some(database) = Database::shared() else {
-        return;
-    };
+    let database = Database::shared();
     let store = database.open("a").await;
     let fences = store.acquire(all_shards()).await.unwrap();
     tell(&store, &mut Told::new(1, &fences)).await;
@@ -190,10 +183,9 @@ async fn a_run_that_an_older_node_has_changed_is_in_doubt() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_newer_or_foreign_schema_is_refused() {
-    let Some(database) = Database::shared() else {
-        return;
-    };
+    let database = Database::shared();
     database.open("a").await.close().await.unwrap();
     database.sql("INSERT INTO migrations VALUES (99, 'from_the_future', 1)");
     let text = refusal(database.options("a")).await;
@@ -206,6 +198,7 @@ async fn a_newer_or_foreign_schema_is_refused() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_connection_in_tls_is_verified() {
     let names = vec!["localhost".to_owned()];
     let made = rcgen::generate_simple_self_signed(names).unwrap();
@@ -223,7 +216,6 @@ async fn a_connection_in_tls_is_verified() {
              -c ssl_key_file={dir}/key.pem"
         )
     });
-    let Some(server) = server else { return };
     let database = Database::on(&server);
     let trusted = tempfile::tempdir().unwrap();
     let ca = trusted.path().join("ca.pem");

@@ -26,10 +26,9 @@ async fn writes(store: &PostgresStore, told: &mut Told) -> bool {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn shards_of_a_living_node_are_left_to_it() {
-    let Some(database) = Database::shared() else {
-        return;
-    };
+    let database = Database::shared();
     let (a, b) = (
         database.open_for("a", LONG).await,
         database.open_for("b", LONG).await,
@@ -69,10 +68,9 @@ async fn shards_of_a_living_node_are_left_to_it() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_shard_is_handed_over_without_being_nobodys() {
-    let Some(database) = Database::shared() else {
-        return;
-    };
+    let database = Database::shared();
     let (a, b) = (
         database.open_for("a", LONG).await,
         database.open_for("b", LONG).await,
@@ -103,10 +101,9 @@ async fn a_shard_is_handed_over_without_being_nobodys() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_dead_nodes_shards_go_to_a_member_of_some_standing() {
-    let Some(database) = Database::shared() else {
-        return;
-    };
+    let database = Database::shared();
     let old = database.open_for("old", SHORT).await;
     old.join().await.unwrap();
     let a = database.open_for("a", SHORT).await;
@@ -137,10 +134,9 @@ async fn a_dead_nodes_shards_go_to_a_member_of_some_standing() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn takes_its_own_shards_again_when_its_old_lease_has_run_out() {
-    let Some(database) = Database::shared() else {
-        return;
-    };
+    let database = Database::shared();
     let a = database.open_for("a", SHORT).await;
     let fences = a.acquire(all_shards()).await.unwrap();
     drop(a);
@@ -157,10 +153,9 @@ async fn takes_its_own_shards_again_when_its_old_lease_has_run_out() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn loses_a_lease_only_when_it_is_not_renewed() {
-    let Some(database) = Database::shared() else {
-        return;
-    };
+    let database = Database::shared();
     let keeps = database.open_for("keeps", SHORT).await;
     let mut options = database.options("forgets");
     options.ttl = SHORT;
@@ -186,10 +181,9 @@ async fn loses_a_lease_only_when_it_is_not_renewed() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_node_that_is_declared_dead_learns_it_with_its_next_renewal() {
-    let Some(database) = Database::shared() else {
-        return;
-    };
+    let database = Database::shared();
     let (a, b) = (
         database.open_for("a", LONG).await,
         database.open_for("b", LONG).await,
@@ -213,10 +207,9 @@ async fn a_node_that_is_declared_dead_learns_it_with_its_next_renewal() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_renewal_that_came_before_is_not_declared_over() {
-    let Some(database) = Database::shared() else {
-        return;
-    };
+    let database = Database::shared();
     let mut options = database.options("a");
     options.ttl = SHORT;
     let a = PostgresStore::open(options).await.unwrap();
@@ -247,10 +240,9 @@ async fn a_renewal_that_came_before_is_not_declared_over() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn ends_connections_of_a_dead_node_when_they_hold_locks() {
-    let Some(database) = Database::shared() else {
-        return;
-    };
+    let database = Database::shared();
     let (a, b) = (
         database.open_for("a", LONG).await,
         database.open_for("b", LONG).await,
@@ -277,10 +269,9 @@ async fn ends_connections_of_a_dead_node_when_they_hold_locks() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn raises_all_epochs_beyond_the_known_ones_after_a_failover() {
-    let Some(database) = Database::shared() else {
-        return;
-    };
+    let database = Database::shared();
     let a = database.open_for("a", LONG).await;
     let fences = a.acquire(all_shards()).await.unwrap();
     let mut told = Told::new(1, &fences);

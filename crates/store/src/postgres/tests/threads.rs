@@ -10,10 +10,9 @@ const OLD_JOIN: &str = "INSERT INTO nodes (incarnation, node, application, joine
 const STEPS: &str = "SELECT count(*) FROM migrations";
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn no_older_node_is_in_a_cluster_that_has_written_it() {
-    let Some(database) = Database::shared() else {
-        return;
-    };
+    let database = Database::shared();
     let store = database.open("a").await;
     let steps = database.sql(STEPS);
     database.sql(OLD_JOIN);
@@ -38,10 +37,9 @@ async fn no_older_node_is_in_a_cluster_that_has_written_it() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_write_waits_only_for_its_own_rows() {
-    let Some(database) = Database::shared() else {
-        return;
-    };
+    let database = Database::shared();
     let (store, other) = (database.open("a").await, database.client().await);
     put_large(&store, "first", Some("0")).await.unwrap();
     let open = "BEGIN; SELECT large_writes(0, '{NULL}', '{NULL}', '{1}', '{a}', '{1}', '{1}', '{a}', '{NULL}', '{a}')";

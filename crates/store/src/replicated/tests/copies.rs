@@ -7,6 +7,7 @@ use crate::embedded::copy::files_in;
 use crate::replicated::recover;
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_running_member_that_the_log_has_left_behind_copies() {
     let site = Site::small();
     let stores = site.start_all(&THREE).await;
@@ -25,6 +26,7 @@ async fn a_running_member_that_the_log_has_left_behind_copies() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_node_that_is_removed_during_its_first_copy_stops() {
     let site = Site::small();
     let a = join(&site, "a", &[]).await;
@@ -49,6 +51,7 @@ async fn a_node_that_is_removed_during_its_first_copy_stops() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn ends_a_copy_when_a_new_leader_has_the_entries() {
     let site = Site::small();
     let mut long_log = site.options("b", &THREE);

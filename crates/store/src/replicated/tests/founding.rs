@@ -32,6 +32,7 @@ async fn the_node_with_runs_founds_and_the_others_copy_them() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn one_node_grows_to_three_and_is_then_dispensable() {
     let site = Site::small();
     let old = plain_run(&site, "a", 1).await;
@@ -50,6 +51,7 @@ async fn one_node_grows_to_three_and_is_then_dispensable() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn refuses_a_node_with_runs_and_leaves_them_as_they_are() {
     let site = Site::small();
     let (_a, run) = (join(&site, "a", &[]).await, plain_run(&site, "b", 1).await);
@@ -63,6 +65,7 @@ async fn refuses_a_node_with_runs_and_leaves_them_as_they_are() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn keeps_the_rows_of_a_node_that_joins_in_a_backup() {
     let site = Site::small();
     let _a = join(&site, "a", &[]).await;
@@ -79,6 +82,7 @@ async fn keeps_the_rows_of_a_node_that_joins_in_a_backup() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn an_empty_node_founds_nothing_while_a_seed_is_silent() {
     let site = Site::small();
     let reason = eventually("the reason", async || {
@@ -92,6 +96,7 @@ async fn an_empty_node_founds_nothing_while_a_seed_is_silent() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_wiped_first_seed_rejoins_the_cluster_that_calls_it() {
     let site = Site::small();
     let a = join(&site, "a", &["a"]).await;
@@ -124,6 +129,7 @@ fn nodes_with_different_seeds_do_not_both_found() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_backup_founds_a_new_cluster() {
     let site = Site::small();
     let stores = site.start_all(&THREE).await;

@@ -1,7 +1,7 @@
 //! What the tests of this folder share: nodes in one process, and ways to write and wait.
 
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Condvar, Mutex};
 use std::time::Duration;
 
 use crane_core::ids::SHARD_COUNT;
@@ -21,6 +21,31 @@ pub(super) const THREE: [&str; 3] = ["a", "b", "c"];
 /// Long enough for a machine that is busy with other tests.
 pub(super) const PATIENCE: Duration = Duration::from_secs(60);
 
+/// The files that the nodes of one test keep open, at most.
+const FILES: u64 = 512;
+/// The number of permits that tests hold, and the signal that one has come back.
+static PERMITS: (Mutex<u64>, Condvar) = (Mutex::new(0), Condvar::new());
+
+/// A test's share of the files that the process may open. Under a low limit, tests take turns.
+struct Permit;
+
+thread_local! {
+    /// Each test has a thread, and may have several sites.
+    static PERMIT: Permit = {
+        // One share is left to the other tests.
+        let most = (crane_system::allow_open_files(1 << 14) / FILES).max(2) - 1;
+        *PERMITS.1.wait_while(lock(&PERMITS.0), |held| *held >= most).unwrap() += 1;
+        Permit
+    };
+}
+
+impl Drop for Permit {
+    fn drop(&mut self) {
+        *lock(&PERMITS.0) -= 1;
+        PERMITS.1.notify_one();
+    }
+}
+
 /// The directories and the network of a test.
 pub(super) struct Site {
     root: tempfile::TempDir,
@@ -33,6 +58,7 @@ pub(super) struct Site {
 impl Site {
     /// A site whose nodes have the options that `change` makes.
     pub(super) fn new(change: fn(&mut Options)) -> Self {
+        PERMIT.with(|_| ());
         Self {
             root: memory_dir(),
             switch: Arc::default(),

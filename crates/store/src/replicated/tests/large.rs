@@ -7,6 +7,7 @@ use crate::replicated::protocol::Hello;
 use crate::{Error, RunStore as _};
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn every_member_gets_it_by_the_log_or_by_a_copy() {
     let site = Site::small();
     let mut stores = site.start_all(&THREE).await;

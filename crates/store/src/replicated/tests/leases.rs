@@ -12,6 +12,7 @@ use crate::replicated::ownership::Ownership;
 use crate::{Error, RunStore as _};
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn an_isolated_leader_stops_before_its_shards_can_be_taken() {
     let site = Site::small();
     let mut stores = site.start_all(&THREE).await;
@@ -48,6 +49,7 @@ async fn an_isolated_leader_stops_before_its_shards_can_be_taken() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_lease_outlives_the_leader_and_renewals_write_nothing() {
     let site = Site::new(|_| {});
     let mut stores = site.start_all(&THREE).await;

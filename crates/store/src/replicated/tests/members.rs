@@ -112,6 +112,7 @@ async fn refuses_a_log_that_has_lost_its_end() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn an_empty_disk_replaces_its_member_unless_that_lives() {
     let site = Site::small();
     let mut stores = site.start_all(&THREE).await;
@@ -131,6 +132,7 @@ async fn an_empty_disk_replaces_its_member_unless_that_lives() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn removes_the_leader_which_then_stops() {
     let site = Site::small();
     let mut stores = site.start_all(&THREE).await;
@@ -151,6 +153,7 @@ async fn removes_the_leader_which_then_stops() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn refuses_a_removal_that_would_cost_the_majority() {
     let site = Site::small();
     let mut stores = site.start_all(&THREE).await;
@@ -165,6 +168,7 @@ async fn refuses_a_removal_that_would_cost_the_majority() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn invites_a_node_whose_seeds_do_not_respond() {
     let site = Site::small();
     let a = join(&site, "a", &[]).await;
@@ -181,6 +185,7 @@ async fn invites_a_node_whose_seeds_do_not_respond() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn without_a_majority_reads_continue_and_recovery_leads_out() {
     let site = Site::small();
     let mut stores = site.start_all(&THREE).await;

@@ -11,7 +11,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::join_all;
 
 use super::kit::{Site, THREE, eventually, open, take_over};
-use crate::embedded::tests::kit::{ModelRun, copy, row_write, tight};
+use crate::embedded::tests::kit::{ModelRun, row_write, tight};
 use crate::embedded::verify;
 use crate::faults::{Faults, Order};
 use crate::replicated::ReplicatedStore;
@@ -80,15 +80,9 @@ impl World {
         Ok(())
     }
 
-    /// Stops a node at once. A crashed sled keeps its lock, so the node continues on a copy of its files.
+    /// Stops a node at once.
     fn kill(&mut self, node: usize) {
         self.stores[node] = None;
-        let (dir, old) = (
-            self.site.dir(THREE[node]),
-            self.site.dir(&format!("old-{node}-{}", self.random)),
-        );
-        std::fs::rename(&dir, &old).unwrap();
-        copy(&old, &dir);
     }
 
     /// Writes until the outcome is known.
@@ -294,6 +288,7 @@ async fn try_rounds(rounds: u64, skips_flushes: bool) -> Result<World, String> {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn all_copies_stay_equal_and_keep_what_was_acknowledged() {
     let world = try_rounds(setting("CRANE_REPLICA_ROUNDS", 12), false)
         .await
@@ -306,6 +301,7 @@ async fn all_copies_stay_equal_and_keep_what_was_acknowledged() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn finds_a_fault_when_checkpoints_get_ahead_of_the_journal() {
     let problem = try_rounds(100, true).await.err().unwrap();
     let is_expected = ["is damaged", "the members differ", "the counter is"]

@@ -13,6 +13,7 @@ use crate::{RunStore as _, Write, commit};
 const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn removes_runs_only_by_the_clocks_of_a_majority() {
     let site = Site::small();
     let (clock, looks) = (TestClock::default(), Arc::new(AtomicU32::new(0)));
@@ -51,6 +52,7 @@ async fn removes_runs_only_by_the_clocks_of_a_majority() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn proposes_no_horizon_in_the_future() {
     let site = Site::new(|options| {
         (

@@ -196,12 +196,13 @@ fn overshoots(seed: u64, is_enforced: bool) -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn never_spends_more_than_the_budget() {
     assert_eq!((0..200).find(|seed| overshoots(*seed, true)), None);
 }
 
 #[test]
-#[ignore = "takes a minute"]
+#[ignore = "long: takes a minute"]
 fn many_runs_keep_their_budgets() {
     assert_eq!((200..2_000).find(|seed| overshoots(*seed, true)), None);
 }

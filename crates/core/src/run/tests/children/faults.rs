@@ -93,6 +93,7 @@ impl Family {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_parent_ends_behind_its_only_children() {
     let budgets = prop::option::of(0..30_u64);
     let acts = prop::collection::vec((0..30_u8, any::<u8>()), 0..120);

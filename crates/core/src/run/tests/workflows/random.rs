@@ -576,7 +576,7 @@ fn random_programs_end_and_have_no_effect_twice() {
 }
 
 #[test]
-#[ignore = "takes minutes"]
+#[ignore = "long: takes minutes"]
 fn many_random_programs() {
     for rules in (30..2_000).map(rules) {
         assert_eq!(run(rules), None, "{rules:?}");
@@ -611,7 +611,7 @@ fn programs_with_inbox_calls_get_no_message_twice() {
 }
 
 #[test]
-#[ignore = "takes minutes"]
+#[ignore = "long: takes minutes"]
 fn many_programs_with_inbox_calls() {
     for rules in (20..400).map(|seed| in_thread(seed, Line::Sound)) {
         assert_eq!(run(rules), None, "{rules:?}");
@@ -683,7 +683,7 @@ fn programs_with_models_pay_no_answer_twice_and_keep_their_budgets() {
 }
 
 #[test]
-#[ignore = "takes minutes"]
+#[ignore = "long: takes minutes"]
 fn many_programs_with_models() {
     for rules in (20..400).map(|seed| with_models(seed, true, true)) {
         assert_eq!(run(rules), None, "{rules:?}");

@@ -586,6 +586,7 @@ fn compare(seed: u64, sees_edit: bool) -> (Verdict, bool) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_verdict_on_a_random_edit_is_what_a_deployment_does() {
     let verdicts = Vec::from_iter((0..150).map(|seed| compare(seed, true).0));
     assert_eq!(
@@ -599,7 +600,7 @@ fn the_verdict_on_a_random_edit_is_what_a_deployment_does() {
 }
 
 #[test]
-#[ignore = "takes minutes"]
+#[ignore = "long: takes minutes"]
 fn many_random_edits() {
     (150..2_000).for_each(|seed| _ = compare(seed, true));
 }
