@@ -32,6 +32,8 @@ def main() -> None:
             print(f"{step.name:22}{step.tier:12}{step.seconds:5} s")
         return
     report.prepare_environment()
+    if arguments.long:
+        report.draw_seeds()
     sys.exit(not report.run(chosen))
 
 

@@ -1,6 +1,8 @@
 """Gives the steps their environment, runs them, and prints their logs and times."""
 
 import os
+import random
+import re
 import signal
 import sys
 import time
@@ -13,6 +15,8 @@ TARGET = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
 LOGS = TARGET / "ci"
 # Of a failed step's log, repeated at the end.
 LAST_LINES = 60
+# How Rust's harness, pytest, unittest and Node name a test that has failed.
+FAILED_TEST = re.compile(r"(?m)^(?:test \S+ .*\.\.\. FAILED|(?:FAILED|ERROR) \S+\.py|(?:FAIL|ERROR): test|\s*✖ .*ms\)).*")
 
 
 def prepare_environment() -> None:
@@ -23,21 +27,20 @@ def prepare_environment() -> None:
         PROGRAM=str(TARGET / "debug/crane"),
         RELEASE_PROGRAM=str(TARGET / "release/crane"),
         AXE_CORE=str(Path.home() / ".cache/crane-ci/axe-core-4.14.1/node_modules/axe-core/axe.min.js"),
-        CRANE_REQUIRE_ALL="1",
         # Thousands of short processes would each have huge pages cleared for them.
         MIMALLOC_ALLOW_THP="0",
     )
-    if os.environ.get("CI"):
-        # That clone is built only once, so the gigabytes of incremental results would never be read.
-        os.environ.setdefault("CARGO_INCREMENTAL", "0")
-    # The same cases each time, so that a failure can be repeated. `cargo test` alone draws new ones.
-    os.environ.setdefault("CRANE_SEED", "1")
-    os.environ.setdefault("PROPTEST_RNG_SEED", "1")
-    # Tests wait for half of their time.
-    for threads in ("RUST_TEST_THREADS", "NEXTEST_TEST_THREADS"):
-        os.environ.setdefault(threads, str(len(os.sched_getaffinity(0)) + 1))
+    # Tests wait for half of their time. `cargo test` has this number from .cargo/config.toml.
+    os.environ.setdefault("NEXTEST_TEST_THREADS", "4")
     # Each start of Python would compile its libraries again.
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
+
+
+def draw_seeds() -> None:
+    """Gives the random tests new cases, and prints how to get the same ones again."""
+    seed = os.environ.setdefault("CRANE_SEED", str(random.randrange(2, 1 << 32)))
+    os.environ.setdefault("PROPTEST_RNG_SEED", seed)
+    print(f"== to repeat these random cases, set CRANE_SEED={seed}", flush=True)
 
 
 def run(steps: list[Step], logs: Path = LOGS) -> bool:
@@ -58,6 +61,9 @@ def run(steps: list[Step], logs: Path = LOGS) -> bool:
     for result in failed:
         if result.log:
             print(f"== the end of {result.step.name}", *result.log.splitlines()[-LAST_LINES:], sep="\n")
+    for result in failed:
+        for test in dict.fromkeys(FAILED_TEST.findall(result.log)):
+            print(f"== {result.step.name}: {test.strip()}")
     print(f"\n{'step':22}{'seconds':>8}{'usual':>8}{'processor':>11}  result")
     for result in ordered:
         times = f"{result.seconds:8.0f}{result.step.seconds:8}{result.processor_seconds:11.0f}"
