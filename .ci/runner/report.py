@@ -16,7 +16,9 @@ LOGS = TARGET / "ci"
 # Of a failed step's log, repeated at the end.
 LAST_LINES = 60
 # How Rust's harness, pytest, unittest and Node name a test that has failed.
-FAILED_TEST = re.compile(r"(?m)^(?:test \S+ .*\.\.\. FAILED|(?:FAILED|ERROR) \S+\.py|(?:FAIL|ERROR): test|\s*✖ .*ms\)).*")
+FAILED_TEST = re.compile(
+    r"(?m)^(?:test \S+ .*\.\.\. FAILED|(?:FAILED|ERROR) \S+\.py|(?:FAIL|ERROR): test|\s*✖ .*ms\)).*"
+)
 
 
 def prepare_environment() -> None:

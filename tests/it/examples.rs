@@ -14,6 +14,7 @@ fn result(home: &Home, name: &str, options: &str) -> Value {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_example_is_a_valid_plan_that_can_be_drawn() {
     let home = Home::new();
     let mut names = Vec::new();

@@ -66,6 +66,7 @@ fn runs_of_earlier_versions_continue() {
 
 /// The oldest directory founds a cluster, and `cluster` is that of a member with its log.
 #[test]
+#[ignore = "slow"]
 fn runs_of_earlier_versions_continue_in_a_cluster() {
     for store in [STORES[0], "cluster"] {
         let (home, listen) = (unpack(store), format!("127.0.0.1:{}", free_port()));

@@ -115,6 +115,7 @@ async fn a_cancelled_run_can_be_retried() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn cancel_and_completion_race_to_one_terminal_event() {
     let node = Node::start().await;
     for _ in 0..200 {

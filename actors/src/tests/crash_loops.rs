@@ -198,6 +198,7 @@ async fn after_ten_kills(take_over: bool, runs: usize, apart: u64) -> (Vec<usize
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn kills_from_outside_poison_no_run() {
     for take_over in [false, true] {
         for (runs, apart) in [

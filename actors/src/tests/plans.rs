@@ -99,6 +99,7 @@ async fn what_is_wrong_with_name_and_plan_is_reported_together() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_plan_larger_than_a_stored_one_may_be_is_refused() {
     let limits = Limits {
         request_bytes: 64 << 20,

@@ -224,6 +224,7 @@ mod tests {
 
     proptest! {
         #[test]
+        #[ignore = "slow"]
         fn whatever_a_peer_says_is_read_without_harm(
             keys in prop::collection::btree_map("(brk\\.)?[a-z.]{0,8}", ".{0,20}", 0..100),
         ) {

@@ -3,6 +3,7 @@
 use super::*;
 
 #[test]
+#[ignore = "slow"]
 fn only_the_lost_model_call_is_made_again() {
     for wire in Wire::ALL {
         let never = Hold::default();

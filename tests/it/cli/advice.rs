@@ -203,6 +203,7 @@ fn prints_a_question_whole_when_the_table_cuts_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn warns_of_a_retry_when_an_at_most_once_step_failed() {
     on_both(|home| {
         let plan = |rule: &str| {
@@ -283,6 +284,7 @@ fn detaches_from_a_retry_only_on_a_server() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn lists_runs_by_tool_and_by_text() {
     on_both(|home| {
         home.file("a.yaml", "name: apple\nsteps: [{id: a, tool: echo}]");

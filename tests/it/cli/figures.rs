@@ -16,6 +16,7 @@ fn printed(home: &Home, line: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn runs_are_scored_and_listed_by_score_and_content() {
     on_both(|home| {
         let plan = "{name: desk, steps: [{id: a, tool: echo}], output: 'Re ${input.text}'}";

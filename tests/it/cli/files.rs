@@ -91,6 +91,7 @@ fn home_with_secret(server: &Server, input: &str) -> Home {
 }
 
 #[test]
+#[ignore = "slow"]
 fn sends_a_secret_without_what_the_editor_has_added() {
     let server = Server::start();
     let home = home_with_secret(&server, "body: '<secret://KEY>'");

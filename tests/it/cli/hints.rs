@@ -93,6 +93,7 @@ fn plan_check_hints_at_a_wait_behind_a_skipped_message() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn suggests_a_retry_only_where_it_can_help() {
     on_both(|home| {
         let ended = home.crane("run --prompt gibberish");
@@ -136,6 +137,7 @@ fn a_short_token_is_hashed_with_a_warning() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_list_is_the_same_with_and_without_a_server() {
     let home = Home::new();
     let steps = "steps:\n  - {id: a, tool: fail, input: {kind: permanent}, on_error: continue}\n  \

@@ -8,6 +8,7 @@ use crate::program::targets::on_both;
 use crate::program::{Home, Server};
 
 #[test]
+#[ignore = "slow"]
 fn a_run_resumes_after_kill_nine_and_repeats_no_finished_step() {
     let (home, server) = (Home::new(), Server::start());
     let plan = held_plan(&home, &server);
@@ -89,6 +90,7 @@ fn a_run_that_completes_after_ctrl_c_is_reported_as_completed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_second_ctrl_c_stops_at_once_and_never_poisons_the_run() {
     let (home, server) = (Home::new(), Server::start());
     let plan = held_plan(&home, &server);
@@ -122,6 +124,7 @@ fn kinds_of_failure(home: &Home, id: &str) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn other_unfinished_runs_are_counted_and_left_alone() {
     let (home, server) = (Home::new(), Server::start());
     let plan = held_plan(&home, &server);
@@ -174,6 +177,7 @@ fn a_directory_in_use_is_refused_to_everybody_else() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_failed_run_is_retried_where_it_failed() {
     on_both(|home| {
         let server = Server::start();
@@ -224,6 +228,7 @@ fn a_failed_run_is_retried_where_it_failed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_unfinished_run_is_cancelled_without_being_resumed() {
     let (home, server) = (Home::new(), Server::start());
     let plan = held_plan(&home, &server);

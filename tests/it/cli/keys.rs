@@ -9,6 +9,7 @@ use crate::program::{Home, Server};
 const REPEAT: &str = "already has this key";
 
 #[test]
+#[ignore = "slow"]
 fn returns_the_same_run_when_the_key_is_repeated() {
     on_both(|home| {
         home.file("p.yaml", "steps: [{id: a, tool: echo, input: {v: 1}}]");

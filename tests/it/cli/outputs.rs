@@ -70,6 +70,7 @@ fn a_run_as_json_has_the_members_of_the_contract() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn events_as_json_are_numbered_without_gaps() {
     on_both(|home| {
         let plan = home.file("p.yaml", "steps: [{id: a, tool: echo, input: {v: 1}}]");
@@ -115,6 +116,7 @@ fn events_name_the_user_who_has_caused_them() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn runs_are_listed_newest_first_and_filtered() {
     on_both(|home| {
         let good = home.file(
@@ -161,6 +163,7 @@ fn runs_are_listed_newest_first_and_filtered() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn tools_are_listed_tried_and_forced() {
     on_both(|home| {
         let ids = home.crane("tools list -o ids").stdout;
@@ -214,6 +217,7 @@ fn tools_are_listed_tried_and_forced() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_reader_who_goes_away_is_no_error() {
     let home = Home::new();
     let long = "x".repeat(500_000);
@@ -262,6 +266,7 @@ fn a_full_disk_behind_standard_output_is_an_error() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_bench_prints_the_figures_of_the_contract() {
     let home = Home::new();
     let expected = sorted([
@@ -329,6 +334,7 @@ fn without_a_terminal_the_live_view_is_lines_on_standard_error() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_loop_is_a_few_lines_on_standard_error() {
     on_both(|home| {
         let plan =

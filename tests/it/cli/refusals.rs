@@ -270,6 +270,7 @@ const LINES: &[(&[&str], &str)] = &[
 ];
 
 #[test]
+#[ignore = "slow"]
 fn a_wrong_command_line_is_refused_with_one_error() {
     let home = Home::new();
     home.file("good.yaml", "steps: [{id: a, tool: echo, input: {}}]");

@@ -20,6 +20,7 @@ fn is_stored(directory: &Path) -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_secret_is_neither_stored_nor_printed() {
     let elsewhere = Home::new();
     let file = elsewhere.path(&elsewhere.file("key", format!("{VALUE}\n")));

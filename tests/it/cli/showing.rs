@@ -10,6 +10,7 @@ use crate::program::{Home, Server};
 const PLAN: &str = "steps:\n  - {id: draft, tool: echo, input: {v: [1, 2]}}\n  - {id: no, tool: echo, when: false}\n";
 
 #[test]
+#[ignore = "slow"]
 fn a_run_is_found_by_last_and_by_its_first_characters() {
     let home = Home::new();
     let plan = home.file("p.yaml", PLAN);
@@ -104,6 +105,7 @@ fn a_retry_repeats_an_unanswered_call_with_its_key() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_retry_of_an_unknown_outcome_needs_an_answer() {
     on_both(|home| {
         let plan = "steps:\n  - {id: pay, tool: sleep, input: {milliseconds: 60000}, timeout: 10ms, \

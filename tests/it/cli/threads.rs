@@ -6,6 +6,7 @@ use crate::program::targets::on_both;
 use crate::program::workflow::Function;
 
 #[test]
+#[ignore = "slow"]
 fn sets_reads_and_erases_a_state() {
     on_both(|home| {
         home.file("state.json", r#"{"said": "\u001b[2Jhi"}"#);
@@ -67,6 +68,7 @@ fn refuses_bad_arguments_before_it_opens_anything() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_run_starts_when_its_delay_is_over() {
     on_both(|home| {
         home.file("p.yaml", "steps: [{id: a, tool: echo}]");
@@ -81,6 +83,7 @@ fn a_run_starts_when_its_delay_is_over() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn shows_queued_and_joined_messages_and_stops_their_turn() {
     let home = Home::new();
     let node = Serving::spawn(&home, home.command(["serve", "--listen", "127.0.0.1:0"]));

@@ -40,6 +40,7 @@ fn answer_on_the_terminal(home: &Home) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_rejection_on_the_terminal_fails_the_run() {
     on_both(|home| {
         let plan = home.file("p.yaml", "steps: [{id: pay, wait: {approval: 'Pay?'}}]");

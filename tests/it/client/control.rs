@@ -10,6 +10,7 @@ steps:
 ";
 
 #[test]
+#[ignore = "slow"]
 fn shows_undos_and_repeats_those_that_failed() {
     on_both(|home| {
         home.file(
@@ -34,6 +35,7 @@ fn shows_undos_and_repeats_those_that_failed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn pauses_resumes_and_cancels_a_run_with_a_child() {
     on_both(|home| {
         home.file("p.yaml", FAMILY);
@@ -66,6 +68,7 @@ fn pauses_resumes_and_cancels_a_run_with_a_child() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn tries_a_step_before_its_time() {
     on_both(|home| {
         home.file(

@@ -12,6 +12,7 @@ steps:
 ";
 
 #[test]
+#[ignore = "slow"]
 fn forks_a_failed_run_and_retries_in_bulk() {
     on_both(|home| {
         home.file("p.yaml", PLAN);

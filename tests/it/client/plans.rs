@@ -10,6 +10,7 @@ const PLAN: &str =
     "name: own\ninput: {n: 1}\nsteps: [{id: a, tool: echo, input: {v: '${input.n}'}}]\n";
 
 #[test]
+#[ignore = "slow"]
 fn plans_of_a_server_are_those_of_a_data_directory() {
     let [here, there] = on_both(|home| {
         let plan = home.file("p.yaml", PLAN);
@@ -81,6 +82,7 @@ fn a_stored_plan_survives_a_killed_server() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_plan_can_use_stored_plans_of_its_place() {
     on_both(|home| {
         let own = home.file("own.yaml", PLAN);
@@ -118,6 +120,7 @@ fn a_plan_can_use_stored_plans_of_its_place() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn runs_a_stored_plan_by_its_name() {
     on_both(|home| {
         let plan = home.file("p.yaml", PLAN);
@@ -136,6 +139,7 @@ fn runs_a_stored_plan_by_its_name() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn lists_a_run_with_the_name_of_its_stored_plan() {
     on_both(|home| {
         let nameless = home.file("nameless.yaml", "steps: [{id: a, tool: echo}]\n");

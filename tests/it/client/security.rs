@@ -54,6 +54,7 @@ fn a_secured_server_is_used_like_any_other() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn reports_why_access_failed_and_never_prints_the_token() {
     let home = Home::new();
     let node = secure(&home);

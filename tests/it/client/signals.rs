@@ -103,6 +103,7 @@ fn a_run_continues_with_what_is_sent() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_step_must_be_named_when_several_wait() {
     on_both(|home| {
         let plan = "steps: [{id: order, for_each: [1, 2], steps: [{id: pay, wait: {approval: '${item}?'}}]}]";

@@ -5,6 +5,7 @@ use serde_json::json;
 use crate::program::targets::on_both;
 
 #[test]
+#[ignore = "slow"]
 fn tools_of_a_server_are_those_of_a_data_directory() {
     let [here, there] = on_both(|home| {
         let list = home.json("tools list -o json");

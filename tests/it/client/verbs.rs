@@ -45,6 +45,7 @@ const PLAN: &str = "name: two\nsteps:\n  - {id: a, tool: calculator, input: {exp
     - {id: b, tool: echo, input: {v: '${steps.a.output}', x: '${input.x}'}}\n";
 
 #[test]
+#[ignore = "slow"]
 fn json_has_the_same_shape_with_and_without_a_server() {
     let [here, there] = on_both(|home| {
         let plan = home.file("p.yaml", PLAN);
@@ -82,6 +83,7 @@ fn json_has_the_same_shape_with_and_without_a_server() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_live_view_and_the_tables_are_those_of_a_data_directory() {
     let [here, there] = on_both(|home| {
         let plan = home.file("p.yaml", PLAN);

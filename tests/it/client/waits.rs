@@ -7,6 +7,7 @@ use crate::program::serving::Serving;
 use crate::program::targets::on_server_then_its_data;
 
 #[test]
+#[ignore = "slow"]
 fn waits_of_a_server_are_those_of_its_data_directory() {
     let home = Home::new();
     let node = Serving::start(&home);

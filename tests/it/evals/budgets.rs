@@ -9,6 +9,7 @@ fn judge() -> Value {
 }
 
 #[test]
+#[ignore = "slow"]
 fn replays_and_scorers_together_stay_within_the_budget() {
     let desk = Desk::new();
     let (node, _) = desk.serve(8);

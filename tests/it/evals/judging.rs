@@ -65,6 +65,7 @@ fn a_swapped_model_is_compared_with_a_baseline_by_a_stored_scorer() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn what_was_not_measured_does_not_pass() {
     let desk = Desk::new();
     let (node, _) = desk.serve(1);

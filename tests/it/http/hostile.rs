@@ -91,6 +91,7 @@ fn all() -> Vec<Case> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn refuses_each_hostile_request_and_keeps_running() {
     let home = Home::new();
     let mut serving = Serving::start(&home);

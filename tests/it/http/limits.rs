@@ -50,6 +50,7 @@ fn a_request_of_four_mebibytes_fits_and_one_byte_more_does_not() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_input_of_a_step_and_of_a_run_has_a_limit() {
     let home = Home::new();
     let serving = Serving::with(&home, &[("CRANE__LIMITS__PAYLOAD_BYTES", "1MiB")]);

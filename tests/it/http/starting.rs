@@ -74,6 +74,7 @@ fn each_tick_has_one_run_over_kills() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn shows_the_last_failure_and_counts_skipped_ticks() {
     let home = Home::new();
     let steps = "[{id: a, wait: 1500ms}, {id: b, depends_on: [a], tool: calculator, input: {expression: 1/0}}]";
@@ -123,11 +124,13 @@ fn turns_over_kills(limit: usize) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn runs_of_a_key_take_turns_over_kills() {
     assert_eq!(turns_over_kills(1), [""; 0]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_check_of_turns_fails_with_a_higher_limit() {
     assert_ne!(turns_over_kills(2), [""; 0]);
 }

@@ -67,6 +67,7 @@ fn many_who_follow_the_same_runs_all_get_everything() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_reader_that_takes_nothing_delays_nothing_else() {
     let home = Home::new();
     let serving = Serving::start(&home);

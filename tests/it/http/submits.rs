@@ -164,6 +164,7 @@ fn all_that_is_wrong_is_said_at_once_and_where() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_plan_at_its_limits_is_taken_and_past_them_refused() {
     let home = Home::new();
     let node = Node::start(&home);

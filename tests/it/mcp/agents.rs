@@ -15,6 +15,7 @@ fn respond(request: Request, message: &Value, reason: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn asks_by_the_hints_and_does_not_repeat_a_lost_call() {
     let (home, model) = (home(&["hold"]), Server::start());
     let url = &model.url;

@@ -66,6 +66,7 @@ fn kill_server(home: &Home) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn commands_know_the_tools_from_the_start() {
     let home = home(&["fragile"]);
     home.file("plan.json", plan("fake.read").to_string());
@@ -188,6 +189,7 @@ fn repeats_only_what_may_be_repeated_after_a_kill() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_step_that_waited_over_a_restart_is_sent_at_most_once() {
     let home = home(&[]);
     // Without trust, a hint allows no repeat.

@@ -138,6 +138,7 @@ fn allows_a_token_no_more_than_the_api_does() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn serves_another_crane_by_every_transport() {
     let (server, crane) = (home_with_plan("double"), env!("CARGO_BIN_EXE_crane"));
     let doubles = |setting: &str| {

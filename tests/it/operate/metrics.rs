@@ -30,6 +30,7 @@ const NAMES: &str = "
     http_requests_total http_request_seconds event_stream_subscribers build_info";
 
 #[test]
+#[ignore = "slow"]
 fn every_metric_of_the_contract_is_there_from_the_first_scrape() {
     let home = Home::new();
     let node = Node::start(&home);

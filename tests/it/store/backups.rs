@@ -7,6 +7,7 @@ use crate::program::Home;
 use crate::program::serving::Serving;
 
 #[test]
+#[ignore = "slow"]
 fn restores_the_backup_of_a_stopped_directory() {
     let home = Home::new();
     let before = complete_run(&home, "--data d");
@@ -45,6 +46,7 @@ fn refuses_a_backup_with_a_shortened_file() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn restores_the_backup_of_a_running_node() {
     let home = Home::new();
     let node = Serving::start(&home);

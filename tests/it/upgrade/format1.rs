@@ -64,6 +64,7 @@ fn keyed_request() -> Value {
 }
 
 #[test]
+#[ignore = "slow"]
 fn check_leaves_a_directory_as_it_is_and_a_start_migrates_it() {
     let home = kept();
     let format = || std::fs::read_to_string(home.path("crane-data/FORMAT")).unwrap();

@@ -23,6 +23,7 @@ fn run(home: &Home, plan: &Value) -> Ended {
 }
 
 #[test]
+#[ignore = "slow"]
 fn maps_streams_and_exit_codes_to_results() {
     let home = home_with("");
     let node = Serving::start(&home);

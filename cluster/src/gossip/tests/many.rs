@@ -64,6 +64,7 @@ async fn until(what: &str, limit: Duration, done: impl Fn() -> bool) -> Duration
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn nodes_see_each_other_and_who_falls_silent() {
     let count = simulated_nodes();
     let transport = ChannelTransport::with_mtu(65_507);

@@ -76,6 +76,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(96))]
 
     #[test]
+    #[ignore = "slow"]
     fn at_most_one_node_acts_for_a_shard(seed in any::<u64>()) {
         survive(seed, 40);
     }

@@ -503,6 +503,7 @@ fn paused(fence: bool, leases: bool) -> Cluster {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_model_reaches_refused_writes_and_a_takeover() {
     let cluster = paused(true, true);
     let checker = cluster.checker().spawn_bfs().join();

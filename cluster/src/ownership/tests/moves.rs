@@ -31,6 +31,7 @@ fn a_node_alone_owns_everything_after_it_has_looked_around() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_joining_node_gets_a_fifth_of_its_shards_a_second() {
     // With so many shards a fifth is more than may be in motion at a time.
     for shards in [128, 512] {

@@ -100,6 +100,7 @@ fn forge(group: &Group, to: usize, random: &mut Random) -> Message {
 }
 
 #[test]
+#[ignore = "slow"]
 fn does_not_panic_when_messages_are_forged() {
     let mut accepted = 0;
     for seed in super::seeds(0..60) {

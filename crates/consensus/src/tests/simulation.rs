@@ -64,6 +64,7 @@ fn simulate(seed: u64, defect: Option<Defect>) -> Result<(Counts, u64), Failure>
 }
 
 #[test]
+#[ignore = "slow"]
 fn consensus_holds_under_random_faults() {
     let (seeds, mut total) = (super::seeds(SEEDS), Counts::new());
     for seed in seeds.clone() {

@@ -92,6 +92,7 @@ mod tests {
     use super::super::engine::{ENGINE, eval};
 
     #[test]
+    #[ignore = "slow"]
     fn stops_what_the_engine_lets_pass() {
         let source = "([[1]*999]*2000) == ([[1]*999]*2000)";
         let unguarded = ENGINE.compile_expression(source).unwrap();

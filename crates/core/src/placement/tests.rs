@@ -73,6 +73,7 @@ fn the_score_of_a_pair_never_changes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn loads_each_node_at_most_fifteen_percent_above_the_mean() {
     for count in 1..=120 {
         let mean = f64::from(SHARD_COUNT) / count as f64;

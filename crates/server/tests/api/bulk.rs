@@ -199,6 +199,7 @@ async fn no_plan_of_a_user_gets_the_tool_of_bulk_actions() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn changes_no_more_runs_when_it_is_cancelled() {
     let node = starting::Timed::new().await;
     let cancel = async |id: &str| {

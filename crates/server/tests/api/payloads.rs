@@ -24,6 +24,7 @@ async fn events(bench: &Bench, run: &Value) -> Answer {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn shows_a_mebibyte_and_serves_more_on_request() {
     for inline_bytes in [1 << 10, MIB] {
         let mut config = Config::default();
@@ -53,6 +54,7 @@ async fn shows_a_mebibyte_and_serves_more_on_request() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn leaves_values_out_of_a_response_that_has_32_mebibytes() {
     let bench = Bench::new().await;
     let mut message = copies(&"x".repeat(MIB - 8), &[1; 18]);

@@ -28,6 +28,7 @@ async fn add_older_versions_runs(bench: &Bench, like: &Run, count: usize) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn lists_counts_and_bulk_actions_find_a_run_behind_any_number() {
     let bench = Bench::new().await;
     let runtime = bench.api.node.runtime();

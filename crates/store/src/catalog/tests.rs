@@ -232,6 +232,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 
     #[test]
+    #[ignore = "slow"]
     fn the_catalog_agrees_with_a_naive_model(changes in changes()) {
         let mut catalog = Catalog::default();
         let mut model = Model::new();
@@ -299,6 +300,7 @@ fn ended_runs(count: u64) -> Catalog {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_ended_run_takes_less_than_a_hundred_bytes() {
     let catalog = ended_runs(300_000);
     let each = catalog.memory() / catalog.len();

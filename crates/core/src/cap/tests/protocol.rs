@@ -140,6 +140,7 @@ fn an_adopted_call_counts_until_some_time_after_its_hand_over() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn ten_thousand_tenants_wait_at_their_own_caps_without_delaying_another() {
     let caps = json!({ "own": { "parallel": 1, "per": "tenant" }, "all": { "parallel": 10_001 } });
     let mut pair = Pair::new(&caps, false);

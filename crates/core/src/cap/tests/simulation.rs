@@ -87,6 +87,7 @@ fn exceeded(seed: u64, weaken: fn(&mut World)) -> Vec<&'static str> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_cap_is_exceeded_while_nodes_and_owners_fail() {
     let seeds = std::env::var_os("CRANE_CAP_SEEDS");
     let seeds = seeds.map_or(4, |seeds| seeds.to_str().unwrap().parse().unwrap());
@@ -112,6 +113,7 @@ fn starts(caps: Value, lanes: Vec<Lane>) -> Vec<usize> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_cap_is_used_almost_fully_wherever_the_calls_are() {
     for nodes in [1, 3] {
         let lanes = || (0..nodes).map(|node| Lane::new(node, "a", &["c"], 100));

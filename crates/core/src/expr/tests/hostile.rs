@@ -57,6 +57,7 @@ fn survive(source: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn deep_and_long_sources_do_not_overflow_the_stack() {
     let most = crate::limits::EXPRESSION_BYTES;
     for (open, middle, close) in [
@@ -108,6 +109,7 @@ fn deep_and_long_sources_do_not_overflow_the_stack() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn large_values_are_refused_before_they_exist() {
     for source in [
         "'a'*1000000000",

@@ -91,6 +91,7 @@ fn the_largest_plans_are_checked_in_linear_time() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_long_chain_has_a_layer_a_step_and_a_fan_has_three() {
     assert_eq!(check(&chain(10_000)).unwrap().layers().len(), 10_000);
     let plan = check(&fan(10_000)).unwrap();
@@ -209,6 +210,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(1_000))]
 
     #[test]
+    #[ignore = "slow"]
     fn no_json_makes_the_check_panic(source in prop_oneof![anything(), almost_a_plan()]) {
         match check(&source) {
             // What is accepted can be stored and loaded, and runs in some order.

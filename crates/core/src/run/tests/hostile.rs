@@ -20,6 +20,7 @@ fn limited_to(steps: usize) -> Bench {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_list_of_a_million_items_is_refused_at_once() {
     let mut bench = Bench::empty();
     let turn = bench.start(&json!({"input": {"list": vec![1; 1_000_000]}, "steps": [

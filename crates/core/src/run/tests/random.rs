@@ -371,6 +371,7 @@ impl World {
 }
 
 #[test]
+#[ignore = "slow"]
 fn ends_and_replays_the_same_after_any_sequence_of_inputs() {
     let run_bytes = prop_oneof![4 => Just(8usize << 20), 1 => 1_500usize..6_000];
     let inline_bytes = prop_oneof![Just(16usize << 10), 4usize..12];

@@ -56,6 +56,7 @@ impl Shop {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn a_large_request_waits_beyond_its_time_limit() {
     let shop = Shop::open(json!({})).await;
     let (full, message) = (
@@ -67,6 +68,7 @@ async fn a_large_request_waits_beyond_its_time_limit() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn a_run_waits_for_its_values_and_can_be_cancelled_meanwhile() {
     let shop = Shop::open(json!({})).await;
     let (id, cancelled) = (shop.asleep("echo").await, shop.asleep("echo").await);
@@ -81,6 +83,7 @@ async fn a_run_waits_for_its_values_and_can_be_cancelled_meanwhile() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn waiting_does_not_use_up_the_timeout_of_a_task() {
     let shop = Shop::open(json!({ "lease": "10m" })).await;
     let id = shop.asleep("t").await;

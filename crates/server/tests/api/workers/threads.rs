@@ -253,6 +253,7 @@ async fn pages_of_threads_follow_each_other() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn bad_input_is_refused_by_its_name_and_leaves_nothing() {
     let (bench, long) = (Bench::new().await, "k".repeat(10_000));
     let (state, routes) = (

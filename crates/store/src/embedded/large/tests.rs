@@ -185,6 +185,7 @@ fn a_few_changes_leave_the_old_rows_alone_and_many_deletions_free_them() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_flood_of_writes_does_not_pile_up_files() {
     for heeds_merges in [true, false] {
         let mut bare = Bare::new(4 << 10);

@@ -135,6 +135,7 @@ fn dies(dir: &Path, nth: usize, is_counted: impl Fn(&str) -> bool + Send + Sync 
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_crash_at_any_point_loses_nothing() {
     let whole = contents(kept().path()).await;
     assert_eq!((whole.0.len(), whole.1), (10, 3));

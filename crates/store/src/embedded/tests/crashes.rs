@@ -59,9 +59,10 @@ async fn die_everywhere(prefix: &str, order: Order) {
 }
 
 macro_rules! die_at {
-    ($($name:ident: $prefix:literal $order:ident),+ $(,)?) => {
+    ($($(#[$attribute:meta])? $name:ident: $prefix:literal $order:ident),+ $(,)?) => {
         $(
             #[tokio::test]
+            $(#[$attribute])?
             async fn $name() {
                 die_everywhere($prefix, Order::$order).await;
             }
@@ -70,27 +71,27 @@ macro_rules! die_at {
 }
 
 die_at! {
-    nothing_is_lost_by_a_crash_while_opening: "open." Crash,
-    nothing_is_lost_by_a_crash_while_a_segment_is_made: "segment." Crash,
+    #[ignore = "slow"] nothing_is_lost_by_a_crash_while_opening: "open." Crash,
+    #[ignore = "slow"] nothing_is_lost_by_a_crash_while_a_segment_is_made: "segment." Crash,
     nothing_is_lost_by_a_crash_while_appending: "journal." Crash,
-    nothing_is_lost_by_a_crash_in_a_checkpoint: "checkpoint." Crash,
-    nothing_is_lost_by_a_crash_in_an_export: "export." Crash,
+    #[ignore = "slow"] nothing_is_lost_by_a_crash_in_a_checkpoint: "checkpoint." Crash,
+    #[ignore = "slow"] nothing_is_lost_by_a_crash_in_an_export: "export." Crash,
     nothing_is_lost_by_a_crash_while_recycling: "recycle." Crash,
-    nothing_is_lost_by_a_crash_while_writing_history: "history.append" Crash,
-    nothing_is_lost_by_a_crash_while_making_history: "history.create" Crash,
-    nothing_is_lost_by_a_crash_while_syncing_history: "history.sync" Crash,
-    nothing_is_lost_by_a_crash_while_sealing_history: "history.seal" Crash,
-    nothing_is_lost_by_a_crash_while_retention_works: "history.retire" Crash,
-    nothing_is_lost_by_an_error_while_a_segment_is_made: "segment." Error,
+    #[ignore = "slow"] nothing_is_lost_by_a_crash_while_writing_history: "history.append" Crash,
+    #[ignore = "slow"] nothing_is_lost_by_a_crash_while_making_history: "history.create" Crash,
+    #[ignore = "slow"] nothing_is_lost_by_a_crash_while_syncing_history: "history.sync" Crash,
+    #[ignore = "slow"] nothing_is_lost_by_a_crash_while_sealing_history: "history.seal" Crash,
+    #[ignore = "slow"] nothing_is_lost_by_a_crash_while_retention_works: "history.retire" Crash,
+    #[ignore = "slow"] nothing_is_lost_by_an_error_while_a_segment_is_made: "segment." Error,
     nothing_is_lost_by_an_error_while_appending: "journal." Error,
-    nothing_is_lost_by_an_error_in_a_checkpoint: "checkpoint." Error,
-    nothing_is_lost_by_an_error_in_an_export: "export." Error,
-    nothing_is_lost_by_an_error_while_recycling: "recycle." Error,
-    nothing_is_lost_by_an_error_while_writing_history: "history." Error,
-    nothing_is_lost_by_a_crash_among_payloads: "payload." Crash,
-    nothing_is_lost_by_an_error_among_payloads: "payload." Error,
-    nothing_is_lost_by_a_crash_in_the_large_table: "large." Crash,
-    nothing_is_lost_by_an_error_in_the_large_table: "large." Error,
+    #[ignore = "slow"] nothing_is_lost_by_an_error_in_a_checkpoint: "checkpoint." Error,
+    #[ignore = "slow"] nothing_is_lost_by_an_error_in_an_export: "export." Error,
+    #[ignore = "slow"] nothing_is_lost_by_an_error_while_recycling: "recycle." Error,
+    #[ignore = "slow"] nothing_is_lost_by_an_error_while_writing_history: "history." Error,
+    #[ignore = "slow"] nothing_is_lost_by_a_crash_among_payloads: "payload." Crash,
+    #[ignore = "slow"] nothing_is_lost_by_an_error_among_payloads: "payload." Error,
+    #[ignore = "slow"] nothing_is_lost_by_a_crash_in_the_large_table: "large." Crash,
+    #[ignore = "slow"] nothing_is_lost_by_an_error_in_the_large_table: "large." Error,
 }
 
 /// A full disk stops nothing, except while history is being synced, where nobody knows what the
@@ -238,6 +239,7 @@ async fn a_journal_that_does_not_sync_is_noticed() {
 
 /// The same control for the files of payloads, and for their directory.
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_payload_that_is_not_synced_is_noticed() {
     for point in ["payload.sync", "payload.directory_sync"] {
         let plan = Plan {

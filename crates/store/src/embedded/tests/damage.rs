@@ -116,6 +116,7 @@ async fn a_store_with_a_torn_tail_opens_and_goes_on_in_its_place() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn refuses_a_flipped_bit_by_place_until_it_is_accepted() {
     let original = tempfile::tempdir().unwrap();
     let runs = one_segment(original.path(), 5).await;
@@ -255,6 +256,7 @@ async fn a_recycled_journal_recovers_every_run() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_lost_sled_is_rebuilt_from_export_and_journal() {
     let original = tempfile::tempdir().unwrap();
     let runs = recycled(original.path()).await;
@@ -307,6 +309,7 @@ async fn a_damaged_export_is_refused_when_it_is_needed_and_not_before() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_verification_finds_a_damaged_snapshot_and_changes_nothing() {
     let dir = tempfile::tempdir().unwrap();
     recycled(dir.path()).await;

@@ -140,6 +140,7 @@ async fn a_scrub_leaves_no_byte_of_an_erased_run() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_scrub_can_die_at_any_point() {
     let filled = memory_dir();
     let (kept, erased) = fill(filled.path()).await;

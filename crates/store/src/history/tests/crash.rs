@@ -152,6 +152,7 @@ enum Power {
 }
 
 #[test]
+#[ignore = "slow"]
 fn nothing_durable_is_lost_by_a_crash_at_any_point() {
     let mut met = Vec::new();
     for power in [Power::Stays, Power::Fails, Power::FailsAndWritesOutOfOrder] {

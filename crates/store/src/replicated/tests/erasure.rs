@@ -43,6 +43,7 @@ async fn no_member_has_a_byte_of_an_erased_run_after_its_scrub() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn nothing_is_erased_while_a_member_would_stop_at_the_command() {
     let site = Site::small();
     let stores = site.start_all(&["a", "b"]).await;

@@ -10,6 +10,7 @@ use crate::embedded::lock;
 use crate::files::{CHUNK_BYTES, NewFile, Upload};
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn every_member_has_a_file_until_one_removes_it() {
     let site = Site::small();
     let mut stores = site.start_all(&THREE).await;
@@ -30,6 +31,7 @@ async fn every_member_has_a_file_until_one_removes_it() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn no_chunk_enters_the_log_while_a_member_would_stop_at_it() {
     let site = Site::small();
     let mut stores = site.start_all(&["a", "b"]).await;

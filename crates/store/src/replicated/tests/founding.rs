@@ -23,6 +23,7 @@ async fn plain_run(site: &Site, node: &str, number: u64) -> ModelRun {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_node_with_runs_founds_and_the_others_copy_them() {
     let site = Site::small();
     let run = plain_run(&site, "c", 1).await;

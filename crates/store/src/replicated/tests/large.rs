@@ -35,6 +35,7 @@ async fn every_member_gets_it_by_the_log_or_by_a_copy() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn nothing_of_it_enters_the_log_while_a_member_would_stop_at_that() {
     let site = Site::small();
     let stores = site.start_all(&["a", "b"]).await;

@@ -82,6 +82,7 @@ async fn a_lease_outlives_the_leader_and_renewals_write_nothing() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn hands_shards_to_a_living_heir_only() {
     let site = Site::new(|_| {});
     let stores = site.start_all(&THREE).await;

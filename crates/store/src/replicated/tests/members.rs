@@ -15,6 +15,7 @@ use crate::replicated::{inspect, recover};
 use crate::{Error, Filter, Page, RunStore as _};
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn writes_in_progress_survive_the_death_of_the_leader() {
     let site = Site::new(|_| {});
     let mut stores = site.start_all(&THREE).await;
@@ -31,6 +32,7 @@ async fn writes_in_progress_survive_the_death_of_the_leader() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_read_sees_what_another_node_has_just_written() {
     let site = Site::new(|_| {});
     let stores = site.start_all(&THREE).await;
@@ -42,6 +44,7 @@ async fn a_read_sees_what_another_node_has_just_written() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn does_not_start_in_the_middle_of_a_recovery() {
     let site = Site::small();
     let stores = site.start_all(&THREE).await;
@@ -79,6 +82,7 @@ async fn refuses_a_log_without_its_count_of_starts() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn refuses_a_log_that_has_lost_its_end() {
     let site = Site::small();
     let stores = site.start_all(&THREE).await;

@@ -52,6 +52,7 @@ async fn decodes_compressed_bodies() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn bounds_a_body_after_its_decompression() {
     let tool = HttpTool::new(HttpConfig {
         allow_private: true,

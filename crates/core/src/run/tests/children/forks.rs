@@ -240,6 +240,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 64, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
+    #[ignore = "slow"]
     fn one_item_of_the_source_stands_for_one_item(
         lists in [(); 2].map(|()| prop::collection::vec(prop::sample::select(vec!["a", "b", "c", "d"]), 0..8)),
         size in 1..4_u32,

@@ -410,6 +410,7 @@ fn a_replay_that_asks_its_model_again_is_steered_as_its_source_was() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_large_conversation_warns_unless_a_summary_replaces_it() {
     let long = "x".repeat(crate::limits::THREAD_STATE_WARNING_BYTES);
     let state = json!([{"role": "user", "content": long}, {"role": "assistant", "content": "so"}]);

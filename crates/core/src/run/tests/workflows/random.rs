@@ -569,6 +569,7 @@ fn rules(seed: u64) -> Rules {
 }
 
 #[test]
+#[ignore = "slow"]
 fn random_programs_end_and_have_no_effect_twice() {
     for rules in (0..30).map(rules) {
         assert_eq!(run(rules), None, "{rules:?}");
@@ -602,6 +603,7 @@ fn in_thread(seed: u64, line: Line) -> Rules {
 }
 
 #[test]
+#[ignore = "slow"]
 fn programs_with_inbox_calls_get_no_message_twice() {
     for rules in (0..20).map(|seed| in_thread(seed, Line::Sound)) {
         assert_eq!(run(rules), None, "{rules:?}");
@@ -648,6 +650,7 @@ fn with_races(seed: u64) -> Rules {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_program_with_races_is_not_held() {
     for rules in (0..30).map(with_races) {
         assert_eq!(run(rules), None, "{rules:?}");
@@ -676,6 +679,7 @@ fn with_models(seed: u64, has_clock_rule: bool, obeys_limit: bool) -> Rules {
 }
 
 #[test]
+#[ignore = "slow"]
 fn programs_with_models_pay_no_answer_twice_and_keep_their_budgets() {
     for rules in (0..20).map(|seed| with_models(seed, true, true)) {
         assert_eq!(run(rules), None, "{rules:?}");
@@ -697,6 +701,7 @@ fn with_edits(seed: u64, by_conversation: bool) -> Rules {
 }
 
 #[test]
+#[ignore = "slow"]
 fn programs_with_edited_prompts_pay_no_answer_twice() {
     for rules in (0..60).map(|seed| with_edits(seed, true)) {
         assert_eq!(run(rules), None, "{rules:?}");

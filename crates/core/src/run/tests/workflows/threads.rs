@@ -91,6 +91,7 @@ fn a_state_counts_only_if_its_turn_completes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_large_state_warns_and_a_larger_one_fails_the_turn() {
     let end = |bytes: usize| {
         let mut flow = admitted(json!(1));

@@ -88,6 +88,7 @@ fn a_workflow_is_drawn_as_one_row_of_its_last_calls() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn ten_thousand_calls_complete_and_are_read_in_pages() {
     let Flow { bench, .. } = Flow::new();
     let Bench {

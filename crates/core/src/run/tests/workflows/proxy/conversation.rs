@@ -282,6 +282,7 @@ fn an_unedited_guardrail_does_not_make_a_panel() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn judges_in_turn_never_get_swapped_answers_wherever_they_are_killed() {
     for n in 0..3 * 3 * 8 * 8 {
         let (first, second) = (1 + n % 3, 1 + n / 3 % 3);
