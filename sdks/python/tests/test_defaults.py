@@ -28,6 +28,17 @@ class Account(BaseModel):
     _lock: Any = PrivateAttr(default_factory=threading.Lock)
 
 
+class Guarded:
+    def __init__(self) -> None:
+        self.names: list[str] = []
+        self._lock = threading.Lock()
+
+
+class Dotted(dict[str, Any]):
+    def __getattr__(self, name: str) -> Any:
+        return self[name]
+
+
 CONSTANTS: dict[str, tuple[Any, Callable[[Any], list[str]]]] = {
     "dictionary": ({"names": []}, lambda value: value["names"]),
     "defaultdict": (defaultdict(list), lambda value: value["names"]),
@@ -35,6 +46,8 @@ CONSTANTS: dict[str, tuple[Any, Callable[[Any], list[str]]]] = {
     "nested": ([{"a": (Folder(),)}], lambda value: value[0]["a"][0].names),
     "model with a lock": (Account(), lambda value: value.folder.names),
     "private field": (Account(), lambda value: value._notes),
+    "nested with a lock": ({"a": Guarded()}, lambda value: value["a"].names),
+    "keys as attributes": ({"a": Dotted(names=[])}, lambda value: value["a"].names),
     "read-only view": (MappingProxyType({"names": []}), lambda value: value["names"]),
 }
 """Each default, with the way to a list inside it."""

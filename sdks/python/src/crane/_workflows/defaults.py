@@ -3,8 +3,10 @@
 import copy
 from collections import deque
 from collections.abc import Iterable, Mapping
-from types import MappingProxyType
+from types import MappingProxyType, ModuleType
 from typing import Any, TypeVar, cast
+
+from pydantic import BaseModel
 
 from .packing import fields
 
@@ -24,12 +26,17 @@ def _prepare(value: Any, memo: dict[int, Any], seen: dict[int, object]) -> None:
     """Tells `deepcopy`, through its memo, what to use for the parts that it cannot copy."""
     if (key := id(value)) in seen:
         return
-    is_root, seen[key] = not seen, value
-    if is_root or _is_data(value):
+    seen[key] = value
+    if _is_data(value) or not (_is_resource(value) or _can_copy(value, dict(memo))):
         for part in _parts(value):
             _prepare(part, memo, seen)
     if isinstance(value, MappingProxyType):
         memo[key] = MappingProxyType(copy.deepcopy(dict(cast(Mapping[Any, Any], value)), memo))
+    elif _has_keys_as_attributes(value) and not _can_copy(value, dict(memo)):
+        # It would take the names that `deepcopy` asks for as keys.
+        memo[key] = made = value.__new__(value.__class__)
+        vars(made).update(copy.deepcopy(vars(value), memo))
+        made.update(copy.deepcopy(dict(value), memo))
     elif type(value) is object or not (_is_data(value) or _can_copy(value, dict(memo))):
         memo[key] = value
 
@@ -38,8 +45,17 @@ def _is_data(value: object) -> bool:
     return isinstance(value, _COLLECTIONS) or fields(value) is not None
 
 
+def _is_resource(value: object) -> bool:
+    """Whether it is a client, a connection or a module, which must not be taken apart."""
+    return isinstance(value, ModuleType) or any(hasattr(type(value), name) for name in ("close", "aclose", "acquire"))
+
+
+def _has_keys_as_attributes(value: object) -> bool:
+    return hasattr(type(value), "__getattr__") and isinstance(value, dict)
+
+
 def _parts(value: Any) -> list[object]:
-    private: dict[str, object] = getattr(value, "__pydantic_private__", None) or {}
+    private: dict[str, object] = (value.__pydantic_private__ or {}) if isinstance(value, BaseModel) else {}
     attributes: dict[str, object] = {**getattr(value, "__dict__", {}), **(fields(value) or {}), **private}
     if isinstance(value, Mapping):
         return [*attributes.values(), *cast(Mapping[Any, object], value).values()]
