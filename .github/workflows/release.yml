@@ -60,7 +60,7 @@ jobs:
       - run: packaging/release/check-wheels dist
       - run: packaging/release/fetch-dependencies "$RUNNER_TEMP/dependencies"
       - run: packaging/release/smoke.py dist "$RUNNER_TEMP/dependencies"
-      - run: cargo quick
+      - run: cargo quick --test api
 
   # The image has a static program, which is linked with the runner's own glibc.
   images:

@@ -11,8 +11,7 @@ from harness import COMMANDS, Harness
 
 def pytest_runtest_setup(item: pytest.Item) -> None:
     if item.get_closest_marker("older") and not os.environ.get("CRANE_OLD_BIN"):
-        stop = pytest.fail if os.environ.get("CRANE_REQUIRE_ALL") == "1" else pytest.skip
-        stop("CRANE_OLD_BIN is not set; set it to the path that `.ci/older d09b2191` prints")
+        pytest.fail("CRANE_OLD_BIN is not set; set it to the path that `.ci/older d09b2191` prints")
 
 
 @pytest.fixture(params=list(COMMANDS))

@@ -70,16 +70,18 @@ framework_packages() {
 }
 
 prepare_frameworks() {
-    local packages example
+    local packages
     packages=$(framework_packages)
     add_example_tools
     ln -s "$packages"/node_modules/{ai,zod,@ai-sdk,@langchain,@mastra,@modelcontextprotocol} "$SDK_NODE_MODULES"
     PAGE_COMMANDS=$(
         cd "$sdks/.." || exit
-        for example in fake_model.py openai_agents.py; do .ci/pages/blocks.py docs/frameworks.md "$example"; done
-        for example in pydantic_agent.py langgraph_agent.py vercel_agent.mts sdk_loop.py; do
-            .ci/pages/blocks.py docs/frameworks-each.md "$example"
-        done
+        .ci/pages/blocks.py docs/frameworks.md 'fake_model.py'
+        .ci/pages/blocks.py docs/frameworks.md 'openai_agents.py'
+        .ci/pages/blocks.py docs/frameworks-each.md 'pydantic_agent.py'
+        .ci/pages/blocks.py docs/frameworks-each.md 'langgraph_agent.py'
+        .ci/pages/blocks.py docs/frameworks-each.md 'vercel_agent.mts'
+        .ci/pages/blocks.py docs/frameworks-each.md 'sdk_loop.py'
     )
     export PAGE_COMMANDS
 }

@@ -24,8 +24,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 def earlier() -> Path:
     """A folder with `crane` and `sdks` of the release 40949179, in which today's twins of the apps are built."""
     if not (folder := os.environ.get("CRANE_EARLIER")):
-        stop = pytest.fail if os.environ.get("CRANE_REQUIRE_ALL") == "1" else pytest.skip
-        stop("CRANE_EARLIER is not set; run `.ci/sdks` with CRANE_OLD_BIN, which prepares that release")
+        pytest.fail("CRANE_EARLIER is not set; run `.ci/sdks` with CRANE_OLD_BIN, which prepares that release")
     return Path(folder or "")
 
 
