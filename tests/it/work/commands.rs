@@ -190,16 +190,6 @@ fn does_not_repeat_a_command_that_is_not_idempotent() {
 #[test]
 #[ignore = "slow"]
 fn undoes_a_command_that_may_have_had_its_effect() {
-    let home = home_with("");
-    home.file("crane.toml", "[limits]\npayload_bytes = '2MiB'\n");
-    let node = Serving::start(&home);
-    let _worker = worker(&home, &node, "--not-idempotent");
-    let undone = plan(&json!({ "undo": { "tool": "echo", "input": { "message": "back" } } }));
-    let retry = |plan: &Value| {
-        let id = node.submit(&json!({ "plan": plan }));
-        let events = node.follow(&id, "").frames().concat();
-        (events, home.crane(&format!("runs retry {id} --data d")))
-    };
     for (script, may_have_acted) in [
         (r"head -c 3000000 /dev/zero | tr '\0' x", true),
         ("kill -9 $$", true),
@@ -207,6 +197,17 @@ fn undoes_a_command_that_may_have_had_its_effect() {
         ("echo 'outcome unknown: no receipt' >&2; exit 1", true),
         ("exit 1", false),
     ] {
+        // On one node, the failures of all cases would open the tool's breaker.
+        let home = home_with("");
+        home.file("crane.toml", "[limits]\npayload_bytes = '2MiB'\n");
+        let node = Serving::start(&home);
+        let _worker = worker(&home, &node, "--not-idempotent");
+        let undone = plan(&json!({ "undo": { "tool": "echo", "input": { "message": "back" } } }));
+        let retry = |plan: &Value| {
+            let id = node.submit(&json!({ "plan": plan }));
+            let events = node.follow(&id, "").frames().concat();
+            (events, home.crane(&format!("runs retry {id} --data d")))
+        };
         home.file("tool.sh", script);
         let (events, _) = retry(&undone);
         assert_eq!(events.contains("a:undo"), may_have_acted, "{events}");
