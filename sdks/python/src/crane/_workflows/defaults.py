@@ -33,12 +33,16 @@ def _prepare(value: Any, memo: dict[int, Any], seen: dict[int, object]) -> None:
     if isinstance(value, MappingProxyType):
         memo[key] = MappingProxyType(copy.deepcopy(dict(cast(Mapping[Any, Any], value)), memo))
     elif _has_keys_as_attributes(value) and not _can_copy(value, dict(memo)):
-        # It would take the names that `deepcopy` asks for as keys.
-        memo[key] = made = value.__new__(value.__class__)
-        vars(made).update(copy.deepcopy(vars(value), memo))
-        made.update(copy.deepcopy(dict(value), memo))
+        _copy_by_items(value, memo)
     elif type(value) is object or not (_is_data(value) or _can_copy(value, dict(memo))):
         memo[key] = value
+
+
+def _copy_by_items(value: Any, memo: dict[int, Any]) -> None:
+    """Copies a dictionary that takes the names for which `deepcopy` asks as keys."""
+    memo[id(value)] = made = value.__new__(value.__class__)
+    made.__dict__.update(copy.deepcopy(value.__dict__, memo))
+    made.update(copy.deepcopy(dict[Any, Any](value), memo))
 
 
 def _is_data(value: object) -> bool:
