@@ -69,6 +69,7 @@ const BELOW: &[(&str, &[&str])] = &[
         &["crane-core", "crane-actors", "crane-client", "crane-system"],
     ),
     ("crane-stamp", &[]),
+    ("crane-launcher", &[]),
     (
         "crane",
         &[

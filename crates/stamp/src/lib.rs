@@ -39,7 +39,9 @@ fn checked_out() -> Option<(String, Vec<String>)> {
     let package = Path::new(&package).canonicalize().ok()?;
     let ask = |question: &[&str]| rev_parse(&package, question);
     // An archive that is unpacked inside another repository is not that repository.
-    if Path::new(&ask(&["--show-toplevel"])?).canonicalize().ok()? != package {
+    let is_workspace = |folder: &&Path| folder.join("Cargo.lock").is_file();
+    let workspace = package.ancestors().find(is_workspace)?;
+    if Path::new(&ask(&["--show-toplevel"])?).canonicalize().ok()? != workspace {
         return None;
     }
     let files = ["HEAD", "logs/HEAD"]
