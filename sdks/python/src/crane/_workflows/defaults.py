@@ -59,6 +59,9 @@ def _has_keys_as_attributes(value: object) -> bool:
 
 
 def _parts(value: Any) -> list[object]:
+    if _has_keys_as_attributes(value):
+        # An older pydantic asks for an attribute in `isinstance`.
+        return list(value.values())
     private: dict[str, object] = (value.__pydantic_private__ or {}) if isinstance(value, BaseModel) else {}
     attributes: dict[str, object] = {**getattr(value, "__dict__", {}), **(fields(value) or {}), **private}
     if isinstance(value, Mapping):
