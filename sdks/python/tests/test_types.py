@@ -209,8 +209,9 @@ def consumer(name: str, hint: Any) -> crane.Step:
     return worker.tool(take, name=f"take_{name}").step("b", value="${steps.a.output}")
 
 
-@pytest.fixture(scope="module")
-def run() -> Iterator[Callable[[str], crane.Run]]:
+@pytest.fixture(scope="session")
+def plans() -> dict[str, list[Any]]:
+    """Defines the tools once, although a process of xdist may come back to this module."""
     plans = {f"written{n}": [producer(f"written{n}", hint, value)] for n, (hint, value, _) in enumerate(WRITTEN)}
     plans["missing"] = [producer("missing", list[Public], [{"error": "not found"}])]
     plans["loose"] = [producer("loose", Anything, Anything(value=date(2030, 1, 2))), consumer("loose", Anything)]
@@ -219,6 +220,11 @@ def run() -> Iterator[Callable[[str], crane.Run]]:
     for group, cases in (("unchanged", UNCHANGED), ("changed", CHANGED)):
         for n, (hint, value, *_) in enumerate(cases):
             plans[f"{group}{n}"] = [producer(f"{group}{n}", hint, value), consumer(f"{group}{n}", hint)]
+    return plans
+
+
+@pytest.fixture(scope="module")
+def run(plans: dict[str, list[Any]]) -> Iterator[Callable[[str], crane.Run]]:
     with crane.testing.server(worker) as server, server.client() as client:
         yield lambda name: client.wait(client.submit(plans[name], input={"half": HALF}))
 
