@@ -4,7 +4,6 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use anyhow::Context as _;
 use crane_core::Timestamp;
 use crane_store::RunStore as _;
 use crane_store::postgres::{LEASE_TTL, Options, PostgresStore};
@@ -19,7 +18,6 @@ pub(crate) fn run(task: &str, _dir: &Path) -> anyhow::Result<Vec<Value>> {
     let writers = task.parse()?;
     let metrics = Metrics::install()?;
     let server = Server::start("-c max_wal_size=4GB -c shared_buffers=512MB");
-    let server = server.context("PostgreSQL is not installed")?;
     let url = server.url(&server.database());
     node::block_on(async {
         // Retention has nothing to remove: no time passes.
