@@ -31,9 +31,10 @@ class Artifacts:
         self._dependencies: dict[str, list[Json]] = {node["id"]: node["deps"] for node in metadata["resolve"]["nodes"]}
         self._root: str = metadata["resolve"]["root"]
         self._folder = Path(metadata["target_directory"], "debug/deps")
-        self.products: list[str] = metadata["workspace_default_members"]
+        members: list[str] = metadata["workspace_default_members"]
+        self.products = [member for member in members if member in self._libraries]
         """The packages that programs can use."""
-        self.patches: list[str] = [member for member in metadata["workspace_members"] if member not in self.products]
+        self.patches: list[str] = [member for member in metadata["workspace_members"] if member not in members]
         """The packages that replace dependencies."""
 
     def library(self, package: str) -> Unit:

@@ -5,6 +5,7 @@ import os
 from collections import OrderedDict, defaultdict, deque
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence, ValuesView
 from datetime import date
+from functools import cache
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Annotated, Any, Generic, Literal, NamedTuple, TypeVar
@@ -209,8 +210,8 @@ def consumer(name: str, hint: Any) -> crane.Step:
     return worker.tool(take, name=f"take_{name}").step("b", value="${steps.a.output}")
 
 
-@pytest.fixture(scope="session")
-def plans() -> dict[str, list[Any]]:
+@cache
+def all_plans() -> dict[str, list[Any]]:
     """Defines the tools once, although a process of xdist may come back to this module."""
     plans = {f"written{n}": [producer(f"written{n}", hint, value)] for n, (hint, value, _) in enumerate(WRITTEN)}
     plans["missing"] = [producer("missing", list[Public], [{"error": "not found"}])]
@@ -224,7 +225,8 @@ def plans() -> dict[str, list[Any]]:
 
 
 @pytest.fixture(scope="module")
-def run(plans: dict[str, list[Any]]) -> Iterator[Callable[[str], crane.Run]]:
+def run() -> Iterator[Callable[[str], crane.Run]]:
+    plans = all_plans()
     with crane.testing.server(worker) as server, server.client() as client:
         yield lambda name: client.wait(client.submit(plans[name], input={"half": HALF}))
 
