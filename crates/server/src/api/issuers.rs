@@ -150,7 +150,7 @@ impl Issuers {
                 "the token needs extensions (crit) that this node lacks",
             ));
         }
-        let issuer = claims.text("iss").unwrap_or_default();
+        let issuer = claims.issuer();
         let provider = self.providers.iter().find(|known| known.is_at(issuer));
         let provider = provider.ok_or_else(|| {
             refuse(format!(

@@ -54,7 +54,14 @@ fn issuer(reader: &mut Reader, name: String) -> Option<Issuer> {
         name: section.text("name", "email".to_owned(), filled),
         groups: section.text("groups", "groups".to_owned(), filled),
         tenant: section.optional("tenant", filled, String::clone),
+        split_groups: section.boolean("split_groups", false),
+        ignore_case: section.boolean("ignore_case", false),
+        tenant_from_key: section.boolean("tenant_from_key", false),
     };
+    if claims.tenant_from_key && claims.tenant.is_none() {
+        let setting = format!("{place}.claims.tenant_from_key");
+        reader.complain(&setting, "has no effect, requires claims.tenant");
+    }
     let roles = roles(reader, &place);
     let given: Vec<Role> = roles.iter().map(|(_, role)| *role).collect();
     let starts = tokens::starts(reader, &place, "claims.tenant", &given);
@@ -81,6 +88,7 @@ fn issuer(reader: &mut Reader, name: String) -> Option<Issuer> {
 fn client(reader: &mut Reader, place: &str) -> Option<Client> {
     let mut section = reader.section(place);
     let id = section.optional("client_id", filled, String::clone);
+    let is_console = section.boolean("console", true);
     let hide = |secret: &Option<Hidden>| Json::from(secret.as_ref().map(|_| "***"));
     let secret = section.read("client_secret", None, secret, hide);
     let scopes = section.read("scopes", None, scopes, |scopes| Json::from(scopes.clone()));
@@ -90,7 +98,12 @@ fn client(reader: &mut Reader, place: &str) -> Option<Client> {
             reader.complain(&setting, "has no effect, requires client_id");
         }
     }
-    id.map(|id| Client { id, secret, scopes })
+    id.map(|id| Client {
+        id,
+        is_console,
+        secret,
+        scopes,
+    })
 }
 
 fn roles(reader: &mut Reader, place: &str) -> Vec<(String, Role)> {

@@ -15,7 +15,7 @@ pub(crate) struct Issuer {
     /// Without a slash at its end.
     pub(crate) url: String,
     pub(crate) audience: String,
-    /// Set if the console may sign in.
+    /// Set if the entry has a `client_id`.
     pub(crate) client: Option<Client>,
     pub(crate) claims: ClaimNames,
     /// Each group with a role that it gives.
@@ -27,10 +27,12 @@ pub(crate) struct Issuer {
     pub(crate) calls: Option<Arc<[ToolName]>>,
 }
 
-/// The console as its provider knows it.
+/// The console, or a service, as its provider knows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Client {
     pub(crate) id: String,
+    /// Whether the console offers to sign in with it.
+    pub(crate) is_console: bool,
     pub(crate) secret: Option<Hidden>,
     /// `None` leaves them to what the provider supports.
     pub(crate) scopes: Option<Vec<String>>,
@@ -43,6 +45,12 @@ pub(crate) struct ClaimNames {
     pub(crate) groups: String,
     /// Set if callers are bound.
     pub(crate) tenant: Option<String>,
+    /// Whether groups that come as one string are its words.
+    pub(crate) split_groups: bool,
+    /// Whether groups get their roles regardless of the case of ASCII letters.
+    pub(crate) ignore_case: bool,
+    /// Whether the tenant may be the one key of an object.
+    pub(crate) tenant_from_key: bool,
 }
 
 /// Checks the URL of an issuer, and returns it without a slash at its end.

@@ -27,9 +27,16 @@ pub(super) fn admit(
     let is_for = |entry: &&Issuer| {
         let mut given = claims.texts("aud");
         given.any(|given| entry.audiences().any(|own| own == given))
+            || (entry.client.as_ref()).is_some_and(|own| claims.client() == Some(own.id.as_str()))
     };
     let mut fitting: Vec<&Issuer> = entries.iter().filter(is_for).collect();
     if fitting.is_empty() {
+        if let Some(client) = claims.client() {
+            return Err(refuse(format!(
+                "the token has no audience (the claim aud), and its client_id \"{client:.200}\" is that of no entry \
+                 of api.issuers with its issuer"
+            )));
+        }
         let given = claims
             .get("aud")
             .map_or("missing".to_owned(), Value::to_string);
@@ -71,23 +78,38 @@ impl Issuer {
         std::iter::once(self.audience.as_str()).chain(client)
     }
 
+    fn groups<'c>(&self, claims: &'c Claims) -> Vec<&'c str> {
+        let claim = &self.claims.groups;
+        match claims.text(claim).filter(|_| self.claims.split_groups) {
+            Some(words) => words.split(' ').collect(),
+            None => claims.texts(claim).collect(),
+        }
+    }
+
     /// The widest role of a token and whether it also works, or why it has none.
     fn roles(&self, claims: &Claims) -> Result<(Role, bool), String> {
         let (name, claim) = (&self.name, &self.claims.groups);
         let problem = if claims.is_unverified(claim) {
-            "is an address that the provider has not verified"
+            "is an address that the provider has not verified".to_owned()
         } else {
-            let groups: BTreeSet<&str> = claims.texts(claim).collect();
+            let folded = |group: &str| match self.claims.ignore_case {
+                true => group.to_ascii_lowercase(),
+                false => group.to_owned(),
+            };
+            let groups: BTreeSet<String> = self.groups(claims).into_iter().map(folded).collect();
             let own = self.roles.iter();
-            let own = own.filter(|(group, _)| groups.contains(group.as_str()));
+            let own = own.filter(|(group, _)| groups.contains(&folded(group)));
             let own: Vec<Role> = own.map(|(_, role)| *role).collect();
             match (token::widest(&own), claims.get(claim)) {
                 (Some(roles), _) => return Ok(roles),
-                (None, Some(_)) => "has none of the groups that are listed there",
+                (None, Some(given)) => format!(
+                    "has none of the groups that are listed there; it is {:.300}",
+                    given.to_string()
+                ),
                 (None, None) if claims.is_elsewhere(claim) => {
-                    "is absent, since the provider has left it out for its size"
+                    "is absent, since the provider has left it out for its size".to_owned()
                 }
-                (None, None) => "is absent",
+                (None, None) => "is absent".to_owned(),
             }
         };
         Err(format!(
@@ -119,7 +141,13 @@ impl Issuer {
             }
             [Value::String(text)] => token::tenant(text),
             [Value::Number(number)] if !number.is_f64() => token::tenant(&number.to_string()),
-            _ => Err("must be one string or one whole number".to_owned()),
+            [Value::Object(by_name)] if self.claims.tenant_from_key && by_name.len() == 1 => {
+                token::tenant(by_name.keys().next().map_or("", String::as_str))
+            }
+            _ => Err(format!(
+                "must be one string or one whole number, or with claims.tenant_from_key an object with one key; it is {:.300}",
+                given.to_string()
+            )),
         };
         Ok(Some(Bound {
             tenant: tenant.map_err(|problem| reason(&problem))?,
@@ -132,7 +160,7 @@ impl Issuer {
         let counts = |name: &&str| {
             self.claims.tenant.is_none() || self.roles.iter().any(|(group, _)| group == name)
         };
-        let groups = claims.texts(&self.claims.groups).filter(counts);
+        let groups = self.groups(claims).into_iter().filter(counts);
         let groups: Vec<Arc<str>> = groups.filter_map(|name| check_group(name).ok()).collect();
         let is_limited = role == Role::Work || (also_works && role != Role::Admin);
         let shown = claims.text(&self.claims.name).unwrap_or(subject);

@@ -35,6 +35,20 @@ impl Claims {
         members.iter().filter_map(Value::as_str)
     }
 
+    /// The URL of its issuer. Google documents that it may leave out the scheme of its own.
+    pub(super) fn issuer(&self) -> &str {
+        match self.text("iss").unwrap_or_default() {
+            "accounts.google.com" => "https://accounts.google.com",
+            issuer => issuer,
+        }
+    }
+
+    /// The client of an access token that names no audience, as those of Cognito do.
+    pub(super) fn client(&self) -> Option<&str> {
+        let is_such = !self.0.contains_key("aud") && self.text("token_use") == Some("access");
+        self.text("client_id").filter(|_| is_such)
+    }
+
     /// Whether this is an address of which the provider says that anybody could have entered it.
     pub(super) fn is_unverified(&self, name: &str) -> bool {
         let is_false = |given: &Value| *given == false || *given == "false";
@@ -49,7 +63,7 @@ impl Claims {
 
     /// Checks the issuer and the times, and returns the subject and the expiry.
     pub(super) fn check(&self, issuer: &str, now: Timestamp) -> Result<(&str, Expiry), String> {
-        let given = self.text("iss").unwrap_or_default();
+        let given = self.issuer();
         if given != issuer {
             return Err(format!(
                 "the issuer of the token is \"{given:.200}\", and its provider's is \"{issuer}\""

@@ -13,6 +13,11 @@ use url::Url;
 
 use crate::token::issuer::{DISCOVERY, is_local_http, is_loopback};
 
+/// The media type of most documents.
+pub(super) const JSON: &str = "application/json";
+/// Those of a set of keys. Kubernetes offers only the second.
+const KEY_SET: &str = "application/json, application/jwk-set+json";
+
 /// What a provider says of itself. Those that only issue tokens to programs have no endpoints.
 #[derive(Debug, Deserialize)]
 pub(super) struct Discovery {
@@ -66,14 +71,15 @@ impl Http {
             keys: Vec<Value>,
         }
         let both = async {
-            let discovery: Discovery = self.get(&format!("{}{DISCOVERY}", self.issuer)).await?;
+            let address = format!("{}{DISCOVERY}", self.issuer);
+            let discovery: Discovery = self.get(&address, JSON).await?;
             let (found, own) = (&discovery.issuer, &self.issuer);
             if found.trim_end_matches('/') != own {
                 return Err(format!(
                     "the provider calls itself \"{found:.200}\", and the url is \"{own}\"; they must be the same"
                 ));
             }
-            let KeySet { keys } = self.get(&discovery.jwks_uri).await?;
+            let KeySet { keys } = self.get(&discovery.jwks_uri, KEY_SET).await?;
             Ok(Documents { discovery, keys })
         };
         let most = limits::ISSUER_TIMEOUT;
@@ -81,11 +87,11 @@ impl Http {
         fetched.map_err(|_| format!("the provider has not answered within {most:?}"))?
     }
 
-    async fn get<T: DeserializeOwned>(&self, address: &str) -> Result<T, String> {
+    async fn get<T: DeserializeOwned>(&self, address: &str, accept: &str) -> Result<T, String> {
         let mut url = self.address(address)?;
         for _ in 0..=limits::ISSUER_REDIRECTS {
             let failed = |problem: String| format!("GET {url}: {problem}");
-            let response = send(self.request(Method::GET, &url)?)
+            let response = send(self.request(Method::GET, &url, accept)?)
                 .await
                 .map_err(failed)?;
             let status = response.status();
@@ -102,7 +108,12 @@ impl Http {
     }
 
     /// A request to an [`Self::address`]. It follows no redirect.
-    pub(super) fn request(&self, method: Method, url: &Url) -> Result<RequestBuilder, String> {
+    pub(super) fn request(
+        &self,
+        method: Method,
+        url: &Url,
+        accept: &str,
+    ) -> Result<RequestBuilder, String> {
         let (is_local, is_plain) = (is_loopback(url), is_local_http(url));
         let client =
             self.clients[usize::from(is_local) + usize::from(is_plain)].get_or_init(|| {
@@ -124,7 +135,7 @@ impl Http {
                 })
             });
         let request = client.as_ref()?.request(method, url.clone());
-        Ok(request.header(ACCEPT, "application/json"))
+        Ok(request.header(ACCEPT, accept))
     }
 }
 

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use crane_core::limits;
 use jsonwebtoken::jwk::{Jwk, KeyOperations, PublicKeyUse};
 use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, Header, Validation};
@@ -22,7 +24,7 @@ pub(super) struct Key {
 impl Key {
     /// `None` for a key of an unknown kind, a shared secret, or a key for another purpose.
     fn read(written: &Value) -> Option<Self> {
-        let jwk = Jwk::deserialize(written).ok()?;
+        let jwk = Jwk::deserialize(&canonical(written)?).ok()?;
         let decoding = DecodingKey::from_jwk(&jwk).ok()?;
         let purpose = jwk.common.public_key_use.as_ref();
         let operations = jwk.common.key_operations.as_ref();
@@ -56,6 +58,20 @@ impl Key {
             && only.is_none_or(|only| only == algorithm.into())
             && jsonwebtoken::decode::<IgnoredAny>(token, &self.decoding, &signature_only).is_ok()
     }
+}
+
+/// A key with its numbers as RFC 7518 writes them. Some libraries pad the base64, or put a zero byte before a modulus.
+fn canonical(written: &Value) -> Option<Value> {
+    let mut key = written.clone();
+    // Coordinates have a fixed length.
+    for (name, is_shortest) in [("n", true), ("e", true), ("x", false), ("y", false)] {
+        if let Some(Value::String(text)) = key.get_mut(name) {
+            let bytes = URL_SAFE_NO_PAD.decode(text.trim_end_matches('=')).ok()?;
+            let zeros = bytes.iter().take_while(|byte| is_shortest && **byte == 0);
+            *text = URL_SAFE_NO_PAD.encode(&bytes[zeros.count()..]);
+        }
+    }
+    Some(key)
 }
 
 /// The usable keys of a provider.

@@ -36,11 +36,12 @@ struct Exchanged {
 }
 
 impl Issuers {
-    /// The entries with a client, each with its name and its provider.
+    /// The entries with a client for the console, each with its name and its provider.
     fn clients(&self) -> impl Iterator<Item = (&str, &Client, &Provider)> {
         self.providers.iter().flat_map(|provider| {
             provider.entries.iter().filter_map(move |entry| {
-                Some((entry.name.as_str(), entry.client.as_ref()?, &**provider))
+                let client = entry.client.as_ref().filter(|client| client.is_console)?;
+                Some((entry.name.as_str(), client, &**provider))
             })
         })
     }
@@ -62,7 +63,8 @@ impl Issuers {
     pub(crate) async fn sign_in(&self, name: &str, code: &SignInCode) -> Result<String, ApiError> {
         let found = self.clients().find(|(own, ..)| *own == name);
         let (_, client, provider) = found.ok_or_else(|| {
-            let detail = format!("api.issuers has no entry \"{name:.80}\" with a client_id");
+            let detail =
+                format!("api.issuers has no entry \"{name:.80}\" with a client_id for the console");
             ApiError::new(ErrorType::NotFound, detail)
         })?;
         let _permit = provider.sign_ins.try_acquire().map_err(|_| {
@@ -81,7 +83,7 @@ impl Issuers {
         let token = id_token(exchanged, client)?;
         let is_own = Claims::read(token.as_bytes()).is_some_and(|claims| {
             claims.text("nonce") == Some(code.nonce.as_str())
-                && claims.text("iss") == Some(published.discovery.issuer.as_str())
+                && claims.issuer() == published.discovery.issuer
                 && claims.texts("aud").any(|audience| audience == client.id)
         });
         if !is_own {
@@ -128,7 +130,7 @@ async fn exchange(
     let endpoint = discovery.token_endpoint.as_deref();
     let endpoint = endpoint.ok_or("the provider names no token_endpoint")?;
     let url = provider.http.address(endpoint)?;
-    let request = provider.http.request(Method::POST, &url)?;
+    let request = provider.http.request(Method::POST, &url, http::JSON)?;
     let failed = |problem: String| format!("POST {url}: {problem}");
     let response = http::send(with_form(request, discovery, client, code)).await;
     let response = response.map_err(failed)?;

@@ -78,6 +78,9 @@ fn entry() -> Issuer {
             name: "email".to_owned(),
             groups: "groups".to_owned(),
             tenant: None,
+            split_groups: false,
+            ignore_case: false,
+            tenant_from_key: false,
         },
         roles: vec![("staff".to_owned(), Role::Read)],
         starts: Arc::default(),
@@ -105,12 +108,14 @@ impl Bench {
             fetches: Arc::default(),
         };
         let (keys, fetches) = (Arc::clone(&bench.keys), Arc::clone(&bench.fetches));
+        let url = entries[0].url.clone();
         bench.issuers.start_with(move |_| {
+            let url = url.clone();
             fetches.fetch_add(1, Ordering::Relaxed);
             let keys = keys.lock().unwrap().clone();
             async move {
                 sleep(LATENCY).await;
-                let discovery = json!({ "issuer": URL, "jwks_uri": URL });
+                let discovery = json!({ "issuer": url, "jwks_uri": url });
                 let discovery = serde_json::from_value(discovery).unwrap();
                 let documents = keys.map(|keys| http::Documents { discovery, keys });
                 documents.ok_or_else(|| "connection refused".to_owned())
@@ -252,5 +257,27 @@ fn only_a_provider_without_tls_may_name_an_address_without_it() {
     assert!(secure.address(local).is_err());
     for address in ["http://keys.example.com/", "javascript:alert(1)", "/keys"] {
         assert!(secure.address(address).is_err() && plain.address(address).is_err());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_google_may_leave_out_its_scheme() {
+    let url = "https://accounts.google.com".to_owned();
+    let (bench, signer) = Bench::with(&[Issuer { url, ..entry() }]).await;
+    let of = |issuer: &str| signer.token(&json!({ "iss": issuer }));
+    let short = bench.verify(&of("accounts.google.com")).await.unwrap();
+    let long = bench.verify(&of("https://accounts.google.com")).await;
+    assert_eq!(short.caller.name, long.unwrap().caller.name);
+    for other in [
+        "http://accounts.google.com",
+        "accounts.google.com/",
+        "google.com",
+    ] {
+        bench.refuses(&of(other), 401, "no entry").await;
+    }
+    let (bench, signer) = Bench::with(&[entry()]).await;
+    for other in ["accounts.google.com", URL.trim_start_matches("https://")] {
+        let token = signer.token(&json!({ "iss": other }));
+        bench.refuses(&token, 401, "no entry").await;
     }
 }
