@@ -204,8 +204,8 @@ pub fn main(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
 
 /// Starts logging, except for a server: its configuration, which is read later, sets the log up.
 fn start_logging(cli: &Cli) -> Result<(), telemetry::Error> {
-    // The live view reports failed undos.
-    let quiet = format!("{DEFAULT_FILTER},crane_actors::undo=error");
+    // The live view reports failed undos, unknown outcomes and held runs.
+    let quiet = format!("{DEFAULT_FILTER},crane_actors::undo=error,crane_actors::incident=error");
     let default = match cli.command {
         Command::Serve(_) => return Ok(()),
         // `--log` is one of the settings that this command checks.

@@ -66,7 +66,7 @@ pub use observe::{activity, metrics, supervision};
 pub use ports::{links, planner, secrets, spans, tool};
 pub use run::conversations;
 pub use runtime::{Leased, Options, Owning, Restore, Runtime};
-pub use support::{clock, files, memory, payloads};
+pub use support::{clock, files, memory, payloads, supervised};
 pub use triggers::{hooks, notify, passes, schedules, stored_plans};
 
 // These stand in public folders, where `pub mod` would give each a second public path.

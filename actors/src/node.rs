@@ -13,6 +13,7 @@
 pub(crate) mod error;
 mod journal;
 pub mod probe;
+pub(crate) mod scrape;
 pub(crate) mod wiring;
 
 use std::collections::HashMap;

@@ -262,8 +262,10 @@ impl Actor for RunActor {
         mut args: Box<RunArgs>,
     ) -> Result<Kept, ActorProcessingErr> {
         args.run.make_spans(args.services.spans.is_some());
+        args.services.texts.forget_after(args.run.id, args.run.seq);
         let tools = args.services.tools.known();
         args.run.use_catalog(tools.set.clone());
+        args.run.leave_task_timeouts();
         let depth = &args.services.metrics.kind(ActorKind::Run).depth;
         let queues = &args.services.tasks;
         let has_tasks = queues.is_used() && queues.lock().tasks_of(args.run.id).next().is_some();

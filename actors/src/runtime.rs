@@ -48,6 +48,7 @@ use crate::mail::follow::{Follower, ProgressReader, Tail};
 use crate::mail::runs::Runs;
 use crate::mail::shards::{ShardMsg, Shards};
 use crate::node::probe::Prober;
+use crate::node::scrape::StoreScraper;
 use crate::node::wiring;
 use crate::node::{NodeArgs, NodeMsg, NodeSupervisor, unfinished_by_shard};
 use crate::observe::mailbox::Mailbox;
@@ -81,6 +82,7 @@ pub struct Runtime {
     shards: Arc<Shards>,
     node: Mailbox<NodeMsg>,
     prober: Arc<Prober>,
+    scraper: Arc<StoreScraper>,
     /// A permit for each fork whose source is being read.
     forks: Arc<tokio::sync::Semaphore>,
     fatal: watch::Receiver<Option<Arc<str>>>,
@@ -154,6 +156,7 @@ impl Runtime {
             shards,
             node,
             prober: Arc::default(),
+            scraper: Arc::default(),
             forks: Arc::new(tokio::sync::Semaphore::new(limits::PARALLEL_FORKS)),
             fatal,
             unfinished: count,

@@ -18,6 +18,7 @@
 
 mod activation;
 mod admission;
+mod adoption;
 mod closing;
 mod ownership;
 mod queue;
@@ -41,6 +42,7 @@ use crate::observe::mailbox::{Mail, Mailbox};
 use crate::observe::metrics::ActorKind;
 use crate::step::services::{ActorGuard, Services};
 use crate::support::term::{ShardTerm, UnderWay};
+use adoption::Adoptions;
 use closing::Closing;
 use queue::Queue;
 use timers::Timers;
@@ -121,6 +123,7 @@ pub(crate) struct ShardState {
     pending: Queue,
     budgets: HashMap<RunId, RestartIntensity>,
     closings: Vec<Closing>,
+    adoptions: Adoptions,
 }
 
 impl ShardState {
@@ -157,12 +160,16 @@ impl Actor for RunShard {
             pending: Queue::new(slots, Arc::new(recipient)),
             budgets: HashMap::new(),
             closings: Vec::new(),
+            adoptions: Adoptions::new(),
         };
         if let Some(inherited) = args.inherited {
             state.hold_all();
             for run in inherited {
                 state.take_up(&run);
             }
+            let terms = state.held.iter().flatten();
+            let fences = Vec::from_iter(terms.map(|term| term.fence()));
+            state.listed(&fences);
         }
         Ok(state)
     }
@@ -193,6 +200,7 @@ impl Actor for RunShard {
             ShardMsg::Resume(run) => state.resume(run),
             ShardMsg::Owned => state.reconcile(),
             ShardMsg::Restored(runs) => state.restored(runs),
+            ShardMsg::Listed(fences) => state.listed(&fences),
             ShardMsg::Loaded(run, epoch, result) => activation = state.loaded(run, epoch, *result),
             ShardMsg::Slot(run, permit) => state.got_slot(run, permit),
             ShardMsg::SetTimer(run, epoch, at, share) => state.set_timer(run, epoch, at, share),

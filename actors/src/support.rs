@@ -13,4 +13,5 @@ pub mod payloads;
 pub(crate) mod random;
 pub(crate) mod services;
 pub(crate) mod shared_rows;
+pub mod supervised;
 pub(crate) mod term;

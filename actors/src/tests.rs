@@ -31,6 +31,7 @@ mod quick_steps;
 mod shared;
 pub(crate) mod slots;
 mod supervision;
+mod task_panics;
 mod text;
 mod threads;
 mod tools;

@@ -19,6 +19,7 @@ mod files;
 mod held;
 mod hiding;
 pub(crate) mod intake;
+pub mod late;
 mod proxy;
 mod relayed;
 pub(crate) mod results;

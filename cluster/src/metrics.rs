@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crane_core::NodeName;
 use metrics::{
     Counter, Gauge, Histogram, Unit, counter, describe_counter, describe_gauge, describe_histogram,
     gauge, histogram,
@@ -61,6 +62,7 @@ pub(crate) struct OwnershipMetrics {
     placed: [Counter; Reason::ALL.len()],
     owned: Gauge,
     takeover: Histogram,
+    pub(crate) leases_lost: Counter,
 }
 
 impl OwnershipMetrics {
@@ -71,6 +73,7 @@ impl OwnershipMetrics {
             placed,
             owned: gauge!("crane_shards_owned"),
             takeover: histogram!("crane_takeover_seconds"),
+            leases_lost: counter!("crane_leases_lost_total"),
         }
     }
 
@@ -89,6 +92,17 @@ impl OwnershipMetrics {
         self.owned
             .set(f64::from(u32::try_from(shards).unwrap_or(u32::MAX)));
     }
+}
+
+/// Shows for how long some shards have had no owner that this node can reach.
+pub fn show_unowned(time: Duration) {
+    gauge!("crane_shards_unowned_seconds").set(time);
+}
+
+/// Shows for how long this node has not reached another. Both use the same label, so that a rule can match them.
+pub fn show_link(me: &NodeName, other: &NodeName, down: Duration) {
+    let link = format!("{}/{}", me.min(other), me.max(other));
+    gauge!("crane_cluster_link_down_seconds", "link" => link).set(down);
 }
 
 /// Describes the metrics of this crate to the exporter.
@@ -124,5 +138,18 @@ pub fn describe() {
     describe_gauge!(
         "crane_shards_owned",
         "Shards that this node owns, out of 512."
+    );
+    describe_gauge!(
+        "crane_shards_unowned_seconds",
+        "For how long some shards have had no owner that this node can reach, or 0."
+    );
+    describe_gauge!(
+        "crane_cluster_link_down_seconds",
+        "For how long this node has not reached another that has not left, or 0. Labels: link \
+         (the names of both)."
+    );
+    describe_counter!(
+        "crane_leases_lost_total",
+        "Leases that this node has lost, each with all of its shards."
     );
 }

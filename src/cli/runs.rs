@@ -78,7 +78,7 @@ pub(super) enum Command {
     /// End the run's next sleep, timeout of a wait, or backoff now
     SkipTimer(One),
     /// Repeat the undos that have failed in a failed or cancelled run
-    Undo(control::Ending),
+    Undo(control::Undo),
     /// Continue a failed or cancelled run; completed steps do not run again
     ///
     /// A call that got no answer may have had its effect. It is repeated with the same idempotency key.

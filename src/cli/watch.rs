@@ -18,7 +18,9 @@ use super::screen::Screen;
 use super::target::Target;
 use crate::output;
 
-pub(super) use advice::{print_unknown_calls, unknown_outcomes, with_flags};
+pub(super) use advice::{
+    print_late_results, print_unknown_calls, returned_undo, unknown_outcomes, with_flags,
+};
 pub(super) use repeats::{names, steps};
 
 /// The option that a command needs to execute a workflow in its own process.

@@ -80,7 +80,20 @@ pub(crate) fn check(
     }
     let journaled = journaled(&seen.events, &mut wrong);
     let tally = effects(&seen.effects, &journaled, disturbances, &mut wrong);
+    if !wrong.is_empty() {
+        print_lost_leases(fleet);
+    }
     (wrong, tally)
+}
+
+/// A lease that is lost outside of all disturbances repeats effects, too.
+fn print_lost_leases(fleet: &Fleet) {
+    for node in &fleet.nodes {
+        let log = std::fs::read_to_string(node.log()).unwrap_or_default();
+        for line in log.lines().filter(|line| line.contains("lost the lease")) {
+            println!("{line}");
+        }
+    }
 }
 
 fn seq_of(run: &Value) -> Option<(&str, u64)> {

@@ -7,7 +7,7 @@
 //! | loss of the replicated store's leader or majority for longer than a lease | of the node it happens to |
 //! | kill, pause or isolation of the leader, a wiped disk | of that node: the others keep their leases |
 //! | kill or power loss of all nodes, pause of a majority | of every node |
-//! | what is shorter than a lease or between nodes alone, restarts in order, strangers | nobody's |
+//! | what lasts a quarter of a lease or is between nodes alone, restarts in order, strangers | nobody's |
 
 use std::net::Ipv4Addr;
 use std::thread;
@@ -113,7 +113,8 @@ impl Nemesis {
     /// Does it, and puts everything right again.
     pub(crate) fn act(&mut self, act: Act, fleet: &mut Fleet) {
         let lease = fleet.shape.lease;
-        let (short, long) = (lease * 2 / 5, lease * 5 / 3);
+        // The last renewal may be a quarter of a lease old, so this leaves half a lease for stalls of the machine.
+        let (short, long) = (lease / 4, lease * 5 / 3);
         let victim = self.victim(act, fleet);
         let from = Instant::now();
         let disturbed: Vec<usize> = match act {

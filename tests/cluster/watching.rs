@@ -78,12 +78,20 @@ fn selects_by_a_wait_that_only_the_owner_knows() {
     };
     let retry = json!({"max_attempts": 2, "initial": "24h", "max": "24h"});
     let plan = json!({"steps": [{"id": "a", "tool": "fail", "input": {}, "retry": retry}]});
-    let run = post(&fleet.nodes[0], "/runs", json!({ "plan": plan }));
-    let with_name = |is_owner: bool| {
-        let mut nodes = fleet.nodes.iter();
-        nodes.find(|node| (run["node"] == node.name) == is_owner)
+    // The node with more shards may still be giving some away, and a breaker does not move with a run.
+    let shards = fleet.shards();
+    let taker = usize::from(shards[1] < shards[0]);
+    let (owner, other) = (&fleet.nodes[taker], &fleet.nodes[1 - taker]);
+    let submit = |_| {
+        let run = post(owner, "/runs", json!({ "plan": plan }));
+        if run["node"] == owner.name {
+            return Some(run);
+        }
+        let path = format!("/api/v1/runs/{}", run["run_id"].as_str().unwrap());
+        wire::ask(other.api(), "DELETE", &path, &[], "").unwrap();
+        None
     };
-    let (owner, other) = (with_name(true).unwrap(), with_name(false).unwrap());
+    let run = (0..100).find_map(submit).unwrap();
     let is_listed =
         |kind: &str| get(other, &format!("/runs?waiting_for={kind}"))[0]["run_id"] == run["run_id"];
     let preview = |kind: &str| {

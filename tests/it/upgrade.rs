@@ -11,6 +11,7 @@ mod chats;
 mod customers;
 mod evaluations;
 pub(crate) mod format1;
+mod late_results;
 mod release_168b84c5;
 mod release_40949179;
 mod reports;

@@ -18,19 +18,19 @@ mod tests;
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
-use crane_core::Timestamp;
 use crane_core::cap::{self, Cap, Demand, Obstacle, Resource, Shortage, Subject};
 use crane_core::limits;
 use crane_core::tenant::{Share, Tenant};
-use crane_store::RunStore;
+use crane_core::{ShardId, Timestamp};
 use crane_store::tables::CAPS as TABLE;
+use crane_store::{Fence, RunStore};
 use metrics::{Counter, counter, gauge};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use crate::support::background::background;
 use crate::support::clock::Clock;
 use crate::support::shared_rows::SharedRows;
+use crate::support::supervised::{contained, fail_point, supervised};
 use crate::support::term::ShardTerm;
 pub(crate) use loan::{Lender, Line, Place};
 use loan::{Loan, Places};
@@ -89,19 +89,22 @@ impl Caps {
     pub(crate) fn start(&self, weights: impl Fn(&Tenant) -> u32 + Send + Sync + 'static) {
         let _ = self.0.weights.set(Box::new(weights));
         let (weak, has_work) = (Arc::downgrade(&self.0), self.0.has_work.clone());
-        let mut changes = self.0.rows.changes();
-        background(async move {
-            while let Some(next) = weak.upgrade().map(|inner| Self(inner).step()) {
-                let alarm = async {
-                    match next {
-                        Some(at) => tokio::time::sleep_until(at).await,
-                        None => std::future::pending().await,
+        let changes = self.0.rows.changes();
+        supervised("caps", move || {
+            let (weak, has_work, mut changes) = (weak.clone(), has_work.clone(), changes.clone());
+            async move {
+                while let Some(next) = weak.upgrade().map(|inner| Self(inner).step()) {
+                    let alarm = async {
+                        match next {
+                            Some(at) => tokio::time::sleep_until(at).await,
+                            None => std::future::pending().await,
+                        }
+                    };
+                    tokio::select! {
+                        () = has_work.notified() => {}
+                        () = alarm => {}
+                        changed = changes.changed() => if changed.is_err() { return },
                     }
-                };
-                tokio::select! {
-                    () = has_work.notified() => {}
-                    () = alarm => {}
-                    changed = changes.changed() => if changed.is_err() { return },
                 }
             }
         });
@@ -112,9 +115,12 @@ impl Caps {
         let (mut state, now) = self.lock();
         state.holder.advance(now);
         let is_owner = state.exchange_here(now);
-        let (woken, next) = (state.take_woken(), state.next_change(now));
+        fail_point("caps");
+        let next = state.next_change(now);
         self.0.expired.increment(state.holder.take_expired());
         let has_report = !is_owner && state.holder.has_news();
+        // Last, so that a panic leaves the waiters in the state.
+        let woken = state.take_woken();
         drop(state);
         if is_owner {
             self.0.has_nudges.notify_one();
@@ -122,7 +128,9 @@ impl Caps {
             self.0.has_report.notify_one();
         }
         for (tenant, wakers) in woken {
-            wakers.iter().for_each(|waker| waker(&tenant));
+            for waker in wakers {
+                contained("caps", || waker(&tenant));
+            }
         }
         next.map(|at| self.0.started + at.since(Timestamp::default()))
     }
@@ -141,11 +149,40 @@ impl Caps {
 
     /// This node has begun to own a shard.
     pub(crate) fn own(&self, term: Arc<ShardTerm>) {
+        let (mut state, now) = self.lock();
+        let until = now.after(limits::CAP_ADOPTION);
+        state.adopting.insert(term.shard(), (term.clone(), until));
         if term.shard() == cap::SHARD {
-            let (mut state, now) = self.lock();
             state.own(term, self.0.clock.now(), now);
             self.0.has_work.notify_one();
         }
+    }
+
+    /// All tasks that workers hold in a shard of this node have their places.
+    pub(crate) fn count_shard(&self, fence: Fence) {
+        let (mut state, _) = self.lock();
+        state.holder.count_shard(fence.shard, fence.epoch);
+        if (state.adopting.get(&fence.shard)).is_some_and(|(term, _)| term.fence() == fence) {
+            state.adopting.remove(&fence.shard);
+        }
+        drop(state);
+        if !self.is_empty() {
+            self.nudge();
+            self.0.has_work.notify_one();
+        }
+    }
+
+    /// This node does not own a shard any more, and hands its tasks over.
+    pub(crate) fn lose_shard(&self, shard: ShardId) {
+        let (mut state, now) = self.lock();
+        state.holder.lose_shard(shard, now);
+    }
+
+    /// Whether workers may hold tasks of this node that it has yet to count.
+    pub(crate) fn is_adopting(&self) -> bool {
+        let (mut state, now) = self.lock();
+        (state.adopting).retain(|_, (term, until)| !term.is_over() && now < *until);
+        !state.adopting.is_empty()
     }
 
     /// Whether there are no caps. It takes no lock.

@@ -131,7 +131,7 @@ impl Gate {
         now: Timestamp,
         caps: impl FnOnce() -> Result<Option<CapPermit>, CapBlocked>,
     ) -> Result<Passed, Blocked> {
-        self.used_at = now;
+        self.note_use(now);
         self.end_pause(now);
         self.breaker.advance(now);
         let is_open = self.breaker.state() == State::Open;
@@ -158,6 +158,27 @@ impl Gate {
             number: self.rate.take(tokens, now),
             caps,
         })
+    }
+
+    /// If the clock was set back since the last call, the times that hold calls back move with it.
+    fn note_use(&mut self, now: Timestamp) {
+        let back = std::mem::replace(&mut self.used_at, now).since(now);
+        // Callers read the clock before they get the lock, so their times are not quite in order.
+        if back < Duration::from_secs(10) {
+            return;
+        }
+        let mut snapshot = self.breaker.snapshot();
+        for time in [
+            &mut self.paused_until,
+            &mut snapshot.open_until,
+            &mut snapshot.asked_until,
+        ] {
+            *time = time.map(|time| time.before(back));
+        }
+        self.breaker = Breaker::restore(self.breaker.policy().clone(), self.seed, &snapshot, now);
+        if let Some(quota) = self.rate.quota_mut() {
+            quota.set_back(back);
+        }
     }
 
     /// Counts a call that begins to wait.

@@ -85,6 +85,16 @@ impl Quota {
         }
     }
 
+    /// Follows a clock that was set back.
+    pub(super) fn set_back(&mut self, by: Duration) {
+        let others = [&mut self.closed_until, &mut self.used_until]
+            .into_iter()
+            .flatten();
+        for until in self.window.iter_mut().map(|(until, _)| until).chain(others) {
+            *until = until.before(by);
+        }
+    }
+
     /// Counts a request, and returns its number.
     pub(super) fn take(&mut self, tokens: u64, now: Timestamp) -> usize {
         self.recount(None, Some(tokens));

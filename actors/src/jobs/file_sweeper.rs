@@ -3,50 +3,57 @@
 //! The nodes of a cluster share that work: each sweeps the tables whose numbers are those of its shards.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use crane_core::file::{FileId, files_in};
-use crane_core::{ShardId, limits};
+use crane_core::{ShardId, Timestamp, limits};
 use crane_store::files::{Survey, SweepTimes, TABLES};
 use crane_store::tables::PLANS;
 use crane_store::{RowQuery, RunStore};
+use tokio::sync::watch;
 
-use crate::support::background::background;
 use crate::support::error::ReadError;
+use crate::support::supervised::{fail_point, supervised};
 use crate::tools::services::Services;
 use crate::triggers::stored_plans;
 
 /// Sweeps for as long as the node lives. Call it before the first upload.
 pub(crate) fn start_sweeping(services: &Arc<Services>) {
-    let now = services.clock.now();
-    // On a node that is alone, every upload from before its start is abandoned.
-    let mut first = services.lease.is_none().then_some(SweepTimes {
-        now,
-        abandoned_before: now,
+    let alone_since = services.lease.is_none().then(|| services.clock.now());
+    let (services, uploads) = (Arc::downgrade(services), services.uploads.subscribe());
+    supervised("file sweeper", move || {
+        keep_sweeping(services.clone(), uploads.clone(), alone_since)
     });
-    let (is_alone, mut uploads) = (first.is_some(), services.uploads.subscribe());
-    let services = Arc::downgrade(services);
-    background(async move {
-        if !is_alone {
-            tokio::time::sleep(limits::FIRST_FILE_SWEEP).await;
+}
+
+async fn keep_sweeping(
+    services: Weak<Services>,
+    mut uploads: watch::Receiver<()>,
+    mut alone_since: Option<Timestamp>,
+) {
+    let is_alone = alone_since.is_some();
+    if !is_alone {
+        tokio::time::sleep(limits::FIRST_FILE_SWEEP).await;
+    }
+    while let Some(services) = services.upgrade().filter(|node| !node.is_stopping()) {
+        let mut times = SweepTimes::at(services.clock.now());
+        // On a node that is alone, every upload from before its start is abandoned.
+        times.abandoned_before = alone_since.take().unwrap_or(times.abandoned_before);
+        fail_point("file sweeper");
+        let swept = sweep(&services, times).await;
+        match &swept {
+            Ok(None | Some(0)) => {}
+            Ok(Some(files)) => tracing::info!(files, "retention removed files"),
+            Err(_) if services.is_stopping() => {}
+            Err(error) => tracing::warn!(%error, "retention of files waits for its next turn"),
         }
-        while let Some(services) = services.upgrade().filter(|node| !node.is_stopping()) {
-            let usual = SweepTimes::at(services.clock.now());
-            let swept = sweep(&services, first.take().unwrap_or(usual)).await;
-            match &swept {
-                Ok(None | Some(0)) => {}
-                Ok(Some(files)) => tracing::info!(files, "retention removed files"),
-                Err(_) if services.is_stopping() => {}
-                Err(error) => tracing::warn!(%error, "retention of files waits for its next turn"),
-            }
-            drop(services);
-            // Only its own uploads bring files to a node that is alone, so it needs no timer until then.
-            if is_alone && matches!(swept, Ok(None)) && uploads.changed().await.is_err() {
-                return;
-            }
-            tokio::time::sleep(limits::FILE_SWEEP).await;
+        drop(services);
+        // Only its own uploads bring files to a node that is alone, so it needs no timer until then.
+        if is_alone && matches!(swept, Ok(None)) && uploads.changed().await.is_err() {
+            return;
         }
-    });
+        tokio::time::sleep(limits::FILE_SWEEP).await;
+    }
 }
 
 /// One sweep; returns how many files it has removed, or `None` if there were none to look at.
@@ -54,6 +61,9 @@ pub(crate) async fn sweep(
     services: &Services,
     times: SweepTimes,
 ) -> Result<Option<usize>, ReadError> {
+    if services.clock.is_in_doubt() {
+        return Ok(Some(0));
+    }
     let store = services.store.as_ref();
     let (mut in_plans, mut removed) = (None, 0);
     for number in 0..TABLES {

@@ -4,7 +4,7 @@ use std::sync::{Arc, PoisonError, RwLock, Weak};
 
 use crane_core::tenant::Share;
 use crane_core::{Epoch, Run, RunId, ShardId, Timestamp};
-use crane_store::Unfinished;
+use crane_store::{Fence, Unfinished};
 use ractor::ActorId;
 use tokio::sync::oneshot;
 
@@ -124,6 +124,8 @@ pub(crate) enum ShardMsg {
     Owned,
     /// Unfinished runs of the store, each with the epoch in which it was read.
     Restored(Vec<(Epoch, Unfinished)>),
+    /// All unfinished runs of these terms were sent.
+    Listed(Vec<Fence>),
     /// A run was read from the store.
     Loaded(RunId, Epoch, Box<Result<Option<LoadedRun>, LoadError>>),
     /// The slot for which this run has waited.

@@ -13,6 +13,7 @@
 
 pub(crate) mod count;
 mod describe;
+mod incidents;
 mod kinds;
 pub(crate) mod models;
 pub(crate) mod planner;
@@ -24,7 +25,7 @@ use crane_core::budget::BudgetKind;
 use crane_core::event::{Event, WaitKind};
 use crane_core::run::OpenWaits;
 use crane_core::tool::ErrorKind;
-use crane_core::{Record, RunStatus, Timestamp};
+use crane_core::{Record, Run, RunStatus, Timestamp};
 use metrics::{Counter, Gauge, Histogram, counter, gauge, histogram};
 
 use count::{Count, Mean};
@@ -194,6 +195,7 @@ struct EventCounts {
     /// By [`BudgetKind`].
     exhausted: [Counter; 5],
     warnings: warnings::WarningCounts,
+    incidents: incidents::Incidents,
     finished: [(Count, Histogram); 3],
 }
 
@@ -204,6 +206,7 @@ impl EventCounts {
             exhausted: BudgetKind::ALL
                 .map(|kind| counter!("crane_budget_exhausted_total", "kind" => kind.as_str())),
             warnings: warnings::WarningCounts::new(),
+            incidents: incidents::Incidents::new(),
             finished: OUTCOMES.map(|outcome| {
                 (
                     Count::new(counter!("crane_runs_finished_total", "outcome" => outcome)),
@@ -219,6 +222,7 @@ impl RuntimeMetrics {
         for reason in ["overlap", "missed", "refused"] {
             counter!("crane_schedule_skipped_total", "reason" => reason).increment(0);
         }
+        crate::support::supervised::failures().increment(0);
         describe();
         let plain = |metric: &'static str| {
             let counter = counter!(metric);
@@ -265,10 +269,9 @@ impl RuntimeMetrics {
         &self.kinds[kind as usize]
     }
 
-    /// Counts events of a run that have become durable; `created_at` is when it was accepted. Nothing
-    /// else counts runs, so that those that are finished are always those that were submitted or
-    /// reopened, without those that are not finished.
-    pub(crate) fn count(&self, records: &[Record], created_at: Timestamp) {
+    /// Counts events of a run that have become durable. Nothing else counts runs, so that those that are finished are
+    /// always those that were submitted or reopened, without those that are not finished.
+    pub(crate) fn count(&self, run: &Run, records: &[Record]) {
         for record in records {
             let ended = match &record.event {
                 Event::RunAccepted(_) => {
@@ -292,10 +295,11 @@ impl RuntimeMetrics {
                 Event::RunCancelled => 2,
                 other => {
                     self.events.warnings.count(&other.warnings());
+                    self.events.incidents.note(run, record);
                     continue;
                 }
             };
-            let took = record.at.since(created_at);
+            let took = record.at.since(run.created_at);
             let (count, duration) = &self.events.finished[ended];
             count.one();
             duration.record(took);
@@ -355,9 +359,15 @@ impl RuntimeMetrics {
         }
     }
 
-    /// Brings the recorder up to date. `shards` is how many messages wait for shards, `count` returns
-    /// how many runs there are with a status.
-    pub(crate) fn show(&self, shards: u64, count: impl Fn(RunStatus) -> usize) {
+    /// Shows the unfinished runs to the recorder; `count` returns how many runs there are with a status.
+    pub(crate) fn show_runs(&self, count: impl Fn(RunStatus) -> usize) {
+        for (status, gauge) in UNFINISHED.into_iter().zip(&self.unfinished) {
+            gauge.set(count(status) as f64);
+        }
+    }
+
+    /// Brings the recorder up to date. `shards` is how many messages wait for shards.
+    pub(crate) fn show(&self, shards: u64) {
         for kind in ActorKind::ALL {
             let metrics = self.kind(kind);
             metrics.show(match kind {
@@ -369,9 +379,6 @@ impl RuntimeMetrics {
                 | ActorKind::Run
                 | ActorKind::Step => metrics.depth.get(),
             });
-        }
-        for (status, gauge) in UNFINISHED.into_iter().zip(&self.unfinished) {
-            gauge.set(count(status) as f64);
         }
         self.unknown_tool.show();
         self.local_steps.show();

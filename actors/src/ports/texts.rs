@@ -10,6 +10,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::ops::RangeInclusive;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crane_core::{Address, Attempt, RunId, Seq, StepIndex, limits};
@@ -32,6 +33,7 @@ pub(crate) struct AttemptText {
     /// The number of its first piece, if a worker streams it: the next owner of a run has only the later pieces.
     pub(crate) first: u64,
     text: Mutex<String>,
+    has_ended: AtomicBool,
 }
 
 impl AttemptText {
@@ -97,6 +99,7 @@ impl Texts {
             step,
             attempt,
             text: Mutex::default(),
+            has_ended: AtomicBool::new(false),
         });
         lock(&self.table).all.insert(id, text.clone());
         TextWriter(Some(OpenText {
@@ -129,6 +132,18 @@ impl Texts {
         first.is_some_and(|(id, _)| id.0 == run)
     }
 
+    /// Forgets the ended texts of attempts that began after the `last` event of a run. They are of an earlier run with
+    /// its id, or of events that the store has lost.
+    pub(crate) fn forget_after(&self, run: RunId, last: Seq) {
+        let mut table = lock(&self.table);
+        let all = table.all.range((run, StepIndex(0), Seq(0))..);
+        let own = all.take_while(|(id, _)| id.0 == run);
+        let stale = own.filter(|(id, text)| id.2 > last && text.has_ended.load(Ordering::Relaxed));
+        for id in Vec::from_iter(stale.map(|(id, _)| *id)) {
+            table.all.remove(&id);
+        }
+    }
+
     /// Gets a message whenever a text of the run has grown.
     pub(crate) fn subscribe(&self, run: RunId) -> Subscription<()> {
         self.changes.subscribe(run)
@@ -136,6 +151,7 @@ impl Texts {
 
     fn end(&self, text: Arc<AttemptText>) {
         let mut table = lock(&self.table);
+        text.has_ended.store(true, Ordering::Relaxed);
         table.ended_bytes += text.weight();
         table.ended.push_back(text);
         while table.ended_bytes > limits::ENDED_TEXT_BYTES

@@ -69,7 +69,7 @@ impl RunState {
         // A worker that has stopped waiting repeats its entry.
         let mut queues = self.services.tasks.lock();
         queues.answer_local(id, &mut answer, &self.run);
-        queues.answered(id, sender.send(answer).is_ok());
+        queues.answered(id, sender.send(answer).is_ok(), &self.run);
     }
 
     /// Where the text of a running local call belongs.

@@ -16,6 +16,7 @@ use serde_json::json;
 
 use super::{ChangeError, ReadError, Runtime};
 use crate::observe::activity::{AuditKind, AuditNote};
+use crate::workers::late;
 
 impl Runtime {
     /// Records that a person has checked the unknown outcomes of an ended run; that is durable when this returns.
@@ -135,9 +136,15 @@ impl Runtime {
         Ok(stored)
     }
 
-    /// Adds the checks of a run, if it has any. If they cannot be read, the run is shown as not checked: it must stay
+    /// Adds the checks and late results of a run. If they cannot be read, the run is shown without them: it must stay
     /// readable in a cluster without a majority.
     pub(super) async fn with_check(&self, mut run: Run) -> Run {
+        if run.may_have_late_results() {
+            match late::read(&self.services, &run).await {
+                Ok(results) => run.show_late_results(results),
+                Err(error) => tracing::warn!(run_id = %run.id, %error, "cannot read late results"),
+            }
+        }
         if run.has_ended_with_unknown_calls() {
             match self.stored_checks(&key(&run)).await {
                 Ok(checks) => run.outcome_checks = checks,

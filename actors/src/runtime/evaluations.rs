@@ -10,6 +10,7 @@ use super::{ReadError, Runtime};
 use crate::jobs::evaluation::{StoredInput, finished_tasks};
 use crate::support::error::finding;
 use crate::triggers::submit::Checker;
+use crate::workers::catalog;
 
 /// How far an evaluation is.
 #[derive(Clone, Debug)]
@@ -49,6 +50,7 @@ impl Runtime {
             let mut wrong = self.complete_plan(plan).await?;
             // A replay calls no tool, so it needs no secrets.
             if wrong.is_empty() {
+                catalog::learn_for(&self.services, plan).await?;
                 wrong = self.services.check_plan(plan).err().unwrap_or_default();
             }
             findings.extend(wrong.into_iter().map(|found| inside("plan", found)));
@@ -66,6 +68,7 @@ impl Runtime {
                 None => self.complete_plan(scorer).await?,
             };
             if checker.findings.is_empty() {
+                catalog::learn_for(&self.services, scorer).await?;
                 checker.plan(scorer, None);
             }
             let field = format!("scorers[{number}]");

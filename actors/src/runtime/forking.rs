@@ -96,7 +96,7 @@ impl Runtime {
             let id = self.id_of(request);
             // A repeated request finds its fork, whatever has become of the source.
             if self.summary(id).await.map_err(read_to_submit)?.is_none() {
-                Box::pin(self.derive(request, None)).await?;
+                Box::pin(self.check_request(request, None)).await?;
             }
             Ok(())
         };
@@ -138,7 +138,7 @@ impl Runtime {
             fork_guard: None,
             ..request.clone()
         };
-        let submission = Box::pin(self.derive(&unguarded, None)).await?;
+        let submission = Box::pin(self.check_request(&unguarded, None)).await?;
         self.preview_of(submission).await
     }
 

@@ -15,6 +15,7 @@ use crate::triggers::hooks::{
 };
 use crate::triggers::schedules::state::is_name;
 use crate::triggers::stored_plans;
+use crate::workers::catalog;
 
 /// Who has started the run of a webhook, as events name it.
 const BY: &str = "hook";
@@ -222,6 +223,9 @@ impl Runtime {
         }
         let stored = self.named_plan(&hook.name).await?;
         let source = stored.plan.as_ref().ok();
+        if let Some(source) = source {
+            catalog::learn_for(&self.services, source).await?;
+        }
         // The submission reports what is wrong with the plan.
         let plan = source.and_then(|source| self.services.check_plan(source).ok());
         request.stored_plan = Some(stored);

@@ -42,6 +42,11 @@ impl Runtime {
         self.services.clock.now()
     }
 
+    /// The same by this machine alone, whatever the clock of a shared store shows.
+    pub fn machine_now(&self) -> Timestamp {
+        self.services.clock.machine_now()
+    }
+
     /// The run as [`Runtime::load`] returns it, and all its events.
     ///
     /// # Errors
@@ -85,9 +90,12 @@ impl Runtime {
     /// Asks whether shards and journal do their work; see [`crate::node::probe`].
     pub async fn probe(&self) -> Probed {
         let shards = self.shards.each();
-        self.prober
-            .probe(shards, self.services.store.as_ref())
-            .await
+        let store = self.services.store.as_ref();
+        let probed = self.prober.probe(shards, store).await;
+        if probed.journal.is_fine() {
+            self.scraper.note_answer();
+        }
+        probed
     }
 
     /// Why the node refuses new runs at the moment, if it does, such as a disk that is nearly full.
@@ -162,18 +170,15 @@ impl Runtime {
         (submitted, reopened, metrics.finished())
     }
 
-    /// Brings the recorder of metrics up to date; to be called before it is read.
+    /// Brings the recorder of metrics up to date; to be called before it is read. It waits for the store for at most
+    /// [`limits::SCRAPE_WAIT`].
     ///
     /// # Errors
-    /// When the store cannot count its runs.
+    /// When the store cannot count its runs. All other metrics are up to date even then.
     pub async fn show_metrics(&self) -> Result<(), ReadError> {
-        let counts = self.counts().await?;
-        self.services.metrics.show(self.shards.depth(), |status| {
-            counts.get(&status).copied().unwrap_or(0)
-        });
-        let waits = self.services.store.waits().await?;
+        let counted = self.scraper.show(&self.services).await;
+        self.services.metrics.show(self.shards.depth());
         let now = self.services.clock.now();
-        self.services.metrics.show_waits(&waits, now);
         self.services.notifier.show_metrics();
         self.services.tasks.lock().show_metrics(now);
         self.services.caps.show_metrics();
@@ -189,6 +194,6 @@ impl Runtime {
             }
             tool.metrics.show(load);
         }
-        Ok(())
+        Ok(counted?)
     }
 }

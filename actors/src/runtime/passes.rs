@@ -14,6 +14,7 @@ use crate::mail::submit::{SubmitError, read_to_submit};
 use crate::support::error::finding;
 use crate::triggers::passes::{FILES, FileGrant, Order, Pass};
 use crate::triggers::submit::{check_pass, takes};
+use crate::workers::catalog;
 
 /// What the token of a pass begins with, so that people can tell it from one of the API.
 const PREFIX: &str = "pass.";
@@ -25,6 +26,9 @@ impl Runtime {
     /// # Errors
     /// All that is wrong with the order; its tenant is being erased; or the store fails.
     pub async fn make_pass(&self, order: Order) -> Result<String, SubmitError> {
+        if check_pass(&self.services, &order).is_err() {
+            catalog::catch_up(&self.services, Some(&*order.workflow)).await?;
+        }
         let thread = check_pass(&self.services, &order).map_err(SubmitError::Invalid)?;
         // In this order, no pass has the mark of an erasure of its tenant that is still in progress.
         let marks = self.marks_for_pass(&thread).await.map_err(read_to_submit)?;
@@ -60,7 +64,11 @@ impl Runtime {
     /// When the store fails.
     pub async fn open_pass(&self, token: &str) -> Result<Option<Pass>, ReadError> {
         let sealed = token.strip_prefix(PREFIX).unwrap_or_default();
-        self.unseal(PASS_PURPOSE, sealed).await
+        let pass: Option<Pass> = self.unseal(PASS_PURPOSE, sealed).await?;
+        if let Some(pass) = &pass {
+            catalog::learn(&self.services, &[&*pass.workflow]).await?;
+        }
+        Ok(pass)
     }
 
     /// What opens one file of the thread of a pass, for as long as that is valid.

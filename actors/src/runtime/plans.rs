@@ -34,6 +34,11 @@ impl Runtime {
             checker.add("name", problem);
         }
         let used = self.resolve(source, Some(name)).await?;
+        if let Ok(used) = &used {
+            let whole = plan::with_plans(source.clone(), used.clone());
+            let learned = catalog::learn_for(&self.services, &whole).await;
+            learned.map_err(ReadError::from)?;
+        }
         let plan = checker.plan(source, Some(&used));
         if let Some(plan) = &plan {
             ticker::check(&self.services, name, plan, &mut checker);

@@ -8,6 +8,7 @@ use super::{ReadError, Runtime};
 use crate::mail::runs::Hint;
 use crate::mail::submit::{Request, Trigger};
 use crate::support::background::background;
+use crate::support::supervised::supervise;
 use crate::triggers::concurrency::keeper;
 use crate::triggers::schedules::state::{self, ScheduleState};
 use crate::triggers::schedules::ticker::{self, PlanReader};
@@ -31,16 +32,20 @@ impl Runtime {
             let runtime = runtime.clone();
             Box::pin(async move { runtime.named_plan(&name).await })
         });
-        let sweep = async {
+        let sweep = supervise("key sweeper", || async {
             loop {
                 tokio::time::sleep(limits::LINE_SWEEP).await;
                 if let Err(error) = keeper::sweep(&self.services).await {
                     tracing::warn!(%error, "unused concurrency keys were not removed");
                 }
             }
-        };
-        let threads = Box::pin(self.keep_threads());
-        tokio::join!(ticker::keep(&self.services, plans), sweep, threads);
+        });
+        let threads = supervise("thread sweeper", || self.keep_threads());
+        let up_since = self.services.clock.now();
+        let schedules = supervise("schedules", || {
+            ticker::keep(&self.services, plans.clone(), up_since)
+        });
+        tokio::join!(schedules, sweep, threads);
     }
 
     /// The schedule of a stored plan or a workflow, if it has one.

@@ -4,7 +4,7 @@ use std::borrow::Borrow;
 use std::sync::Arc;
 
 use crane_core::plan::Finding;
-use crane_core::run::Input;
+use crane_core::run::{Input, Submission};
 use crane_core::trace::trace_id;
 use crane_core::{Plan, Round, Run, RunId, limits};
 use tokio::sync::oneshot;
@@ -125,10 +125,7 @@ impl Runtime {
         if keyed && let Some(run) = self.load(id).await.map_err(read_to_submit)? {
             return self.known(run, hash);
         }
-        let mut submission = match &request.derived {
-            None => submit::check(&self.services, request, hash)?,
-            Some(_) => Box::pin(self.derive(request, hash)).await?,
-        };
+        let mut submission = self.check_request(request, hash).await?;
         // The refusal of a child would make its parent undo its steps; the job finds that child anyway.
         if !self.services.erasures.is_empty() && request.order.is_none() {
             Box::pin(self.check_erasure(id, &submission.accepted.labels)).await?;
@@ -184,6 +181,26 @@ impl Runtime {
         }
     }
 
+    /// Checks a request of any kind. It is refused only if it also fails with the declarations that are stored now.
+    pub(super) async fn check_request(
+        &self,
+        request: &Request,
+        hash: Option<u128>,
+    ) -> Result<Submission, SubmitError> {
+        let checked = match &request.derived {
+            None => submit::check(&self.services, request, hash),
+            Some(_) => Box::pin(self.derive(request, hash)).await,
+        };
+        let Err(SubmitError::Invalid(findings)) = checked else {
+            return checked;
+        };
+        let workflow = request.workflow.as_ref().map(|run| run.name.as_str());
+        match catalog::catch_up(&self.services, workflow).await? {
+            true => Box::pin(self.derive(request, hash)).await,
+            false => Err(SubmitError::Invalid(findings)),
+        }
+    }
+
     /// What is recorded with a new run: the plan of a prompt that needs no network, or the order of a parent.
     async fn recorded_with(&self, request: &Request) -> Option<Input> {
         match &request.prompt {
@@ -202,7 +219,7 @@ impl Runtime {
         &self,
         request: &Request,
     ) -> Result<Result<Arc<Plan>, NoPlan>, SubmitError> {
-        let submission = submit::check(&self.services, request, None)?;
+        let submission = self.check_request(request, None).await?;
         Ok(match submission.plan {
             Some(plan) => Ok(plan),
             None => planning::plan(&self.services, None, &submission.accepted, None, None).await,

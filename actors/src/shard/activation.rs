@@ -21,6 +21,7 @@ use crate::observe::metrics::ActorKind;
 use crate::run::{RunActor, RunArgs};
 use crate::step::services::Services;
 use crate::support::error::{ChangeError, LoadError};
+use crate::workers::catalog;
 use crate::workers::sweeper::Sweeper;
 
 /// A run that is about to get an actor.
@@ -35,11 +36,19 @@ fn needs_slot(queued: &Queued) -> bool {
         && !matches!(queued.reply, Reply::Durable(_))
 }
 
+/// The tools of the tasks that workers hold.
+fn held_tools(run: &Run) -> Vec<&str> {
+    let held = run.running_calls().filter(|(_, it)| it.lease.is_some());
+    Vec::from_iter(held.filter_map(|(step, _)| Some(run.tool(step)?.as_str())))
+}
+
 impl LoadedRun {
     pub(super) async fn read(services: &Services, id: RunId) -> Result<Option<Self>, LoadError> {
         let Some(run) = services.load(id).await? else {
             return Ok(None);
         };
+        // A task is counted under the declaration of its tool, which this node may have missed.
+        catalog::learn(services, &held_tools(&run)).await?;
         let was_on_trial = services.quarantine.was_on_trial(&run).await?;
         Ok(Some(Self { run, was_on_trial }))
     }
@@ -164,7 +173,7 @@ impl ShardState {
             Ok(Some(loaded)) => loaded,
             Ok(None) => {
                 tracing::debug!(run_id = %id, "the store has no such run");
-                self.leave(hold);
+                self.leave(id, hold);
                 return None;
             }
             // Nothing is wrong with the run, and the store may be back soon.
@@ -177,7 +186,7 @@ impl ShardState {
             }
             Err(error) => {
                 tracing::error!(run_id = %id, %error, "run cannot be loaded");
-                self.leave(hold);
+                self.leave(id, hold);
                 return None;
             }
         };
@@ -194,8 +203,9 @@ impl ShardState {
         for input in Sweeper::new(&self.services, &self.shards).adopt(&run, hold.term()) {
             inputs.push_front(Queued::silent(input));
         }
+        self.adopted(id);
         if run.status().is_ended() && inputs.is_empty() && requests.is_empty() {
-            self.leave(hold);
+            self.leave(id, hold);
             return None;
         }
         // Commands first: a cancelled run must not start its lost attempts again. But within the
@@ -232,8 +242,10 @@ impl ShardState {
         }
     }
 
-    /// A run that was to get an actor gets none.
-    fn leave(&mut self, hold: Hold) {
+    /// A run that was to get an actor gets none. Its failures must not count for a later run with its id.
+    fn leave(&mut self, id: RunId, hold: Hold) {
+        self.adopted(id);
+        self.budgets.remove(&id);
         drop(hold);
         self.report_closed();
     }

@@ -10,6 +10,7 @@ use crane_core::{Epoch, Run, RunId, RunStatus, Timestamp};
 use crane_store::{Append, Error, Unfinished};
 
 use super::activation::Activation;
+use super::adoption::may_hold_tasks;
 use super::{Hold, ShardState, Slot};
 use crate::admission::places::Place;
 use crate::admission::slots::{Need, Rank, RunPermit, Wish};
@@ -140,6 +141,14 @@ impl ShardState {
     /// in the queue; nothing is spawned or even read here. What is known of the run already is newer.
     pub(super) fn take_up(&mut self, unfinished: &Unfinished) {
         let run = unfinished.run;
+        let has_tasks = may_hold_tasks(&unfinished.summary);
+        let was_loaded = match self.runs.get(&run) {
+            Some(Slot::Active(..) | Slot::Passivating(..)) => true,
+            Some(Slot::Loading(_) | Slot::Backoff(_)) | None => self.timers.contains(run),
+        };
+        if has_tasks && !was_loaded {
+            self.await_adoption(run);
+        }
         if self.runs.contains_key(&run) || self.timers.contains(run) {
             return;
         }
@@ -147,9 +156,9 @@ impl ShardState {
         match unfinished.summary.rest() {
             // It keeps its turn.
             _ if self.pending.contains(run) => {}
-            Rest::Until(at) => self.timers.set(run, at, share),
+            Rest::Until(at) if !has_tasks => self.timers.set(run, at, share),
             Rest::UntilTold => {}
-            Rest::Busy => {
+            Rest::Busy | Rest::Until(_) => {
                 let place = self.services.admission.places.take(&share.tenant);
                 let wish = match unfinished.summary.status {
                     RunStatus::Pending => first_start(run, share, unfinished.summary.created_at),

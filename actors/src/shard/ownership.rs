@@ -26,8 +26,8 @@ use crate::admission::slots::Rank;
 use crate::mail::shards::ShardMsg;
 use crate::observe::mailbox::Mailbox;
 use crate::step::services::Services;
-use crate::support::background::background;
 use crate::support::lease::is_loss;
+use crate::support::supervised::{fail_point, supervised};
 use crate::support::term::ShardTerm;
 
 impl ShardState {
@@ -115,6 +115,10 @@ impl ShardState {
             };
             hold.turn_away();
         }
+        for shard in shards {
+            self.adoptions.remove(shard);
+            self.services.caps.lose_shard(*shard);
+        }
         self.services.tasks.lock().drop_moved();
         self.timers.clear_all(has_ended);
         self.budgets.retain(|run, _| !has_ended(*run));
@@ -130,7 +134,9 @@ impl ShardState {
             }
         }
         let (services, shard) = (self.services.clone(), self.me.clone());
-        background(read_all(services, shard, terms));
+        supervised("shard reader", move || {
+            read_all(services.clone(), shard.clone(), terms.clone())
+        });
     }
 
     /// Runs that were read after their shard was opened.
@@ -169,6 +175,8 @@ async fn read_all(
             return;
         }
         let Err(error) = read(&services, &shard, &terms).await else {
+            let fences = terms.iter().map(|term| term.fence()).collect();
+            shard.send(ShardMsg::Listed(fences));
             return;
         };
         if is_loss(&error) && services.lease.is_some() {
@@ -204,6 +212,7 @@ async fn read(
     let mut batch = Vec::new();
     while let Some(unfinished) = runs.next().await {
         let unfinished = unfinished?;
+        fail_point("shard reader");
         if let Some(epoch) = epochs.get(&unfinished.run.shard()) {
             batch.push((*epoch, unfinished));
         }

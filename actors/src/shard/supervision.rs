@@ -170,6 +170,7 @@ impl ShardState {
         if let Some(share) = self.take_backoff(run, epoch).map(|hold| hold.share) {
             self.budgets.remove(&run);
             self.timers.clear(run);
+            self.adopted(run);
             // It may have undos or children left. If its actor fails at those as well, it ends without them.
             if has_work_left {
                 self.enqueue(run, self.wish(share, Rank::Usual), None);

@@ -72,10 +72,13 @@ impl Timers {
             alarm.abort();
         }
         // A millisecond more than needed, so that the timer is due when the alarm rings.
-        let delay = at.since(clock.now()) + std::time::Duration::from_millis(1);
-        let timer = me
-            .actor()
-            .send_after(delay, || Mail::uncounted(ShardMsg::TimersDue));
+        let due = at.after(std::time::Duration::from_millis(1));
+        let (clock, shard) = (clock.clone(), me.actor().clone());
+        let timer = ractor::concurrency::spawn(async move {
+            clock.sleep_until(due).await;
+            // The shard may have stopped.
+            let _ = shard.send_message(Mail::uncounted(ShardMsg::TimersDue));
+        });
         self.alarm = Some((at, timer.abort_handle()));
     }
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep_until};
 
-use crate::support::background::background;
+use crate::support::supervised::{contained, fail_point, supervised};
 
 type Ring = dyn Fn() + Send + Sync;
 
@@ -48,7 +48,8 @@ impl Alarms {
         let is_first = queue.len() == 1;
         drop(queue);
         if is_first {
-            background(self.clone().ring_all(due));
+            let alarms = self.clone();
+            supervised("alarms", move || alarms.clone().ring_all(due));
         }
         Alarm { _ring: ring }
     }
@@ -58,13 +59,16 @@ impl Alarms {
         while let Some(due) = next {
             sleep_until(due).await;
             let (now, mut queue) = (Instant::now(), self.lock());
+            fail_point("alarms");
             let is_over =
                 |(due, ring): &mut (Instant, Weak<Ring>)| *due <= now || ring.strong_count() == 0;
             let over = std::iter::from_fn(|| queue.pop_front_if(is_over));
             let wanted: Vec<_> = over.filter_map(|(_, ring)| ring.upgrade()).collect();
             next = queue.front().map(|(due, _)| *due);
             drop(queue);
-            wanted.iter().for_each(|ring| ring());
+            for ring in wanted {
+                contained("alarms", &*ring);
+            }
         }
     }
 

@@ -5,7 +5,7 @@ use std::future::Future;
 use futures_util::future::BoxFuture;
 
 /// Runs work that answers by a message, outside any actor's mailbox. A panic ends the work alone;
-/// a caller that waits for its answer sees the channel closed.
+/// a caller that waits for its answer sees the channel closed. A lasting loop needs `supervised` instead.
 pub(crate) fn background(work: impl Future<Output = ()> + Send + 'static) {
     spawn(Box::pin(work));
 }

@@ -2,50 +2,82 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::{Duration, UNIX_EPOCH};
 
 use crane_core::Timestamp;
+use crane_store::leases::StoreClock;
+use tokio::sync::Notify;
 
 /// How often the difference to the machine's time of day is looked at, in microseconds.
 const COMPARED_EVERY: i64 = 10_000;
 /// Which part of the time that has passed is corrected at most: the clock runs so much faster or slower
 /// until it agrees again.
 const CORRECTED: i64 = 10;
-/// A machine that is ahead by more than this did not know the time before; the clock follows at once.
-const UNKNOWN_BEFORE: i64 = 24 * 3_600 * 1_000_000;
+/// A larger difference would take more than ten minutes to correct, so the clock jumps.
+const JUMP: Duration = Duration::from_secs(60);
 
 /// Reads the time of day; durations are measured with tokio's clock instead.
 #[derive(Clone)]
-pub struct Clock(Arc<dyn Fn() -> Timestamp + Send + Sync>);
+pub struct Clock {
+    now: Arc<dyn Fn() -> Timestamp + Send + Sync>,
+    /// Tells the sleepers of a clock that can jump.
+    jumped: Option<Arc<Notify>>,
+    /// Whether it follows a store, and so may differ from the machine's.
+    is_shared: bool,
+}
+
+fn machine() -> Timestamp {
+    #[allow(
+        clippy::disallowed_methods,
+        reason = "this is the runtime's clock, the only reader of the machine's"
+    )]
+    let now = std::time::SystemTime::now();
+    let since = now.duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO);
+    Timestamp::default().after(since)
+}
 
 impl Clock {
-    /// The time of day, as [`Clock::steady`] follows it.
+    /// The machine's time of day, as [`Clock::steady`] follows it.
     pub fn system() -> Self {
-        let day = || {
-            #[allow(
-                clippy::disallowed_methods,
-                reason = "this is the runtime's clock, the only reader of the machine's"
-            )]
-            let now = std::time::SystemTime::now();
-            let since = now.duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO);
-            Timestamp::default().after(since)
-        };
-        Self::steady(day, crane_system::boot_time)
+        Self::steady(machine, crane_system::boot_time)
+    }
+
+    /// The same for the time of a shared store, which must get the second value in its options.
+    pub fn shared() -> (Self, Arc<StoreClock>) {
+        let store = Arc::new(StoreClock::new(Arc::new(machine)));
+        let (day, read, was_read) = (store.clone(), store.clone(), AtomicBool::new(false));
+        let is_first_reading =
+            move || read.store().is_some() && !was_read.swap(true, Ordering::Relaxed);
+        let mut clock =
+            Self::following(move || day.now(), crane_system::boot_time, is_first_reading);
+        clock.is_shared = true;
+        (clock, store)
     }
 
     /// A clock that starts at the time of day and runs with `running`, the time since some point in the
-    /// past. When the time of day is set, it neither jumps nor stands still, but runs a tenth faster or
-    /// slower until it agrees again. So what waits for a point in time waits as long as it was meant to.
+    /// past. When the time of day is set by up to a minute, it neither jumps nor stands still, but runs a tenth
+    /// faster or slower until it agrees again. So what waits for a point in time waits about as long as it was
+    /// meant to. It follows a larger correction at once, also backwards.
     pub fn steady(
         day: impl Fn() -> Timestamp + Send + Sync + 'static,
         running: impl Fn() -> Duration + Send + Sync + 'static,
+    ) -> Self {
+        Self::following(day, running, || false)
+    }
+
+    fn following(
+        day: impl Fn() -> Timestamp + Send + Sync + 'static,
+        running: impl Fn() -> Duration + Send + Sync + 'static,
+        must_jump: impl Fn() -> bool + Send + Sync + 'static,
     ) -> Self {
         let running = move || i64::try_from(running().as_micros()).unwrap_or(i64::MAX);
         let start = running();
         let ahead = AtomicI64::new(day().0.saturating_sub(start));
         let compared = AtomicI64::new(start);
-        Self::new(move || {
+        let jumped = Arc::new(Notify::new());
+        let sleepers = jumped.clone();
+        let now = move || {
             let now = running();
             let last = compared.load(Ordering::Relaxed);
             let passed = now.saturating_sub(last);
@@ -54,27 +86,77 @@ impl Clock {
                     .compare_exchange(last, now, Ordering::Relaxed, Ordering::Relaxed)
                     .is_ok();
             if is_first {
-                let known = ahead.load(Ordering::Relaxed);
+                let (known, jumps) = (ahead.load(Ordering::Relaxed), must_jump());
                 let off = day().0.saturating_sub(now).saturating_sub(known);
-                let most = passed / CORRECTED;
-                let correction = match off > UNKNOWN_BEFORE {
-                    true => off,
-                    false => off.clamp(-most, most),
-                };
-                ahead.fetch_add(correction, Ordering::Relaxed);
+                // A pause of this thread between the two readings is no difference.
+                let off = off - off.min(running() - now).max(0);
+                if jumps || Duration::from_micros(off.unsigned_abs()) > JUMP {
+                    ahead.store(known.saturating_add(off), Ordering::Relaxed);
+                    sleepers.notify_waiters();
+                } else {
+                    let most = passed / CORRECTED;
+                    ahead.fetch_add(off.clamp(-most, most), Ordering::Relaxed);
+                }
             }
             Timestamp(now.saturating_add(ahead.load(Ordering::Relaxed)))
-        })
+        };
+        Self {
+            now: Arc::new(now),
+            jumped: Some(jumped),
+            is_shared: false,
+        }
     }
 
     /// A clock that calls `now`.
     pub fn new(now: impl Fn() -> Timestamp + Send + Sync + 'static) -> Self {
-        Self(Arc::new(now))
+        Self {
+            now: Arc::new(now),
+            jumped: None,
+            is_shared: false,
+        }
     }
 
     /// The time of day.
     pub fn now(&self) -> Timestamp {
-        (self.0)()
+        (self.now)()
+    }
+
+    /// The time of day without regard to a shared store.
+    pub(crate) fn machine_now(&self) -> Timestamp {
+        if self.is_shared {
+            machine()
+        } else {
+            self.now()
+        }
+    }
+
+    /// Whether the store's time is far ahead of the machine's. It may be the wrong one, so nothing is deleted by it.
+    pub(crate) fn is_in_doubt(&self) -> bool {
+        self.is_shared && self.now().since(machine()) > JUMP
+    }
+
+    /// The time by which stored data expires.
+    pub(crate) fn for_expiry(&self) -> Timestamp {
+        if self.is_in_doubt() {
+            machine()
+        } else {
+            self.now()
+        }
+    }
+
+    /// Waits until a time of day, also if the clock jumps meanwhile.
+    pub(crate) async fn sleep_until(&self, at: Timestamp) {
+        let Some(jumped) = &self.jumped else {
+            return tokio::time::sleep(at.since(self.now())).await;
+        };
+        loop {
+            let (jump, left) = (jumped.notified(), at.since(self.now()));
+            if left.is_zero() {
+                return;
+            }
+            // Only a reading makes it jump, and an idle node may have no other reader.
+            let _ = tokio::time::timeout(left.min(JUMP), jump).await;
+        }
     }
 }
 
@@ -108,7 +190,7 @@ mod tests {
     fn runs_on_when_the_time_of_day_is_set_back() {
         let hour = 3_600 * SECOND;
         let (clock, day, running) = clock(100 * hour);
-        day.fetch_sub(hour, Ordering::Relaxed);
+        day.fetch_sub(50 * SECOND, Ordering::Relaxed);
         let mut before = clock.now();
         for _ in 0..60 {
             day.fetch_add(SECOND, Ordering::Relaxed);
@@ -126,11 +208,12 @@ mod tests {
     }
 
     #[test]
-    fn follows_at_once_when_the_machine_learns_the_time() {
+    fn follows_a_large_correction_at_once() {
         let (clock, day, running) = clock(0);
-        let year = 365 * UNKNOWN_BEFORE;
-        day.fetch_add(year, Ordering::Relaxed);
-        running.fetch_add(SECOND, Ordering::Relaxed);
-        assert_eq!(clock.now(), Timestamp(year));
+        for seconds in [365 * 24 * 3_600, -7_200, 90, -90] {
+            day.fetch_add(seconds * SECOND, Ordering::Relaxed);
+            running.fetch_add(SECOND, Ordering::Relaxed);
+            assert_eq!(clock.now().0, day.load(Ordering::Relaxed));
+        }
     }
 }

@@ -15,6 +15,7 @@ use tokio::net::unix::pipe::{self, Receiver};
 use tokio::runtime::{Handle, RuntimeFlavor};
 
 use super::background::background;
+use super::supervised::contained;
 
 type Job = Box<dyn FnOnce() + Send>;
 
@@ -73,7 +74,7 @@ impl Runner {
         while matches!(bell.read(&mut [0; 8]).await, Ok(1..)) {
             let jobs = self.0.lock().replace(Vec::new());
             for job in jobs.into_iter().flatten() {
-                job();
+                contained("doorbell", job);
                 tokio::task::coop::consume_budget().await;
             }
         }
@@ -98,6 +99,7 @@ mod tests {
         let runtime = tokio::runtime::Runtime::new().unwrap();
         let doorbell = runtime.block_on(async { Doorbell::start() }).unwrap();
         let (sender, ran) = std::sync::mpsc::channel();
+        doorbell.ring(|| panic!("this must not end the task, or lose the jobs behind it"));
         for number in 0..10_000 {
             let sender = sender.clone();
             doorbell.ring(move || {
@@ -105,6 +107,7 @@ mod tests {
                 sender.send((number, is_on_runtime)).unwrap();
             });
         }
+        drop(sender);
         assert!(ran.iter().take(10_000).eq((0..10_000).map(|n| (n, true))));
 
         drop(runtime);

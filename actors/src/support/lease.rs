@@ -20,7 +20,7 @@ use crane_store::{Error, Fence};
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::Instant;
 
-use crate::support::background::background;
+use crate::support::supervised::{fail_point, supervised};
 
 /// How a node that owns shards for a time reads its lease, and what it reports.
 #[derive(Clone)]
@@ -101,16 +101,20 @@ impl Lease {
             return;
         }
         let lease = self.clone();
-        background(async move {
-            loop {
-                tokio::time::sleep(limits::LEASE_CHECK).await;
-                if lease.has_time() || lease.waiting.load(Ordering::Acquire) == 0 {
-                    break;
+        supervised("lease watcher", move || {
+            let lease = lease.clone();
+            async move {
+                loop {
+                    tokio::time::sleep(limits::LEASE_CHECK).await;
+                    fail_point("lease watcher");
+                    if lease.has_time() || lease.waiting.load(Ordering::Acquire) == 0 {
+                        break;
+                    }
                 }
+                // In this order: a waiter that comes in between is notified below, and starts another watch.
+                lease.watched.store(false, Ordering::Release);
+                lease.back.notify_waiters();
             }
-            // In this order: a waiter that comes in between is notified below, and starts another watch.
-            lease.watched.store(false, Ordering::Release);
-            lease.back.notify_waiters();
         });
     }
 

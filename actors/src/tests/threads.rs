@@ -3,7 +3,7 @@
 mod faults;
 mod removing;
 mod replacing;
-mod rig;
+pub(super) mod rig;
 mod sent;
 
 use std::sync::atomic::Ordering::SeqCst;

@@ -7,6 +7,7 @@
 //!
 //! A [`thread`] is a line with one place, whose runs also hand on a state.
 
+mod backoff;
 pub(crate) mod entry;
 pub(crate) mod keeper;
 mod line;

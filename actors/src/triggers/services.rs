@@ -66,7 +66,7 @@ impl Services {
     pub(crate) fn count(&self, run: &Run, records: &[Record]) {
         match run.traits().carries_message {
             true => self.notifier.count(run, records),
-            false => self.metrics.count(records, run.created_at),
+            false => self.metrics.count(run, records),
         }
     }
 }

@@ -219,6 +219,24 @@ pub(crate) async fn learn(services: &Services, names: &[&str]) -> Result<(), Err
     }
 }
 
+/// Reads the stored declarations, or that of one tool, because a check has refused something: another node may have
+/// added or changed one just now. Returns whether the check has to be repeated.
+pub(crate) async fn catch_up(services: &Services, name: Option<&str>) -> Result<bool, Error> {
+    let may_be_behind = services.lease.is_some() && name.is_none_or(is_name);
+    if may_be_behind {
+        Box::pin(restore(services, name.map(ToolName::new).as_ref())).await?;
+    }
+    Ok(may_be_behind)
+}
+
+/// Makes sure that the next check of a plan does not fail for a declaration that this node has missed.
+pub(crate) async fn learn_for(services: &Services, plan: &Value) -> Result<(), Error> {
+    if services.lease.is_some() && services.check_plan(plan).is_err() {
+        catch_up(services, None).await?;
+    }
+    Ok(())
+}
+
 /// By the time of day, so that revisions also grow over a restore from a backup.
 fn next_revision(services: &Services, record: &ToolRecord) -> i64 {
     services.clock.now().0.max(record.revision + 1)
@@ -313,6 +331,10 @@ fn records(rows: &BTreeMap<String, Json>) -> Result<Vec<ToolRecord>, Error> {
 
 /// Brings a record into use, unless the same or a newer one is.
 fn install(services: &Services, record: ToolRecord) {
+    let is_as_new = |known: &Arc<DeclaredTool>| known.record.revision >= record.revision;
+    if (services.tasks.tool(&record.name).as_ref()).is_some_and(is_as_new) {
+        return;
+    }
     let (name, spec) = (record.name.clone(), record.spec());
     let (Ok(()), Ok(newest)) = (
         check_name(services, &name),

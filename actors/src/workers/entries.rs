@@ -13,6 +13,7 @@ use futures_util::future::join_all;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
+use super::late::{self, Report};
 use super::service::TaskService;
 use super::{catalog, hiding};
 use crate::mail::queued::{Queued, Reply};
@@ -50,6 +51,7 @@ impl TaskService {
                 Some((
                     id,
                     entry.suspend,
+                    Vec::from_iter(entry.results.iter().filter_map(Report::of_call)),
                     self.send(input(id, session, room, entry), id),
                 ))
             });
@@ -57,21 +59,33 @@ impl TaskService {
             crane_store::wake_together(|| sent.extend(each));
         }
         let (mut answers, mut is_kept) = (Vec::with_capacity(sent.len()), false);
+        let mut refused = Vec::new();
         // From the last, which comes last, so that this task is woken once.
         for each in sent.into_iter().rev() {
-            let Some((id, suspends, answer)) = each else {
+            let Some((id, suspends, reports, answer)) = each else {
                 answers.push((None, Answer::over(OverReason::Stale)));
                 continue;
             };
             let decided = timeout_at(until, self.decided(id, answer)).await;
             let answer = decided.unwrap_or_else(|_| Answer::later());
+            if is_cut_short(&answer) {
+                refused.extend(reports.into_iter().map(|report| (id, report)));
+            }
             is_kept |= suspends && answer.status == AnswerStatus::Ok && answer.ready.is_empty();
             answers.push((Some(id), answer));
+        }
+        if !late::keep_refused(services, refused).await {
+            return Ok(vec![Answer::later(); answers.len()]);
         }
         // A function that waits for a cap is not suspended, and a full worker would ask again at once.
         if may_be_kept && is_kept {
             tokio::time::sleep(limits::TASK_SWEEP).await;
         }
+        Ok(self.complete(answers).await)
+    }
+
+    /// Puts the answers, which are in reverse order, into the form in which their worker gets them.
+    async fn complete(&self, mut answers: Vec<(Option<TaskId>, Answer)>) -> Vec<Answer> {
         let with_references = answers.iter_mut().filter_map(|(id, answer)| {
             let has_references = answer.values_mut().any(|value| value.reference().is_some());
             let id = id.filter(|_| has_references)?;
@@ -85,9 +99,9 @@ impl TaskService {
             .map(|(_, answer)| answer)
             .collect();
         for answer in &answers {
-            services.metrics.entries.count(answer.status);
+            self.0.services.metrics.entries.count(answer.status);
         }
-        Ok(answers)
+        answers
     }
 
     fn send(&self, input: Box<EntryInput>, id: TaskId) -> oneshot::Receiver<Answer> {
@@ -143,6 +157,14 @@ impl TaskService {
                 .send(id.run.shard(), ShardMsg::Deliver(id.run, poison));
         }
     }
+}
+
+/// Whether the attempt of a function has ended without its worker, so that the results of the entry may not count.
+fn is_cut_short(answer: &Answer) -> bool {
+    matches!(
+        answer.reason,
+        Some(OverReason::Stale | OverReason::RunCancelled | OverReason::Timeout)
+    )
 }
 
 /// The lease only names the session. The run's actor replaces it with the one that the queues have.

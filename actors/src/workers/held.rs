@@ -17,6 +17,7 @@ use crate::mail::queued::{Queued, Reply};
 use crate::mail::shards::ShardMsg;
 use crate::support::background::background;
 use crate::support::error::ChangeError;
+use crate::support::supervised::{fail_point, supervise};
 
 impl Sweeper {
     /// Does so whenever a version appears, and for each shard that the node gets.
@@ -25,13 +26,16 @@ impl Sweeper {
         let (services, shards) = (Arc::downgrade(&self.services), Arc::downgrade(&self.shards));
         background(async move {
             appeared.notified().await;
-            let mut done = HashSet::new();
-            while let Some((services, shards)) = services.upgrade().zip(shards.upgrade())
-                && !services.is_stopping()
-            {
-                Self { services, shards }.offer_to_new(&mut done).await;
-                _ = tokio::time::timeout(limits::HELD_SWEEP, appeared.notified()).await;
-            }
+            supervise("held runs", || async {
+                let mut done = HashSet::new();
+                while let Some((services, shards)) = services.upgrade().zip(shards.upgrade())
+                    && !services.is_stopping()
+                {
+                    Self { services, shards }.offer_to_new(&mut done).await;
+                    _ = tokio::time::timeout(limits::HELD_SWEEP, appeared.notified()).await;
+                }
+            })
+            .await;
         });
     }
 
@@ -49,6 +53,7 @@ impl Sweeper {
             rosters.forget_gone();
             rosters.served()
         };
+        fail_point("held runs");
         let shards = owned.difference(done).map(|fence| fence.shard).collect();
         if served.is_empty() || self.offer_to_held(&shards, &served).await {
             *done = owned;

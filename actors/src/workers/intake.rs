@@ -260,6 +260,7 @@ fn task_of(
             timeout,
             is_once,
             start_within: definition.start_within,
+            is_last_chance: state.lost_attempts + 1 >= services.limits.lost_attempts,
         },
         is_recorded: state.lease.is_some() || state.queued().is_some(),
         ..Task::new(id, term.clone(), tool.clone(), state.attempted_at)
@@ -286,6 +287,7 @@ fn surviving(
         .then(|| task.since.after(limits::LONGEST_DURATION));
     // It may have sent entries to the earlier owner of the run.
     task.function.has_spoken = task.is_function && state.lease.is_some();
+    task.function.runs_once = task.is_function && run.runs_at_most_once(step);
     task.holder = state
         .lease
         .clone()

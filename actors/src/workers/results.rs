@@ -17,7 +17,7 @@ use crate::observe::metrics::tasks::TaskOutcome;
 use crate::support::error::ChangeError;
 use crate::support::memory::is_large;
 use crate::tools::tasks::messages::{Acknowledgment, TaskEnd, TaskProgress};
-use crate::tools::tasks::queues::task::AttemptEnd;
+use crate::tools::tasks::queues::task::{AttemptEnd, Holder};
 use crate::tools::tasks::token::{TaskId, parts_of};
 
 /// How the attempts of a run have ended by its journal; `None` if the store has no such run.
@@ -54,11 +54,15 @@ impl Sweeper {
     ) -> Acknowledgment {
         let is_release = matches!(end, TaskEnd::Release);
         let is_error = matches!(end, TaskEnd::Error { .. });
+        let is_timeout = end.is_timeout();
         let (is_known, is_repeated) = {
             let mut queues = self.services.tasks.lock();
-            queues.end_overdue(id);
+            let is_foreign = queues.is_of_removed_run(id);
+            if !is_timeout {
+                queues.end_overdue(id);
+            }
             // Its end must pass the guard, and so is part of an entry.
-            if !is_release && queues.task(id).is_some_and(|task| task.is_function) {
+            if is_foreign || !is_release && queues.task(id).is_some_and(|task| task.is_function) {
                 return Acknowledgment::Stale;
             }
             (queues.task(id).is_some(), queues.is_acknowledged(id))
@@ -81,6 +85,7 @@ impl Sweeper {
             Ok(Some(TaskOutcome::Completed)) => Acknowledgment::Durable,
             Ok(Some(TaskOutcome::Failed)) if is_error => Acknowledgment::Durable,
             Ok(Some(TaskOutcome::Released)) if is_release => Acknowledgment::Durable,
+            Ok(_) if is_timeout => Acknowledgment::Stale,
             Ok(_) => {
                 tracing::info!(run_id = %id.run, attempt = %id.attempt, "a result came after the end of its attempt");
                 if let Some((_, tool)) = parts_of(token) {
@@ -132,6 +137,12 @@ impl Sweeper {
     }
 
     fn outcome(&self, id: TaskId, end: TaskEnd) -> Outcome {
+        if end.is_timeout() {
+            let queues = self.services.tasks.lock();
+            let holder = queues.task(id).and_then(|task| task.holder.as_ref());
+            let unloaded = || ToolError::new(ErrorKind::Timeout, "no result within the timeout");
+            return Outcome::Failed(holder.map_or_else(unloaded, Holder::timeout));
+        }
         match end {
             TaskEnd::Release => Outcome::Released,
             TaskEnd::Output(output) if is_large(output.size()) => self

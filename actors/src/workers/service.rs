@@ -9,9 +9,11 @@ use serde_json::Value;
 use tokio::sync::oneshot;
 
 use super::catalog;
+use super::late::{self, Keeping, Report};
 use super::results::Journals;
 use super::sweeper::Sweeper;
 use crate::support::background::background;
+use crate::support::error::ReadError;
 use crate::support::hub::StepProgress;
 use crate::tools::tasks::declaration::{Declaration, DeclareError, ToolRecord};
 use crate::tools::tasks::messages::{
@@ -271,17 +273,45 @@ impl TaskService {
             let journals = Journals::default();
             let (sweeper, seal, journals) = (&sweeper, &seal, &journals);
             let each = ends.into_iter().map(|(token, end)| async move {
-                match seal.open(&token) {
-                    Some(id) => sweeper.accept(id, &token, end, journals).await,
-                    None => Acknowledgment::Unknown,
-                }
+                let Some(id) = seal.open(&token) else {
+                    return (Acknowledgment::Unknown, None);
+                };
+                let report = Report::of_task(&end).map(|report| (id, report));
+                let answer = sweeper.accept(id, &token, end, journals).await;
+                (answer, report.filter(|_| answer == Acknowledgment::Stale))
             });
             let each: Vec<_> = each.collect();
-            let _ = sender.send(join_all(each).await);
+            let (answers, refused): (Vec<_>, Vec<_>) = join_all(each).await.into_iter().unzip();
+            let refused = Vec::from_iter(refused.into_iter().flatten());
+            if late::keep_refused(&sweeper.services, refused).await {
+                let _ = sender.send(answers);
+            }
         });
         Ok(answer
             .await
             .unwrap_or_else(|_| vec![Acknowledgment::NotNow; count]))
+    }
+
+    /// Keeps the result of an at-most-once call whose attempt is over, whichever node has its run.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn keep_late(&self, task: &str, report: Report) -> Result<Keeping, ReadError> {
+        let reports = Vec::from_iter(self.seal().await?.open(task).map(|id| (id, report)));
+        let fate = late::keep(&self.0.services, reports).await?.pop();
+        Ok(fate.unwrap_or(Keeping::NotNeeded))
+    }
+
+    /// Notes that this node cannot reach another one, which may be hearing its workers. Their at-most-once calls get
+    /// one more lease.
+    pub fn note_partition(&self) {
+        let services = &self.0.services;
+        services.tasks.lock().cut_off_at = services.clock.now();
+    }
+
+    /// Whether this node has its lease, if it needs one.
+    pub fn has_lease(&self) -> bool {
+        self.0.has_lease()
     }
 
     /// A hold for the output of a task. If the task is on this node, waiting for room does not use up its timeout.

@@ -1,6 +1,5 @@
 //! Carries to the runs what the queues decide: that tasks wait, are taken, are lost or have taken too long.
 
-use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
 use crane_core::limits;
@@ -13,6 +12,7 @@ use crate::mail::shards::{ShardMsg, Shards};
 use crate::support::background::background;
 use crate::support::error::ChangeError;
 use crate::support::memory::{COPIES, Hold, is_large};
+use crate::support::supervised::{fail_point, supervise};
 use crate::support::term::ShardTerm;
 use crate::tools::large_input::LargeInput;
 use crate::tools::tasks::queues::{TaskQueues, TaskUpdate};
@@ -41,28 +41,36 @@ impl Sweeper {
         let (services, shards) = (Arc::downgrade(&self.services), Arc::downgrade(&self.shards));
         background(async move {
             used.notified().await;
-            while let Some((services, shards)) = services.upgrade().zip(shards.upgrade())
-                && !services.is_stopping()
-            {
-                let sweep = AssertUnwindSafe(move || Self { services, shards }.sweep());
-                if std::panic::catch_unwind(sweep).is_err() {
-                    tracing::error!("the sweep of tasks panicked, and will be repeated");
+            supervise("task sweeper", || async {
+                while let Some((services, shards)) = services.upgrade().zip(shards.upgrade())
+                    && !services.is_stopping()
+                {
+                    fail_point("task sweeper");
+                    Self { services, shards }.sweep();
+                    tokio::time::sleep(limits::TASK_SWEEP).await;
                 }
-                tokio::time::sleep(limits::TASK_SWEEP).await;
-            }
+            })
+            .await;
         });
     }
 
     pub(super) fn sweep(&self) {
         let is_full = self.services.admission.slots.is_short();
-        let updates = self
-            .services
-            .tasks
-            .lock()
-            .sweep(self.services.clock.now(), is_full);
+        let has_lease = self.has_lease();
+        let (mut queues, now) = (self.services.tasks.lock(), self.services.clock.now());
+        if !has_lease {
+            queues.awake_since = now;
+        }
+        let updates = queues.sweep(now, is_full);
+        drop(queues);
         for update in updates {
             self.begin(update);
         }
+    }
+
+    /// Whether this node has its lease, if it needs one.
+    pub(super) fn has_lease(&self) -> bool {
+        (self.services.lease.as_ref()).is_none_or(|lease| lease.has_time())
     }
 
     /// Does a update in the background.
@@ -212,10 +220,10 @@ impl Sweeper {
             })
         });
         delivered.await.inspect_err(|_| {
-            self.services
-                .tasks
-                .lock()
-                .change(id, |task| task.is_ending = false);
+            self.services.tasks.lock().change(id, |task| {
+                task.is_ending = false;
+                task.excuse_until(self.services.clock.now());
+            });
         })
     }
 

@@ -326,10 +326,11 @@ impl Driver {
         let Some((node, boot)) = peer_of(session) else {
             return;
         };
-        // Of two sessions with the same node one is dropped; the other one stays.
+        // Of two sessions with the same node one is dropped; the other one stays. If that is not ready yet, the link
+        // is still that of the dropped one.
         let other = self.sessions.values().any(|open| {
             let peer = open.peer.as_ref();
-            peer.is_some_and(|(name, id)| *name == node && *id == boot)
+            open.is_ready && peer.is_some_and(|(name, id)| *name == node && *id == boot)
         });
         if !other && self.peers.disconnect(&node, &boot) {
             info!(%node, "the connection with a node is lost");
@@ -352,4 +353,78 @@ fn peer_of(session: &Session) -> Option<(NodeName, String)> {
     let (node, _) = name.rsplit_once('@')?;
     let (node, boot) = node.rsplit_once('#')?;
     Some((NodeName::new(node), boot.to_owned()))
+}
+
+#[cfg(test)]
+mod tests {
+    use ractor::{Actor, ActorCell, ActorProcessingErr};
+
+    use super::*;
+
+    /// Stands for any of the actors, which get no message here.
+    struct Idle;
+
+    impl Actor for Idle {
+        type Msg = ();
+        type State = ();
+        type Arguments = ();
+
+        async fn pre_start(&self, _: ActorRef<()>, (): ()) -> Result<(), ActorProcessingErr> {
+            Ok(())
+        }
+    }
+
+    async fn idle() -> ActorCell {
+        Idle::spawn(None, Idle, ()).await.unwrap().0.get_cell()
+    }
+
+    async fn driver() -> Driver {
+        Driver {
+            papers: Papers {
+                keys: Vec::new(),
+                tls: None,
+            },
+            peers: Peers::default(),
+            server: idle().await.into(),
+            actor: idle().await.into(),
+            refused: mpsc::channel(1).0,
+            dialer: Dialer::new(NodeName::new("a")),
+            sessions: HashMap::new(),
+            events: mpsc::channel(1).1,
+            made: JoinSet::new(),
+            started: Instant::now(),
+        }
+    }
+
+    /// Adds an authenticated session with the node `b`.
+    async fn session(driver: &mut Driver, is_ready: bool) -> Session {
+        let mut session = Session {
+            actor: idle().await.into(),
+            peer_name: None,
+            is_server: false,
+            node_id: 0,
+            peer_addr: String::new(),
+        };
+        session.peer_name.get_or_insert_default().name = "b#1@host".to_owned();
+        driver.session_changed(SessionChange::Opened(session.clone()));
+        driver.session_changed(SessionChange::Authenticated(session.clone()));
+        if is_ready {
+            let open = driver.sessions.get_mut(&session.actor.get_id());
+            open.unwrap().is_ready = true;
+            let link = Link::new("1".to_owned(), idle().await.into());
+            driver.peers.connect(NodeName::new("b"), link);
+        }
+        session
+    }
+
+    #[tokio::test]
+    async fn a_link_outlasts_a_session_only_if_another_one_is_ready() {
+        for (was_ready, other_is_ready) in [(true, false), (true, true), (false, true)] {
+            let mut driver = driver().await;
+            let dropped = session(&mut driver, was_ready).await;
+            session(&mut driver, other_is_ready).await;
+            driver.session_changed(SessionChange::Gone(dropped));
+            assert_eq!(driver.peers.reaches(&NodeName::new("b")), other_is_ready);
+        }
+    }
 }

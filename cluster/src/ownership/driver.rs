@@ -248,8 +248,16 @@ impl Driver {
             self.note_takeover(rows);
         }
         let now = (self.parts.clock)();
+        let (owner, shards) = (self.machine.owner(), self.machine.owned());
         for action in self.machine.step(now, event) {
             self.carry_out(action);
+        }
+        if owner.is_some() && self.machine.owner() != owner {
+            self.metrics.leases_lost.increment(1);
+            warn!(
+                shards,
+                "the lease has ended, and the runs of this node are stopped"
+            );
         }
         self.metrics.owned(self.machine.owned());
         crate::send_change(&self.standing, standing_of(&self.machine));

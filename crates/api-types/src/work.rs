@@ -1,5 +1,7 @@
 //! What workers send and receive.
 
+pub(crate) mod late;
+
 use std::collections::BTreeMap;
 
 use crane_core::{Json, RunId, Timestamp};
@@ -13,7 +15,8 @@ pub struct WorkRequest {
     /// A label for people.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub worker: Option<String>,
-    /// A random id, new at each start of the process. Without it, the lease of a task is its timeout.
+    /// A random id, new at each start of the process. Without it, the lease of a task is its timeout. One that begins
+    /// with `timed-` promises to report timeouts with `POST /work/{task}/timeout`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session: Option<String>,
     /// The tools that it serves.

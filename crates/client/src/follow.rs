@@ -1,17 +1,25 @@
 //! A run of a server, folded here from its events: the same run as on the node, and so the same live
 //! view, tables and reports.
 
-use std::sync::Arc;
-
 use crane_core::event::CallKind;
 use crane_core::payload::{Payload, is_left_out};
-use crane_core::run::OutcomeCheck;
 use crane_core::run::read::{Unreadable, record_of};
 use crane_core::run::view::ValueBudget;
+use crane_core::run::{LateResult, OutcomeCheck};
 use crane_core::{Event, Json, Record, Run, RunId, StepIndex};
 
 use super::events::Events;
 use super::{Client, Error, StepDelta};
+
+/// What a node shows of a run beside its events.
+#[derive(serde::Deserialize)]
+struct Additions {
+    seq: crane_core::Seq,
+    #[serde(default)]
+    outcome_checks: Vec<OutcomeCheck>,
+    #[serde(default)]
+    late_results: Vec<LateResult>,
+}
 
 /// Follows one run, and folds its events.
 #[derive(Debug)]
@@ -37,7 +45,7 @@ impl Client {
         }
     }
 
-    /// The run as its events so far make it, with the checks of its unknown outcomes.
+    /// The run as its events so far make it, with the checks and late results of its unknown outcomes.
     ///
     /// # Errors
     /// As [`Client::run`], or when the events do not make a run.
@@ -47,18 +55,14 @@ impl Client {
             // The list of events has had its own budget.
             self.fold(&mut run, event.as_str(), None).await?;
         }
-        if run.has_ended_with_unknown_calls() {
-            let shown = Box::pin(self.run(id)).await?;
+        if run.may_have_late_results() {
+            let shown: Additions =
+                Box::pin(self.get(self.route(&["runs", &id.to_string()]))).await?;
             // The run may have been retried between the two requests.
             if shown.seq == run.seq {
-                let checks = shown.outcome_checks.into_iter().map(|check| OutcomeCheck {
-                    by: check.by.map(Arc::from),
-                    at: check.at,
-                    comment: check.comment,
-                    withdrawn: check.withdrawn,
-                });
-                run.outcome_checks = checks.collect();
+                run.outcome_checks = shown.outcome_checks;
             }
+            run.show_late_results(shown.late_results);
         }
         Ok(run)
     }

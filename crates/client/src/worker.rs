@@ -1,12 +1,14 @@
 //! A worker: declares a tool, asks for its tasks and sends their results, as docs/worker-protocol.md describes.
 //!
 //! ```text
-//!   Worker::run ──> session ──┬── one poll, always open ──> tasks ──> call: input, handler, large output
+//!   Worker::run ──> session ──┬── one poll, always open ──> tasks ──> call: input, handler, timeout
 //!                             └── one report at a time <────── results <──┘
+//!                   delivery: timeouts, and results that are large, stuck or late, each on its own
 //!                   nodes: repeats each request, at another node if there is one
 //! ```
 
 mod call;
+mod delivery;
 mod nodes;
 mod session;
 
@@ -66,7 +68,7 @@ pub struct LateResult<'a> {
     pub tool: &'a str,
     /// Whether the handler has returned an output.
     pub has_succeeded: bool,
-    /// The reason that the server has sent, such as `stale`.
+    /// The reason that the server has sent, such as `stale`; or `timeout` or `shutdown`.
     pub reason: &'a str,
 }
 
@@ -91,7 +93,7 @@ impl Worker {
     /// are done, or when `grace` resolves: then it releases the rest.
     ///
     /// A server that cannot be reached is tried for ever, in turn with the other nodes that it has named. These get
-    /// the token as well.
+    /// the token as well. Once the tool is declared, so is one for which something else than Crane answers.
     ///
     /// # Errors
     /// A refusal that a repeat cannot change, such as an invalid declaration or token.
@@ -115,10 +117,12 @@ impl Worker {
             declared = declaring => declared?,
             () = &mut stop => return Ok(()),
         };
+        nodes.begin_serving();
         (self.on_declared)(&self.tool, client);
         let identity = WorkRequest {
             worker: Some(self.label),
-            session: Some(new_key()?),
+            // The prefix tells the node that this worker times its calls.
+            session: Some(format!("timed-{}", new_key()?)),
             tools: Some(vec![WorkTool::Versioned(VersionedTool {
                 name: declared.name,
                 schema: declared.schema,
@@ -132,6 +136,7 @@ impl Worker {
         let served = session.serve(stop, grace).await;
         // Without an answer, the leases of its tasks run out.
         let _ = tokio::time::timeout(limits::WORKER_CLOSE, session.close()).await;
+        session.note_unsent();
         served
     }
 }

@@ -239,6 +239,11 @@ impl Breaker {
         }
     }
 
+    /// The policy by which it decides.
+    pub fn policy(&self) -> &BreakerPolicy {
+        &self.policy
+    }
+
     /// Carries out what time alone has changed until `now`: an open breaker becomes half-open, a
     /// half-open permit that was not given back counts as a failure.
     pub fn advance(&mut self, now: Timestamp) {

@@ -68,6 +68,7 @@ pub use machine::sequence_check;
 pub use machine::sequence_check as order;
 pub use machine::unknown::OutcomeCheck;
 pub use state::kind::{RunKind, SlotRule, Traits, Unlisted};
+pub use state::late::LateResult;
 pub use state::ledger::Spent;
 pub use state::status::{Phase, RunStatus};
 pub use state::step::{CallHistory, StepState, StepStatus};

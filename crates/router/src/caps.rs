@@ -17,7 +17,8 @@ use crane_actors::Runtime;
 use crane_cluster::gateway::CallError;
 use crane_cluster::gateway::envelope::{self, Reply};
 use crane_core::cap::{self, Report, Usage};
-use crane_core::{Epoch, NodeName, limits};
+use crane_core::ids::SHARD_COUNT;
+use crane_core::{Epoch, NodeName, ShardId, limits};
 use futures_util::StreamExt as _;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
@@ -105,10 +106,13 @@ impl CapLink {
     async fn keep_observing(&self, lease: Duration) {
         let (caps, mut changes) = (self.runtime.caps(), self.cluster.changed());
         let (mut losses, mut place) = (Losses::default(), Place::Unowned);
+        let mut living = BTreeSet::new();
         loop {
-            if losses.observe(self.cluster.lives()) {
+            let has_news = losses.observe(self.cluster.lives());
+            let known = std::mem::replace(&mut living, &losses.living() | &self.other_owners());
+            if has_news || known != living {
                 let longer = self.runtime.longer_leases_of_caps(lease);
-                caps.observe(losses.living(), losses.lost_ago(), (lease, longer));
+                caps.observe(living.clone(), losses.lost_ago(), (lease, longer));
             }
             let before = std::mem::replace(&mut place, self.cluster.place(cap::SHARD));
             if before != place && !caps.is_empty() {
@@ -118,6 +122,13 @@ impl CapLink {
                 return;
             }
         }
+    }
+
+    /// The other nodes that own shards. One that gossip has lost may still reach the store, and go on with its calls.
+    fn other_owners(&self) -> BTreeSet<NodeName> {
+        let owners = (0..SHARD_COUNT).filter_map(|shard| self.cluster.owner(ShardId(shard)).0);
+        let nodes = owners.map(|owner| owner.node);
+        nodes.filter(|node| node != self.cluster.me()).collect()
     }
 
     /// How the caps are used in the whole cluster; `None` if their owner does not respond.

@@ -15,6 +15,7 @@ mod batches;
 pub(crate) mod calls;
 mod declarations;
 mod entries;
+mod partitions;
 mod polls;
 mod proxy;
 mod results;
@@ -95,6 +96,7 @@ impl WorkerFrontend {
         stop: impl Future<Output = ()>,
     ) -> Result<Worked, RouteError> {
         let begun = Instant::now();
+        self.check_contact(&update)?;
         let too_many = || {
             RouteError::new(
                 ErrorKind::TooMany,

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crane_actors::follow::Tail;
+use crane_actors::supervised::supervised;
 use crane_core::{RunId, Seq, limits};
 use tokio::time::Instant;
 
@@ -60,20 +61,19 @@ impl ReaderCache {
     /// poll.
     fn sweep(&self) {
         let cache = self.clone();
-        #[allow(
-            clippy::disallowed_methods,
-            reason = "one short task, however many readers wait, which ends when none does"
-        )]
-        tokio::spawn(async move {
-            loop {
-                tokio::time::sleep(limits::PARKED_FOR).await;
-                let now = Instant::now();
-                let mut state = cache.lock();
-                let waits = |since: Instant| now.duration_since(since) < limits::PARKED_FOR;
-                state.readers.retain(|_, (since, _)| waits(*since));
-                if state.readers.is_empty() {
-                    state.swept = false;
-                    return;
+        supervised("reader sweeper", move || {
+            let cache = cache.clone();
+            async move {
+                loop {
+                    tokio::time::sleep(limits::PARKED_FOR).await;
+                    let now = Instant::now();
+                    let mut state = cache.lock();
+                    let waits = |since: Instant| now.duration_since(since) < limits::PARKED_FOR;
+                    state.readers.retain(|_, (since, _)| waits(*since));
+                    if state.readers.is_empty() {
+                        state.swept = false;
+                        return;
+                    }
                 }
             }
         });

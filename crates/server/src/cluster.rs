@@ -21,11 +21,13 @@ mod dispatch;
 mod link;
 mod messenger;
 mod orders;
+mod outages;
 mod routes;
 mod start;
 mod status;
 mod supervise;
 mod view;
+mod watching;
 mod work;
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -101,6 +103,7 @@ struct Inner {
     leaving: AtomicBool,
     work: Mutex<JoinSet<()>>,
     health: TaskHealth,
+    outages: Mutex<outages::Outages>,
     /// Closes when gossip has announced that this node leaves.
     gossiping: watch::Receiver<()>,
 }

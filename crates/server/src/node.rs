@@ -121,11 +121,11 @@ impl Node {
     pub fn serve(config: &Config, api: String) -> BoxFuture<'_, Result<Self, OpenError>> {
         Box::pin(async move {
             files::raise_limit(config.api.max_connections);
-            let clock = Clock::system();
+            let (clock, store_clock) = Clock::shared();
             // MCP servers start before the node has a lease, which could run out meanwhile.
             if let Some(postgres) = &config.store.postgres {
                 let mcp = mcp::start(config).await;
-                let joined = shared::open(config, postgres, &clock).await?;
+                let joined = shared::open(config, postgres, &clock, &store_clock).await?;
                 let options = cluster_options(config, &joined, None, api);
                 return Self::share(joined.store, options, clock, config, mcp).await;
             }
@@ -134,7 +134,7 @@ impl Node {
             }
             // The store comes first here: other nodes may need this one for their majority.
             let port = Port::bind(&config.cluster).await?;
-            let store = replicated::open(config, &port, &clock).await?;
+            let store = replicated::open(config, &port, &clock, store_clock).await?;
             let mcp = mcp::start(config).await;
             let joined = replicated::join(&store).await?;
             let options = cluster_options(config, &joined, Some(port.streams), api);
@@ -210,6 +210,11 @@ impl Node {
         cluster.keep("comparing declarations", move || {
             let frontend = frontend.clone();
             async move { frontend.keep_declarations().await }
+        });
+        let frontend = self.router.frontend().clone();
+        cluster.keep("watching for partitions", move || {
+            let frontend = frontend.clone();
+            async move { frontend.watch_partitions().await }
         });
         let (link, lease) = (self.router.caps(), cluster.lease());
         cluster.keep("exchanging grants of caps", move || {

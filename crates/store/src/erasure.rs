@@ -10,6 +10,8 @@
 //!
 //! Architecture Invariant: no run exists while it has a mark, and a mark outlives every record of its run in history.
 
+pub(crate) mod attachments;
+
 use std::sync::LazyLock;
 
 use crane_core::{Json, RunId, RunStatus, Timestamp, limits};

@@ -14,6 +14,7 @@
 //!
 //! What never lives here: placement (who should own what is the cluster's business).
 
+mod clock;
 mod lease;
 
 use std::fmt;
@@ -23,6 +24,7 @@ use crane_core::{Epoch, Generation, NodeName};
 use futures_core::future::BoxFuture;
 
 use crate::{Error, Fence, RunStore};
+pub use clock::StoreClock;
 pub(crate) use lease::Lease;
 
 /// How long a lease lives by default.

@@ -17,6 +17,8 @@ const ERRORS: &str = "crane_store_errors_total";
 const STORAGE_BYTES: &str = "crane_storage_bytes";
 const FENCED_WRITES: &str = "crane_fenced_writes_total";
 const HISTORY_OLDEST: &str = "crane_history_oldest_timestamp_seconds";
+const CLOCK_OFFSET: &str = "crane_clock_offset_seconds";
+const STANDBYS: &str = "crane_store_standbys";
 const IS_LEADER: &str = "crane_replication_leader";
 const HAS_LEADER: &str = "crane_replication_has_leader";
 const TERM: &str = "crane_replication_term";
@@ -178,7 +180,28 @@ pub(crate) fn copied(bytes: u64) {
     counter!(COPY_BYTES).increment(bytes);
 }
 
+/// Reports by how much the machine's clock is ahead of the store's.
+pub(crate) fn clock_offset(seconds: f64) {
+    gauge!(CLOCK_OFFSET).set(seconds);
+}
+
+/// Reports the connected standbys of PostgreSQL.
+pub(crate) fn standbys(synchronous: i64, asynchronous: i64) {
+    gauge!(STANDBYS, "mode" => "synchronous").set(synchronous as f64);
+    gauge!(STANDBYS, "mode" => "asynchronous").set(asynchronous as f64);
+}
+
 fn describe_replication() {
+    describe_gauge!(
+        CLOCK_OFFSET,
+        Unit::Seconds,
+        "How far this machine's clock is ahead of the shared store's."
+    );
+    describe_gauge!(
+        STANDBYS,
+        Unit::Count,
+        "Connected standbys of PostgreSQL. Labels: mode (synchronous, asynchronous)."
+    );
     describe_gauge!(IS_LEADER, "1 on the leader.");
     describe_gauge!(HAS_LEADER, "1 while this node knows a leader.");
     describe_gauge!(TERM, "The Raft term, which grows with each election.");

@@ -6,7 +6,7 @@
 //!                                                      v
 //!                                                  historian ── history for SQL, merging, retention
 //!   load, list, restore ──> a few connections that only read
-//!   renew ──> a connection of its own
+//!   renew, watch ──> a connection of its own each
 //! ```
 //!
 //! Every write is one statement in its own transaction and names the epoch of its shard and the
@@ -66,7 +66,7 @@ mod writer;
 
 use std::fmt;
 use std::path::PathBuf;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use crane_core::limits;
@@ -74,6 +74,7 @@ use crane_core::limits;
 #[cfg(doc)]
 use crate::RunStore;
 pub use crate::embedded::Clock;
+use crate::leases::StoreClock;
 use crate::{Error, Retention};
 pub use failover::failover_warning;
 pub use store::PostgresStore;
@@ -91,6 +92,8 @@ pub struct Options {
     /// `key=value` form, both with libpq's options. A certificate is always verified;
     /// `sslmode=disable` does without TLS, which is also tried first on this machine itself.
     pub url: String,
+    /// The file that `url` is from. It is read again whenever connecting fails.
+    pub url_file: Option<PathBuf>,
     /// Schema that holds everything; created when missing.
     pub schema: String,
     /// This node's name.
@@ -112,6 +115,8 @@ pub struct Options {
     pub readers: usize,
     /// The clock that retention goes by.
     pub now: Clock,
+    /// Is told the database's time. A node derives `now` from it.
+    pub store_clock: Option<Arc<StoreClock>>,
     /// The negative control of tests, which no build for use has: writes are not fenced.
     #[cfg(any(test, debug_assertions))]
     #[doc(hidden)]
@@ -123,6 +128,7 @@ impl Options {
     pub fn new(url: impl Into<String>, node: impl Into<String>, now: Clock) -> Self {
         Self {
             url: url.into(),
+            url_file: None,
             schema: "crane".to_owned(),
             node: node.into(),
             ttl: LEASE_TTL,
@@ -133,6 +139,7 @@ impl Options {
             tenant_label: None,
             readers: limits::STORE_READERS,
             now,
+            store_clock: None,
             #[cfg(any(test, debug_assertions))]
             unfenced: false,
         }

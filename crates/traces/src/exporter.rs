@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crane_actors::spans::SpanSink;
+use crane_actors::supervised::Supervisor;
 use crane_core::limits;
 use crane_core::trace::Span;
 use metrics::{Counter, counter, describe_counter};
@@ -73,10 +74,7 @@ impl Exporter {
             dropped: dropped.clone(),
             warnings: Warnings::default(),
         };
-        #[allow(
-            clippy::disallowed_methods,
-            reason = "no run depends on it; without it spans are counted as dropped"
-        )]
+        #[allow(clippy::disallowed_methods, reason = "the task has a supervisor")]
         tokio::spawn(task.run());
         Ok(Self {
             queue,
@@ -121,7 +119,13 @@ struct ExportTask {
 }
 
 impl ExportTask {
+    /// A panic loses the batch that has caused it, and keeps the queue.
     async fn run(mut self) {
+        let mut supervisor = Supervisor::new("span exporter");
+        while supervisor.needs_restart(Box::pin(self.export())).await {}
+    }
+
+    async fn export(&mut self) {
         while let Some(batch) = self.next_batch().await {
             let body = self.source.request(&batch, &self.resource).encode_to_vec();
             let count = batch.len() as u64;

@@ -17,11 +17,24 @@ use crate::cli::watch;
 use crate::live::Live;
 use crate::output;
 
-/// The arguments of a command that may execute undos.
+/// The arguments of a cancellation, which may execute undos.
 #[derive(Debug, Args)]
 pub(crate) struct Ending {
     #[command(flatten)]
     one: One,
+
+    #[command(flatten)]
+    work: WorkOptions,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Undo {
+    #[command(flatten)]
+    one: One,
+
+    /// Also if a late result shows that one of them has returned after all
+    #[arg(long)]
+    anyway: bool,
 
     #[command(flatten)]
     work: WorkOptions,
@@ -222,7 +235,9 @@ impl Ending {
         });
         cancelled.await
     }
+}
 
+impl Undo {
     pub(super) async fn undo(self) -> Result<u8, Failure> {
         let target = self.one.place.find_for(&self.work, false)?;
         let undone = change(
@@ -237,6 +252,12 @@ impl Ending {
                     let state = watch::state(&before);
                     return Err(Failure::failed(format!(
                         "run {id} is {state}; there is no failed undo to repeat"
+                    )));
+                }
+                watch::print_late_results(&before);
+                if let Some(step) = watch::returned_undo(&before).filter(|_| !self.anyway) {
+                    return Err(Failure::failed(format!(
+                        "{step} has returned after all, so nothing was repeated; to make it once more, add --anyway"
                     )));
                 }
                 connection.client.undo(id).await?;

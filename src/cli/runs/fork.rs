@@ -129,7 +129,11 @@ impl Forking {
         let preview = target.open(Access::Execute, async |connection| {
             let source = self.arguments.id.find(&connection.client).await?;
             let preview = connection.client.preview_fork(source, &self.edits).await;
-            preview.map_err(|error| self.refused(error))
+            let preview = preview.map_err(|error| self.refused(error))?;
+            if !preview.unknown_outcomes.is_empty() {
+                watch::print_late_results(&Box::pin(connection.client.folded(source)).await?);
+            }
+            Ok(preview)
         });
         print_preview(&preview.await?, &self.arguments)?;
         Ok(0)
@@ -207,6 +211,10 @@ impl Forking {
                     return Err(nothing_to_repeat(step));
                 }
                 client.fork(source, &self.edits, key).await.map_err(refused)
+            }
+            Err(error) if error.detail::<Vec<String>>("unknown_outcomes").is_some() => {
+                watch::print_late_results(&Box::pin(client.folded(source)).await?);
+                Err(refused(error))
             }
             forked => forked.map_err(refused),
         }

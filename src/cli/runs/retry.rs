@@ -115,7 +115,10 @@ fn refused(error: Error, run: &Run, target: &Target) -> Failure {
     let must_name_steps = error.is(ErrorType::Conflict) && error.detail::<Value>("steps").is_some();
     let advice = watch::unknown_outcomes(run, &target.option_with_workers());
     match (advice.filter(|_| must_name_steps), error.into()) {
-        (Some(advice), _) => Failure::Failed(advice),
+        (Some(advice), _) => {
+            watch::print_late_results(run);
+            Failure::Failed(advice)
+        }
         (None, Failure::Failed(message)) => Failure::Failed(watch::with_flags(&message)),
         (None, Failure::Usage(message)) => Failure::Usage(watch::with_flags(&message)),
         (None, other) => other,

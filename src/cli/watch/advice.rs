@@ -22,6 +22,11 @@ pub(super) fn print(run: &Run, option: &str) {
         output::note(&format!(
             "warning: not all steps were undone; to try again: crane runs undo {id}{option}"
         ));
+        if unknown_undos(run).next().is_some() {
+            output::note(
+                "That also repeats the undos whose outcome is unknown, so check first that they had no effect.",
+            );
+        }
         if run.has_children() {
             output::note(&format!(
                 "Child runs show their own undos: crane runs list --parent {id}{option}"
@@ -65,6 +70,57 @@ pub(in crate::cli) fn print_unknown_calls(run: &Run, can_retry: bool) {
     for warning in warnings {
         output::note(&warning);
     }
+    print_late_results(run);
+}
+
+/// Says what calls have reported after the end of their attempts.
+pub(in crate::cli) fn print_late_results(run: &Run) {
+    for late in run.late_results() {
+        let end = match (&late.output, &late.error) {
+            (Some(output), _) => format!("returned {}", output.as_str()),
+            (None, Some(error)) => format!("raised an error, perhaps after its effect: {error}"),
+            (None, None) => format!(
+                "returned an output of {} bytes",
+                late.output_bytes.unwrap_or(0)
+            ),
+        };
+        let (step, attempt, end) = (
+            &late.step,
+            late.attempt,
+            output::one_line(&end, INPUT_CHARS),
+        );
+        output::note(&format!(
+            "late result: attempt {attempt} of step {step} has {end}"
+        ));
+    }
+}
+
+/// The option of a retry that takes the late output of a step, if its last attempt has one. `OUTPUT` stands for one that
+/// is too long, or cannot be printed as it is.
+fn assume_late(run: &Run, step: &str) -> Option<String> {
+    let attempt = run.step(run.find(step)?)?.attempt;
+    let mut results = run
+        .late_results()
+        .iter()
+        .filter(|late| late.error.is_none());
+    let late = results.find(|late| late.step.as_str() == step && late.attempt == attempt)?;
+    let text = late.output.as_ref().map(|output| output.as_str());
+    let text = text.filter(|text| output::one_line(text, INPUT_CHARS) == **text);
+    Some(format!(
+        "--assume {}={}",
+        quoted_word(step),
+        quoted_word(text.unwrap_or("OUTPUT"))
+    ))
+}
+
+fn unknown_undos(run: &Run) -> impl Iterator<Item = Address> {
+    let steps = run.unknown_calls().filter_map(|step| run.address(step));
+    steps.filter(|step| step.as_str().ends_with(":undo"))
+}
+
+/// An undo that counts as failed, although its call has returned after the end of its attempt.
+pub(in crate::cli) fn returned_undo(run: &Run) -> Option<Address> {
+    unknown_undos(run).find(|step| assume_late(run, step.as_str()).is_some())
 }
 
 /// A further line with the input of a call, by which a person finds its effect.
@@ -194,6 +250,22 @@ pub(in crate::cli) fn unknown_outcomes(run: &Run, option: &str) -> Option<String
         .iter()
         .filter_map(|step| input_line(run, run.find(step)?))
         .collect();
+    let assumed = Vec::from_iter(steps.iter().filter_map(|step| assume_late(run, step)));
+    if !assumed.is_empty() {
+        let others = steps.iter().filter(|step| assume_late(run, step).is_none());
+        let others = String::from_iter(others.map(|step| {
+            format!(
+                "\nAdd {step} yourself: it has sent no output, but may have its effect even now."
+            )
+        }));
+        return Some(format!(
+            "the outcome of {} is unknown, but there are late results. Check each call, then continue with\n  \
+             crane runs retry {id}{option} {}{others}\nName a call that had its effect in --assume, and one that had \
+             none, or stopped before it, in --repeat.{inputs}",
+            steps.join(", "),
+            assumed.join(" ")
+        ));
+    }
     if steps.len() > 1 {
         return Some(format!(
             "the steps {} may have had their effect. Find out, then name all of \

@@ -281,6 +281,14 @@ const ALL: &[(&str, &str, &str, &str, u16)] = &[
     ("PUT", "/work/{task}/output", "/work/TASK/output", "1", 200),
     (
         "POST",
+        "/work/{task}/timeout",
+        "/work/TASK/timeout",
+        "",
+        204,
+    ),
+    ("POST", "/work/{task}/late", "/work/TASK/late", "{}", 200),
+    (
+        "POST",
         "/work/calls",
         "/work/calls",
         r#"{"session":"s","entries":[{"task":"gone"}]}"#,

@@ -18,7 +18,7 @@ const NAMES: &str = "
     waits wait_oldest_seconds signals_total undos_failed_total budget_exhausted_total schedule_skipped_total
     run_queue_wait_seconds runs_rejected_total runs_deduplicated_total runs_erased_total
     steps_total step_duration_seconds step_schedule_to_start_seconds step_retries_total
-    step_timeouts_total
+    step_timeouts_total unknown_outcomes_total store_unavailable_seconds
     actors actor_spawns_total actor_restarts_total actor_failures_total
     restart_budget_exhausted_total mailbox_depth message_handle_seconds
     tool_calls_total tool_breaker_state tool_breaker_transitions_total tool_rejected_total
@@ -52,6 +52,7 @@ fn every_metric_of_the_contract_is_there_from_the_first_scrape() {
     for (name, labels) in [
         ("crane_runs_finished_total", [("outcome", "failed")]),
         ("crane_runs_rejected_total", [("reason", "too_many_runs")]),
+        ("crane_actor_failures_total", [("kind", "task")]),
         ("crane_store_errors_total", [("op", "fatal")]),
         ("crane_tool_breaker_state", [("tool", "http")]),
     ] {
@@ -338,20 +339,26 @@ fn alerts_and_dashboard_use_metrics_that_exist() {
 #[test]
 fn every_alert_has_a_description_a_command_and_a_runbook() {
     let read = |path: &str| std::fs::read_to_string(repository(path)).unwrap();
-    let (rules, document) = (read(WATCHERS[0]), read("docs/alerts.md"));
+    let rules = read(WATCHERS[0]);
     let mut names = BTreeSet::new();
     for rule in rules.split("- alert: ").skip(1) {
         let name = rule.lines().next().unwrap();
-        let anchor = format!("docs/alerts.md#{}", name.to_lowercase());
-        for part in ["summary: ", "description: ", "command: ", &anchor] {
+        for part in ["summary: ", "description: ", "command: "] {
             assert!(rule.contains(part), "{name}: {part}");
         }
-        names.insert(name);
+        let (_, url) = rule.split_once("runbook_url: \"").unwrap();
+        let url = url.split('"').next().unwrap();
+        names.insert((name.to_owned(), url.to_owned()));
     }
-    let headings = document
-        .lines()
-        .filter_map(|line| line.strip_prefix("### "));
-    let runbooks: BTreeSet<_> = headings.filter(|name| name.starts_with("Crane")).collect();
+    let mut runbooks = BTreeSet::new();
+    for page in ["docs/alerts.md", "docs/alerts-outages.md"] {
+        for name in read(page)
+            .lines()
+            .filter_map(|line| line.strip_prefix("### "))
+        {
+            runbooks.insert((name.to_owned(), format!("{page}#{}", name.to_lowercase())));
+        }
+    }
     assert_eq!(runbooks, names);
 }
 

@@ -155,6 +155,9 @@ fn is_known(label: &str, value: &str) -> bool {
             "shard",
             "run",
             "step",
+            "task",
+            // unknown outcomes
+            "undo",
             // waits
             "signal",
             "approval",

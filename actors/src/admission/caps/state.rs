@@ -7,7 +7,7 @@ use crane_core::cap::{
     Cap, ClaimId, Demand, Holder, Owner, Resource, Rule, Subject, Surroundings, Taken,
 };
 use crane_core::tenant::Tenant;
-use crane_core::{Timestamp, limits};
+use crane_core::{ShardId, Timestamp, limits};
 
 use crate::support::shared_rows::Values;
 use crate::support::term::ShardTerm;
@@ -43,6 +43,8 @@ impl Tenure {
 pub(super) struct State {
     caps: Values<Cap>,
     pub(super) holder: Holder,
+    /// The terms whose tasks are not all counted, each with the time until which limits wait for that.
+    pub(super) adopting: BTreeMap<ShardId, (Arc<ShardTerm>, Timestamp)>,
     waiters: HashMap<ClaimId, (Tenant, Vec<CapWaker>)>,
     tenure: Option<Tenure>,
     /// `None` until the link has looked at the cluster.
@@ -55,7 +57,8 @@ impl State {
     pub(super) fn new(session: u64) -> Self {
         Self {
             caps: Values::default(),
-            holder: Holder::new(session),
+            holder: Holder::of_shards(session),
+            adopting: BTreeMap::new(),
             waiters: HashMap::new(),
             tenure: None,
             surroundings: None,

@@ -9,6 +9,7 @@ use crane_store::memory::MemoryStore;
 use serde_json::{Value, json};
 
 use super::*;
+use crate::support::supervised::faults::assert_recovers;
 
 const ECHO: Resource<'static> = Resource::Call {
     name: "echo",
@@ -79,6 +80,17 @@ async fn a_waiter_is_woken_by_a_free_place_and_by_the_end_of_its_cap() {
     assert!(second.is_some() && node.take().is_err());
     node.put(None).await;
     assert!(node.admitted().await.is_none());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_waiter_is_woken_after_a_panic_of_the_task() {
+    let node = Node::start(&Arc::new(MemoryStore::new()), 0).await;
+    node.put(Some(json!({ "on": ["echo"], "parallel": 1 })))
+        .await;
+    let first = node.take().unwrap();
+    assert!(node.take().is_err());
+    drop(first);
+    assert_recovers("caps", async { assert!(node.admitted().await.is_some()) }).await;
 }
 
 #[tokio::test(start_paused = true)]

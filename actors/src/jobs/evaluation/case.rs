@@ -14,6 +14,7 @@ use super::{again, scorer};
 use crate::jobs::services::Services;
 use crate::mail::runs::{Runs, Standing};
 use crate::mail::submit::{Derived, Request, SubmitError};
+use crate::workers::catalog;
 
 /// Why the work on a case stops early.
 enum Stop {
@@ -178,6 +179,8 @@ impl CaseWork<'_> {
         let (services, evaluation) = (self.services, self.evaluation);
         for (number, plan) in self.order.scorers.iter().enumerate() {
             let part = Part::Scorer(number, run.run_id);
+            // The submission reports a store that fails.
+            drop(catalog::learn_for(services, plan).await);
             let request = |usd| scorer::request(services, (evaluation, plan), run, usd);
             let ended = Box::pin(self.part(part, request)).await?;
             let name = part.name();

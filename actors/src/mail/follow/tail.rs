@@ -8,7 +8,7 @@ use std::sync::Arc;
 use crane_core::delta::StepDelta;
 use crane_core::run::graph::Graph;
 use crane_core::run::view::{Rounds, ValueBudget};
-use crane_core::{Json, Plan, Record, RunId, Seq, limits};
+use crane_core::{Json, Plan, Record, RunId, Seq, Timestamp, limits};
 use crane_store::{RunImage, codec};
 use tokio::sync::broadcast::error::RecvError;
 
@@ -67,6 +67,8 @@ pub struct Tail {
     budget: Option<ValueBudget>,
     /// The last event that was stored when the reader came.
     came_at: Seq,
+    /// Tells the run from a later one with its id.
+    created_at: Timestamp,
     text: TextReader,
 }
 
@@ -112,12 +114,14 @@ impl Tail {
             behind: false,
             budget: None,
             came_at: Seq(0),
+            created_at: Timestamp::default(),
             text: TextReader::new(run),
         };
         let Some(image) = tail.services.store.load(run).await? else {
             return Ok(None);
         };
         tail.came_at = image.summary.seq;
+        tail.created_at = image.summary.created_at;
         tail.take(&image, after)?;
         Ok(Some(tail))
     }
@@ -280,7 +284,8 @@ impl Tail {
     async fn read_store(&mut self) -> Result<(), ReadError> {
         // All that the hub has published until now is in the store: this reader starts without a backlog.
         self.subscription.skip();
-        match self.services.store.load(self.run).await? {
+        let image = self.services.store.load(self.run).await?;
+        match image.filter(|image| image.summary.created_at == self.created_at) {
             Some(image) => self.take(&image, self.seen),
             // Its retention has ended.
             None => {

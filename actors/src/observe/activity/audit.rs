@@ -12,8 +12,8 @@ use crane_store::{Error, RowQuery, RowWrite, RunStore, Table, Write, commit};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::support::background::background;
 use crate::support::clock::Clock;
+use crate::support::supervised::{fail_point, supervised};
 
 /// The action of an answer to a question.
 pub(super) const ANSWER: &str = "answer";
@@ -168,10 +168,14 @@ impl AuditLog {
     pub fn record(self: &Arc<Self>, note: AuditNote) {
         if self.add(note) && !std::mem::replace(&mut self.backlog().is_writing, true) {
             let log = self.clone();
-            background(async move {
-                if let Err(error) = log.write_all().await {
-                    log.backlog().is_writing = false;
-                    tracing::debug!(%error, "audit entries will be stored with the next one");
+            supervised("audit writer", move || {
+                let log = log.clone();
+                async move {
+                    fail_point("audit writer");
+                    if let Err(error) = log.write_all().await {
+                        log.backlog().is_writing = false;
+                        tracing::debug!(%error, "audit entries will be stored with the next one");
+                    }
                 }
             });
         }

@@ -65,6 +65,11 @@ const COUNTERS: &[(&str, &str)] = &[
         "Ended runs that a retry reopened.",
     ),
     (
+        "crane_unknown_outcomes_total",
+        "Calls that ended with an unknown outcome; `step` is a step of a workflow, and `tool` \
+         includes the calls of agents. Labels: kind (step, tool, undo).",
+    ),
+    (
         "crane_undos_failed_total",
         "Undos that failed after all attempts.",
     ),
@@ -115,7 +120,8 @@ const COUNTERS: &[(&str, &str)] = &[
     ),
     (
         "crane_actor_failures_total",
-        "Panics and errors; for `step`, panics of tools. Labels: kind.",
+        "Panics and errors; for `step`, panics of tools, and for `task`, those of background \
+         tasks. Labels: kind.",
     ),
     (
         "crane_restart_budget_exhausted_total",
@@ -159,6 +165,10 @@ const COUNTERS: &[(&str, &str)] = &[
 
 /// Gauges with their help.
 const GAUGES: &[(&str, &str)] = &[
+    (
+        "crane_store_unavailable_seconds",
+        "For how long the store has failed or not answered the probe that each scrape sends, or 0.",
+    ),
     (
         "crane_subscriptions",
         "Subscriptions; all nodes of a cluster report the same ones. Labels: state (active, \

@@ -80,7 +80,7 @@ impl Double for Disturbed {
 
 /// The runs of one node. It loses every hint.
 #[derive(Debug)]
-struct Port(Weak<Runtime>);
+pub(in crate::tests) struct Port(pub(in crate::tests) Weak<Runtime>);
 
 type Reached<'a, T> = BoxFuture<'a, Result<T, Unreached>>;
 
@@ -124,8 +124,16 @@ impl Runs for Port {
         Box::pin(async move { Ok(join(&self.0.upgrade().unwrap(), id, turn).await) })
     }
 
-    fn ensure(&self, _: RunId, _: Request) -> Reached<'_, ()> {
-        unreachable!()
+    fn ensure(&self, id: RunId, mut request: Request) -> Reached<'_, ()> {
+        request.id = Some(id);
+        let runtime = self.0.upgrade().unwrap();
+        Box::pin(async move {
+            runtime
+                .submit(request, false)
+                .await
+                .map(drop)
+                .map_err(refused)
+        })
     }
 
     fn signal(&self, _: RunId, _: Signal) -> Reached<'_, ()> {
@@ -164,8 +172,8 @@ pub(super) async fn join(runtime: &Runtime, id: RunId, turn: RunId) -> bool {
     matches!(joined.await, Ok(Ok(true)))
 }
 
-pub(super) struct Rig {
-    pub(super) node: Node,
+pub(in crate::tests) struct Rig {
+    pub(in crate::tests) node: Node,
     pub(super) runtime: Arc<Runtime>,
     pub(super) faults: Arc<Faults>,
     /// The `thread` of the workflow `chat`.
@@ -176,7 +184,7 @@ pub(super) struct Rig {
 }
 
 /// A turn whose function is running.
-pub(super) struct Function<'a> {
+pub(in crate::tests) struct Function<'a> {
     rig: &'a Rig,
     task: GivenTask,
     entries: u64,
@@ -188,7 +196,7 @@ pub(super) fn thread() -> Thread {
 }
 
 /// Waits until something holds.
-pub(super) async fn until(mut holds: impl AsyncFnMut() -> bool) {
+pub(in crate::tests) async fn until(mut holds: impl AsyncFnMut() -> bool) {
     for _ in 0..12_000 {
         if holds().await {
             return;
@@ -199,7 +207,7 @@ pub(super) async fn until(mut holds: impl AsyncFnMut() -> bool) {
 }
 
 impl Rig {
-    pub(super) async fn start() -> Self {
+    pub(in crate::tests) async fn start() -> Self {
         Self::with(json!({}), World::new()).await
     }
 
@@ -210,7 +218,7 @@ impl Rig {
     }
 
     /// Two nodes on one store, each with one shard.
-    pub(super) async fn pair() -> (Self, Self) {
+    pub(in crate::tests) async fn pair() -> (Self, Self) {
         let (store, world) = (Arc::new(MemoryStore::new()), Arc::new(World::new()));
         let settings = json!({ "key": "${input.chat}" });
         let one = Self::on(store, world, settings, Some(ShardId(1))).await;
@@ -219,7 +227,7 @@ impl Rig {
     }
 
     /// Another node on the same store, which takes this shard.
-    pub(super) async fn peer(&self, shard: ShardId) -> Self {
+    pub(in crate::tests) async fn peer(&self, shard: ShardId) -> Self {
         let (store, world) = (self.node.store.clone(), self.node.world.clone());
         Self::on(store, world, self.settings.clone(), Some(shard)).await
     }
@@ -295,7 +303,7 @@ impl Rig {
         Ok(self.runtime.submit(request, false).await?.run.id)
     }
 
-    pub(super) async fn send(&self, text: impl Into<Value>) -> RunId {
+    pub(in crate::tests) async fn send(&self, text: impl Into<Value>) -> RunId {
         self.submit(self.message(text)).await.unwrap()
     }
 
@@ -315,12 +323,17 @@ impl Rig {
     }
 
     /// Waits for the function of the next turn.
-    pub(super) async fn next(&self) -> Function<'_> {
+    pub(in crate::tests) async fn next(&self) -> Function<'_> {
+        self.next_of(None).await
+    }
+
+    /// Waits for that function as a worker with a code version.
+    pub(in crate::tests) async fn next_of(&self, version: Option<&str>) -> Function<'_> {
         let service = self.runtime.task_service();
         let update: WorkerUpdate = from_value(json!({
             "session": "s", "is_anonymous": false, "door": "n", "wait": { "secs": 30, "nanos": 0 },
             "tools": [{ "name": "chat" }], "slots": 1, "workflow_slots": 100,
-            "ending": [], "progress": [], "is_closing": false,
+            "ending": [], "progress": [], "is_closing": false, "code_version": version,
         }))
         .unwrap();
         for _ in 0..100 {
@@ -355,7 +368,7 @@ impl Rig {
         self.runtime.thread(&thread()).await.unwrap().unwrap()
     }
 
-    pub(super) async fn state(&self) -> Value {
+    pub(in crate::tests) async fn state(&self) -> Value {
         json!(self.view().await.state)
     }
 
@@ -373,7 +386,7 @@ impl Rig {
     }
 
     /// Waits until no run has a place.
-    pub(super) async fn settled(&self) {
+    pub(in crate::tests) async fn settled(&self) {
         until(async || self.keys("spare/").await.is_empty()).await;
     }
 
@@ -396,7 +409,7 @@ impl Function<'_> {
     }
 
     /// Sends an entry, and returns its answer.
-    async fn enter(&mut self, mut entry: Value) -> Value {
+    pub(in crate::tests) async fn enter(&mut self, mut entry: Value) -> Value {
         self.entries += 1;
         entry["task"] = json!(self.task.task);
         (entry["n"], entry["after"]) = (json!(self.entries), json!(self.after));
@@ -439,7 +452,7 @@ impl Function<'_> {
     }
 
     /// Completes, and appends the texts of the interrupted messages and its own to the state.
-    pub(super) async fn append(self) -> RunId {
+    pub(in crate::tests) async fn append(self) -> RunId {
         let mut state: Vec<Value> = from_value(self.thread()["state"].take()).unwrap_or_default();
         let earlier = self.interrupted().into_iter();
         state.extend(earlier.map(|message| message["input"]["text"].clone()));

@@ -23,6 +23,12 @@ pub type QuestionId = PollId;
 /// The id of a session, unique in the cluster.
 pub type SessionId = Arc<str>;
 
+/// How the session of a worker begins that times its calls itself. Every release stores and relays the id unchanged.
+pub(crate) const TIMED: &str = "timed-";
+
+/// The message of [`TaskEnd::timeout`]. An earlier release understands its prefix.
+const TIMED_OUT: &str = "outcome unknown: the call has exceeded its timeout";
+
 /// The sealed name of a task.
 pub type TaskToken = Arc<str>;
 
@@ -360,6 +366,25 @@ pub enum TaskEnd {
     },
     /// It gives the task back.
     Release,
+}
+
+impl TaskEnd {
+    /// The end of a task that has taken too long by its worker's measure. Its call may go on.
+    pub fn timeout() -> Self {
+        Self::Error {
+            is_permanent: false,
+            message: TIMED_OUT.into(),
+            retry_after: None,
+            class: None,
+            data: None,
+            traceback: None,
+            log: Vec::new(),
+        }
+    }
+
+    pub(crate) fn is_timeout(&self) -> bool {
+        matches!(self, Self::Error { message, .. } if &**message == TIMED_OUT)
+    }
 }
 
 /// A node's response to a [`TaskEnd`].

@@ -143,8 +143,11 @@ pub(crate) struct TaskQueues {
     updates: Vec<TaskUpdate>,
     acknowledged: Acknowledged,
     swept_at: Timestamp,
-    /// Since when this node has been running without a pause: silence before that is not the workers' fault.
-    awake_since: Timestamp,
+    /// Since when this node has been running without a pause and with its store: silence before that is not the
+    /// workers' fault.
+    pub(crate) awake_since: Timestamp,
+    /// When this node was last cut off from another one, which may have heard its workers.
+    pub(crate) cut_off_at: Timestamp,
 }
 
 /// A waker for caps that does this under the lock of the queues.
@@ -182,6 +185,7 @@ impl TaskQueues {
             acknowledged: Acknowledged::default(),
             swept_at: Timestamp::default(),
             awake_since: Timestamp::default(),
+            cut_off_at: Timestamp::default(),
         }
     }
 

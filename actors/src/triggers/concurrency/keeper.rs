@@ -3,15 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use crane_core::Run;
 use crane_core::concurrency::Claim;
 use crane_core::run::Input;
 use crane_core::tenant::Tenant;
-use crane_core::{Run, limits};
 use crane_store::Error;
 use crane_store::rows::Conflicts;
 use tokio::sync::oneshot;
-use tokio::time::Instant;
 
+use super::backoff::Backoff;
 use super::line::{self, Line, RoundState, state_of};
 use super::local::{LocalQueue, Need, RunRound};
 use super::scope::{LineName, Scope};
@@ -19,6 +19,7 @@ use crate::mail::queued::{Queued, Reply};
 use crate::mail::runs::Hint;
 use crate::mail::shards::{ShardMsg, Shards};
 use crate::support::background::background;
+use crate::support::supervised::{Supervisor, fail_point};
 use crate::triggers::services::Services;
 
 /// Reports a run that is queued or has ended; that must be durable.
@@ -62,8 +63,9 @@ fn tell(
                 line: line.clone(),
                 cancelled: BTreeSet::new(),
                 owes_hint: false,
+                checking: None,
             }
-            .keep(),
+            .run(),
         );
         LocalQueue::default()
     });
@@ -94,24 +96,24 @@ struct LineKeeper {
     cancelled: BTreeSet<RunRound>,
     /// Whether the next run may be able to start because of a change that was made here.
     owes_hint: bool,
+    /// The run that it has last taken from the unchecked ones.
+    checking: Option<RunRound>,
 }
 
 impl LineKeeper {
-    async fn keep(mut self) {
+    async fn run(mut self) {
+        let mut supervisor = Supervisor::new("key keeper");
+        while supervisor.needs_restart(Box::pin(self.keep())).await {
+            self.owes_hint = true;
+            self.local(|queue| queue.unchecked.extend(self.checking));
+        }
+    }
+
+    async fn keep(&mut self) {
         let changed = self.local(|queue| queue.changed.clone());
-        let mut pause = limits::LINE_CHECK;
-        let mut check_at = Instant::now() + pause;
+        let mut backoff = Backoff::new();
         while !self.is_done() {
-            let _ = tokio::time::timeout_at(check_at, changed.notified()).await;
-            let mut is_timer = check_at <= Instant::now();
-            if is_timer {
-                pause = limits::LINE_CHECK_MAX.min(2 * pause);
-                check_at = Instant::now() + pause;
-            } else {
-                // A stream of new runs must not put the check off.
-                pause = limits::LINE_CHECK;
-                check_at = check_at.min(Instant::now() + pause);
-            }
+            let mut is_timer = backoff.wait(&changed).await;
             let mut conflicts = Conflicts::default();
             loop {
                 match conflicts.check(self.advance(std::mem::take(&mut is_timer)).await) {
@@ -162,6 +164,8 @@ impl LineKeeper {
             }
         }
         while let Some(run) = self.local(|queue| queue.unchecked.pop_first()) {
+            self.checking = Some(run);
+            fail_point("key keeper");
             if let Err(error) = self.check(&mut line, run).await {
                 self.local(|queue| queue.unchecked.insert(run));
                 return Err(error);

@@ -15,7 +15,7 @@ use crane_core::tenant::{self, Tenant};
 use crate::triggers::services::Services;
 
 /// Lines are spread over so many tables, since PostgreSQL locks a table for each write. Part of the stored form.
-pub(super) const TABLES: u16 = 16;
+pub(crate) const TABLES: u16 = 16;
 
 /// Where a line is stored.
 #[derive(Clone, Debug)]

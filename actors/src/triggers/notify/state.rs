@@ -108,7 +108,7 @@ impl Notifier {
             .collect()
     }
 
-    pub(super) fn handed(&self) -> MutexGuard<'_, HashSet<String>> {
+    pub(crate) fn handed(&self) -> MutexGuard<'_, HashSet<String>> {
         self.handed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

@@ -10,35 +10,39 @@ use futures_util::{StreamExt as _, stream};
 
 use super::mark::{Fate, Mark};
 use super::outbox::Outbox;
-use crate::support::background::background;
 use crate::support::error::ReadError;
+use crate::support::supervised::{fail_point, supervised};
 use crate::support::term::ShardTerm;
 use crate::triggers::services::Services;
 
 /// Sweeps whenever there may be something to find, for as long as the node lives.
 pub(crate) fn start_sweeping(services: &Arc<Services>) {
     let leftovers = services.notifier.leftovers.clone();
-    let mut changes = services.notifier.subscriptions.changes();
+    let changes = services.notifier.subscriptions.changes();
     let services = Arc::downgrade(services);
-    background(async move {
-        let mut pause = limits::MARK_PAUSE;
-        loop {
-            let is_clean = match services.upgrade().filter(|node| !node.is_stopping()) {
-                Some(services) => sweep(&services).await,
-                None => return,
-            };
-            if is_clean {
-                pause = limits::MARK_PAUSE;
-                tokio::select! {
-                    () = leftovers.notified() => {}
-                    changed = changes.changed() => if changed.is_err() { return },
+    supervised("notification sweeper", move || {
+        let (services, leftovers, mut changes) =
+            (services.clone(), leftovers.clone(), changes.clone());
+        async move {
+            let mut pause = limits::MARK_PAUSE;
+            loop {
+                let is_clean = match services.upgrade().filter(|node| !node.is_stopping()) {
+                    Some(services) => sweep(&services).await,
+                    None => return,
+                };
+                if is_clean {
+                    pause = limits::MARK_PAUSE;
+                    tokio::select! {
+                        () = leftovers.notified() => {}
+                        changed = changes.changed() => if changed.is_err() { return },
+                    }
+                } else {
+                    // A takeover does not wait for a long pause.
+                    tokio::time::sleep(limits::MARK_PAUSE).await;
+                    let rest = pause.saturating_sub(limits::MARK_PAUSE);
+                    let _ = tokio::time::timeout(rest, leftovers.notified()).await;
+                    pause = (2 * pause).min(limits::MARK_PAUSE_MAX);
                 }
-            } else {
-                // A takeover does not wait for a long pause.
-                tokio::time::sleep(limits::MARK_PAUSE).await;
-                let rest = pause.saturating_sub(limits::MARK_PAUSE);
-                let _ = tokio::time::timeout(rest, leftovers.notified()).await;
-                pause = (2 * pause).min(limits::MARK_PAUSE_MAX);
             }
         }
     });
@@ -70,6 +74,7 @@ async fn sweep_pages(services: &Arc<Services>) -> Result<bool, ReadError> {
         let Some(last) = rows.last() else {
             return Ok(is_clean);
         };
+        fail_point("notification sweeper");
         query.after = Some((last.shard, last.key.clone()));
         let marks: Vec<Mark> = {
             let handed = services.notifier.handed();

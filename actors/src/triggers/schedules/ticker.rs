@@ -14,6 +14,7 @@ use tokio::time::sleep;
 use super::state::{self, ScheduleState};
 use crate::mail::submit::{NamedPlan, Request, Trigger};
 use crate::support::error::{OVERLAP, ReadError};
+use crate::support::supervised::{Supervisor, fail_point};
 use crate::support::term::ShardTerm;
 use crate::triggers::services::Services;
 use crate::triggers::submit::Checker;
@@ -56,9 +57,8 @@ pub(crate) fn check(services: &Services, name: &str, plan: &Plan, checker: &mut 
     }
 }
 
-/// Keeps a task running for each schedule of this node, until it is dropped.
-pub(crate) async fn keep(services: &Arc<Services>, plans: PlanReader) {
-    let up_since = services.clock.now();
+/// Keeps a task running for each schedule of this node, until it is dropped. Ticks before `up_since` were missed.
+pub(crate) async fn keep(services: &Arc<Services>, plans: PlanReader, up_since: Timestamp) {
     let mut tasks = JoinSet::new();
     let mut running: HashMap<(String, Timestamp, Epoch), AbortHandle> = HashMap::new();
     loop {
@@ -68,6 +68,7 @@ pub(crate) async fn keep(services: &Arc<Services>, plans: PlanReader) {
             sleep(limits::RELOAD_PAUSE).await;
             continue;
         };
+        fail_point("schedules");
         let mut old = std::mem::take(&mut running);
         for state in states.into_iter().filter(|state| !state.paused) {
             let Some(term) = services.terms.open(state::shard_of(&state.name)) else {
@@ -140,6 +141,14 @@ struct Ticker {
 
 impl Ticker {
     async fn run(mut self, term: Arc<ShardTerm>) {
+        let mut supervisor = Supervisor::new("ticker");
+        while supervisor
+            .needs_restart(Box::pin(self.keep_ticking(&term)))
+            .await
+        {}
+    }
+
+    async fn keep_ticking(&mut self, term: &ShardTerm) {
         while !term.is_closing() && !term.is_over() {
             let next = self.step().await.unwrap_or_else(|error| {
                 tracing::warn!(schedule = self.name, %error, "a schedule cannot continue, will be tried again");
@@ -157,6 +166,8 @@ impl Ticker {
     async fn step(&mut self) -> Result<Timestamp, ReadError> {
         // Before the state is read, so that no tick after a pause is due.
         let now = self.services.clock.now();
+        // The clock may have been set back.
+        self.up_since = self.up_since.min(now);
         let state = state::load(self.services.store.as_ref(), &self.name).await?;
         let Some(state) = state.filter(|state| !state.paused) else {
             return Ok(NEVER);
@@ -169,6 +180,7 @@ impl Ticker {
         if due > now {
             return Ok(due);
         }
+        fail_point("ticker");
         // A crash came between the run and its record.
         if self
             .services

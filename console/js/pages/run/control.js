@@ -6,7 +6,9 @@ import { path, post } from "../../api.js";
 import { h } from "../../dom.js";
 import { count, line } from "../../format.js";
 import { hasEnded } from "../../model.js";
+import { dialog } from "../../parts/forms.js";
 import { button } from "../../parts/widgets.js";
+import { currentLateResults, lateResult } from "./late.js";
 
 export function relatives({ id, view, steps }) {
   const children = steps.filter((step) => step.child_run).length;
@@ -36,7 +38,13 @@ export function tryNowButton(view, { id, waiting_for: wait, parts }) {
 export function undos(view, reopened) {
   if (!view.undo) return null;
   const { completed, failed, pending } = view.undo;
-  const repeat = () => post(path`/runs/${view.run_id}/undo`).then(() => reopened());
+  const url = path`/runs/${view.run_id}`;
+  const send = () => post(`${url}/undo`).then(() => reopened());
+  const repeat = async () => {
+    const late = (await currentLateResults(url)).filter(({ step }) => step.endsWith(":undo"));
+    if (late.length === 0) return send();
+    dialog("These undos may have had their effect", late.map(lateResult), "Repeat them anyway", send);
+  };
   return h(
     ".callout.row.spread",
     { "data-status": failed ? "failed" : "waiting" },

@@ -8,6 +8,7 @@ import { count, cut, json, number } from "../../format.js";
 import { workflowOf } from "../../model.js";
 import { dialog, jsonField, problems } from "../../parts/forms.js";
 import { button, note } from "../../parts/widgets.js";
+import { currentLateResults, lateResult } from "./late.js";
 
 /** The button that forks the run `id`; with `from`, that step and all behind it run again. */
 export function forkButton(id, from) {
@@ -29,18 +30,19 @@ async function open(url, from) {
   // The calls with an unknown outcome that the person has allowed the fork to make again.
   let repeat = [];
   const allow = (steps) => (repeat = steps);
-  const show = (outcome) => {
+  const show = (outcome, late) => {
     // A confirmation holds only for the calls that it was given for.
     if (json(outcome.unknown_outcomes ?? []) !== json(repeat)) repeat = [];
-    return describe(outcome, repeat.length > 0, allow);
+    return [late.map(lateResult), describe(outcome, repeat.length > 0, allow)];
   };
   let timer;
   const preview = async () => {
     const asked = timer;
     const render = await Promise.resolve()
       .then(() => post(`${url}/fork?preview`, edits()))
+      .then(async (outcome) => [outcome, outcome.unknown_outcomes?.length ? await currentLateResults(url) : []])
       .then(
-        (outcome) => () => show(outcome),
+        (found) => () => show(...found),
         (error) => () => problems(error),
       );
     if (asked === timer) patch(verdict, render());

@@ -13,6 +13,7 @@ import { badge, button, labels, meter, moment, note, soft, threadLabel, tile } f
 import { verdictOf } from "../evaluation/status.js";
 import { pauseButton, relatives, undos } from "./control.js";
 import { forkButton } from "./fork.js";
+import { currentLateResults, lateResult } from "./late.js";
 import { purpose } from "./purpose.js";
 import { isAnswerable } from "./questions.js";
 
@@ -56,6 +57,7 @@ export function head(run, retried, reload) {
     ),
     purpose(view),
     why(run),
+    view.late_results?.map(lateResult),
     undos(view, retried),
     warnings(view.warnings),
     !view.joined &&
@@ -145,7 +147,7 @@ function actions(view, retried) {
       retried();
     } catch (error) {
       if (!error.details?.steps || options.repeat || isBound()) throw error;
-      askForOutcomes(error.details.steps, (known) => retry({ ...options, ...known }));
+      askForOutcomes(error.details.steps, await currentLateResults(url), (known) => retry({ ...options, ...known }));
     }
   };
   const raise = () => {
@@ -178,7 +180,8 @@ function actions(view, retried) {
 }
 
 /** Steps that may have had their effect are only repeated if a person decides so. */
-function askForOutcomes(steps, retry) {
+function askForOutcomes(steps, lateResults, retry) {
+  const late = new Map(lateResults.map((result) => [result.step, result]));
   const options = {
     "": "Choose…",
     repeat: "It had no effect: run it again",
@@ -191,10 +194,14 @@ function askForOutcomes(steps, retry) {
       { required: true },
       Object.entries(options).map(([value, text]) => h("option", { value }, text)),
     ),
-    output: jsonField("Its output, if it is done"),
+    output: jsonField("Its output, if it is done", late.get(step)?.output),
   }));
   const having = (value) => rows.filter((row) => row.choice.value === value);
-  const fields = rows.map(({ step, choice, output }) => [field(step, choice), output.element]);
+  const fields = rows.map(({ step, choice, output }) => [
+    late.has(step) && lateResult(late.get(step)),
+    field(step, choice),
+    output.element,
+  ]);
   dialog("The outcome of these steps is unknown", fields, "Retry", () =>
     retry({
       repeat: having("repeat").map((row) => row.step),

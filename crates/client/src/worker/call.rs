@@ -4,19 +4,27 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crane_api_types::{Task, TaskError, TaskErrorKind, WorkResponse};
-use crane_core::tool::{INVALID_OUTPUT, OUTCOME_UNKNOWN};
+use crane_api_types::{Task, TaskError, TaskErrorKind};
 use crane_core::{Json, limits};
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use tokio::sync::Semaphore;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, timeout};
 
 use super::nodes::Nodes;
+use crate::request::BufferedResponse;
+use crate::{Client, Error};
 
 /// The output of a task, or why it failed.
 pub(super) type TaskOutcome = Result<Json, TaskError>;
 type Handler = Box<dyn Fn(Task) -> BoxFuture<'static, TaskOutcome> + Send + Sync>;
+
+/// How a call has ended, by this worker's clock.
+pub(super) enum Ending {
+    InTime(TaskOutcome),
+    /// A handler that blocks its thread may still have returned.
+    TimedOut(Option<TaskOutcome>),
+}
 
 /// What all tasks of a worker share.
 pub(super) struct Calls {
@@ -36,66 +44,56 @@ impl Calls {
         })
     }
 
-    /// Carries out a task. Returns what is left to report.
-    pub(super) async fn carry_out(self: Arc<Self>, task: Task) -> Option<TaskOutcome> {
-        let (name, limit) = (task.task.clone(), Duration::from_millis(task.timeout_ms));
-        let call = AssertUnwindSafe(self.call(task)).catch_unwind();
-        let message = match timeout(limit, call).await {
-            Ok(Ok(Ok(output))) if output.size() > limits::TASK_INPUT_BYTES => {
-                return self.upload(name, output).await;
-            }
-            Ok(Ok(outcome)) => return Some(outcome.map_err(shortened)),
-            Ok(Err(panic)) => {
-                let text = panic.downcast_ref::<String>().map(String::as_str);
-                match text.or_else(|| panic.downcast_ref::<&str>().copied()) {
-                    Some(text) => format!("the tool panicked: {text}"),
-                    None => "the tool panicked".to_owned(),
+    /// Carries out a task. Its time begins when it has its input.
+    pub(super) async fn carry_out(self: Arc<Self>, mut task: Task) -> Ending {
+        if task.input.is_none() && task.input_bytes.is_some() {
+            match self.download(&task.task).await {
+                Ok(input) => task.input = Some(input),
+                Err(error) => {
+                    let message = format!("cannot read the input: {error}");
+                    return Ending::InTime(Err(failure(TaskErrorKind::Transient, message)));
                 }
             }
-            Err(_) => {
-                // The node records the timeout and stops the task. Until then the worker has to hold it.
-                sleep(limits::SHORTEST_LEASE).await;
-                format!("{OUTCOME_UNKNOWN}the task took too long")
-            }
-        };
-        Some(Err(failure(TaskErrorKind::Transient, message)))
-    }
-
-    async fn call(&self, mut task: Task) -> TaskOutcome {
-        let _place = self.places.acquire().await;
-        if task.input.is_none() && task.input_bytes.is_some() {
-            let route = ["work", &task.task, "input"];
-            let input = self
-                .nodes
-                .send(|node| node.0.http.get(node.route(&route)))
-                .await;
-            task.input = Some(input.map_err(|error| {
-                failure(
-                    TaskErrorKind::Transient,
-                    format!("cannot read the input: {error}"),
-                )
-            })?);
         }
         task.input.get_or_insert_with(Json::null);
-        (self.handler)(task).await
+        let (begun, limit) = (Instant::now(), Duration::from_millis(task.timeout_ms));
+        match timeout(limit, self.call(task)).await {
+            Ok(outcome) if begun.elapsed() <= limit => Ending::InTime(outcome),
+            late => Ending::TimedOut(late.ok()),
+        }
     }
 
-    /// Sends an output in a request of its own. Returns the error to report if it is refused.
-    pub(super) async fn upload(self: Arc<Self>, task: String, output: Json) -> Option<TaskOutcome> {
-        let route = ["work", &task, "output"];
-        let sending = self
-            .nodes
-            .send::<WorkResponse>(|node| node.0.http.put(node.route(&route)).json(&output));
-        let message = format!(
-            "{INVALID_OUTPUT}cannot send its {} bytes: {}",
-            output.size(),
-            sending.await.err()?
-        );
-        Some(Err(failure(TaskErrorKind::Permanent, message)))
+    async fn call(&self, task: Task) -> TaskOutcome {
+        let _place = self.places.acquire().await;
+        let call = AssertUnwindSafe(async move { (self.handler)(task).await });
+        let panic = match call.catch_unwind().await {
+            Ok(outcome) => return outcome.map_err(shortened),
+            Err(panic) => panic,
+        };
+        let text = panic.downcast_ref::<String>().map(String::as_str);
+        let message = match text.or_else(|| panic.downcast_ref::<&str>().copied()) {
+            Some(text) => format!("the tool panicked: {text}"),
+            None => "the tool panicked".to_owned(),
+        };
+        Err(failure(TaskErrorKind::Transient, message))
+    }
+
+    async fn download(&self, task: &str) -> Result<Json, Error> {
+        let request = |node: &Client| node.0.http.get(node.route(&["work", task, "input"]));
+        self.nodes.send_and_read(request, read_input).await
     }
 }
 
-fn failure(kind: TaskErrorKind, message: String) -> TaskError {
+/// Only its size tells an input from a foreign answer.
+fn read_input(node: &Client, answer: &BufferedResponse) -> Result<Json, Error> {
+    match answer.body.len() > limits::TASK_INPUT_BYTES / 8 {
+        true => node.read(&answer.body),
+        false => Err(node.invalid(&"it is too short for the task's input")),
+    }
+}
+
+/// An error with a message that the node takes.
+pub(super) fn failure(kind: TaskErrorKind, message: String) -> TaskError {
     shortened(TaskError {
         kind: Some(kind),
         message: Some(message),

@@ -1,13 +1,20 @@
 //! The nodes that a worker may ask, and the repeats of its requests.
 
+use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use backon::{BackoffBuilder as _, ExponentialBuilder};
+use crane_api_types::ErrorType;
 use crane_core::limits;
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesOrdered;
+use reqwest::header::CONNECTION;
 use reqwest::{RequestBuilder, Url};
 use serde::de::DeserializeOwned;
 
+use crate::request::BufferedResponse;
 use crate::{Client, Error};
 
 const PAUSES: ExponentialBuilder = ExponentialBuilder::new()
@@ -15,6 +22,13 @@ const PAUSES: ExponentialBuilder = ExponentialBuilder::new()
     .with_max_delay(limits::WORKER_PAUSE_MAX)
     .without_max_times()
     .with_jitter();
+/// How long an advertised address may take to show that it leads anywhere. A firewall may drop all that is sent there.
+const PROBE: Duration = Duration::from_secs(1);
+/// No usual proxy refuses a smaller body for its size.
+const LARGE_BYTES: usize = 8 << 10;
+
+/// Reads a successful response, unless it does not have the form of Crane's.
+pub(super) type Reader<T> = fn(&Client, &BufferedResponse) -> Result<T, Error>;
 
 /// The servers that the user has named, and the other nodes of their cluster.
 pub(super) struct Nodes {
@@ -22,6 +36,8 @@ pub(super) struct Nodes {
     /// The first one is asked; one that fails goes to the end.
     order: Mutex<Vec<Client>>,
     is_away: AtomicBool,
+    /// Until then, a foreign answer more likely means a wrong address than an outage.
+    has_served: AtomicBool,
 }
 
 impl Nodes {
@@ -32,6 +48,7 @@ impl Nodes {
             order: Mutex::new(order),
             named,
             is_away: AtomicBool::new(false),
+            has_served: AtomicBool::new(false),
         }
     }
 
@@ -55,41 +72,144 @@ impl Nodes {
         }
     }
 
+    /// From now on, only Crane's own answers are final.
+    pub(super) fn begin_serving(&self) {
+        self.has_served.store(true, Ordering::Relaxed);
+    }
+
     /// Sends a request until a node answers it, or refuses it for good.
     pub(super) async fn send<T: DeserializeOwned>(
         &self,
         request: impl Fn(&Client) -> RequestBuilder,
     ) -> Result<T, Error> {
-        let (mut pauses, notify) = (PAUSES.build(), self.named.0.notify);
+        self.send_and_read(request, json).await
+    }
+
+    /// The same for an answer whose type does not show that it is Crane's. The request goes to each node in turn, since
+    /// one that answers polls may still be cut off from a run.
+    pub(super) async fn send_and_read<T>(
+        &self,
+        request: impl Fn(&Client) -> RequestBuilder,
+        read: Reader<T>,
+    ) -> Result<T, Error> {
+        let (mut node, mut pauses) = (self.current(), PAUSES.build());
+        let mut built = request(&node);
         loop {
-            let node = self.order()[0].clone();
-            let error = match node.once(request(&node)).await {
-                Ok(answer) => {
-                    if self.is_away.swap(false, Ordering::Relaxed) {
-                        notify(&format!("connected to {}", node.server()));
-                    }
-                    return node.read(&answer.body);
-                }
-                Err(error) => error,
+            let pause = tokio::time::sleep(pauses.next().unwrap_or_default());
+            node = match self.try_at(&node, built, read).await {
+                ControlFlow::Break(answer) => return answer,
+                ControlFlow::Continue(next) => next,
             };
-            let is_named = self.named.0.servers.contains(node.address());
-            if !is_retryable(&error, is_named) && !node.awaits_token(&error) {
-                return Err(error);
-            }
-            if !self.is_away.swap(true, Ordering::Relaxed) {
-                notify(&format!("warning: {error} (trying again)"));
-            }
-            self.pass_over(&node);
-            tokio::time::sleep(pauses.next().unwrap_or_default()).await;
+            pause.await;
+            // Behind a load balancer, only another connection leads to another node.
+            built = request(&node).header(CONNECTION, "close");
         }
     }
 
-    fn pass_over(&self, node: &Client) {
+    /// Sends a request once. Returns nothing if a repeat may help.
+    pub(super) async fn send_once<T: DeserializeOwned>(
+        &self,
+        request: impl Fn(&Client) -> RequestBuilder,
+    ) -> Option<Result<T, Error>> {
+        let node = self.current();
+        self.try_at(&node, request(&node), json).await.break_value()
+    }
+
+    fn current(&self) -> Client {
+        self.order()[0].clone()
+    }
+
+    fn is_named(&self, node: &Client) -> bool {
+        self.named.0.servers.contains(node.address())
+    }
+
+    /// Returns the final answer, or the node for the next try.
+    async fn try_at<T>(
+        &self,
+        node: &Client,
+        request: RequestBuilder,
+        read: Reader<T>,
+    ) -> ControlFlow<Result<T, Error>, Client> {
+        let (notify, sent_bytes) = (self.named.0.notify, size(&request).unwrap_or_default());
+        let answer = node.once(request).await;
+        let error = match answer.and_then(|answer| read(node, &answer)) {
+            Ok(value) => {
+                if self.is_away.swap(false, Ordering::Relaxed) {
+                    notify(&format!("connected to {}", node.server()));
+                }
+                return ControlFlow::Break(Ok(value));
+            }
+            Err(error) => error,
+        };
+        let is_outage = self.has_served.load(Ordering::Relaxed) && is_foreign(&error, sent_bytes);
+        if !(is_outage || is_retryable(&error, self.is_named(node)) || node.awaits_token(&error)) {
+            return ControlFlow::Break(Err(error));
+        }
+        if !self.is_away.swap(true, Ordering::Relaxed) {
+            notify(&format!("warning: {error} (trying again)"));
+        }
+        let next = self.following(node).await;
+        self.pass_over(node, &next);
+        ControlFlow::Continue(next)
+    }
+
+    /// The next node in turn that is named or answers.
+    async fn following(&self, node: &Client) -> Client {
+        let mut turns = self.order().clone();
+        let after = place(&turns, node).map_or(0, |place| place + 1);
+        turns.rotate_left(after);
+        let named = turns.iter().position(|node| self.is_named(node));
+        let named = named.unwrap_or_default();
+        let mut probes = FuturesOrdered::new();
+        for node in &turns[..named] {
+            probes.push_back(probe(node.clone()));
+        }
+        while let Some(probed) = probes.next().await {
+            if let Some(node) = probed {
+                return node;
+            }
+        }
+        turns.swap_remove(named)
+    }
+
+    fn pass_over(&self, node: &Client, next: &Client) {
         let mut order = self.order();
         // Another request may have failed there first.
         if order[0].server() == node.server() {
-            order.rotate_left(1);
+            let place = place(&order, next).unwrap_or_default();
+            order.rotate_left(place);
         }
+    }
+}
+
+fn place(nodes: &[Client], node: &Client) -> Option<usize> {
+    nodes.iter().position(|one| one.server() == node.server())
+}
+
+/// Returns the node if it answers.
+async fn probe(node: Client) -> Option<Client> {
+    let request = node.0.http.get(node.route(&["health", "live"]));
+    node.once(request.timeout(PROBE)).await.ok()?;
+    Some(node)
+}
+
+fn json<T: DeserializeOwned>(node: &Client, answer: &BufferedResponse) -> Result<T, Error> {
+    node.read(&answer.body)
+}
+
+fn size(request: &RequestBuilder) -> Option<usize> {
+    let request = request.try_clone()?.build().ok()?;
+    request.body()?.as_bytes().map(<[u8]>::len)
+}
+
+/// Whether something else than Crane has answered, and not about the size of the request.
+fn is_foreign(error: &Error, sent_bytes: usize) -> bool {
+    match error {
+        Error::Refused(refusal) if refusal.status.as_u16() == 413 && sent_bytes > LARGE_BYTES => {
+            false
+        }
+        Error::Refused(refusal) => refusal.error_type == ErrorType::Other,
+        other => matches!(other, Error::Invalid { .. } | Error::Untrusted { .. }),
     }
 }
 
@@ -115,19 +235,19 @@ mod tests {
         let named = Client::new(Options::new("http://a")).unwrap();
         let nodes = Nodes::new(named.clone());
         nodes.learn(&["http://a", "https://b", "http://c"].map(str::to_owned));
-        nodes.pass_over(&named);
-        nodes.pass_over(&named);
+        let next = nodes.order()[1].clone();
+        nodes.pass_over(&named, &next);
+        nodes.pass_over(&named, &named);
         assert_eq!(nodes.order()[0].server(), "http://c");
         nodes.learn(&[]);
         assert_eq!(nodes.order()[0].server(), "http://a");
     }
 
-    #[test]
-    fn keeps_all_named_addresses() {
+    #[tokio::test]
+    async fn keeps_all_named_addresses() {
         let named = Client::new(Options::new("http://a,http://b")).unwrap();
         let nodes = Nodes::new(named.clone());
         nodes.learn(&[]);
-        nodes.pass_over(&named);
-        assert_eq!(nodes.order()[0].servers(), "http://b");
+        assert_eq!(nodes.following(&named).await.servers(), "http://b");
     }
 }

@@ -7,7 +7,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crane_api_types::{TaskNotice, TaskResult, WorkRequest, WorkResponse};
+use crane_api_types::{TaskResult, WorkRequest, WorkResponse};
 use crane_core::{RunId, limits};
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, Fuse, FusedFuture as _};
@@ -15,13 +15,16 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep_until};
 
 use super::LateResult;
-use super::call::{Calls, TaskOutcome};
+use super::call::{Calls, Ending, TaskOutcome};
+use super::delivery::{self, Delivered};
 use super::nodes::Nodes;
 use crate::Error;
 
 type Exchange = BoxFuture<'static, Result<WorkResponse, Error>>;
+/// Run, step and tool of a task.
+type Names = (RunId, String, String);
 
-/// One start of a worker. A task moves from `running` over `finished` to `sent`.
+/// One start of a worker. A task moves from `running` over `finished` to `sent`, and if that fails, to `offered`.
 pub(super) struct Session {
     nodes: Arc<Nodes>,
     calls: Arc<Calls>,
@@ -30,14 +33,20 @@ pub(super) struct Session {
     /// 0 once it leaves.
     parallel: usize,
     heartbeat: Duration,
-    tasks: JoinSet<(String, Option<TaskOutcome>)>,
+    tasks: JoinSet<(String, Names, Ending)>,
     running: HashMap<String, AbortHandle>,
     finished: VecDeque<TaskResult>,
     sent: Vec<TaskResult>,
+    /// Each takes a slot, which bounds them.
+    deliveries: JoinSet<Delivered>,
+    /// The tasks whose results are among the deliveries, and whether each has succeeded.
+    offered: HashMap<String, bool>,
+    /// Held until the node has ended them, or it would hand them out again.
+    timed_out: HashSet<String>,
     /// When to report the free slots, also without a result.
     report_at: Option<Instant>,
-    /// Run, step and tool of the tasks that it holds.
-    names: HashMap<String, (RunId, String, String)>,
+    /// Those of the tasks whose results are not acknowledged.
+    names: HashMap<String, Names>,
     on_late_result: fn(LateResult<'_>),
 }
 
@@ -59,6 +68,9 @@ impl Session {
             running: HashMap::new(),
             finished: VecDeque::new(),
             sent: Vec::new(),
+            deliveries: JoinSet::new(),
+            offered: HashMap::new(),
+            timed_out: HashSet::new(),
             report_at: None,
             names: HashMap::new(),
             on_late_result,
@@ -74,7 +86,7 @@ impl Session {
         let (mut stop, mut grace) = (pin!(stop), pin!(grace));
         let mut poll = self.ask();
         let mut report = Fuse::terminated();
-        while self.parallel > 0 || self.holding().next().is_some() {
+        while self.parallel > 0 || self.holding().next().is_some() || !self.deliveries.is_empty() {
             let now = Instant::now();
             let is_due = !self.finished.is_empty() || self.report_at.is_some_and(|at| at <= now);
             if is_due && report.is_terminated() {
@@ -88,10 +100,11 @@ impl Session {
                 }
                 response = &mut report => self.reported(response)?,
                 Some(joined) = self.tasks.join_next() => {
-                    if let Ok((task, outcome)) = joined {
-                        self.finish(task, outcome);
+                    if let Ok((task, names, ending)) = joined {
+                        self.finish(task, names, ending);
                     }
                 }
+                Some(joined) = self.deliveries.join_next() => self.delivered(joined.unwrap_or(Delivered::Done))?,
                 () = sleep_until(due.unwrap_or(now)), if due.is_some() => {}
                 () = &mut stop, if self.parallel > 0 => (self.parallel, self.report_at) = (0, Some(now)),
                 () = &mut grace, if self.parallel == 0 => break,
@@ -105,34 +118,56 @@ impl Session {
         self.parallel = 0;
         self.tasks.abort_all();
         while let Some(joined) = self.tasks.join_next().await {
-            if let Ok((task, outcome)) = joined {
-                self.finish(task, outcome);
+            if let Ok((task, names, ending)) = joined {
+                self.finish(task, names, ending);
             }
         }
         self.finished.extend(self.sent.drain(..));
-        while !self.finished.is_empty() {
-            self.report().await?;
-            self.sent.clear();
+        while let Some(result) = self.finished.pop_front() {
+            self.offer(result);
+        }
+        while !self.offered.is_empty()
+            && let Some(joined) = self.deliveries.join_next().await
+        {
+            self.delivered(joined.unwrap_or(Delivered::Done))?;
         }
         let request = WorkRequest {
-            release: self.running.keys().cloned().collect(),
+            release: self
+                .running
+                .keys()
+                .chain(&self.timed_out)
+                .cloned()
+                .collect(),
             // As a poll it also gives back the tasks of an answer that was on its way.
             wait: Some("1ms".to_owned()),
             closing: true,
             ..self.request()
         };
-        self.post(request, limits::WORKER_CLOSE).await.map(drop)
+        self.post(request, limits::WORKER_CLOSE).await?;
+        while self.deliveries.join_next().await.is_some() {}
+        Ok(())
+    }
+
+    /// Passes on the results that no node has acknowledged by the end.
+    pub(super) fn note_unsent(&self) {
+        for (task, has_succeeded) in &self.offered {
+            if let Some(names) = self.names.get(task) {
+                self.note_late(names, *has_succeeded, "shutdown");
+            }
+        }
     }
 
     fn holding(&self) -> impl Iterator<Item = &String> {
         let results = self.finished.iter().chain(&self.sent);
         self.running
             .keys()
+            .chain(self.offered.keys())
+            .chain(&self.timed_out)
             .chain(results.map(|result| &result.task))
     }
 
     fn request(&self) -> WorkRequest {
-        let busy = self.running.len() + self.finished.len();
+        let busy = self.running.len() + self.finished.len() + self.deliveries.len();
         WorkRequest {
             slots: Some(self.parallel.saturating_sub(busy)),
             holding: Some(self.holding().cloned().collect()),
@@ -174,8 +209,8 @@ impl Session {
         })
     }
 
-    /// Sends the free slots, and as many results as fit into a request.
-    fn report(&mut self) -> Exchange {
+    /// Sends the free slots, and as many results as fit into a request, once.
+    fn report(&mut self) -> BoxFuture<'static, Option<Result<WorkResponse, Error>>> {
         let mut bytes = 0;
         let fitting = self.finished.iter().take_while(|result| {
             let is_first = bytes == 0;
@@ -189,97 +224,156 @@ impl Session {
             results: self.sent.clone(),
             ..self.request()
         };
-        self.post(request, self.heartbeat * limits::HEARTBEATS)
+        let nodes = self.nodes.clone();
+        Box::pin(async move {
+            let sending = nodes.send_once(|node| {
+                let url = node.route(&["work"]);
+                node.0
+                    .http
+                    .post(url)
+                    .json(&request)
+                    .timeout(delivery::PATIENCE)
+            });
+            sending.await
+        })
     }
 
-    fn reported(&mut self, response: Result<WorkResponse, Error>) -> Result<(), Error> {
+    fn reported(&mut self, response: Option<Result<WorkResponse, Error>>) -> Result<(), Error> {
         let sent = std::mem::take(&mut self.sent);
         if !sent.is_empty() {
             // The report may have overtaken a poll with fewer slots.
-            self.report_at
-                .get_or_insert(Instant::now() + limits::WORKER_PAUSE);
+            self.report_in(limits::WORKER_PAUSE);
         }
         match response {
-            Ok(response) => {
-                self.note_late(&response.refused, sent.iter());
+            Some(Ok(response)) => {
+                for result in &sent {
+                    self.acknowledged(result, &response);
+                }
                 self.take(response);
             }
-            Err(error) if sent.iter().all(|result| result.output.is_none()) => return Err(error),
-            // An output that the node does not accept must fail its own task alone.
-            Err(_) => {
+            Some(Err(error)) if sent.is_empty() => return Err(error),
+            // A result that the node does not accept, or cannot store now, must not hold up the others.
+            Some(Err(_)) | None => {
+                self.report_in(limits::WORKER_PAUSE_MAX);
                 for result in sent {
-                    match result.output {
-                        Some(output) => {
-                            let upload = self.calls.clone().upload(result.task.clone(), output);
-                            self.spawn(result.task, upload);
-                        }
-                        None => self.finished.push_back(result),
-                    }
+                    self.offer(result);
                 }
             }
         }
         Ok(())
     }
 
-    /// Passes on those of the results that a notice names.
-    fn note_late<'a>(&self, notices: &[TaskNotice], results: impl Iterator<Item = &'a TaskResult>) {
-        for result in results {
-            if let Some(notice) = notices.iter().find(|notice| notice.task == result.task)
-                && let Some((run_id, step, tool)) = self.names.get(&result.task)
-            {
-                (self.on_late_result)(LateResult {
-                    run_id: *run_id,
-                    step,
-                    tool,
-                    has_succeeded: result.error.is_none(),
-                    reason: &notice.reason,
-                });
+    fn report_in(&mut self, pause: Duration) {
+        self.report_at.get_or_insert(Instant::now() + pause);
+    }
+
+    fn offer(&mut self, result: TaskResult) {
+        self.offered
+            .insert(result.task.clone(), result.error.is_none());
+        let (nodes, request) = (self.nodes.clone(), self.identity.clone());
+        self.deliveries
+            .spawn(delivery::result(nodes, request, result));
+    }
+
+    fn delivered(&mut self, delivered: Delivered) -> Result<(), Error> {
+        self.report_at = Some(Instant::now());
+        match delivered {
+            Delivered::Result(result, response) => {
+                let response = response?;
+                self.offered.remove(&result.task);
+                self.acknowledged(&result, &response);
+                self.stop(&response);
             }
+            Delivered::Timeout(task) => {
+                self.timed_out.remove(&task);
+            }
+            Delivered::Done => {}
+        }
+        Ok(())
+    }
+
+    fn acknowledged(&mut self, result: &TaskResult, response: &WorkResponse) {
+        let refusal = response
+            .refused
+            .iter()
+            .find(|notice| notice.task == result.task);
+        if let (Some(names), Some(refusal)) = (self.names.remove(&result.task), refusal) {
+            self.note_late(&names, result.error.is_none(), &refusal.reason);
         }
     }
 
-    fn take(&mut self, response: WorkResponse) {
+    fn note_late(&self, (run_id, step, tool): &Names, has_succeeded: bool, reason: &str) {
+        (self.on_late_result)(LateResult {
+            run_id: *run_id,
+            step,
+            tool,
+            has_succeeded,
+            reason,
+        });
+    }
+
+    fn take(&mut self, mut response: WorkResponse) {
         self.heartbeat = Duration::from_millis(response.heartbeat_ms).max(limits::WORKER_PAUSE);
         self.nodes.learn(&response.nodes);
-        let kept: HashSet<String> = self.holding().cloned().collect();
-        self.names.retain(|task, _| kept.contains(task));
-        for task in response.tasks {
+        for task in std::mem::take(&mut response.tasks) {
             if self.holding().all(|held| *held != task.task) {
                 let names = (task.run_id, task.step.clone(), task.tool.clone());
-                self.names.insert(task.task.clone(), names);
-                self.spawn(task.task.clone(), self.calls.clone().carry_out(task));
+                let (key, name) = (task.task.clone(), task.task.clone());
+                let call = self.calls.clone().carry_out(task);
+                let running = self
+                    .tasks
+                    .spawn(call.map(move |ending| (name, names, ending)));
+                self.running.insert(key, running);
             }
         }
-        self.note_late(&response.stop, self.finished.iter());
-        for notice in response.stop {
-            self.finished.retain(|result| result.task != notice.task);
+        self.stop(&response);
+    }
+
+    /// The result of a stopped task is still sent, since the node keeps one that it refuses.
+    fn stop(&mut self, response: &WorkResponse) {
+        for notice in &response.stop {
+            self.timed_out.remove(&notice.task);
             if let Some(running) = self.running.remove(&notice.task) {
                 running.abort();
-                self.report_at
-                    .get_or_insert(Instant::now() + limits::WORKER_PAUSE);
+                self.report_in(limits::WORKER_PAUSE);
             }
         }
     }
 
-    fn spawn(
-        &mut self,
-        task: String,
-        work: impl Future<Output = Option<TaskOutcome>> + Send + 'static,
-    ) {
-        let name = task.clone();
-        let running = self.tasks.spawn(work.map(|outcome| (name, outcome)));
-        self.running.insert(task, running);
+    fn finish(&mut self, task: String, names: Names, ending: Ending) {
+        self.report_at = Some(Instant::now());
+        let is_held = self.running.remove(&task).is_some();
+        let (late, reason) = match ending {
+            Ending::InTime(outcome) if is_held => return self.enqueue(task, names, outcome),
+            Ending::InTime(outcome) => (Some(outcome), "stale"),
+            Ending::TimedOut(late) => (late, "timeout"),
+        };
+        if is_held {
+            self.timed_out.insert(task.clone());
+            self.deliveries
+                .spawn(delivery::timeout(self.nodes.clone(), task.clone()));
+        }
+        if let Some(outcome) = late {
+            self.note_late(&names, outcome.is_ok(), reason);
+            self.deliveries
+                .spawn(delivery::late(self.nodes.clone(), task, outcome));
+        }
     }
 
-    fn finish(&mut self, task: String, outcome: Option<TaskOutcome>) {
-        self.report_at = Some(Instant::now());
-        if let (Some(_), Some(outcome)) = (self.running.remove(&task), outcome) {
-            let (output, error) = (outcome.clone().ok(), outcome.err());
-            self.finished.push_back(TaskResult {
-                task,
-                output,
-                error,
-            });
+    fn enqueue(&mut self, task: String, names: Names, outcome: TaskOutcome) {
+        self.names.insert(task.clone(), names);
+        let (output, error) = (outcome.clone().ok(), outcome.err());
+        let is_large = output
+            .as_ref()
+            .is_some_and(|output| output.size() > limits::TASK_INPUT_BYTES);
+        let result = TaskResult {
+            task,
+            output,
+            error,
+        };
+        match is_large {
+            true => self.offer(result),
+            false => self.finished.push_back(result),
         }
     }
 }

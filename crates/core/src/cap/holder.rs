@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::Shortage;
 use super::messages::{ClaimId, ClaimState, Grant, Obstacle, Reply, Report, Want, signed};
 use crate::tenant::{Priority, Tenant};
-use crate::{Timestamp, limits};
+use crate::{Epoch, ShardId, Timestamp, limits};
 
 /// Whose calls a claim is for. The owner takes turns between claims, so one resource cannot starve another.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -108,6 +108,12 @@ pub struct Holder {
     woken: BTreeSet<ClaimId>,
     /// How many grants have expired.
     expired: u64,
+    /// The shards whose tasks its claims count, with their epochs; `None` if it does not tell.
+    shards: Option<BTreeMap<ShardId, u64>>,
+    /// Whether those have changed since the last report.
+    has_other_shards: bool,
+    /// Those of them that it has lost, each with the time until which it still names them.
+    lost_shards: VecDeque<(Timestamp, ShardId, u64)>,
 }
 
 impl Holder {
@@ -116,6 +122,29 @@ impl Holder {
         Self {
             session,
             ..Self::default()
+        }
+    }
+
+    /// The same for a node whose shards may have tasks that it has yet to [adopt](Self::adopt).
+    pub fn of_shards(session: u64) -> Self {
+        Self {
+            shards: Some(BTreeMap::new()),
+            ..Self::new(session)
+        }
+    }
+
+    /// It has adopted all tasks that workers hold in a shard.
+    pub fn count_shard(&mut self, shard: ShardId, epoch: Epoch) {
+        self.shards.get_or_insert_default().insert(shard, epoch.0);
+        self.has_other_shards = true;
+    }
+
+    /// It has lost a shard. It stops naming that shortly before it gives up the places that it has handed over.
+    pub fn lose_shard(&mut self, shard: ShardId, now: Timestamp) {
+        self.advance(now);
+        if let Some(epoch) = self.shards.as_ref().and_then(|all| all.get(&shard)) {
+            let until = now.after(limits::CAP_HAND_OVER - limits::CAP_HEARTBEAT);
+            self.lost_shards.push_back((until, shard, *epoch));
         }
     }
 
@@ -244,6 +273,14 @@ impl Holder {
                 self.changed.insert(id);
             }
         }
+        while let Some((_, shard, epoch)) = self.lost_shards.pop_front_if(|lost| lost.0 <= now) {
+            if let Some(all) = &mut self.shards
+                && all.get(&shard) == Some(&epoch)
+            {
+                all.remove(&shard);
+                self.has_other_shards = true;
+            }
+        }
         while let Some((_, id)) = self.handed_over.pop_front_if(|(until, _)| *until <= now) {
             self.change(id, |claim| claim.running = claim.running.saturating_sub(1));
         }
@@ -298,6 +335,9 @@ impl Holder {
         let changed = std::mem::take(&mut self.changed);
         let claims = changed.into_iter().filter_map(|id| self.state(id));
         let claims = claims.collect();
+        let names_shards = std::mem::take(&mut self.has_other_shards) || is_complete;
+        let shards = self.shards.as_ref().filter(|_| names_shards);
+        let shards = shards.map(|all| Vec::from_iter(all.clone()));
         self.seq += 1;
         self.sent_at = Some(now);
         Report {
@@ -307,6 +347,7 @@ impl Holder {
             seq: self.seq,
             is_complete,
             claims,
+            shards,
         }
     }
 

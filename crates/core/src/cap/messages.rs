@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Shortage;
 use crate::tenant::{Priority, Tenant};
-use crate::{NodeName, Timestamp};
+use crate::{NodeName, ShardId, Timestamp};
 
 /// Names a claim on its node. A claim is all that one tenant has and wants of one resource there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -33,6 +33,10 @@ pub struct Report {
     /// Whether it has all claims, and not only those that have changed.
     pub(super) is_complete: bool,
     pub(super) claims: Vec<ClaimState>,
+    /// The shards whose tasks its claims count, with their epochs, if those have changed or it is complete.
+    /// Earlier releases name none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) shards: Option<Vec<(ShardId, u64)>>,
 }
 
 /// One claim in a report.

@@ -4,7 +4,9 @@
 //! * A grant counts as a place and stays in its buckets until its node says what became of it, or it has surely expired.
 //! * What an earlier owner has granted is unknown. So the buckets of its caps start empty, and their places are granted
 //!   only when every living node has reported, and the calls of nodes that have just failed are over.
+//! * A task outlives its node. So no place is granted while a shard has no node that counts its tasks, up to a limit.
 
+mod coverage;
 mod granting;
 mod sessions;
 
@@ -19,6 +21,7 @@ use super::account::{Account, AccountKey};
 use super::messages::{ClaimKey, Want};
 use crate::tenant::Tenant;
 use crate::{Epoch, NodeName, Timestamp, limits};
+use coverage::Coverage;
 use sessions::Session;
 
 /// A cap, as its owner applies it.
@@ -110,6 +113,7 @@ pub struct Owner {
     /// The last failure of a node before that.
     lost_at: Option<Timestamp>,
     sessions: BTreeMap<u64, Session>,
+    coverage: Coverage,
     /// Nodes that know no caps, and so have nothing to report.
     exempt: BTreeSet<NodeName>,
     /// Nodes that should be asked for a report.
@@ -133,6 +137,7 @@ impl Owner {
         Self {
             epoch: epoch.0,
             empty_at: now.after(limits::CAP_GRANT_LIFE),
+            coverage: Coverage::new(now),
             ..Self::default()
         }
     }

@@ -26,3 +26,5 @@ pub const CAP_MISSES: u32 = 3;
 pub const CAP_RESERVE: Duration = Duration::from_secs(1);
 /// How long the place of a task stays counted on a node that has handed its run over.
 pub const CAP_HAND_OVER: Duration = Duration::from_secs(5);
+/// How long caps and `max_parallel` wait for the runs of a restored shard, whose tasks may have places.
+pub const CAP_ADOPTION: Duration = Duration::from_secs(30);

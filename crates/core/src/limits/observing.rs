@@ -77,3 +77,10 @@ pub const AUDIT_CHARS: usize = 500;
 pub const AUDIT_BATCH: usize = 100;
 /// How long a node that stops waits until its last entries are stored.
 pub const AUDIT_FLUSH: Duration = Duration::from_millis(500);
+
+/// How long a scrape of the metrics waits for the store, before it shows the figures that were read last.
+pub const SCRAPE_WAIT: Duration = Duration::from_millis(500);
+/// Shortest pause between two checks of a node for unowned shards and nodes that it cannot reach.
+pub const CLUSTER_CHECK_PAUSE: Duration = Duration::from_millis(250);
+/// How long a node reports its health as degraded after it has lost a lease.
+pub const LOST_LEASE_SHOWN: Duration = Duration::from_secs(60);

@@ -54,6 +54,12 @@ pub const QUICK_TASK: Duration = Duration::from_secs(1);
 pub const TASK_SWEEP: Duration = Duration::from_millis(100);
 /// After a node has stood still for so long, the leases of tasks begin again.
 pub const NODE_PAUSE: Duration = Duration::from_secs(2);
+/// For how long of a partition a node keeps the at-most-once calls of workers that it does not hear.
+pub const PARTITION_GRACE: Duration = Duration::from_secs(600);
+/// How often a node checks that it reaches the owners of all shards.
+pub const PARTITION_CHECK: Duration = Duration::from_millis(500);
+/// Limit: an output that is kept although it came after the end of its attempt.
+pub const LATE_OUTPUT_BYTES: usize = 64 << 10;
 /// How long a poll that carries results waits for tasks.
 pub const RESULT_WAIT: Duration = Duration::from_millis(50);
 /// Acknowledged results that a node recognizes without its store, at least.

@@ -5,6 +5,7 @@ mod decisions;
 pub(super) mod facts;
 pub(super) mod inbox;
 pub(super) mod kind;
+pub(super) mod late;
 pub(super) mod ledger;
 pub(super) mod live;
 pub(super) mod part;

@@ -36,7 +36,7 @@ use crate::json::Json;
 use crate::plan::{Body, Plan, Step, StepKind};
 use crate::run::graph::Graph;
 use crate::run::values::hide;
-use crate::run::{OutcomeCheck, Run, RunStatus, UndoCounts};
+use crate::run::{LateResult, OutcomeCheck, Run, RunStatus, UndoCounts};
 use crate::time::{Timestamp, as_milliseconds};
 pub use detail::{EventWindow, step_detail_view};
 pub use drawing::{Drawing, DrawingOptions, draw, draw_plan};
@@ -81,12 +81,8 @@ pub struct RunView<'a> {
     waiting_for: Option<Waiting<'a>>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     unused_signals: BTreeMap<&'a str, usize>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    unknown_outcomes: Vec<Address>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    outcomes_checked: Option<&'a OutcomeCheck>,
-    #[serde(skip_serializing_if = "<[_]>::is_empty")]
-    outcome_checks: &'a [OutcomeCheck],
+    #[serde(flatten)]
+    outcomes: OutcomesView<'a>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     unmatched_calls: Vec<&'a Address>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -94,6 +90,19 @@ pub struct RunView<'a> {
     result: Option<&'a Json>,
     #[serde(flatten)]
     footer: Footer<'a>,
+}
+
+/// The calls whose outcome is unknown, and what has been learned of them since.
+#[derive(Debug, Serialize)]
+struct OutcomesView<'a> {
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    unknown_outcomes: Vec<Address>,
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    late_results: &'a [LateResult],
+    #[serde(skip_serializing_if = "Option::is_none")]
+    outcomes_checked: Option<&'a OutcomeCheck>,
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    outcome_checks: &'a [OutcomeCheck],
 }
 
 impl RunView<'_> {
@@ -142,9 +151,14 @@ pub fn run_view_as<'a>(run: &'a Run, status: RunStatus, node: &'a str) -> RunVie
         execution_log: ExecutionLog(run),
         waiting_for: run_waits_for(run, status),
         unused_signals: run.unused_signals(),
-        unknown_outcomes: Vec::from_iter(run.unknown_calls().filter_map(|step| run.address(step))),
-        outcomes_checked: run.outcomes_checked(),
-        outcome_checks: &run.outcome_checks,
+        outcomes: OutcomesView {
+            unknown_outcomes: Vec::from_iter(
+                run.unknown_calls().filter_map(|step| run.address(step)),
+            ),
+            late_results: run.late_results(),
+            outcomes_checked: run.outcomes_checked(),
+            outcome_checks: &run.outcome_checks,
+        },
         unmatched_calls: run.unmatched_calls().collect(),
         unrecorded_tools: run.unrecorded_tools().map(|name| &**name).collect(),
         result: run.result.as_ref(),

@@ -48,7 +48,10 @@ impl ServerSupervisor {
             let problem = tokio::select! {
                 biased;
                 _ = stopping.changed() => "was stopped".to_owned(),
-                problem = serving => problem.unwrap_or_else(|_| "made its client panic".to_owned()),
+                problem = serving => problem.unwrap_or_else(|_| {
+                    crane_actors::supervised::report_failure("MCP client");
+                    "made its client panic".to_owned()
+                }),
             };
             let problem = config::hide(&acquired.secrets, problem);
             let is_stopping = *stopping.borrow();

@@ -127,7 +127,8 @@ async fn get_health(State(api): State<Api>, caller: Option<Extension<Caller>>) -
         let store = api.node.replicated();
         let trouble = apart(cluster)
             .or_else(|| super::replication::view(store?.status()).warning)
-            .or_else(|| unconnected(cluster));
+            .or_else(|| unconnected(cluster))
+            .or_else(|| cluster.warning());
         checks.push(("cluster", check(trouble, Condition::Degraded)));
     }
     let worst = checks.iter().map(|(_, check)| check.status).max();
@@ -173,7 +174,8 @@ fn apart(cluster: &Cluster) -> Option<String> {
             .is_standby()
             .then_some("it stands by: another node owns what is in the database (cluster.listen)")
     };
-    apart.or_else(stands_by).map(str::to_owned)
+    let apart = apart.or_else(stands_by).map(str::to_owned);
+    apart.or_else(|| cluster.obstacle())
 }
 
 /// Gossip and requests for runs may reach a node through a third one, but workers and reports cannot.

@@ -39,8 +39,12 @@ pub(super) fn root_routes() -> Routes {
     ),
 )]
 async fn get_prometheus(State(api): State<Api>) -> Result<Response, ApiError> {
-    let shown = api.node.runtime().show_metrics().await;
-    shown.map_err(RouteError::from)?;
+    if let Err(error) = api.node.runtime().show_metrics().await {
+        tracing::debug!(%error, "the metrics show earlier counts of runs and waits");
+    }
+    if let Some(cluster) = api.node.cluster() {
+        cluster.show_metrics();
+    }
     let text = metrics::render().ok_or_else(|| {
         ApiError::new(
             ErrorType::Unavailable,

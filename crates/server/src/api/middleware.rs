@@ -239,7 +239,7 @@ impl Rules {
     fn until(&self, expiry: Option<Expiry>, response: Response) -> Response {
         match expiry.zip(self.runtime()) {
             Some((expiry, runtime)) => {
-                expiry::limit(response, || expiry.deadline().since(runtime.now()))
+                expiry::limit(response, || expiry.deadline().since(runtime.machine_now()))
             }
             None => response,
         }

@@ -42,6 +42,7 @@ pub(super) fn routes() -> Routes {
     components(schemas(
         crane_api_types::ApiError,
         crane_api_types::FollowMessage,
+        crane_api_types::LateResult,
         crane_api_types::Run,
         crane_api_types::RunSteps,
         crane_api_types::RunSummary,

@@ -124,6 +124,8 @@ const TABLE: &[(&str, &str, Need, Reach)] = &[
     // It has the secrets of the task in clear.
     ("GET", "/work/{task}/input", WORK, Closed),
     ("PUT", "/work/{task}/output", WORK, Closed),
+    ("POST", "/work/{task}/timeout", WORK, Closed),
+    ("POST", "/work/{task}/late", WORK, Closed),
     ("PUT", "/tools/{name}", WORK, Closed),
     ("POST", "/runs/{id}/erase", ADMIN, Closed),
     ("POST", "/threads/{name}/erase", ADMIN, Closed),

@@ -56,7 +56,7 @@ impl Api {
     /// The API of a node.
     pub fn new(parts: Parts) -> Self {
         let runtime = parts.node.runtime().clone();
-        let clock = Clock::new(move || runtime.now());
+        let clock = Clock::new(move || runtime.machine_now());
         Self(Arc::new(Shared {
             issuers: Issuers::new(parts.config.tokens.issuers(), clock),
             parts,

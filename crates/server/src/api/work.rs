@@ -2,6 +2,7 @@
 
 mod calls;
 mod declare;
+mod late;
 mod request;
 mod text;
 mod versions;
@@ -38,6 +39,7 @@ use crate::token::Caller;
 pub(super) fn routes() -> Routes {
     declare::routes()
         .merge(calls::routes())
+        .merge(late::routes())
         .merge(text::routes())
         .merge(versions::routes())
         .under_base(handlers!(post_work))

@@ -239,6 +239,7 @@ impl Cluster {
             leaving: Default::default(),
             work: Default::default(),
             health: TaskHealth::default(),
+            outages: Default::default(),
             gossiping: ended,
         }));
         cluster.keep_gossiping(gossip_options, gossiping.boxed(), alive);
@@ -298,6 +299,10 @@ impl Cluster {
             GATEWAY.keep_going(&of.0.health, work, again, wanted).await;
         });
         self.begin_to_own(shared);
+        let cluster = self.clone();
+        self.keep("watching for outages", move || {
+            cluster.clone().watch_outages()
+        });
         Ok(())
     }
 

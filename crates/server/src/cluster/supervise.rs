@@ -3,18 +3,13 @@
 //! cluster.
 
 use std::future::Future;
-use std::panic::AssertUnwindSafe;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use crane_core::limits;
-use futures_util::FutureExt;
+use crane_actors::supervised::{Supervisor, report_failure};
 use futures_util::future::BoxFuture;
 use tokio::sync::watch;
 use tokio::time::Instant;
-
-/// After it has run for so long, a task gets the shortest pause again before its next start.
-const STEADY: Duration = Duration::from_secs(60);
 
 /// The health of a node's supervised tasks.
 #[derive(Debug, Default)]
@@ -61,22 +56,17 @@ impl Supervised {
         F: Future<Output = Result<BoxFuture<'static, ()>, String>>,
     {
         let name = self.name;
-        let mut wait = limits::RESTART_PAUSE;
+        let mut supervisor = Supervisor::new(name);
         loop {
-            let begun = Instant::now();
-            let panicked = AssertUnwindSafe(work).catch_unwind().await.is_err();
+            supervisor.run(work).await;
             if !wanted() {
                 return;
             }
-            if begun.elapsed() >= STEADY {
-                wait = limits::RESTART_PAUSE;
-            }
-            tracing::error!(name, panicked, "ended unexpectedly and is started again");
+            report_failure(name);
             health.stopped.fetch_add(1, Ordering::AcqRel);
             let ended = Instant::now();
             work = loop {
-                tokio::time::sleep(wait).await;
-                wait = (wait * 2).min(limits::RESTART_PAUSE_MAX);
+                supervisor.pause().await;
                 match again().await {
                     Ok(work) => break work,
                     Err(_) if !wanted() => return,
@@ -102,6 +92,8 @@ impl Supervised {
 mod tests {
     use std::sync::Arc;
     use std::sync::atomic::{AtomicU32, Ordering};
+
+    use futures_util::FutureExt;
 
     use super::*;
 

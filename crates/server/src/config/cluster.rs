@@ -68,7 +68,7 @@ pub(super) fn postgres(store: &mut Section<'_>) -> (Option<PostgresConfig>, Vec<
     let url = store.optional("url", database, |url| hidden::url(url.reveal()));
     let url_file = store.optional_path("url_file");
     let from_file = url_file.as_deref().and_then(|path| {
-        let text = read(path).and_then(|text| database(text.trim()));
+        let text = read(path).and_then(|text| Ok(database(text.trim())?.with_file(path)));
         text.map_err(|problem| complaints.push(("store.url_file", problem)))
             .ok()
     });

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use crane_actors::clock::Clock;
 use crane_core::{NodeName, limits};
+use crane_store::leases::StoreClock;
 use crane_store::replicated::{Options, ReplicatedStore};
 use crane_store::{Error, RunStore as _};
 
@@ -20,6 +21,7 @@ pub(super) async fn open(
     config: &Config,
     port: &Port,
     clock: &Clock,
+    store_clock: Arc<StoreClock>,
 ) -> Result<Arc<ReplicatedStore>, OpenError> {
     refuse_separate_store(&config.node.data)?;
     let (local, name) = (
@@ -36,7 +38,9 @@ pub(super) async fn open(
         unfenced: super::unfenced::for_store(),
         ..Options::new(local, name, port.address.clone(), port.streams.clone())
     };
-    Ok(Arc::new(ReplicatedStore::open(options).await?))
+    Ok(Arc::new(
+        ReplicatedStore::open_with_clock(options, Some(store_clock)).await?,
+    ))
 }
 
 /// Refuses the directory of a node whose cluster had a store on each node. The operator has to choose the one that

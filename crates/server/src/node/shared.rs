@@ -7,7 +7,7 @@ use std::time::Duration;
 use crane_actors::clock::Clock;
 use crane_core::limits;
 use crane_store::Error;
-use crane_store::leases::{Leases as _, NodeLease};
+use crane_store::leases::{Leases as _, NodeLease, StoreClock};
 use crane_store::postgres::{Options, PostgresStore};
 use tokio::time::Instant;
 
@@ -20,11 +20,12 @@ pub(super) async fn open(
     config: &Config,
     postgres: &PostgresConfig,
     clock: &Clock,
+    store_clock: &Arc<StoreClock>,
 ) -> Result<Joined, OpenError> {
     let begun = Instant::now();
     let mut noted = false;
     loop {
-        let error = match try_open(config, postgres, clock).await {
+        let error = match try_open(config, postgres, clock, store_clock).await {
             Err(OpenError::Store(error @ Error::Unavailable(_))) => error,
             opened => return opened,
         };
@@ -43,10 +44,13 @@ async fn try_open(
     config: &Config,
     postgres: &PostgresConfig,
     clock: &Clock,
+    store_clock: &Arc<StoreClock>,
 ) -> Result<Joined, OpenError> {
     let now = clock.clone();
     let (url, name) = (postgres.url.reveal(), config.node.name.as_str());
     let options = Options {
+        url_file: postgres.url.file(),
+        store_clock: Some(store_clock.clone()),
         schema: postgres.schema.clone(),
         ttl: config.cluster.lease,
         ca: postgres.ca.clone(),

@@ -52,6 +52,8 @@ const CHANGES: &[(&str, &str, Role)] = &[
     ("post", "/work/text", Role::Work),
     ("delete", "/workers/{session}", Role::Work),
     ("put", "/work/{task}/output", Role::Work),
+    ("post", "/work/{task}/timeout", Role::Work),
+    ("post", "/work/{task}/late", Role::Work),
     ("put", "/admin/log-level", Role::Admin),
     ("post", "/admin/drain", Role::Admin),
     ("post", "/admin/backups", Role::Admin),

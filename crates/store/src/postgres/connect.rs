@@ -1,22 +1,30 @@
 //! Connections: how they are made, what they are for, what they remember.
 //!
 //! Each connection is set up for its purpose (timeouts, plans), finds itself in Crane's schema, and looks at the server it has met: after a failover that may be another one.
+//!
+//! The hosts are tried in turn, the last good one first, and each step has a time limit. A server can vanish without
+//! closing its connections, so all of them are cut when it is found silent, or another one has taken its place.
+
+mod driver;
+mod source;
 
 use std::collections::HashMap;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crane_system::boot_time;
 use tokio::runtime::Handle;
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, oneshot, watch};
 use tokio_postgres::config::SslMode;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::ToSql;
 use tokio_postgres::{Client, Config, Row, RowStream, Statement};
 
 use super::problem::Problem;
-use super::tls::Tls;
-use super::{Options, server, url};
+use super::{LEASE_TTL, Options, lock, server, url};
 use crate::Error;
+use source::Source;
 
 /// What a connection is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,20 +42,28 @@ pub(crate) enum Purpose {
 /// The parameters of a statement.
 pub(crate) type Params<'a> = &'a [&'a (dyn ToSql + Sync)];
 
+/// The server of a connection, and the way to it.
+#[derive(Clone, Default, PartialEq, Eq)]
+struct Reached {
+    /// With its port.
+    host: String,
+    address: Vec<IpAddr>,
+    /// When the server has started, which tells two servers behind one address apart.
+    started: String,
+}
+
 /// Makes connections.
 pub(crate) struct Connector {
-    config: Config,
-    /// The mode of a second attempt.
-    fallback: Option<SslMode>,
-    tls: Tls,
+    options: Options,
+    source: std::sync::Mutex<Arc<Source>>,
+    last_good: std::sync::Mutex<Option<Reached>>,
+    /// The connections that were made before this time since boot end.
+    cut: watch::Sender<Duration>,
     /// The store's own threads drive all connections.
     engine: Handle,
-    schema: String,
-    allow_unsafe: bool,
-    ttl: Duration,
     /// `application_name`, unique to this store.
     pub(crate) application: Arc<str>,
-    /// Where it leads, for messages.
+    /// Where it led at the start, for messages.
     pub(crate) place: Arc<str>,
 }
 
@@ -55,107 +71,213 @@ impl Connector {
     /// Reads the options; connects to nothing.
     pub(crate) fn new(options: &Options, engine: Handle) -> Result<Self, Error> {
         check(options)?;
-        let mut target = url::parse(&options.url)?;
-        let mut config = target.config;
-        if let Some(path) = &target.passfile
-            && let Some(password) = url::passfile::password(path, &config)?
-        {
-            config.password(password);
-        }
-        target.tls.ca = options.ca.clone().or(target.tls.ca);
-        let tls = Tls::new(&target.tls)?;
-        // A peer that is gone without a word is noticed within a lease.
-        let retries = options.ttl.max(Duration::from_secs(1));
-        if config.get_connect_timeout().is_none() {
-            config.connect_timeout(retries);
-        }
-        if config.get_tcp_user_timeout().is_none() {
-            config.tcp_user_timeout(retries);
-        }
-        config.keepalives_idle(retries);
-        config.keepalives_interval(Duration::from_secs(1).max(retries / 2));
-        config.keepalives_retries(2);
         let application = application(&options.node);
-        config.application_name(&application);
-        let place = url::describe(&config).into();
+        let source = Source::new(&options.url, options, &application)?;
         Ok(Self {
-            config,
-            fallback: target.fallback,
-            tls,
+            options: options.clone(),
+            place: Arc::clone(&source.place),
+            source: std::sync::Mutex::new(Arc::new(source)),
+            last_good: Default::default(),
+            cut: watch::Sender::new(Duration::ZERO),
             engine,
-            schema: options.schema.clone(),
-            allow_unsafe: options.allow_unsafe,
-            ttl: options.ttl,
             application: application.into(),
-            place,
         })
     }
 
     /// A new connection.
     pub(crate) async fn connect(&self, purpose: Purpose) -> Result<Conn, Problem> {
-        let conn = self.connect_bare().await?;
-        conn.client.batch_execute(&self.settings(purpose)).await?;
-        server::check(&conn, self.allow_unsafe, &self.place).await?;
-        Ok(conn)
+        Box::pin(self.open(Some(purpose))).await
     }
 
-    /// A connection without settings or checks, outside Crane's schema.
+    /// A connection without settings, outside Crane's schema, also to a server that may lose commits.
     pub(crate) async fn connect_bare(&self) -> Result<Conn, Problem> {
-        let first = match self.connect_with(self.config.clone()).await {
+        Box::pin(self.open(None)).await
+    }
+
+    /// Ends the connections that were made before a time since boot.
+    pub(crate) fn cut(&self, before: Duration) {
+        self.cut.send_modify(|known| *known = before.max(*known));
+    }
+
+    /// How long a server may take for what costs it nothing, before it counts as gone.
+    pub(crate) fn patience(&self) -> Duration {
+        self.options.ttl.max(LEASE_TTL)
+    }
+
+    /// After a failure it reads the files again, which may have new credentials.
+    async fn open(&self, purpose: Option<Purpose>) -> Result<Conn, Problem> {
+        let source = Arc::clone(&lock(&self.source));
+        let problem = match self.try_hosts(&source, purpose).await {
+            Ok(conn) => return Ok(conn),
+            Err(problem) => problem,
+        };
+        let problem = match source.reread(&self.options, &self.application) {
+            Ok(None) => problem,
+            Ok(Some(changed)) => match self.try_hosts(&changed, purpose).await {
+                Ok(conn) => {
+                    tracing::info!(place = %changed.place, "connected with the changed connection string");
+                    *lock(&self.source) = Arc::new(changed);
+                    return Ok(conn);
+                }
+                Err(other) => problem.and("with the changed file", &other),
+            },
+            Err(error) => problem.and("with the changed file", &error.into()),
+        };
+        Err(match problem {
+            // For a running node, a refused login is an outage: the new password may still be on its way.
+            Problem::Refused { code, detail }
+                if code.starts_with("28") && lock(&self.last_good).is_some() =>
+            {
+                Problem::Lost(detail)
+            }
+            problem => problem,
+        })
+    }
+
+    async fn try_hosts(&self, source: &Source, purpose: Option<Purpose>) -> Result<Conn, Problem> {
+        let begun = boot_time();
+        let last = lock(&self.last_good).clone().unwrap_or_default();
+        let mut hosts = Vec::from_iter(&source.hosts);
+        hosts.sort_by_key(|host| url::hosts(host) != last.host);
+        let mut problems = Vec::new();
+        for host in hosts {
+            let name = url::hosts(host);
+            // The resolver has time limits of its own, after which it asks its next server.
+            let addresses = source::addresses(host, &last.address).await;
+            let addresses = addresses.map_err(|problem| problems.push((name.clone(), problem)));
+            for config in addresses.unwrap_or_default() {
+                match self.try_address(source, &config, purpose).await {
+                    Ok((conn, started)) => {
+                        let reached = Reached {
+                            host: name,
+                            address: config.get_hostaddrs().to_vec(),
+                            started,
+                        };
+                        self.remember(&reached, !problems.is_empty(), begun);
+                        return Ok(conn);
+                    }
+                    Err(problem) => problems.push((name.clone(), problem)),
+                }
+            }
+        }
+        // A host that has answered says most.
+        problems.sort_by_key(|(_, problem)| matches!(problem, Problem::Lost(_)));
+        let all = problems
+            .into_iter()
+            .reduce(|(first, all), (host, problem)| {
+                (first, all.and(&format!("at {host}"), &problem))
+            });
+        Err(all.map_or_else(
+            || Problem::Lost("the host has no address".into()),
+            |(_, all)| all,
+        ))
+    }
+
+    /// Notes the last good host. If it replaces another one, the connections from before this search are cut.
+    fn remember(&self, reached: &Reached, has_any_failed: bool, begun: Duration) {
+        let Some(last) = lock(&self.last_good).replace(reached.clone()) else {
+            return;
+        };
+        if last.started != reached.started || has_any_failed && last != *reached {
+            tracing::info!(host = %reached.host, "the database has moved or restarted");
+            self.cut(begun);
+        }
+    }
+
+    /// A connection that is set up and checked, and when its server has started.
+    async fn try_address(
+        &self,
+        source: &Source,
+        config: &Config,
+        purpose: Option<Purpose>,
+    ) -> Result<(Conn, String), Problem> {
+        let limit = config.get_connect_timeout().copied();
+        // The first login may have to wake a hosted server, and no other host or lease waits for it.
+        let has_time = source.hosts.len() == 1 && lock(&self.last_good).is_none();
+        let limit = limit.unwrap_or(self.patience() * if has_time { 5 } else { 1 });
+        let conn = self.log_in(source, config, limit).await?;
+        let settings = purpose.map(|purpose| self.settings(purpose));
+        let allow_unsafe = self.options.allow_unsafe || purpose.is_none();
+        let checked = async {
+            if let Some(settings) = &settings {
+                conn.client.batch_execute(settings).await?;
+            }
+            let started = server::check(&conn, allow_unsafe, &url::describe(config)).await?;
+            server::check_backlog(&conn, purpose, self.options.ttl).await?;
+            Ok::<_, Problem>(started)
+        };
+        let Ok(started) = tokio::time::timeout(limit, checked).await else {
+            let text = format!(
+                "no answer within {limit:?} after the login; if there is a pooler, its pool may be too small"
+            );
+            return Err(Problem::Lost(text.into()));
+        };
+        started.map(|started| (conn, started))
+    }
+
+    async fn log_in(
+        &self,
+        source: &Source,
+        config: &Config,
+        limit: Duration,
+    ) -> Result<Conn, Problem> {
+        let first = match self.log_in_with(source, config.clone(), limit).await {
             Err(problem) if is_about_tls(&problem) => problem,
             outcome => return outcome,
         };
-        let Some(mode) = self.fallback else {
+        let Some(mode) = source.fallback else {
             return Err(first);
         };
-        let mut config = self.config.clone();
+        let mut config = config.clone();
         config.ssl_mode(mode);
-        let second = self.connect_with(config).await;
+        let second = self.log_in_with(source, config, limit).await;
         second.map_err(|second| match mode {
             SslMode::Disable => second.and("with TLS", &first),
             _ => first.and("with TLS", &second),
         })
     }
 
-    async fn connect_with(&self, config: Config) -> Result<Conn, Problem> {
-        let tls = self.tls.clone();
+    async fn log_in_with(
+        &self,
+        source: &Source,
+        config: Config,
+        limit: Duration,
+    ) -> Result<Conn, Problem> {
+        let (tls, cut) = (source.tls.clone(), self.cut.subscribe());
         // The socket belongs to the runtime in which it was made.
-        let made = self.engine.spawn(async move {
+        let made = self.engine.spawn(within(limit, async move {
             let (client, connection) = config.connect(tls).await?;
-            let driver = tokio::runtime::Handle::current().spawn(async move {
-                // Callers of the client get the error.
-                let _ = connection.await;
-            });
-            Ok::<_, tokio_postgres::Error>((client, driver))
-        });
-        let (client, _driver) = made
-            .await
-            .map_err(|_| Problem::Lost("the store is closing".into()))??;
-        Ok(Conn {
-            client,
-            statements: Mutex::default(),
-        })
+            let (in_use, dropped) = oneshot::channel();
+            drop(Handle::current().spawn(driver::drive(connection, boot_time(), cut, dropped)));
+            Ok(Conn {
+                client,
+                statements: Mutex::default(),
+                _in_use: in_use,
+            })
+        }));
+        made.await
+            .map_err(|_| Problem::Lost("the store is closing".into()))?
     }
 
     /// The schema, quoted.
     pub(crate) fn schema(&self) -> String {
-        format!("\"{}\"", self.schema)
+        format!("\"{}\"", self.options.schema)
     }
 
     /// Longest time that a statement of this purpose may take; past it the connection is given up.
     pub(crate) fn longest(&self, purpose: Purpose) -> Duration {
         match purpose {
-            Purpose::Write => (self.ttl * 3).max(Duration::from_secs(5)),
-            Purpose::Renew => (self.ttl / 3).max(Duration::from_millis(100)),
+            Purpose::Write => (self.options.ttl * 3).max(Duration::from_secs(5)),
+            Purpose::Renew => (self.options.ttl / 3).max(Duration::from_millis(100)),
             Purpose::Read | Purpose::Describe => Duration::from_secs(60),
         }
     }
 
     fn settings(&self, purpose: Purpose) -> String {
         let statement = self.longest(purpose).as_millis();
-        let idle = (self.ttl / 2).as_millis().max(100);
+        let idle = (self.options.ttl / 2).as_millis().max(100);
         // A statement that meets a lock that stays leaves time to do something about it.
-        let lock = (self.ttl / 2).as_millis().max(100);
+        let lock = (self.options.ttl / 2).as_millis().max(100);
         let mut settings = format!(
             "SET search_path TO {schema}; \
              SET client_min_messages = warning; \
@@ -241,6 +363,8 @@ pub(super) enum Planning {
 pub(crate) struct Conn {
     pub(crate) client: Client,
     statements: Mutex<HashMap<Box<str>, Statement>>,
+    /// Dropping it closes the socket.
+    _in_use: oneshot::Sender<()>,
 }
 
 impl Conn {

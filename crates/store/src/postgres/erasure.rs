@@ -38,7 +38,10 @@ const ERASE: &str = "WITH seen AS MATERIALIZED (
 /// A row if the run $1 has a mark.
 pub(super) const MARK: &str = "SELECT 1 FROM erased_runs WHERE run_id = $1";
 
-const UNMARK: &str = "DELETE FROM erased_runs WHERE run_id IN \
+/// It also removes what was [attached](crate::attach) to a run while that was being erased.
+const UNMARK: &str = "WITH crossed AS (DELETE FROM receipts t USING erased_runs e \
+     WHERE t.name = 'crane:erased' AND t.run_id = e.run_id) \
+     DELETE FROM erased_runs WHERE run_id IN \
      (SELECT run_id FROM erased_runs WHERE erased_at < $1 ORDER BY erased_at LIMIT $2) RETURNING 1";
 
 /// `OFFSET 0` keeps the limit from making the planner read all runs in the hope of an early match.

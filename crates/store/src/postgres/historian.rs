@@ -11,6 +11,7 @@ use std::time::Duration;
 use crane_core::{RunId, ShardId, limits};
 use futures_util::TryStreamExt;
 use tokio::sync::{Notify, oneshot};
+use tokio::time::Instant;
 
 use super::connect::Conn;
 use super::describe::{Describer, NOTHING};
@@ -23,8 +24,9 @@ use crate::{Append, Encoded, Error, codec};
 
 /// After so many ended runs, retention looks for old ones.
 const RETIRE_EVERY: u64 = 1_000;
-/// When nothing ends, retention looks this often.
-const RETIRE_PERIOD: Duration = Duration::from_secs(3600);
+/// Retention also looks ten times in its age, but within these bounds.
+const RETIRE_PERIOD_MIN: Duration = Duration::from_secs(1);
+const RETIRE_PERIOD_MAX: Duration = Duration::from_secs(600);
 
 #[derive(Default)]
 struct Inner {
@@ -34,6 +36,8 @@ struct Inner {
     requests: Vec<oneshot::Sender<Result<(), Error>>>,
     ended: u64,
     retire: bool,
+    /// When retention is due, whatever else happens.
+    retire_at: Option<Instant>,
     closed: bool,
 }
 
@@ -43,14 +47,16 @@ pub(crate) struct Jobs {
     wake: Notify,
     /// Whether ended runs are made readable for SQL.
     describes: bool,
+    retire_period: Duration,
 }
 
 impl Jobs {
-    pub(crate) fn new(describes: bool) -> Self {
+    pub(crate) fn new(describes: bool, retention_age: Duration) -> Self {
         Self {
             inner: Mutex::default(),
             wake: Notify::new(),
             describes,
+            retire_period: (retention_age / 10).clamp(RETIRE_PERIOD_MIN, RETIRE_PERIOD_MAX),
         }
     }
 
@@ -110,17 +116,19 @@ impl Jobs {
     /// A part of the work; `None` when the store is closing and nothing is left.
     async fn next(&self) -> Option<Work> {
         loop {
-            {
-                let mut inner = lock(&self.inner);
+            let retire_at = {
+                let (mut inner, now) = (lock(&self.inner), Instant::now());
+                if !inner.closed && inner.retire_at.take_if(|due| *due <= now).is_some() {
+                    return Some(Work::Retire);
+                }
+                let retire_at = *inner.retire_at.get_or_insert(now + self.retire_period);
                 let work = inner.take();
                 if work.is_some() || inner.closed {
                     return work;
                 }
-            }
-            let woken = tokio::time::timeout(RETIRE_PERIOD, self.wake.notified()).await;
-            if woken.is_err() {
-                lock(&self.inner).retire = true;
-            }
+                retire_at
+            };
+            let _ = tokio::time::timeout_at(retire_at, self.wake.notified()).await;
             // Two statements and a commit describe one run or many, so a few are left to gather.
             if lock(&self.inner).may_gather() {
                 tokio::time::sleep(limits::HISTORY_DELAY).await;
@@ -215,7 +223,10 @@ pub(crate) async fn run(shared: Arc<Shared>) {
 
 async fn retire(shared: &Shared) -> Result<(), Problem> {
     let age = i64::try_from(shared.retention.age.as_micros()).unwrap_or(i64::MAX);
-    let before = Time(crane_core::Timestamp(shared.now().0.saturating_sub(age)));
+    // The database's clock may be the wrong one, so the machine's must agree that a run is old.
+    let machine = shared.store_clock.as_ref().map(|clock| clock.machine());
+    let now = machine.into_iter().fold(shared.now(), Ord::min);
+    let before = Time(crane_core::Timestamp(now.0.saturating_sub(age)));
     loop {
         let loan = shared.pool.get(&shared.connector).await?;
         let removed = loan

@@ -52,7 +52,6 @@ const LOCK: i64 = 0x0063_7261_6e65;
 /// Brings the schema up to `upto` steps.
 pub(crate) async fn migrate(connector: &Connector, upto: usize) -> Result<(), Problem> {
     let conn = connector.connect_bare().await?;
-    super::server::check(&conn, true, &connector.place).await?;
     let client = &conn.client;
     let mut awaited = Vec::new();
     loop {

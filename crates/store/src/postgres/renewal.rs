@@ -1,11 +1,14 @@
 //! Renewing the lease when the node asks for it, on a connection that does nothing else.
+//!
+//! Connecting takes many round trips, so it has no part in the time that a renewal gets.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use crane_core::Generation;
 use tokio::sync::Mutex;
 
-use super::connect::{Conn, Purpose, within};
+use super::connect::{Conn, Params, Purpose, within};
 use super::problem::Problem;
 use super::shared::{Delays, Shared};
 use super::{shards, sql};
@@ -32,13 +35,16 @@ pub(crate) async fn renew(shared: &Shared) -> Result<(), Error> {
             let reason = format!("it was not renewed within {ttl:?}: {detail}");
             return Err(lease.lose(owner.generation, &reason));
         }
-        let sent = boot_time();
         match ask(shared, &mut slot, owner.generation).await {
-            Ok(true) => {
+            Ok(Answer::Renewed { sent }) => {
                 lease.renewed(owner.generation, sent);
                 return Ok(());
             }
-            Ok(false) => {
+            Ok(Answer::Overtaken) => {
+                metrics::error(Trouble::Renew);
+                detail = "the database takes connections, but has not committed the renewal".into();
+            }
+            Ok(Answer::Ended) => {
                 let reason = "it had run out, or another node has declared this one dead";
                 return Err(lease.lose(owner.generation, reason));
             }
@@ -55,31 +61,59 @@ pub(crate) async fn renew(shared: &Shared) -> Result<(), Error> {
     }
 }
 
+/// What became of one statement.
+enum Answer {
+    Renewed {
+        sent: Duration,
+    },
+    /// The lease is over.
+    Ended,
+    /// A new connection was ready before the answer, and has replaced the old one.
+    Overtaken,
+}
+
+/// Sends one renewal. A late answer may mean a slow server or a dead connection, so it races a new connection.
 async fn ask(
     shared: &Shared,
     slot: &mut Option<Conn>,
     generation: Generation,
-) -> Result<bool, Problem> {
-    within(shared.connector.longest(Purpose::Renew), async {
-        let conn = match slot {
-            Some(conn) if !conn.is_closed() => conn,
-            other => {
-                let conn = shared.connector.connect(Purpose::Renew).await?;
-                // It may be another server than before.
-                shards::follow_timeline(&conn).await?;
-                other.insert(conn)
-            }
-        };
-        let incarnation = super::types::big(generation.0);
-        let changed = conn
-            .execute(
-                sql::RENEW,
-                &[&incarnation, &shards::millis(shared.lease.ttl())],
-            )
-            .await?;
-        Ok(changed > 0)
-    })
-    .await
+) -> Result<Answer, Problem> {
+    let conn = match &mut *slot {
+        Some(conn) if !conn.is_closed() => conn,
+        other => other.insert(connect(shared).await?),
+    };
+    let (sent, ttl) = (boot_time(), shared.lease.ttl());
+    let params: Params<'_> = &[&super::types::big(generation.0), &shards::millis(ttl)];
+    let rest_of_lease = shared.lease.left() + ttl / 10;
+    let replacement = async {
+        tokio::time::sleep(shared.connector.longest(Purpose::Renew)).await;
+        connect(shared).await
+    };
+    let new = tokio::select! {
+        biased;
+        changed = within(rest_of_lease, conn.execute(sql::RENEW, params)) => {
+            return Ok(if changed? > 0 { Answer::Renewed { sent } } else { Answer::Ended });
+        }
+        Ok(new) = replacement => new,
+    };
+    *slot = Some(new);
+    Ok(Answer::Overtaken)
+}
+
+async fn connect(shared: &Shared) -> Result<Conn, Problem> {
+    let conn = shared.connector.connect(Purpose::Renew).await?;
+    // It may be another server than before.
+    within(shared.connector.patience(), shards::follow_timeline(&conn)).await?;
+    Ok(conn)
+}
+
+/// Connects before a lease begins, so that its first renewal need not.
+pub(crate) async fn prepare(shared: &Shared) -> Result<(), Problem> {
+    let mut slot = shared.renewal.0.lock().await;
+    if slot.as_ref().is_none_or(Conn::is_closed) {
+        *slot = Some(connect(shared).await?);
+    }
+    Ok(())
 }
 
 /// Closes the connection.

@@ -1,6 +1,11 @@
 //! Whether a server may be used: its version, its role, and whether it keeps what it has committed.
 
-use super::connect::Conn;
+use std::time::Duration;
+
+use crane_core::limits;
+use tokio_postgres::types::Type;
+
+use super::connect::{Conn, Purpose};
 use super::problem::Problem;
 use crate::Error;
 
@@ -13,11 +18,52 @@ const SETTINGS: &str = "SELECT current_setting('server_version_num')::int, \
      current_setting('server_encoding'), \
      current_setting('fsync'), \
      current_setting('full_page_writes'), \
-     current_setting('synchronous_commit')";
+     current_setting('synchronous_commit'), \
+     extract(epoch FROM pg_postmaster_start_time())::text";
 
-/// Looks at the server behind a connection.
-pub(crate) async fn check(conn: &Conn, allow_unsafe: bool, place: &str) -> Result<(), Problem> {
-    let rows = conn.client.query(SETTINGS, &[]).await?;
+/// The commits of this store that have waited for a standby or for the disk for more than $1 seconds.
+const BACKLOG: &str = "SELECT count(*) FROM pg_stat_activity \
+     WHERE application_name = current_setting('application_name') AND wait_event ~* '^(SyncRep|WAL)' \
+       AND query_start < clock_timestamp() - $1 * interval '1 second'";
+
+/// Refuses a connection that would only join those whose commits hang.
+///
+/// The server keeps such a backend although its connection was given up. Ending it is no remedy, since readers would
+/// then see a commit that the standby lacks.
+pub(crate) async fn check_backlog(
+    conn: &Conn,
+    purpose: Option<Purpose>,
+    lease: Duration,
+) -> Result<(), Problem> {
+    let most = match purpose {
+        Some(Purpose::Write) => 0,
+        // Most of their statements commit nothing.
+        Some(Purpose::Read | Purpose::Describe) => limits::STORE_WRITERS + limits::STORE_READERS,
+        // Renewals end with the lease.
+        Some(Purpose::Renew) | None => return Ok(()),
+    };
+    let seconds = lease.as_secs_f64();
+    let rows = conn
+        .client
+        .query_typed(BACKLOG, &[(&seconds, Type::FLOAT8)])
+        .await;
+    let waiting: i64 = match rows.map_err(Problem::from) {
+        Ok(rows) => rows.first().map_or(Ok(0), |row| row.try_get(0))?,
+        // A hosted server may withhold the view.
+        Err(Problem::Refused { .. }) => 0,
+        Err(problem) => return Err(problem),
+    };
+    if usize::try_from(waiting).is_ok_and(|waiting| waiting <= most) {
+        return Ok(());
+    }
+    Err(Problem::Lost(
+        "earlier commits still wait for the synchronous standby, or for the disk".into(),
+    ))
+}
+
+/// Looks at the server behind a connection, and returns when it has started.
+pub(crate) async fn check(conn: &Conn, allow_unsafe: bool, place: &str) -> Result<String, Problem> {
+    let rows = conn.client.query_typed(SETTINGS, &[]).await?;
     let Some(row) = rows.first() else {
         return Err(Problem::Lost(
             "PostgreSQL did not report its version and settings".into(),
@@ -52,7 +98,7 @@ pub(crate) async fn check(conn: &Conn, allow_unsafe: bool, place: &str) -> Resul
         .map(|(_, name)| name)
         .collect();
     if off.is_empty() || allow_unsafe {
-        return Ok(());
+        return Ok(row.try_get(7)?);
     }
     unsuitable(format!(
         "{place} has {} = off and may lose runs that were acknowledged; switch it on, or accept \

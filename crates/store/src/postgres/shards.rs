@@ -35,19 +35,20 @@ pub(crate) async fn join(shared: &Shared) -> Result<Owner, Error> {
         if let Some(owner) = shared.lease.owner() {
             return Ok(owner);
         }
-        let sent = boot_time();
         let result = async {
+            super::renewal::prepare(shared).await?;
             let loan = shared.pool.get(&shared.connector).await?;
             let conn = loan.conn()?;
             follow_timeline(conn).await?;
             conn.execute(sql::FORGET_NODES, &[]).await?;
             let ttl = millis(shared.lease.ttl());
             let (node, application) = (&**shared.lease.node(), &*shared.connector.application);
+            let sent = boot_time();
             let rows = conn.query(sql::JOIN, &[&node, &application, &ttl]).await?;
             let row = rows.first().ok_or_else(|| no_row("join"))?;
-            Ok(Generation(unsigned(row.try_get(0)?)))
+            Ok((Generation(unsigned(row.try_get(0)?)), sent))
         };
-        if let Some(generation) = retries.judge(result.await).await? {
+        if let Some((generation, sent)) = retries.judge(result.await).await? {
             let owner = shared.lease.granted(generation, sent);
             // It has just written something.
             shared.outage.end();

@@ -16,7 +16,7 @@ use super::problem::Problem;
 use super::renewal::RenewalConn;
 use super::tenant_index::TenantIndex;
 use super::{Clock, lock};
-use crate::leases::Lease;
+use crate::leases::{Lease, StoreClock};
 use crate::lifecycle::Lifecycle;
 use crate::metrics::{self, Metrics, Trouble};
 use crate::{Error, Retention};
@@ -35,6 +35,7 @@ pub(crate) struct Shared {
     pub(crate) tenant_index: Option<TenantIndex>,
     pub(crate) metrics: Metrics,
     pub(crate) clock: Clock,
+    pub(crate) store_clock: Option<Arc<StoreClock>>,
     pub(crate) retention: Retention,
     pub(crate) fenced: bool,
     pub(crate) lifecycle: Lifecycle,

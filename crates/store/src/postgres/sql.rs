@@ -232,9 +232,9 @@ pub(crate) const TAKE: &str = "WITH target AS (
     UPDATE shards s SET epoch = s.epoch + 1, incarnation = $3
     FROM target t WHERE s.shard = t.shard RETURNING s.shard, s.epoch";
 
-/// Ends the connections of dead nodes.
+/// Ends the connections of dead nodes, but none whose commit the standby lacks: readers would see it.
 pub(crate) const END_CONNECTIONS: &str = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity \
-     WHERE application_name = ANY ($1) AND pid <> pg_backend_pid()";
+     WHERE application_name = ANY ($1) AND pid <> pg_backend_pid() AND wait_event IS DISTINCT FROM 'SyncRep'";
 
 /// Hands shards ($1, $2) that we ($3) own to a living heir ($4), or to nobody.
 pub(crate) const HAND_OVER: &str = "WITH heir AS (

@@ -54,7 +54,7 @@ impl PostgresStore {
         Box::pin(async move {
             let engine = Engine::start("crane-postgres", THREADS)?;
             let handle = engine.handle().clone();
-            let begun = (options.now)();
+            let begun = crane_system::boot_time();
             let connector = Connector::new(&options, handle.clone())?;
             let shared = Arc::new(Shared {
                 connector,
@@ -62,11 +62,12 @@ impl PostgresStore {
                 renewal: Default::default(),
                 pool: Pool::new(options.readers, Purpose::Read),
                 describing: Pool::new(1, Purpose::Describe),
-                jobs: Jobs::new(options.sql_views),
+                jobs: Jobs::new(options.sql_views, options.retention.age),
                 counts: Default::default(),
                 tenant_index: options.tenant_label.as_deref().map(TenantIndex::new),
                 metrics: Metrics::default(),
                 clock: Arc::clone(&options.now),
+                store_clock: options.store_clock.clone(),
                 retention: options.retention,
                 fenced: options.is_fenced(),
                 lifecycle: Default::default(),
@@ -80,10 +81,9 @@ impl PostgresStore {
                 Ok(result) => result?,
                 Err(_) => return Err(Error::Fatal("a thread of the store has died".into())),
             }
-            let took = shared.now().since(begun);
+            let took = crane_system::boot_time() - begun;
             shared.metrics.recovery_seconds.record(took);
             tracing::info!(place = %shared.connector.place, ?took, "opened the store");
-            failover::look(&shared).await;
             let store = Self {
                 queues: (0..limits::STORE_WRITERS).map(|_| Arc::default()).collect(),
                 lanes: Arc::default(),
@@ -110,7 +110,7 @@ impl PostgresStore {
         drop(supervised(
             engine,
             &self.shared,
-            "the watch of standbys",
+            "the watch over the server",
             watch,
         ));
         let index = tenant_index::keep(Arc::clone(&self.shared));
@@ -195,7 +195,9 @@ async fn make_ready(shared: &Shared) -> Result<(), Error> {
         let result = async {
             migrate::migrate(&shared.connector, MIGRATIONS.len()).await?;
             // The checks that migrating does not make.
-            shared.pool.get(&shared.connector).await.map(drop)
+            let loan = shared.pool.get(&shared.connector).await?;
+            // Nothing is written or removed before the store's clock is known.
+            failover::look(shared, loan.conn()?).await
         };
         let problem = match result.await {
             Ok(()) => return Ok(()),

@@ -78,6 +78,8 @@ const UNSUPPORTED: &[(&str, &str)] = &[
 pub(crate) struct Target {
     /// How to connect.
     pub(crate) config: Config,
+    /// The same for each of its hosts alone.
+    pub(crate) hosts: Vec<Config>,
     /// The mode of a second attempt, if the server or its certificate does not suit that of `config`.
     pub(crate) fallback: Option<SslMode>,
     /// Its options for TLS.
@@ -105,6 +107,7 @@ fn is_option(key: &str) -> bool {
 }
 
 /// The options that have a value. Of a repeated one the last counts, but hosts and their ports add up.
+#[derive(Clone)]
 struct Given {
     values: BTreeMap<String, String>,
     password: Option<Vec<u8>>,
@@ -191,11 +194,34 @@ impl Given {
         };
         config.ssl_mode(first);
         Ok(Target {
+            hosts: self.each_host(config.get_hosts().len(), first)?,
             config,
             fallback,
             tls,
             passfile: self.path("passfile").filter(|_| self.password.is_none()),
         })
+    }
+
+    fn each_host(&self, hosts: usize, mode: SslMode) -> Result<Vec<Config>, String> {
+        let mut each = vec![self.clone(); hosts];
+        for key in ["host", "hostaddr", "port"] {
+            let Some(list) = self.get(key) else { continue };
+            let count = list.split(',').count();
+            if count != hosts && (key, count) != ("port", 1) {
+                return Err(format!(
+                    "it has {hosts} hosts, and {count} values of `{key}`"
+                ));
+            }
+            for (one, value) in each.iter_mut().zip(list.split(',')) {
+                one.values.insert(key.to_owned(), value.to_owned());
+            }
+        }
+        let config = |one: &Self| {
+            let mut config = one.config()?;
+            config.ssl_mode(mode);
+            Ok(config)
+        };
+        each.iter().map(config).collect()
     }
 
     fn config(&self) -> Result<Config, String> {
@@ -269,11 +295,15 @@ impl Given {
 
 /// Where it leads, for messages: user, host and database, never the password.
 pub(crate) fn describe(config: &Config) -> String {
-    let servers = servers(config).into_iter();
-    let hosts = Vec::from_iter(servers.map(|(host, port)| format!("{host}:{port}")));
     let user = config.get_user().unwrap_or("(default user)");
     let database = config.get_dbname().unwrap_or(user);
-    format!("database {database} at {} as {user}", hosts.join(","))
+    format!("database {database} at {} as {user}", hosts(config))
+}
+
+/// Its hosts with their ports, for messages.
+pub(crate) fn hosts(config: &Config) -> String {
+    let servers = servers(config).into_iter();
+    Vec::from_iter(servers.map(|(host, port)| format!("{host}:{port}"))).join(",")
 }
 
 /// Each host with its port. A single port is that of all hosts.
@@ -370,6 +400,18 @@ mod tests {
     }
 
     #[test]
+    fn each_host_has_its_own_port_or_the_only_one() {
+        for (text, each) in [
+            ("postgres://u@a:1,b/d", ["a:1", "b:5432"]),
+            ("host=a,/run port=7", ["a:7", "/run:7"]),
+            ("hostaddr=::1,::2 port=,2", ["::1:5432", "::2:2"]),
+        ] {
+            let found = parse(text).expect(text).hosts;
+            assert_eq!(Vec::from_iter(found.iter().map(hosts)), each);
+        }
+    }
+
+    #[test]
     fn says_what_is_wrong_without_any_part_of_a_password() {
         for (text, cause) in [
             ("host=a password=my secret", "option 3 is not of the form"),
@@ -381,6 +423,7 @@ mod tests {
             ("host=a gssencmode=require", "`gssencmode`"),
             ("host=a require_auth=password", "not supported"),
             ("host=a sslkey=k", "needs `sslcert`"),
+            ("host=a,b hostaddr=::1", "2 hosts"),
             ("user=u", "names no host"),
         ] {
             let error = parse(text).err().expect(text).to_string();

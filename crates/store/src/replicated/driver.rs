@@ -131,6 +131,8 @@ struct Driver {
 struct Upkeep {
     /// When the clocks of the others may be read again.
     clocks_at: Duration,
+    /// When they are read for the store's time.
+    time_at: Duration,
     /// `None` while a survey is in progress.
     survey_at: Option<Duration>,
     pruned_at: Duration,
@@ -159,6 +161,7 @@ impl Driver {
             retiring: None,
             upkeep: Upkeep {
                 clocks_at: now,
+                time_at: now,
                 survey_at: Some(now),
                 pruned_at: now,
                 flush_at: None,
@@ -305,6 +308,7 @@ impl Driver {
         self.reads
             .expire(&mut self.replica, self.now, patience, &self.shared);
         self.requests.expire(self.now);
+        self.keep_time();
         self.move_horizon();
         self.flush_when_quiet();
         if self.now - self.upkeep.pruned_at > PRUNE_EVERY {

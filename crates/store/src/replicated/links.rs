@@ -149,9 +149,10 @@ pub(super) async fn dial(shared: &Shared, address: &str) -> io::Result<(Greeted,
 
 async fn greet(shared: &Shared, connection: Connection) -> io::Result<(Greeted, Arc<Hello>)> {
     let mut connection = BufStream::with_capacity(BUFFER_BYTES, BUFFER_BYTES, connection);
-    let now = Some((shared.options.local.now)().0);
+    let clock = shared.store_clock.as_ref();
     let mine = protocol::encode(&Hello {
-        now,
+        now: Some(shared.machine_now().0),
+        store_now: clock.and_then(|clock| clock.store()).map(|now| now.0),
         ..lock(&shared.hello).clone()
     });
     protocol::send(&mut connection, HELLO, &mine).await?;

@@ -47,8 +47,10 @@ pub(super) struct Hello {
     pub(super) has_rows: bool,
     /// While it looks for a cluster: the ids of its seeds and itself, sorted, once all have responded.
     pub(super) founders: Vec<u64>,
-    /// Its clock when it sent this, in microseconds since 1970.
+    /// Its machine's clock when it sent this, in microseconds since 1970.
     pub(super) now: Option<i64>,
+    /// The store's time then, if it knows that.
+    pub(super) store_now: Option<i64>,
     /// Whether its version applies the chunks of files.
     pub(super) keeps_files: bool,
     /// Whether its version applies the erasure of runs.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, RwLock};
 
-use crane_core::NodeName;
+use crane_core::{NodeName, Timestamp};
 use tokio::runtime::Handle;
 
 use super::inbox::Inbox;
@@ -14,11 +14,12 @@ use super::{Options, Replication};
 use crate::Error;
 
 use crate::embedded::{EmbeddedStore, lock, read, write};
-use crate::leases::Lease;
+use crate::leases::{Lease, StoreClock};
 use crate::lifecycle::Lifecycle;
 
 pub(super) struct Shared {
     pub(super) options: Options,
+    pub(super) store_clock: Option<Arc<StoreClock>>,
     /// The runtime with the connections.
     pub(super) engine: Handle,
     pub(super) inbox: Inbox,
@@ -45,7 +46,12 @@ pub(super) struct Shared {
 }
 
 impl Shared {
-    pub(super) fn new(options: Options, engine: Handle, local: EmbeddedStore) -> Self {
+    pub(super) fn new(
+        options: Options,
+        store_clock: Option<Arc<StoreClock>>,
+        engine: Handle,
+        local: EmbeddedStore,
+    ) -> Self {
         let hello = Hello {
             node: options.node.to_string(),
             address: options.address.clone(),
@@ -73,7 +79,19 @@ impl Shared {
             lifecycle: Lifecycle::default(),
             last_notice: Mutex::default(),
             options,
+            store_clock,
         }
+    }
+
+    /// The time of this node's machine. Only that is a vote on the store's time.
+    pub(super) fn machine_now(&self) -> Timestamp {
+        let clock = self.store_clock.as_ref();
+        clock.map_or_else(|| (self.options.local.now)(), |clock| clock.machine())
+    }
+
+    /// Whether the store's time is known, or nobody has asked for it.
+    pub(super) fn knows_time(&self) -> bool {
+        (self.store_clock.as_ref()).is_none_or(|clock| clock.store().is_some())
     }
 
     /// This node's copy.

@@ -28,6 +28,7 @@ use super::{Options, Replication, driver, links};
 use crate::Error;
 use crate::embedded::{EmbeddedStore, lock};
 use crate::engine::Engine;
+use crate::leases::StoreClock;
 
 /// The pause before a request to the leader is repeated.
 const PAUSE: Duration = Duration::from_millis(25);
@@ -52,6 +53,17 @@ impl ReplicatedStore {
     /// # Errors
     /// Those of [`EmbeddedStore::open`]; [`Error::Unsuitable`] with what to do when this node cannot be a member.
     pub fn open(options: Options) -> BoxFuture<'static, Result<Self, Error>> {
+        Self::open_with_clock(options, None)
+    }
+
+    /// Opens a store that tells `clock` the time of most voters. A node derives the clock of [`Options::local`] from it.
+    ///
+    /// # Errors
+    /// As [`ReplicatedStore::open`].
+    pub fn open_with_clock(
+        options: Options,
+        clock: Option<Arc<StoreClock>>,
+    ) -> BoxFuture<'static, Result<Self, Error>> {
         Box::pin(async move {
             let engine = Engine::start("crane-members", 1)?;
             let settings = options.local.clone();
@@ -60,7 +72,7 @@ impl ReplicatedStore {
             let local = opening
                 .await
                 .map_err(|error| Error::Fatal(error.to_string().into()))??;
-            let shared = Arc::new(Shared::new(options, engine.handle().clone(), local));
+            let shared = Arc::new(Shared::new(options, clock, engine.handle().clone(), local));
             let driven = Arc::clone(&shared);
             let driver = thread::Builder::new()
                 .name("crane-journal".to_owned())
@@ -103,6 +115,7 @@ impl ReplicatedStore {
             if is_member
                 && votes
                 && is_founded
+                && shared.knows_time()
                 && status.leader.is_some()
                 && self.barrier().await.is_ok()
             {
@@ -122,7 +135,7 @@ impl ReplicatedStore {
             if status.applied != progress.0 || status.leader.is_none() || shared.is_out_of_service()
             {
                 progress = (status.applied, Instant::now());
-            } else if progress.1.elapsed() > CHANGING && is_founded {
+            } else if progress.1.elapsed() > CHANGING && is_founded && shared.knows_time() {
                 shared.notify(STUCK);
             }
             sleep(PAUSE).await;

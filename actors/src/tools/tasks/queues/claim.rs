@@ -251,7 +251,9 @@ impl TaskQueues {
             Some(queue.lanes.open_to(session.group.as_ref(), &session.code))
         });
         let turn = self.waiting.next_in(open.flatten(), |_, (_, id), ()| {
-            let task = self.tasks.get_mut(id).zip(asked.get());
+            // A call of a removed run may still go on under the same name.
+            let is_free = !self.overdue.contains_key(id);
+            let task = self.tasks.get_mut(id).filter(|_| is_free).zip(asked.get());
             task.is_some_and(|(task, (tool, hash))| suits(task, tool, hash, &mut self.updates))
         });
         turn.map(|turn| turn.key.1)
@@ -298,7 +300,9 @@ impl TaskQueues {
             let queue = self.queues.get_mut(&task.tool)?;
             let (entry, lane) = (&queue.declared()?.entry, queue.lanes.of(task.audience()));
             // Its gate counts neither the tasks that were taken under an earlier declaration, nor overdue ones.
-            let has_room = queue.held + queue.overdue < entry.spec().concurrency;
+            let has_limit = queue.declared()?.record.declaration.max_parallel.is_some();
+            let has_room = queue.held + queue.overdue < entry.spec().concurrency
+                && !(has_limit && self.admission.caps.is_adopting());
             match has_room.then(|| entry.admit_task(&self.admission, task.request(), &queue.waker))
             {
                 Some(Ok(permit)) => {

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use crane_core::{Timestamp, limits};
 
 use super::TaskQueues;
-use crate::tools::tasks::messages::Dismissal;
+use crate::tools::tasks::messages::{Dismissal, TIMED};
 
 /// When sessions were dismissed. They are remembered for the runs that are loaded later.
 #[derive(Debug, Default)]
@@ -26,7 +26,7 @@ impl Dismissed {
         known.push((dismissal.token.clone(), now));
     }
 
-    /// When a session was dismissed, by its own name or by the one that it has without a suffix `.N`.
+    /// When a session was dismissed, by its own name or by the one that it has without a suffix `.N` or [`TIMED`].
     pub(super) fn at(&self, session: &str) -> Option<Timestamp> {
         if self.by_name.is_empty() {
             return None;
@@ -36,6 +36,7 @@ impl Dismissed {
             .rsplit_once('.')
             .filter(|(_, number)| number.parse::<u64>().is_ok());
         let names = std::iter::once(name).chain(stem.map(|(stem, _)| stem));
+        let names = names.flat_map(|name| std::iter::once(name).chain(name.strip_prefix(TIMED)));
         let known = names.filter_map(|name| self.by_name.get(name)).flatten();
         known
             .filter(|(of, _)| of.as_deref().is_none_or(|of| of == token))

@@ -30,9 +30,7 @@ pub(crate) enum TaskUpdate {
 impl TaskQueues {
     /// Returns what is due. On a node that `is_full`, runs that wait give their slots back at once.
     pub(crate) fn sweep(&mut self, now: Timestamp, is_full: bool) -> Vec<TaskUpdate> {
-        if now.since(std::mem::replace(&mut self.swept_at, now)) > limits::NODE_PAUSE {
-            self.awake_since = now;
-        }
+        self.follow_clock(now);
         let mut reasons = HashMap::new();
         while let Some(&(at, id)) = self.due.first()
             && at <= now
@@ -41,12 +39,12 @@ impl TaskQueues {
             let reason = reasons
                 .entry(task.tool.clone())
                 .or_insert_with(|| self.reason(&task.tool, now));
+            task.excuse_until(self.outage_end(&task));
             self.updates.extend(look(&mut task, *reason, is_full, now));
             self.insert(task);
         }
         for id in self.silent(now) {
-            self.change(id, |task| task.is_ending = true);
-            self.updates.push(TaskUpdate::End(id, Outcome::Lost));
+            self.give_up(id, now);
         }
         self.sweep_overdue(now);
         self.sweep_local(now);
@@ -92,6 +90,49 @@ impl TaskQueues {
         std::mem::take(&mut self.updates)
     }
 
+    /// Begins all leases again if the node has stood still, or its clock was set.
+    fn follow_clock(&mut self, now: Timestamp) {
+        let before = std::mem::replace(&mut self.swept_at, now);
+        if now.since(before) > limits::NODE_PAUSE {
+            self.awake_since = now;
+        } else if before.since(now) > limits::NODE_PAUSE {
+            let back = |at: Timestamp| Timestamp(at.0.saturating_sub(before.0 - now.0));
+            (self.awake_since, self.cut_off_at) = (now, now);
+            for session in self.sessions.values_mut() {
+                session.set_back(back);
+            }
+            for id in self.find(|_| true) {
+                self.change(id, |task| {
+                    task.due = now;
+                    if let Some(holder) =
+                        task.holder.as_mut().filter(|holder| holder.known_at > now)
+                    {
+                        (holder.known_at, holder.until) = (now, back(holder.until));
+                    }
+                });
+            }
+        }
+    }
+
+    /// Ends a task whose worker will not report.
+    pub(super) fn give_up(&mut self, id: TaskId, now: Timestamp) {
+        let outcome = self.change(id, |task| {
+            task.is_ending = true;
+            let overdue = task.holder.as_ref().filter(|holder| holder.until <= now);
+            overdue.map_or(Outcome::Lost, |holder| Outcome::Failed(holder.timeout()))
+        });
+        self.updates
+            .extend(outcome.map(|outcome| TaskUpdate::End(id, outcome)));
+    }
+
+    /// When the last outage has ended that excuses the worker of a task. What can be repeated waits for no partition.
+    fn outage_end(&self, task: &Task) -> Timestamp {
+        match task.is_irreplaceable() {
+            true => self.awake_since.max(self.cut_off_at),
+            false => self.awake_since,
+        }
+    }
+
     /// The tasks whose lease has ended.
     fn silent(&self, now: Timestamp) -> Vec<TaskId> {
         let mut lost = Vec::new();
@@ -102,19 +143,19 @@ impl TaskQueues {
             if !is_silent && dismissed_at.is_none() {
                 continue;
             }
-            let is_cut = is_silent
-                && session
-                    .last_poll
-                    .cut_at
-                    .is_some_and(|at| now.since(at) >= limits::SHORTEST_LEASE);
+            let cut_at = (session.last_poll.cut_at)
+                .filter(|at| is_silent && now.since(*at) >= limits::SHORTEST_LEASE);
             for task in session.tasks.held.iter().filter_map(|id| self.task(*id)) {
                 let Some(holder) = task.holder.as_ref().filter(|_| !task.is_ending) else {
                     continue;
                 };
                 let lease = holder.lease.length + session.delay();
-                let is_over = now.since(seen_at.max(holder.known_at)) >= lease;
+                let known_at = holder.known_at.max(self.outage_end(task));
+                let is_over = now.since(seen_at.max(known_at)) >= lease;
+                // During an outage, a living worker closes connections too.
+                let is_cut = cut_at.is_some_and(|at| at >= known_at);
                 let is_dead = dismissed_at.is_some_and(|at| holder.lease.taken_at <= at);
-                if is_over || is_dead || is_cut && !holder.lease.is_once {
+                if is_over || is_dead || is_cut && !task.is_irreplaceable() {
                     lost.push(task.id);
                 }
             }
@@ -157,13 +198,7 @@ fn look(task: &mut Task, reason: WaitKind, is_full: bool, now: Timestamp) -> Opt
     if is_overdue {
         task.is_ending = true;
         let error = match &task.holder {
-            Some(holder) => {
-                let timeout = holder.until.since(holder.lease.taken_at);
-                ToolError::new(
-                    ErrorKind::Timeout,
-                    format!("no result within the timeout of {timeout:?}"),
-                )
-            }
+            Some(holder) => holder.timeout(),
             None => unavailable(&task.tool, reason),
         };
         return Some(TaskUpdate::End(task.id, Outcome::Failed(error)));

@@ -3,10 +3,10 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use crane_core::Timestamp;
 use crane_core::event::TaskLease;
 use crane_core::run::Outcome;
 use crane_core::workflow::Entry;
+use crane_core::{Run, Timestamp};
 
 use super::{TaskQueues, TaskUpdate};
 use crate::tools::tasks::messages::{SessionId, TaskToken};
@@ -68,7 +68,9 @@ impl TaskQueues {
             self.leave_with(id, session, now);
         }
         let task = self.tasks.get_mut(&id)?;
-        if task.session() != Some(session) {
+        // An at-most-once call that began now would be lost with the attempt.
+        let is_lost = task.is_ending && !task.function.runs_once && !entry.calls.is_empty();
+        if is_lost || task.session() != Some(session) {
             return None;
         }
         task.function.has_spoken = true;
@@ -97,9 +99,12 @@ impl TaskQueues {
 
     /// An entry is answered. Only the answer to a new entry fetches the news: a repeat may be a copy that was delayed,
     /// for which nobody waits.
-    pub(crate) fn answered(&mut self, id: TaskId, is_delivered: bool) {
-        let task = self.tasks.get_mut(&id);
-        if task.is_some_and(|task| std::mem::take(&mut task.function.is_fetching)) && is_delivered {
+    pub(crate) fn answered(&mut self, id: TaskId, is_delivered: bool, run: &Run) {
+        let Some(task) = self.tasks.get_mut(&id) else {
+            return;
+        };
+        task.function.runs_once = run.runs_at_most_once(id.step);
+        if std::mem::take(&mut task.function.is_fetching) && is_delivered {
             self.set_news(id, false);
         }
     }

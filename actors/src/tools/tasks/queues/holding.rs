@@ -29,6 +29,8 @@ impl TaskQueues {
         for (&id, &token) in &holding {
             match self.tasks.get_mut(&id) {
                 None => unknown.push((id, token.clone())),
+                // The worker means the task of a removed run that had the same id.
+                Some(task) if task.is_waiting() && self.overdue.contains_key(&id) => {}
                 // An earlier owner gave it out, perhaps without a record.
                 Some(task) if task.token.is_none() && seal.open(token).is_some() => {
                     task.token = Some(token.clone());
@@ -68,6 +70,12 @@ impl TaskQueues {
     /// Keeps the tasks that never arrived for the poll, as far as it has room for them.
     fn miss(&mut self, update: &WorkerUpdate, missing: Vec<TaskId>, now: Timestamp) {
         let missing = self.without_spoken(&update.session, missing);
+        let (dropped, missing): (Vec<_>, Vec<_>) = missing
+            .into_iter()
+            .partition(|id| self.may_be_dropped(*id, now));
+        for id in dropped {
+            self.give_up(id, now);
+        }
         let Some(session) = self.sessions.get_mut(&update.session) else {
             return;
         };
@@ -84,6 +92,16 @@ impl TaskQueues {
                 None => self.take_back(id, is_closing && update.holding.is_some(), now),
             }
         }
+    }
+
+    /// Whether a task that its worker omits may have arrived after all: workers of earlier releases forget one some time
+    /// after its timeout.
+    fn may_be_dropped(&self, id: TaskId, now: Timestamp) -> bool {
+        let holder = self
+            .task(id)
+            .filter(|task| !task.is_ending)
+            .and_then(|task| task.holder.as_ref());
+        holder.is_some_and(|holder| holder.until <= now && !holder.is_timed())
     }
 
     /// Puts a task that never arrived into its queue again. One that is at most once stays with its session until

@@ -72,6 +72,11 @@ impl TaskQueues {
         Some(())
     }
 
+    /// Whether reports under the name of this waiting task are about a removed run, whose key has been used again.
+    pub(crate) fn is_of_removed_run(&self, id: TaskId) -> bool {
+        self.overdue.contains_key(&id) && self.task(id).is_some_and(Task::is_waiting)
+    }
+
     /// Frees the places of a call that has returned, if it is overdue.
     pub(crate) fn end_overdue(&mut self, id: TaskId) {
         let Some(overdue) = self.overdue.remove(&id) else {

@@ -176,6 +176,13 @@ impl Session {
         self.last_poll.number == poll.number && self.last_poll.open_until.is_some()
     }
 
+    /// Moves its times along with a clock that was set back.
+    pub(super) fn set_back(&mut self, back: impl Fn(Timestamp) -> Timestamp) {
+        let poll = &mut self.last_poll;
+        (self.seen_at, poll.answered_at) = (back(self.seen_at), back(poll.answered_at));
+        (poll.open_until, poll.cut_at) = (poll.open_until.map(&back), poll.cut_at.map(&back));
+    }
+
     /// Whether its worker seems to be there.
     pub(super) fn is_alive(&self, now: Timestamp) -> bool {
         let is_asking = self.last_poll.open_until.is_some_and(|until| now <= until);

@@ -23,7 +23,9 @@ use crate::observe::metrics::tasks::TaskOutcome;
 use crate::ports::secrets::GivenSecret;
 use crate::support::term::ShardTerm;
 use crate::tools::entry::CallPermit;
-use crate::tools::tasks::messages::{GivenFunction, GivenTask, SessionId, StopReason, TaskToken};
+use crate::tools::tasks::messages::{
+    GivenFunction, GivenTask, SessionId, StopReason, TIMED, TaskToken,
+};
 use crate::tools::tasks::token::TaskId;
 
 /// An attempt that waits for a worker, or that one holds.
@@ -72,6 +74,8 @@ pub(crate) struct StepSettings {
     /// The same for whether it is at most once.
     pub(crate) is_once: Option<bool>,
     pub(crate) start_within: Option<Duration>,
+    /// Whether the loss of this attempt would poison the step.
+    pub(crate) is_last_chance: bool,
 }
 
 /// What is known of a task that is the function of a workflow.
@@ -83,6 +87,8 @@ pub(crate) struct FunctionState {
     pub(crate) last_entry: u64,
     /// Whether the function waits for the answer to that entry, and so gets all its news.
     pub(crate) is_fetching: bool,
+    /// Whether an at-most-once call of that function is in progress.
+    pub(crate) runs_once: bool,
     /// An event of its run at which it was running.
     pub(crate) running_at: Seq,
     /// The local calls of that function which caps count or hold back.
@@ -148,9 +154,37 @@ pub(crate) struct Holder {
     pub(crate) lease: Arc<TaskLease>,
     /// When the task has taken too long.
     pub(crate) until: Timestamp,
-    /// When this node gave the task out, or took its run over. The lease begins then at the earliest.
+    /// When this node gave the task out, took its run over, or came back from an outage. The lease begins then at the
+    /// earliest.
     pub(crate) known_at: Timestamp,
     pub(crate) permit: Option<CallPermit>,
+}
+
+impl Holder {
+    /// Whether the worker reports timeouts itself, and never drops a task in silence.
+    pub(super) fn is_timed(&self) -> bool {
+        let session = self.lease.session.as_deref();
+        (session.and_then(|id| id.split_once('/'))).is_some_and(|(_, name)| name.starts_with(TIMED))
+    }
+
+    /// When the node stops waiting for a result. One that was ready in time may be held up by an outage of this node,
+    /// or by one on the way, which only the worker sees.
+    fn gives_up_at(&self) -> Timestamp {
+        let after_outage = Some(self.known_at).filter(|at| *at > self.lease.taken_at);
+        let extended = after_outage.max(self.is_timed().then_some(self.until));
+        extended.map_or(self.until, |from| {
+            from.after(self.lease.length).max(self.until)
+        })
+    }
+
+    /// The error of a task that has taken too long.
+    pub(crate) fn timeout(&self) -> ToolError {
+        let timeout = self.until.since(self.lease.taken_at);
+        ToolError::new(
+            ErrorKind::Timeout,
+            format!("no result within the timeout of {timeout:?}"),
+        )
+    }
 }
 
 impl Task {
@@ -232,6 +266,21 @@ impl Task {
             .is_some_and(|holder| holder.lease.is_once)
     }
 
+    /// Whether its loss may fail a call. An entry that is being decided may start an at-most-once call.
+    pub(super) fn is_irreplaceable(&self) -> bool {
+        self.is_held_once()
+            || self.function.runs_once
+            || self.function.is_fetching
+            || self.settings.is_last_chance
+    }
+
+    /// Gives its holder one more lease to report, after an outage that has lasted until then.
+    pub(crate) fn excuse_until(&mut self, end: Timestamp) {
+        if let Some(holder) = &mut self.holder {
+            holder.known_at = holder.known_at.max(end);
+        }
+    }
+
     /// How long a worker has had it, in microseconds.
     pub(crate) fn duration_us(&self, now: Timestamp) -> u64 {
         let taken_at = self
@@ -245,7 +294,7 @@ impl Task {
     pub(crate) fn deadline(&self) -> Option<Timestamp> {
         match &self.holder {
             Some(_) if self.is_function => Some(Timestamp(i64::MAX)),
-            Some(holder) => Some(holder.until),
+            Some(holder) => Some(holder.gives_up_at()),
             // A free worker gets its chance also with `0s`.
             None => Some(
                 self.since

@@ -206,7 +206,8 @@ impl Line<'_> {
     /// Whether nothing of the thread is to stay.
     fn is_over(&self) -> bool {
         let head = &self.head;
-        head.is_blank() && (head.erasing.is_some() || head.has_expired(self.services.clock.now()))
+        head.is_blank()
+            && (head.erasing.is_some() || head.has_expired(self.services.clock.for_expiry()))
     }
 
     /// Has the janitor come again after a pause, or when the thread expires.

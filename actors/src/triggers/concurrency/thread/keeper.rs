@@ -10,7 +10,6 @@ use crane_core::{Json, Run, RunId, RunStatus, limits};
 use crane_store::rows::Conflicts;
 use futures_util::FutureExt as _;
 use tokio::sync::oneshot;
-use tokio::time::Instant;
 
 use super::line::{Line, checked};
 use super::local::{LocalLine, Waiter};
@@ -22,6 +21,8 @@ use crate::mail::shards::{ShardMsg, Shards};
 use crate::mail::viewer::Viewer;
 use crate::support::background::background;
 use crate::support::error::{ChangeError, ReadError};
+use crate::support::supervised::{Supervisor, fail_point};
+use crate::triggers::concurrency::backoff::Backoff;
 use crate::triggers::concurrency::line::{RoundState, state_of};
 use crate::triggers::services::Services;
 
@@ -64,7 +65,7 @@ fn with_keeper<T>(
             cancelled: BTreeSet::new(),
             verified: None,
         };
-        background(keeper.keep());
+        background(keeper.run());
         LocalLine::default()
     };
     let mut lines = services.queues.threads.lock();
@@ -90,10 +91,21 @@ struct Orders {
 }
 
 impl Keeper {
-    async fn keep(mut self) {
+    async fn run(mut self) {
+        let mut supervisor = Supervisor::new("thread keeper");
+        while supervisor.needs_restart(Box::pin(self.keep())).await && !self.services.is_stopping()
+        {
+            // The last pass may have taken a hint, or left orders undone. Ended runs are settled from the store.
+            self.local(|local| {
+                local.is_asked = true;
+                local.waiters.values_mut().for_each(|it| it.number = None);
+            });
+        }
+    }
+
+    async fn keep(&mut self) {
         let changed = self.local(|local| local.changed.clone());
-        let mut pause = limits::LINE_CHECK;
-        let mut check_at = Instant::now() + pause;
+        let mut backoff = Backoff::new();
         let mut is_timer = false;
         loop {
             // What has happened until now is seen by this pass.
@@ -108,16 +120,9 @@ impl Keeper {
             if self.is_done() {
                 return;
             }
-            let _ = tokio::time::timeout_at(check_at, changed.notified()).await;
-            is_timer = check_at <= Instant::now();
+            is_timer = backoff.wait(&changed).await;
             if is_timer {
-                pause = limits::LINE_CHECK_MAX.min(2 * pause);
-                check_at = Instant::now() + pause;
                 self.cancelled.clear();
-            } else {
-                // A stream of new runs must not put the check off.
-                pause = limits::LINE_CHECK;
-                check_at = check_at.min(Instant::now() + pause);
             }
         }
     }
@@ -152,6 +157,7 @@ impl Keeper {
     async fn pass(&mut self, is_timer: bool) -> Result<Orders, ReadError> {
         let (ended, is_asked) =
             self.local(|local| (take(&mut local.ended), take(&mut local.is_asked)));
+        fail_point("thread keeper");
         let mut conflicts = Conflicts::default();
         loop {
             let attempt = self.try_to_pass(&ended, (is_timer, is_asked)).await;

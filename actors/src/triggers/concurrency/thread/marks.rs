@@ -78,7 +78,7 @@ pub(crate) async fn set(services: &Services, subject: &Subject, job: RunId) -> R
 /// Deletes a mark if all passes from before it have expired, unless it has just been replaced.
 pub(super) async fn remove_if_old(services: &Services, row: Row) -> Result<(), Error> {
     let mark: Mark = parse(&row.value)?;
-    if services.clock.now().since(mark.at) < limits::ERASE_MARK {
+    if services.clock.for_expiry().since(mark.at) < limits::ERASE_MARK {
         return Ok(());
     }
     let mut write = change(row.key.clone(), None);

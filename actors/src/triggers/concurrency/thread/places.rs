@@ -135,7 +135,7 @@ impl<'a> Line<'a> {
             }
             break;
         }
-        if self.head.has_expired(self.services.clock.now()) {
+        if self.head.has_expired(self.services.clock.for_expiry()) {
             self.clear().await?;
         }
         Ok(())

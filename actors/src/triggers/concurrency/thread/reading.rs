@@ -124,7 +124,7 @@ pub(crate) async fn list(
     let prefix = name.map_or_else(|| list.clone(), |name| format!("{list}{name}/"));
     let (limit, now) = (
         limit.clamp(1, limits::THREAD_PAGE_MAX),
-        services.clock.now(),
+        services.clock.for_expiry(),
     );
     let is_shown = |head: &Head| {
         let own = head.tenant.as_deref().unwrap_or_default();

@@ -53,7 +53,7 @@ async fn free(services: &Services, place: &Place) -> Result<(), ReadError> {
 /// Deletes the threads that have expired, of those whose lines are in this node's shards. Users see them as empty from
 /// the moment at which they expire.
 pub(crate) async fn remove_expired(services: &Services) -> Result<(), Error> {
-    let end = format!("{DUE}{:020}", services.clock.now().0);
+    let end = format!("{DUE}{:020}", services.clock.for_expiry().0);
     let mut pages = Pages::of(services, DUE);
     while let Some(page) = pages.next().await? {
         for row in page {

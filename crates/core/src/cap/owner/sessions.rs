@@ -19,6 +19,8 @@ pub(super) struct Session {
     heard_at: Timestamp,
     /// Whether wants or claims of it may have been dropped while it was silent.
     has_stalled: bool,
+    /// Whether it tells whose tasks it counts, which earlier releases do not.
+    names_shards: bool,
     /// Its claims with grants that it has not fetched, and since when there are any.
     ready: BTreeSet<ClaimId>,
     ready_since: Option<Timestamp>,
@@ -57,6 +59,10 @@ impl Owner {
         let session = self.sessions.entry(id).or_default();
         reply.wants_all = std::mem::take(&mut session.has_stalled) && !report.is_complete;
         (session.node, session.seq, session.heard_at) = (report.node, report.seq, now);
+        if let Some(shards) = &report.shards {
+            session.names_shards = true;
+            self.coverage.set(id, shards, now);
+        }
         if report.is_complete {
             let listed: BTreeSet<ClaimId> = report.claims.iter().map(|claim| claim.id).collect();
             for key in self.claims_of(id) {
@@ -223,7 +229,13 @@ impl Owner {
     /// Checks that all places of a cap that are in use are known.
     pub(super) fn check_census(&self, cap: &str, now: Timestamp) -> Result<(), Lack> {
         let rule = self.rules.get(cap);
-        if !rule.is_some_and(|rule| rule.is_inherited && rule.cap.settings.parallel.is_some()) {
+        let Some(rule) = rule.filter(|rule| rule.cap.settings.parallel.is_some()) else {
+            return Ok(());
+        };
+        if (self.coverage.gap).is_some_and(|gap| rule.is_inherited || !gap.is_inherited) {
+            return Err((Shortage::Owner, None));
+        }
+        if !rule.is_inherited {
             return Ok(());
         }
         let Some(around) = self.surroundings.as_ref().filter(|_| self.is_counted) else {
@@ -232,6 +244,24 @@ impl Owner {
         match self.lost_at.map(|at| at.after(around.lease_of(cap))) {
             Some(until) if until > now => Err((Shortage::Owner, Some(until))),
             _ => Ok(()),
+        }
+    }
+
+    /// When it stops waiting for shards whose tasks nobody counts. Their takeover alone may take a lease.
+    fn gap_ends_at(&self) -> Option<Timestamp> {
+        let (gap, around) = (self.coverage.gap?, self.surroundings.as_ref()?);
+        Some(gap.since.after(around.lease + limits::CAP_ADOPTION))
+    }
+
+    fn check_coverage(&mut self, now: Timestamp) {
+        let Some(until) = self.gap_ends_at() else {
+            return;
+        };
+        // A node of an earlier release may have any of the shards.
+        let is_mixed = !self.exempt.is_empty() || self.sessions.values().any(|it| !it.names_shards);
+        if is_mixed || self.coverage.is_whole() || until <= now {
+            self.coverage.gap = None;
+            self.to_serve.extend(self.accounts.keys().cloned());
         }
     }
 
@@ -255,7 +285,8 @@ impl Owner {
         let limits = sessions.flat_map(|session| [session.fetch_by(), session.account_by()]);
         let patrols = !(self.rules.is_empty() || self.is_alone());
         let patrol = patrols.then_some(self.next_patrol);
-        limits.chain([patrol]).flatten().min()
+        let gap = self.gap_ends_at().filter(|_| !self.rules.is_empty());
+        limits.chain([patrol, gap]).flatten().min()
     }
 
     pub(super) fn check_sessions(&mut self, now: Timestamp) {
@@ -285,6 +316,7 @@ impl Owner {
                 self.set_want(key, None, now);
             }
         }
+        self.check_coverage(now);
         if now >= self.next_patrol && !self.rules.is_empty() {
             self.next_patrol = now.after(limits::CAP_HEARTBEAT);
             self.patrol(now);
@@ -297,6 +329,10 @@ impl Owner {
             return;
         };
         let mut nudges: Vec<NodeName> = self.uncounted().cloned().collect();
+        if self.coverage.gap.is_some() {
+            // A node without claims does not repeat a report that was lost.
+            nudges.extend(around.living.iter().cloned());
+        }
         let mut gone = Vec::new();
         for (id, session) in &self.sessions {
             let Some(node) = &session.node else { continue };
@@ -317,6 +353,7 @@ impl Owner {
                 let caps = self.claims.get(&key).map_or(&[][..], |claim| &claim.caps);
                 if caps.iter().all(|cap| is_over(around.lease_of(cap))) {
                     self.forget(key, now);
+                    self.coverage.set(id, &[], now);
                 }
             }
             if is_over(around.lease) && self.claims_of(id).is_empty() {

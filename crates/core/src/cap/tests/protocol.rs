@@ -1,8 +1,8 @@
 //! One holder and its owner, message by message.
 
 use super::*;
-use crate::Epoch;
 use crate::tenant::Priority;
+use crate::{Epoch, NodeName, ShardId};
 
 struct Pair {
     holder: Holder,
@@ -175,4 +175,27 @@ fn a_call_with_a_lent_place_passes_those_that_wait_for_one_and_keeps_to_the_rate
     let full = borrow(&mut pair, &["c", "d"], 9_000).unwrap_err();
     assert_eq!(full, "the cap \"d\" is at its limit of parallel calls");
     assert_eq!(pair.owner.usage()["c"].running, 1);
+}
+
+#[test]
+fn the_place_of_a_dead_node_is_granted_once_its_shard_is_counted_again() {
+    // A node of an earlier release names no shards, so nothing waits for them.
+    for is_mixed in [false, true] {
+        let a = subject("a", &["c"]);
+        let mut pair = Pair::new(&json!({ "c": { "parallel": 1 } }), false);
+        for shard in (1..crate::ids::SHARD_COUNT).filter(|_| !is_mixed) {
+            pair.holder.count_shard(ShardId(shard), Epoch(1));
+        }
+        let mut dead = Holder::of_shards(2);
+        dead.count_shard(ShardId(0), Epoch(1));
+        dead.adopt(&a);
+        let mut report = dead.report(at(0));
+        report.node = Some(NodeName::new("dead"));
+        pair.owner.exchange(report, at(0));
+        assert_eq!(pair.burst(&a, 0), 0);
+        pair.exchange(9_000);
+        assert_eq!(pair.burst(&a, 9_001), usize::from(is_mixed));
+        pair.holder.count_shard(ShardId(0), Epoch(2));
+        assert_eq!(pair.burst(&a, 9_002), usize::from(!is_mixed));
+    }
 }

@@ -15,7 +15,9 @@ use crate::ids::{Attempt, StepIndex};
 use crate::json::Json;
 use crate::limits::Limits;
 use crate::run::machine::report::cancelled;
-use crate::run::{Decision, Input, Phase, Rejected, Rest, Run, StartStep, StepState, StepWait};
+use crate::run::{
+    Decision, Input, Phase, Rejected, Rest, Run, StartStep, StepState, StepStatus, StepWait,
+};
 use crate::time::Timestamp;
 
 impl Run {
@@ -167,13 +169,27 @@ impl Run {
             && self.facts.agenda.unsettled.is_empty()
     }
 
-    /// When a node that finds the run in its store has to load it. That is at once if steps wait for workers or tools,
-    /// since their queues are in memory; if it has children to ask or functions to watch; and if calls ran during its pause.
+    /// Whether a worker holds the running attempt of a step.
+    pub(in crate::run) fn is_with_worker(&self, step: StepIndex) -> bool {
+        self.step(step)
+            .is_some_and(|state| state.status == StepStatus::Running && state.lease.is_some())
+    }
+
+    /// When a node that finds the run in its store has to load it. That is at once if steps wait for workers or tools
+    /// or are with workers, since their queues are in memory; if it has children to ask or functions to watch; and if calls
+    /// ran during its pause.
+    ///
+    /// A time before its creation marks a paused run whose calls go on outside the node, which its status does not show.
     pub fn restore_at(&self) -> Option<Timestamp> {
+        if self.is_paused() && self.facts.calls.outside > 0 {
+            return Some(Timestamp(self.created_at.0.saturating_sub(1)));
+        }
         let was_busy = self.is_paused() && (self.rest() == Rest::Busy || self.is_queued());
         match self.facts.calls.queued + self.facts.workflows.running > 0
             || self.facts.children.are_open()
             || was_busy
+            || self.facts.calls.outside > 0
+                && (self.facts.agenda.deadlines.iter()).any(|(_, step)| self.is_with_worker(*step))
         {
             true => Some(self.created_at),
             false => self.wake_at(),

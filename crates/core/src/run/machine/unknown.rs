@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::ids::StepIndex;
+use crate::ids::{Attempt, StepIndex};
 use crate::plan::{Delivery, Step};
 use crate::run::{Run, StepState, StepStatus};
 use crate::time::Timestamp;
@@ -58,6 +58,37 @@ impl Run {
     pub fn may_have_unknown_calls(&self) -> bool {
         !self.facts.calls.unanswered.is_empty()
             && (!self.status().is_ended() || self.unknown_calls().next().is_some())
+    }
+
+    /// False only if [`Self::unanswered_attempts`] has none for any step.
+    pub fn may_have_late_results(&self) -> bool {
+        self.round.0 > 1 || self.unknown_calls().next().is_some()
+    }
+
+    /// The attempts of an at-most-once call for which a result may still come: one with an unknown outcome, and those
+    /// that a retry of the run has replaced or assumed.
+    pub fn unanswered_attempts(&self, step: StepIndex) -> impl Iterator<Item = Attempt> {
+        let calls = self
+            .step(step)
+            .filter(|_| self.definition(step).is_some_and(Step::is_call));
+        let numbers = calls.into_iter().flat_map(move |state| {
+            // A retry forgets which delivery the tool had, until a worker takes the call again.
+            let is_assumed = state.status == StepStatus::Completed && state.duration_us == 0;
+            let is_undecided = (is_assumed
+                || matches!(
+                    state.status,
+                    StepStatus::Pending | StepStatus::Waiting | StepStatus::Running
+                ))
+                && state.lease.is_none()
+                && self.planned_delivery(step).is_none();
+            let is_retried =
+                self.round.0 > 1 && (is_undecided || self.delivery(step) == Delivery::AtMostOnce);
+            let has_last = self.is_outcome_unknown(step)
+                || is_retried && (is_assumed || state.started_at.is_none());
+            let first = if is_retried { 1 } else { state.attempt.0 };
+            first..state.attempt.0.saturating_add(u32::from(has_last))
+        });
+        numbers.map(Attempt)
     }
 
     /// The calls with an unknown outcome, unless a person has checked them.

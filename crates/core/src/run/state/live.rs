@@ -30,6 +30,8 @@ pub(in crate::run) struct Live {
     /// The compiled form of the plan or form that the next event brings, if the caller has it at hand.
     pub(in crate::run) attached: Option<Arc<Plan>>,
     pub(in crate::run) catalog: TurnCatalog,
+    /// Whether the task queues, and no timer of the run, end the attempts that workers hold.
+    pub(in crate::run) queues_time_tasks: bool,
     /// Whether turns return spans.
     pub(in crate::run) makes_spans: bool,
     pub(in crate::run) payloads: PayloadCache,
@@ -71,6 +73,12 @@ impl Run {
     /// Gives the next turns the tools and models of the node. Without them, steps with models fail.
     pub fn use_catalog(&mut self, catalog: Arc<dyn ToolCatalog + Send + Sync>) {
         self.live.catalog = TurnCatalog(Some(catalog));
+    }
+
+    /// Leaves the timeouts of the attempts that workers hold to the caller, who knows of outages and of the workers' own
+    /// measures.
+    pub fn leave_task_timeouts(&mut self) {
+        self.live.queues_time_tasks = true;
     }
 
     /// The events up to this one are durable: steps with effects need not wait for them.

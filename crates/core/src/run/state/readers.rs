@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::late::LateResult;
 use super::step::StepStatus;
 use super::wait::StepWait;
 use crate::event::WaitKind;
@@ -21,9 +22,20 @@ pub(in crate::run) struct Readers {
     unserved: BTreeMap<StepIndex, Arc<str>>,
     /// For a message that waits in its thread, the turn that holds the line, and what that waits for.
     pub(in crate::run) holder: Option<Box<(crate::RunId, Option<crate::Json>)>>,
+    late_results: Box<[LateResult]>,
 }
 
 impl Run {
+    /// Adds the results that have come after the end of their attempts. Only for readers.
+    pub fn show_late_results(&mut self, results: Vec<LateResult>) {
+        self.readers.late_results = results.into();
+    }
+
+    /// The results that [`Run::show_late_results`] has added.
+    pub fn late_results(&self) -> &[LateResult] {
+        &self.readers.late_results
+    }
+
     /// Shows a running attempt as waiting, since its tool has not taken the call yet. Only for readers.
     pub fn show_waiting(&mut self, step: StepIndex, cause: WaitKind) {
         if let Some(state) = self.steps.get_mut(step.position())

@@ -232,6 +232,14 @@ impl Run {
         links
     }
 
+    /// False only if the last attempt of a step was given no link.
+    pub fn may_have_given_links(&self, step: StepIndex) -> bool {
+        let input = self.step(step).and_then(|state| state.input.as_ref());
+        self.plan.as_ref().is_some_and(|plan| plan.uses().links)
+            && input
+                .is_none_or(|input| input.reference().is_some() || input.as_str().contains(LINK))
+    }
+
     /// What a template of the step gives with marks in place of links.
     fn marked(&self, step: StepIndex, template: &Template) -> Option<Json> {
         let part = self.facts.graph.part_of(step);

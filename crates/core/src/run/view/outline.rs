@@ -9,7 +9,7 @@ use crate::event::CallKind;
 use crate::ids::{Address, Attempt, StepId, StepIndex, ToolName};
 use crate::limits::OUTLINE_ERROR_CHARS;
 use crate::plan::{Plan, StepKind};
-use crate::run::{ModelUse, Run, Spent, StepStatus};
+use crate::run::{LateResult, ModelUse, Run, Spent, StepStatus};
 use crate::time::Timestamp;
 
 #[derive(Serialize)]
@@ -23,6 +23,8 @@ struct OutlineView<'a> {
     unmatched_calls: Vec<&'a Address>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     unrecorded_tools: Vec<&'a str>,
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    late_results: &'a [LateResult],
 }
 
 #[derive(Serialize)]
@@ -87,6 +89,7 @@ pub fn outline_view<'a>(run: &'a Run, node: &'a str) -> impl Serialize + 'a {
             .and_then(|accepted| accepted.prompt.as_deref()),
         plan: run.plan.as_deref().map(plan_shape),
         execution_log: steps.filter_map(|step| line(run, step)).collect(),
+        late_results: run.late_results(),
         unmatched_calls: run.unmatched_calls().collect(),
         unrecorded_tools: run.unrecorded_tools().map(|name| &**name).collect(),
     }

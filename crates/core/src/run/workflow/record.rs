@@ -1,6 +1,7 @@
 //! What the steps of a workflow are, and the questions about its record that depend on that.
 
 use crate::ids::{PartIndex, StepIndex};
+use crate::plan::Delivery;
 use crate::run::graph::Executor;
 use crate::run::state::workflows::Stage;
 use crate::run::{Hold, Phase, Run, StepStatus};
@@ -24,6 +25,22 @@ impl Run {
     /// Whether the step is a request to a model that a function has sent through the proxy.
     pub fn is_proxied(&self, step: StepIndex) -> bool {
         self.executor(step) == Executor::Proxied
+    }
+
+    /// The local call of this function with this id.
+    pub fn local_call(&self, code: StepIndex, id: &str) -> Option<StepIndex> {
+        let (step, _) = self
+            .step(code)
+            .and_then(|_| self.record_around(code))?
+            .find(id)?;
+        self.is_local(step).then_some(step)
+    }
+
+    /// Whether this function has a local call in progress that is at most once.
+    pub fn runs_at_most_once(&self, code: StepIndex) -> bool {
+        self.record_around(code).is_some_and(|record| {
+            (record.running.iter()).any(|step| self.delivery(*step) == Delivery::AtMostOnce)
+        })
     }
 
     /// The local call of this function with this id, while an attempt of it runs.

@@ -29,6 +29,14 @@ pub(super) fn replace(schemas: &mut Value, limits: &Limits, prompt_chars: usize)
             { "$ref": "#/components/schemas/RunSummary" },
         ],
     });
+    // The Rust types of these schemas are released, and cannot grow.
+    for name in ["Run", "RunSteps"] {
+        schemas[name]["properties"]["late_results"] = json!({
+            "description": "What at-most-once calls have reported after the end of their attempts, if anything.",
+            "type": "array",
+            "items": { "$ref": "#/components/schemas/LateResult" },
+        });
+    }
     for name in ["BreakerOrder", "RetryOptions"] {
         schemas[name]["additionalProperties"] = json!(false);
     }

@@ -1,6 +1,8 @@
 //! Workers that poll one of several nodes, in paused time: few nodes hear of a request, and every promise holds.
 
 mod fairness;
+mod outages;
+mod races;
 mod relaying;
 mod versions;
 mod views;

@@ -214,3 +214,36 @@ async fn a_wait_for_a_summary_ends_with_the_result_or_the_failure() {
         .await;
     assert_eq!(refused.json()["details"]["parameter"], "view");
 }
+
+/// Starts a run with the id of the last one, which retention removes first.
+async fn start_again(shop: &Shop, steps: &Value) -> String {
+    later(async { shop.store.retire_ended() }).await;
+    let mut request = post("/runs", &json!({ "plan": { "steps": steps } }));
+    let key = "rent".parse().unwrap();
+    request.headers_mut().insert("idempotency-key", key);
+    let answer = shop.call(request).await;
+    assert_eq!(answer.status, 201, "{answer:?}");
+    answer.json()["run_id"].as_str().unwrap().to_owned()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_reader_does_not_continue_in_a_later_run_with_the_same_id() {
+    let shop = Shop::open(json!({})).await;
+    let input = json!({ "message": "x".repeat(10_000) });
+    let step = |n: u32| json!({ "id": format!("s{n}"), "tool": "echo", "input": input });
+    let steps = Value::from_iter((0..30).map(step));
+    let id = start_again(&shop, &steps).await;
+    shop.until(&id, "run_completed").await;
+    let reader = async || {
+        let runtime = shop.api.node.runtime();
+        let tail = runtime.stored(id.parse().unwrap(), Seq(0)).await;
+        let mut tail = tail.unwrap().unwrap();
+        assert!(tail.next_stored().await.unwrap().is_some());
+        tail
+    };
+    let (mut quick, mut slow) = (reader().await, reader().await);
+    assert!(quick.next_stored().await.unwrap().is_some());
+    assert_eq!(start_again(&shop, &steps).await, id);
+    shop.until(&id, "run_completed").await;
+    assert!(slow.next_stored().await.unwrap().is_none() && slow.is_at_end());
+}

@@ -56,3 +56,18 @@ async fn a_late_result_is_refused_although_the_earlier_run_took_it() {
     shop.until(&id, "run_failed").await;
     assert!(!shop.complete(&task).await);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_call_of_the_removed_run_does_not_complete_the_new_one() {
+    let shop = Shop::open(json!({ "idempotent": false })).await;
+    let steps = json!([{ "id": "a", "tool": "t", "timeout": "2s" }]);
+    let id = start_with_key(&shop, &steps).await;
+    let old = shop.take("s").await;
+    shop.until(&id, "run_failed").await;
+    start_with_key(&shop, &steps).await;
+    let holding = later(shop.question(json!({ "holding": [old["task"]], "wait": "1s" }))).await;
+    assert_eq!(count(&holding), 0, "{holding}");
+    assert!(!shop.complete(&old).await);
+    assert!(shop.complete(&shop.take("s").await).await);
+    shop.until(&id, "run_completed").await;
+}

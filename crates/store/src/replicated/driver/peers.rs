@@ -53,7 +53,7 @@ impl Driver {
                 clock: hello.now.map(|now| (Timestamp(now), self.now)),
             },
         );
-        self.warn_of_clock(hello);
+        self.learn_time(hello);
         (self.shared.is_upgraded).fetch_and(hello.keeps_large_tables, Ordering::Relaxed);
         let applied = self.replica.status().applied_index;
         let is_listed = hello.members.contains(&identity.member.get());

@@ -1,9 +1,10 @@
-//! What the local store needs of the driver: retention, and a journal that catches up.
+//! What the local store needs of the driver: the time, retention, and a journal that catches up.
 
 use std::time::Duration;
 
 use crane_consensus::MemberId;
 use crane_core::Timestamp;
+use crane_system::boot_time;
 use tokio::sync::oneshot;
 
 use super::Driver;
@@ -18,6 +19,8 @@ const QUIET: Duration = Duration::from_millis(500);
 const CLOCK_SKEW: Duration = Duration::from_secs(60);
 /// The pause between two surveys while the clocks disagree.
 const CLOCKS_PAUSE: Duration = Duration::from_secs(10);
+/// How often the clocks of the others are read without a reason.
+const CLOCKS_EVERY: Duration = Duration::from_secs(60);
 
 impl Driver {
     /// Has the journal catch up once commands have stopped, so that the directory of an idle node is complete.
@@ -73,30 +76,70 @@ impl Driver {
 
     /// Whether the clocks of most voters have reached `time`, as far as their recent hellos show.
     fn has_majority_reached(&self, time: Timestamp) -> bool {
+        let clocks = self.clocks(CLOCK_SKEW).into_iter();
+        let reached = clocks.filter(|clock| clock.after(CLOCK_SKEW) >= time);
+        2 * reached.count() > self.replica.members().voters().count()
+    }
+
+    /// What the machines of the voters show now, in order, of those that were read `within` that time.
+    fn clocks(&self, within: Duration) -> Vec<Timestamp> {
         let clock_of = |voter: MemberId| match voter == self.replica.identity().member {
-            true => Some((self.shared.options.local.now)()),
+            true => Some(self.shared.machine_now().before(boot_time() - self.now)),
             false => {
                 let (clock, read_at) = self.peers.get(&voter.get())?.clock?;
                 let age = self.now - read_at;
-                (age < CLOCK_SKEW).then(|| clock.after(age))
+                (age < within).then(|| clock.after(age))
             }
         };
-        let voters = || self.replica.members().voters();
-        let reached = voters()
-            .filter_map(clock_of)
-            .filter(|clock| clock.after(CLOCK_SKEW) >= time);
-        2 * reached.count() > voters().count()
+        let mut clocks = Vec::from_iter(self.replica.members().voters().filter_map(clock_of));
+        clocks.sort_unstable();
+        clocks
     }
 
-    pub(super) fn warn_of_clock(&self, hello: &Hello) {
-        let mine = (self.shared.options.local.now)().0;
-        let skew = Duration::from_micros(hello.now.map_or(0, |theirs| theirs.abs_diff(mine)));
-        if skew > CLOCK_SKEW {
-            tracing::warn!(
-                node = hello.node,
-                seconds = skew.as_secs(),
-                "the clock of another member differs; synchronize the clocks"
-            );
+    /// Keeps the store's time between the one that a majority has reached and the one that a majority has not passed.
+    /// With all of three voters that is the middle clock, and a single voter never moves it.
+    pub(super) fn keep_time(&mut self) {
+        let Some(clock) = &self.shared.store_clock else {
+            return;
+        };
+        let clocks = self.clocks(Duration::MAX);
+        let majority = self.replica.members().voters().count() / 2 + 1;
+        if let Some(spare) = clocks.len().checked_sub(majority) {
+            let (earliest, latest) = (clocks[spare], clocks[majority - 1]);
+            // Without an earlier reading, nothing tells which of two clocks is right.
+            let is_clear = clock.store().is_some() || latest.since(earliest) <= CLOCK_SKEW;
+            if is_clear && clock.read(earliest, latest, self.now) {
+                // The other clocks may have been set as well.
+                self.upkeep.time_at = self.now;
+            }
+        }
+        let may_survey = self.upkeep.survey_at.is_some_and(|due| due <= self.now);
+        if may_survey && self.now >= self.upkeep.time_at {
+            let pause = if clock.store().is_some() {
+                CLOCKS_EVERY
+            } else {
+                Duration::ZERO
+            };
+            self.upkeep.time_at = self.now + pause;
+            self.survey();
+        }
+    }
+
+    /// A node that starts takes the store's time from the first member that knows it.
+    pub(super) fn learn_time(&mut self, hello: &Hello) {
+        if let Some(clock) = &self.shared.store_clock
+            && let (None, Some(theirs)) = (clock.store(), hello.store_now.map(Timestamp))
+        {
+            clock.read(theirs, theirs, self.now);
+        }
+        self.keep_time();
+        if let (false, Some(theirs)) = (self.shared.knows_time(), hello.now)
+            && Duration::from_micros(theirs.abs_diff(self.shared.machine_now().0)) > CLOCK_SKEW
+        {
+            self.shared.notify(&format!(
+                "the clocks of this node and of {} differ by more than a minute; waiting until most voters agree on the time",
+                hello.node
+            ));
         }
     }
 }

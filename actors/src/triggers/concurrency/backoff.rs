@@ -1,0 +1,37 @@
+//! The timer by which a keeper checks its line, in case a hint was lost.
+
+use std::time::Duration;
+
+use crane_core::limits;
+use tokio::sync::Notify;
+use tokio::time::{Instant, timeout_at};
+
+/// A timer whose pause doubles while nothing changes.
+pub(super) struct Backoff {
+    pause: Duration,
+    due: Instant,
+}
+
+impl Backoff {
+    pub(super) fn new() -> Self {
+        let pause = limits::LINE_CHECK;
+        let due = Instant::now() + pause;
+        Self { pause, due }
+    }
+
+    /// Waits for a change or the timer, and returns whether the timer is due.
+    pub(super) async fn wait(&mut self, changed: &Notify) -> bool {
+        let _ = timeout_at(self.due, changed.notified()).await;
+        let now = Instant::now();
+        let is_due = self.due <= now;
+        if is_due {
+            self.pause = limits::LINE_CHECK_MAX.min(2 * self.pause);
+            self.due = now + self.pause;
+        } else {
+            // A stream of new runs must not put the check off.
+            self.pause = limits::LINE_CHECK;
+            self.due = self.due.min(now + self.pause);
+        }
+        is_due
+    }
+}

@@ -1,0 +1,231 @@
+//! Keeps the results of at-most-once calls that come after the end of their attempts, and adds them to runs that are read.
+//!
+//! Each is an [attachment](crane_store::attach) of its run, so any node can write it. One more attachment says that a
+//! run has any, which spares the readers of other runs a read for each call.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crane_core::run::LateResult;
+use crane_core::workflow::{CallResult, RaisedKind};
+use crane_core::{Attempt, Cause, Json, Run, RunId, StepIndex, StepStatus, limits};
+use crane_store::{Error, attach, attachment};
+use futures_util::future::{BoxFuture, try_join_all};
+
+use crate::support::error::ReadError;
+use crate::tools::services::Services;
+use crate::tools::tasks::messages::TaskEnd;
+use crate::tools::tasks::token::TaskId;
+
+/// What a worker says about a call whose attempt may be over.
+#[derive(Debug)]
+pub struct Report {
+    /// The id and the attempt of a local call, if the task is a function.
+    call: Option<(Arc<str>, Attempt)>,
+    end: End,
+}
+
+#[derive(Debug)]
+enum End {
+    Output(Json),
+    LargeOutput(usize),
+    Error(Arc<str>),
+}
+
+/// What has become of a [`Report`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Keeping {
+    /// The result is stored with its run.
+    Kept,
+    /// The call may be repeated, or has a result, or its run is gone.
+    NotNeeded,
+    /// The attempt has not ended.
+    TooEarly,
+}
+
+impl Report {
+    /// The report of an output or of the message of an error. `call` names a local call and its attempt.
+    pub fn new(call: Option<(Arc<str>, Attempt)>, result: Result<Json, Arc<str>>) -> Self {
+        let end = match result {
+            Ok(output) if output.size() > limits::LATE_OUTPUT_BYTES => {
+                End::LargeOutput(output.size())
+            }
+            Ok(output) => End::Output(output),
+            Err(message) => End::Error(message),
+        };
+        Self { call, end }
+    }
+
+    /// The report in the end of a task, if that says what has happened.
+    pub(super) fn of_task(end: &TaskEnd) -> Option<Self> {
+        let result = match end {
+            TaskEnd::Output(output) => Ok(output.clone()),
+            TaskEnd::Error { message, .. } => Err(if_certain(message)?),
+            TaskEnd::Release => return None,
+        };
+        Some(Self::new(None, result))
+    }
+
+    /// The report in the result of a local call, if that says what has happened.
+    pub(super) fn of_call(sent: &CallResult) -> Option<Self> {
+        let result = match &sent.error {
+            None => Ok(sent.output.clone().unwrap_or_else(Json::null)),
+            Some(error) if error.kind == RaisedKind::Timeout => return None,
+            Some(error) => Err(if_certain(error.message.as_ref()?)?),
+        };
+        Some(Self::new(Some((sent.id.clone(), sent.attempt)), result))
+    }
+}
+
+fn if_certain(message: &Arc<str>) -> Option<Arc<str>> {
+    (!Cause::of(message).is_outcome_unknown()).then(|| message.clone())
+}
+
+/// Keeps the reports that a person needs, reading each run once. Returns their fates in the order of their runs.
+pub(super) fn keep(
+    services: &Services,
+    reports: Vec<(TaskId, Report)>,
+) -> BoxFuture<'_, Result<Vec<Keeping>, ReadError>> {
+    let mut by_run: BTreeMap<RunId, Vec<_>> = BTreeMap::new();
+    for (id, report) in reports {
+        by_run.entry(id.run).or_default().push((id, report));
+    }
+    let each = by_run
+        .into_iter()
+        .map(|(run, reports)| keep_of_run(services, run, reports));
+    let all = try_join_all(Vec::from_iter(each));
+    Box::pin(async move { Ok(all.await?.concat()) })
+}
+
+/// Keeps refused results. Returns false if the store is away, so that their worker has to send them again.
+pub(super) async fn keep_refused(services: &Services, reports: Vec<(TaskId, Report)>) -> bool {
+    if !reports.is_empty()
+        && let Err(error) = keep(services, reports).await
+    {
+        tracing::warn!(%error, "a late result was not stored");
+        return !matches!(
+            error,
+            ReadError::Store(Error::Unavailable(_) | Error::LeaseLost { .. })
+        );
+    }
+    true
+}
+
+async fn keep_of_run(
+    services: &Services,
+    run: RunId,
+    reports: Vec<(TaskId, Report)>,
+) -> Result<Vec<Keeping>, ReadError> {
+    let Some(run) = services.load(run).await? else {
+        return Ok(vec![Keeping::NotNeeded; reports.len()]);
+    };
+    let each = Vec::from_iter(
+        reports
+            .into_iter()
+            .map(|(id, report)| keep_one(services, &run, id, report)),
+    );
+    Ok(try_join_all(each).await?)
+}
+
+async fn keep_one(
+    services: &Services,
+    run: &Run,
+    id: TaskId,
+    report: Report,
+) -> Result<Keeping, Error> {
+    let (step, attempt) = match &report.call {
+        Some((call, attempt)) => (run.local_call(id.step, call), *attempt),
+        None => (Some(id.step), id.attempt),
+    };
+    let Some((step, state, address)) =
+        step.and_then(|step| Some((step, run.step(step)?, run.address(step)?)))
+    else {
+        return Ok(Keeping::NotNeeded);
+    };
+    if state.attempt == attempt && state.status == StepStatus::Running {
+        return Ok(Keeping::TooEarly);
+    }
+    if !run.unanswered_attempts(step).any(|open| open == attempt) {
+        return Ok(Keeping::NotNeeded);
+    }
+    let mut late = LateResult::new(address, attempt, services.clock.now());
+    match report.end {
+        // Its task is gone, which alone could find these links in every encoding.
+        End::Output(output) if run.may_have_given_links(step) => {
+            late.output_bytes = Some(output.size())
+        }
+        end => fill(services, &mut late, end),
+    }
+    let (store, value) = (
+        services.store.as_ref(),
+        Json::from_value(&serde_json::json!(late)),
+    );
+    for (name, value) in [
+        (marker(run), Json::null()),
+        (name(run, step, attempt), value),
+    ] {
+        match attach(store, run.id, &name, value).await {
+            Err(Error::RowChanged { .. }) => return Ok(Keeping::NotNeeded),
+            written => written?,
+        }
+    }
+    tracing::warn!(run_id = %run.id, step = %late.step, "a late result of an at-most-once call is kept with its run");
+    Ok(Keeping::Kept)
+}
+
+/// Sets the content of a result, with secrets and links hidden.
+fn fill(services: &Services, late: &mut LateResult, end: End) {
+    match end {
+        End::LargeOutput(bytes) => late.output_bytes = Some(bytes),
+        // With room for what is around it, for readers that limit the depth of JSON.
+        End::Output(sent) => match crane_core::json::exact(&sent) {
+            Ok(output)
+                if serde_json::from_str::<serde_json::Value>(&format!(
+                    "[[[[{}]]]]",
+                    output.as_str()
+                ))
+                .is_ok() =>
+            {
+                late.output = Some(services.secrets.mask_json(output, &[]));
+            }
+            _ => late.output_bytes = Some(sent.size()),
+        },
+        End::Error(message) => {
+            let text = services.secrets.mask_text(message.to_string());
+            late.error = Some(text[..text.floor_char_boundary(limits::ERROR_BYTES)].into());
+        }
+    }
+}
+
+/// The late results of a run, in the order of its steps.
+pub(crate) async fn read(services: &Services, run: &Run) -> Result<Vec<LateResult>, Error> {
+    let (store, mut found) = (services.store.as_ref(), Vec::new());
+    if attachment(store, run.id, &marker(run)).await?.is_none() {
+        return Ok(found);
+    }
+    let mut names = Vec::new();
+    for step in (0..run.steps.len()).map(StepIndex::from_position) {
+        names.extend(
+            run.unanswered_attempts(step)
+                .map(|attempt| name(run, step, attempt)),
+        );
+    }
+    for some in names.chunks(limits::PARALLEL_READS) {
+        let reads = Vec::from_iter(some.iter().map(|name| attachment(store, run.id, name)));
+        for stored in try_join_all(reads).await?.into_iter().flatten() {
+            let invalid = |error| Error::Schema(format!("invalid late result: {error}"));
+            found.push(serde_json::from_str(stored.as_str()).map_err(invalid)?);
+        }
+    }
+    Ok(found)
+}
+
+/// The time tells a run from an earlier one with the same idempotency key.
+fn marker(run: &Run) -> String {
+    format!("late/{}", run.created_at.0)
+}
+
+fn name(run: &Run, step: StepIndex, attempt: Attempt) -> String {
+    format!("{}/{step}/{attempt}", marker(run))
+}

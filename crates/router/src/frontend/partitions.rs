@@ -1,0 +1,45 @@
+//! What a node does for workers while it cannot reach another node: heartbeats do not cross a partition.
+
+use crane_actors::workers::messages::WorkerUpdate;
+use crane_core::ids::SHARD_COUNT;
+use crane_core::{ShardId, limits};
+use tokio::time::Instant;
+
+use super::WorkerFrontend;
+use crate::error::{ErrorKind, RouteError};
+
+impl WorkerFrontend {
+    /// Keeps the at-most-once calls of silent workers while these may be polling a node that is out of reach. Runs until
+    /// it is dropped.
+    pub async fn watch_partitions(&self) {
+        let mut whole_at = Instant::now();
+        loop {
+            if !self.is_cut_off() {
+                whole_at = Instant::now();
+            } else if whole_at.elapsed() < limits::PARTITION_GRACE {
+                self.service.note_partition();
+            }
+            tokio::time::sleep(limits::PARTITION_CHECK).await;
+        }
+    }
+
+    /// Refuses a poll at a node that the others take for dead. They would not wait for its workers.
+    pub(super) fn check_contact(&self, update: &WorkerUpdate) -> Result<(), RouteError> {
+        if update.wait.is_none() || self.service.has_lease() || !self.is_cut_off() {
+            return Ok(());
+        }
+        let message = "this node is cut off from its store and from other nodes; poll another one";
+        Err(RouteError::new(ErrorKind::Unavailable, message))
+    }
+
+    /// Whether the owner of some shard is out of reach, or suspected to be. A dead one soon loses its shards.
+    fn is_cut_off(&self) -> bool {
+        let cluster = self.routing.cluster();
+        let mut peers = cluster.peers();
+        peers.retain(|peer| peer.accepts && cluster.reaches(&peer.node));
+        let mut owners = (0..SHARD_COUNT).filter_map(|shard| cluster.owner(ShardId(shard)).0);
+        owners.any(|owner| {
+            owner.node != *self.me() && peers.iter().all(|peer| peer.node != owner.node)
+        })
+    }
+}

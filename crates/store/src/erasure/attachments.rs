@@ -1,0 +1,49 @@
+//! Small values that any node can add to a run, also after its end, and that go when the run does.
+//!
+//! They are receipts of the table of marks, so a write can expect that its run was not erased. PostgreSQL has its marks
+//! elsewhere: there, retention removes a value whose write has crossed the erasure.
+
+use std::collections::BTreeMap;
+
+use crane_core::{Json, RunId};
+
+use super::MARKS;
+use crate::{Error, Receipt, RowWrite, RunStore, Write, commit};
+
+/// Stores a value with a run, unless it has one under this name; that is durable when this returns.
+///
+/// # Errors
+/// [`Error::RowChanged`] if the run was erased, or the store fails.
+pub async fn attach(
+    store: &dyn RunStore,
+    run: RunId,
+    name: &str,
+    value: Json,
+) -> Result<(), Error> {
+    let write = RowWrite {
+        receipt: Some(Receipt {
+            key: key(run, name),
+            run: Some(run),
+            result: value,
+        }),
+        expected: BTreeMap::from([(run.to_string(), None)]),
+        ..RowWrite::new(MARKS.clone(), BTreeMap::new())
+    };
+    commit(store, Write::Rows(write)).await
+}
+
+/// The value that [`attach`] has stored.
+///
+/// # Errors
+/// When the store fails.
+pub async fn attachment(
+    store: &dyn RunStore,
+    run: RunId,
+    name: &str,
+) -> Result<Option<Json>, Error> {
+    store.receipt(&MARKS, &key(run, name)).await
+}
+
+fn key(run: RunId, name: &str) -> String {
+    format!("attached/{run}/{name}")
+}

@@ -1,0 +1,107 @@
+//! The time of day of a shared store: that of the database, or of most voters.
+//!
+//! One node writes the time at which a run ends or a thread expires, and another one deletes by it. So a node whose
+//! machine disagrees with the store goes by the store, in all that it does. Between two readings, and while the store
+//! is away, that time runs on with the time since boot.
+
+use std::fmt;
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::time::Duration;
+
+use crane_core::Timestamp;
+use crane_system::boot_time;
+
+use crate::embedded::Clock;
+use crate::metrics;
+
+/// A machine that differs from the store by no more microseconds agrees with it. Its clock has less jitter.
+const TOLERANCE: u64 = 2_000_000;
+const UNKNOWN: i64 = i64::MIN;
+
+/// The clock of this node's machine, corrected by what a shared store has read of its own.
+pub struct StoreClock {
+    machine: Clock,
+    /// When this machine has booted by the store's clock, or [`UNKNOWN`].
+    booted: AtomicI64,
+    /// Whether the machine disagreed at the last reading.
+    is_off: AtomicBool,
+}
+
+impl StoreClock {
+    /// Goes by `machine` until a store that has this clock in its options is open.
+    pub fn new(machine: Clock) -> Self {
+        Self {
+            machine,
+            booted: AtomicI64::new(UNKNOWN),
+            is_off: AtomicBool::new(false),
+        }
+    }
+
+    /// The machine's time if it agrees with the store's, and otherwise the store's.
+    pub fn now(&self) -> Timestamp {
+        let machine = self.machine();
+        let differs = |store: &Timestamp| store.0.abs_diff(machine.0) > TOLERANCE;
+        self.store().filter(differs).unwrap_or(machine)
+    }
+
+    pub(crate) fn machine(&self) -> Timestamp {
+        (self.machine)()
+    }
+
+    /// The store's time, once it was read.
+    pub fn store(&self) -> Option<Timestamp> {
+        let booted = self.booted.load(Ordering::Relaxed);
+        (booted != UNKNOWN).then(|| Timestamp(booted).after(boot_time()))
+    }
+
+    /// Notes that the store's time was between `earliest` and `latest` at the time since boot `at`. Within these bounds
+    /// the clock stays as it is, so a vague reading spoils nothing. Returns whether the machine has begun or ceased to
+    /// disagree.
+    pub(crate) fn read(&self, earliest: Timestamp, latest: Timestamp, at: Duration) -> bool {
+        let by_machine = self.machine().before(boot_time()).0;
+        let known = match self.booted.load(Ordering::Relaxed) {
+            UNKNOWN => by_machine,
+            known => known,
+        };
+        let booted = known.max(earliest.before(at).0).min(latest.before(at).0);
+        self.booted.store(booted, Ordering::Relaxed);
+        self.report(by_machine.saturating_sub(booted))
+    }
+
+    /// The same for the single clock of a database, which may be the wrong one. After the first reading, the time moves
+    /// only as far as both that clock and the machine's have.
+    pub(crate) fn read_database(&self, earliest: Timestamp, latest: Timestamp, at: Duration) {
+        let by_machine = self.machine().before(boot_time()).0;
+        let (earliest, latest) = (earliest.before(at).0, latest.before(at).0);
+        let by_database = by_machine.max(earliest).min(latest);
+        let booted = match self.booted.load(Ordering::Relaxed) {
+            UNKNOWN => by_database,
+            known => known
+                .max(earliest.min(by_machine))
+                .min(latest.max(by_machine)),
+        };
+        self.booted.store(booted, Ordering::Relaxed);
+        self.report(by_machine.saturating_sub(by_database));
+    }
+
+    fn report(&self, offset: i64) -> bool {
+        let (seconds, is_off) = (offset as f64 / 1e6, offset.unsigned_abs() > TOLERANCE);
+        metrics::clock_offset(seconds);
+        let has_changed = self.is_off.swap(is_off, Ordering::Relaxed) != is_off;
+        if has_changed && is_off {
+            tracing::warn!(
+                seconds,
+                "the clock of this machine differs from the store's; synchronize the clocks"
+            );
+        } else if has_changed {
+            tracing::info!("the clock of this machine agrees with the store's again");
+        }
+        has_changed
+    }
+}
+
+impl fmt::Debug for StoreClock {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "StoreClock({})", self.now())
+    }
+}
