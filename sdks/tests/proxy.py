@@ -5,11 +5,13 @@ import json
 import select
 import socket
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import closing, suppress
 from dataclasses import dataclass
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
+
+from kit import Response
 
 
 @dataclass
@@ -35,6 +37,8 @@ class Proxy(ThreadingHTTPServer):
         """Decides whether the connection is closed in place of a response."""
         self.refuses: Callable[[dict[str, Any]], bool] = lambda _: False
         """Decides whether the connection is closed before a request is forwarded."""
+        self.answers: Callable[[str, bytes], Response | None] = lambda _, __: None
+        """Gets method with path, and body, of any request, and may answer it in the server's place."""
         self.before_entries: Callable[[list[dict[str, Any]]], None] = lambda _: None
         """Sees the entries of a `POST /work/calls` before they are forwarded."""
         self.after_entries: Callable[[list[dict[str, Any]], list[dict[str, Any]]], None] = lambda _, __: None
@@ -76,13 +80,16 @@ class _Handler(BaseHTTPRequestHandler):
         proxy = self.server
         assert isinstance(proxy, Proxy)
         body = self.rfile.read(int(self.headers.get("content-length", 0)))
+        if page := proxy.answers(f"{self.command} {self.path.removeprefix('/api/v1')}", body):
+            assert isinstance(page.body, bytes)
+            return self.respond(page.status, page.body, page.headers)
         is_work = self.path.endswith("/work")
         if is_work and proxy.refuses(json.loads(body)):
             raise ConnectionAbortedError
         has_entries = self.path.endswith("/work/calls")
         if has_entries:
             proxy.before_entries(json.loads(body)["entries"])
-        status, data = self.ask_server(proxy, body)
+        status, data, headers = self.ask_server(proxy, body)
         if has_entries and status == 200:
             response = json.loads(data)
             proxy.after_entries(json.loads(body)["entries"], response["entries"])
@@ -95,12 +102,17 @@ class _Handler(BaseHTTPRequestHandler):
                 if proxy.drops(exchange):
                     raise ConnectionAbortedError
             data = json.dumps({**exchange.response, "nodes": proxy.nodes}).encode()
+        self.respond(status, data, headers)
+
+    def respond(self, status: int, data: bytes, headers: Mapping[str, str]) -> None:
         self.send_response(status)
+        for name, value in headers.items():
+            self.send_header(name, value)
         self.send_header("content-length", str(len(data)))
         self.end_headers()
         self.wfile.write(data)
 
-    def ask_server(self, proxy: Proxy, body: bytes) -> tuple[int, bytes]:
+    def ask_server(self, proxy: Proxy, body: bytes) -> tuple[int, bytes, dict[str, str]]:
         proxy.connected.wait()
         with closing(http.client.HTTPConnection(proxy.target)) as upstream:
             upstream.request(self.command, self.path, body, dict(self.headers))
@@ -110,6 +122,8 @@ class _Handler(BaseHTTPRequestHandler):
             if self.connection in readable:
                 raise ConnectionAbortedError
             response = upstream.getresponse()
-            return response.status, response.read()
+            passed = ("x-", "content-type", "content-disposition")
+            headers = {name: value for name, value in response.getheaders() if name.startswith(passed)}
+            return response.status, response.read(), headers
 
     do_GET = do_POST = do_PUT = forward

@@ -122,7 +122,7 @@ def test_moves_to_other_node_when_its_own_fails(system: Harness, failure: str):
     worker.open_gate()
     assert system.result(run) == "first"
     assert system.result(system.submit("once")) == "first"
-    other.expect(lambda exchange: exchange.request["results"])
+    other.expect(lambda exchange: exchange.request.get("results"))
 
 
 @pytest.mark.only_in("python")

@@ -108,6 +108,9 @@ export class Unreachable extends CraneError {
   }
 }
 
+/** A successful response is not plain JSON. */
+export class Unrecognized extends CraneError {}
+
 function adviceFor(url: string): string {
   return embeddedUrls.has(url)
     ? 'the embedded node is started again, and attach/node.log in its data folder says why it has ended'
@@ -149,7 +152,7 @@ export class StaleToken extends ApiError {}
 function parse(body: string): ErrorBody {
   try {
     const error = JSON.parse(body) as ErrorBody
-    if (error.error_type && error.detail) return error
+    if (typeof error.error_type === 'string' && typeof error.detail === 'string') return error
   } catch {
     // Proxies respond with pages of their own.
   }

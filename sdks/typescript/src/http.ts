@@ -4,7 +4,7 @@ import { channel } from 'node:diagnostics_channel'
 import http from 'node:http'
 import https from 'node:https'
 import { Readable } from 'node:stream'
-import { ApiError, CraneError, StaleToken, Unreachable } from './errors.js'
+import { ApiError, CraneError, StaleToken, Unreachable, Unrecognized } from './errors.js'
 import { isBun } from './hosts.js'
 import { addErrors } from './http/bun.js'
 import { CONNECT_MS, IDLE_MS, Pool } from './http/pool.js'
@@ -46,6 +46,7 @@ export interface Request {
 
 /** A successful response. */
 export interface Response {
+  status: number
   body: string
   headers: Record<string, string | string[] | undefined>
 }
@@ -114,8 +115,8 @@ export class Endpoint {
     }
     if (body || method !== 'GET') head += `content-length: ${Buffer.byteLength(body)}\r\n`
     const response = await this.#pool.send(`${head}\r\n${body}`, timeoutMs, signal)
-    const whole = { body: response.body, headers: response.headers }
-    if (response.status >= 300) throw this.#refusal(response.status, whole)
+    const whole = { status: response.status, body: response.body, headers: response.headers }
+    if (response.status >= 300) throw this.#refusal(whole)
     this.accepted()
     return this.#checked(whole)
   }
@@ -129,11 +130,11 @@ export class Endpoint {
   }
 
   /** Returns the bytes of a successful response piece by piece. */
-  async bytes(request: Request): Promise<{ status: number; pieces: AsyncIterable<Buffer> }> {
+  async bytes(request: Request): Promise<Omit<Response, 'body'> & { pieces: AsyncIterable<Buffer> }> {
     const response = await this.open(request)
     const status = response.statusCode ?? 500
     if (status >= 300) await this.#read(response)
-    return { status, pieces: this.#pieces<Buffer>(response) }
+    return { status, headers: response.headers, pieces: this.#pieces<Buffer>(response) }
   }
 
   /** Closes all connections, which fails the requests in progress. Later requests open new ones. */
@@ -196,12 +197,12 @@ export class Endpoint {
     const isEncoded = encoding !== 'identity' && response.body !== ''
     if (!isEncoded && JSON_OR_NOTHING.test(response.body)) return response
     const what = isEncoded ? `Content-Encoding ${encoding}` : `${type} ${JSON.stringify(response.body.slice(0, 100))}`
-    throw new CraneError(
+    throw new Unrecognized(
       `${this.#place} has answered with ${what} instead of plain JSON; check CRANE_SERVER and any proxy on the way`,
     )
   }
 
-  #refusal(status: number, { body, headers }: Response): Error {
+  #refusal({ status, body, headers }: Response): Error {
     if (status < 400 && headers.location) {
       return new ApiError(status, `${this.#place} redirects to ${headers.location}; check CRANE_SERVER`)
     }
@@ -218,8 +219,8 @@ export class Endpoint {
       response.setEncoding('utf8').on('data', (piece: string) => (body += piece))
       response.on('error', (error) => reject(new Unreachable(this.#place, error)))
       response.on('end', () => {
-        if (statusCode < 300) resolve({ body, headers })
-        else reject(this.#refusal(statusCode, { body, headers }))
+        if (statusCode < 300) resolve({ status: statusCode, body, headers })
+        else reject(this.#refusal({ status: statusCode, body, headers }))
       })
     })
   }

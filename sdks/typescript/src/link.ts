@@ -432,17 +432,19 @@ export class Link implements Starter {
   /** Returns the function that tells what to serve, at the start and after each change. */
   #offers(connect: () => Promise<Server>, how: Manner): () => Offer {
     let first: Offer | undefined
+    const served = new Set<string | undefined>()
     this.#unserved.cancel()
     return () => {
-      if (!first) return (first = this.#offer(connect, how))
+      if (!first) return (first = this.#offer(connect, how, served))
       // Other processes have their own definitions.
       if ((how.processes ?? 1) > 1) return first
       const options = { ...how.options, onReady: undefined }
-      return this.#offer(connect, { ...how, isQuiet: true, mayBeEmpty: true, options })
+      return this.#offer(connect, { ...how, isQuiet: true, mayBeEmpty: true, options }, served)
     }
   }
 
-  #offer(connect: () => Promise<Server>, how: Manner): Offer {
+  /** `served` has the servers that have accepted an earlier offer. */
+  #offer(connect: () => Promise<Server>, how: Manner, served: Set<string | undefined>): Offer {
     const { replays = false, isQuiet = false, processes = 1 } = how
     const options = { ...this.options, ...how.options }
     const { name = defaultName(), slots = 64, workflowSlots = 1_000, graceMs = 25_000 } = options
@@ -473,6 +475,7 @@ export class Link implements Starter {
     const start = async (declared: () => void) => {
       const { connection, embedded, isTest } = await connect()
       const onReady = () => {
+        served.add(connection.server)
         declared()
         options.onReady?.()
       }
@@ -480,7 +483,8 @@ export class Link implements Starter {
         const next = () => ({ parent: process.pid, worker: this.#number, embedded: embedded && nextSession(embedded) })
         return new Processes({ count: processes, role: next, log, onReady })
       }
-      const session = embedded ? nextSession(embedded).session : randomUUID()
+      // The prefix tells the node that the runner times the calls of tools.
+      const session = `timed-${embedded ? nextSession(embedded).session : randomUUID()}`
       const group =
         embedded?.group ?? (isWorkProcess() && !isTest ? process.env.CRANE_WORKER_GROUP || undefined : undefined)
       const setup = {
@@ -493,18 +497,19 @@ export class Link implements Starter {
         refusesNewRuns,
         isQuiet,
         isEmbedded: !!embedded,
+        hasServed: served.has(connection.server),
         parent: role?.parent,
         ...replaying,
         ...code,
       }
       return new Instance(setup, {
-        call(task, context, nodes) {
+        call(task, context, nodes, isOver) {
           const [{ runId, step, attempt }, wrapper] = [context, around()]
           const body = () => definitions.tool(task.tool)!(task.input as never, context)
           const call = wrapper ? () => wrapped(wrapper, { name: task.tool, runId, step, attempt }, body, log) : body
           // Tracking the context slows all promises down, so it is left out where nothing would use it.
           const isTracked = hasWorkflows || isTest || files.isUsed || clients.areUsed || task.labels
-          return isTracked ? inTool({ nodes, task: task.task, calling: task }, call) : call()
+          return isTracked ? inTool({ nodes, task: task.task, calling: task, isOver }, call) : call()
         },
         isIdempotent: (tool) => definitions.tool(tool)?.declaration.idempotent !== false,
         errors,

@@ -282,6 +282,27 @@ export interface components {
             /** @description Its run, which is saved. */
             run_id?: string | null;
         };
+        /** @description What an at-most-once call has reported after the end of its attempt. It has one of `output`, `output_bytes` and `error`. */
+        LateResult: {
+            /**
+             * Format: date-time
+             * @description When the result arrived.
+             */
+            at: string;
+            /**
+             * Format: int32
+             * @description The attempt.
+             */
+            attempt: number;
+            /** @description Why the call has failed. */
+            error?: string | null;
+            /** @description What the call has returned. */
+            output?: unknown;
+            /** @description The length of an output that cannot be kept, such as one above 64 KiB. */
+            output_bytes?: number | null;
+            /** @description The address of the step. */
+            step: string;
+        };
         /** @description A step that waits for a signal, an approval or an answer. */
         OpenWait: {
             approvers?: components["schemas"]["Approvers"] | null;
@@ -817,6 +838,8 @@ export interface components {
             waiting_for?: components["schemas"]["Waiting"] | null;
             /** @description Where a replay may differ from the first attempt: at most 32 warnings, oldest first, if there are any. */
             warnings?: components["schemas"]["RunWarning"][];
+            /** @description What at-most-once calls have reported after the end of their attempts, if anything. */
+            late_results?: components["schemas"]["LateResult"][];
         };
         /** @description The plan of a run. */
         RunPlan: {

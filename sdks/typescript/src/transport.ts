@@ -1,10 +1,12 @@
 // The client's requests: repeats where they are safe, and streams of events.
 
 import { setTimeout as sleep } from 'node:timers/promises'
+import { type Caller, caller, outlasts } from './caller.js'
 import { ApiError, isRetryable, StaleToken, Unreachable } from './errors.js'
-import { backoff, type Endpoint, type Response } from './http.js'
+import { backoff, Endpoint, type Response } from './http.js'
 import { reportClient } from './instrument/escapes.js'
 import { encode } from './json/encode.js'
+import { askCrane, isForeign } from './outages.js'
 
 // The server may take 60 s for a request, and 60 s more for its `wait`.
 const REQUEST_MS = 130_000
@@ -47,20 +49,27 @@ export class Transport {
     if (yaml !== undefined) headers['content-type'] = 'application/yaml'
     const request = { method, path, body: yaml ?? encode(data, 'request'), headers, signal, timeoutMs }
     let giveUp: number | undefined
+    const task = this.#caller()
     for (let failures = 0; ; failures++) {
-      const node = this.current
+      const node = this.#nodeFor(task, failures)
       try {
-        return await node.request(request)
+        return await (task ? askCrane(node, request) : node.request(request))
       } catch (error) {
         signal?.throwIfAborted()
+        const isUnsent = error instanceof Unreachable && !error.sent
+        const isSafe = repeat || method === 'GET' || key !== undefined || isUnsent
+        if (outlasts(task, error, request) && (isSafe || task?.mayRepeat || isForeign(error))) {
+          this.failed(node, error as Error)
+          await pause(backoff(failures), signal)
+          continue
+        }
         if (!isRetryable(error)) throw error
         this.failed(node, error)
-        if (error instanceof Unreachable && !error.sent && failures + 1 < this.nodes.length) continue
+        if (isUnsent && failures + 1 < this.nodes.length) continue
         giveUp ??= performance.now() + this.retryForMs
-        const hadNoEffect = error instanceof ApiError ? [401, 429].includes(error.status) : !error.sent
-        const isSafe = repeat || method === 'GET' || key !== undefined || hadNoEffect
+        const hadNoEffect = error instanceof ApiError && [401, 429].includes(error.status)
         const ms = Math.max(backoff(failures), error instanceof ApiError ? error.retryAfterMs : 0)
-        if (!isSafe || performance.now() + ms > giveUp) throw error
+        if (!(isSafe || hadNoEffect) || performance.now() + ms > giveUp) throw error
         await pause(ms, signal)
       }
     }
@@ -72,12 +81,14 @@ export class Transport {
    */
   async *follow(path: string, after: number, signal?: AbortSignal, isMinimal = false): AsyncGenerator<Frame> {
     let giveUp = performance.now() + this.retryForMs
+    const task = this.#caller()
     for (let failures = 0; ; failures++) {
-      const node = this.current
+      const node = this.#nodeFor(task, failures)
+      const headers: Record<string, string> = { accept: 'text/event-stream', 'last-event-id': String(after) }
+      if (isMinimal) headers.prefer = 'return=minimal'
+      const request = { method: 'GET', path, headers, signal, timeoutMs: STREAM_MS }
       try {
-        const headers: Record<string, string> = { accept: 'text/event-stream', 'last-event-id': String(after) }
-        if (isMinimal) headers.prefer = 'return=minimal'
-        const pieces = await node.stream({ method: 'GET', path, headers, signal, timeoutMs: STREAM_MS })
+        const pieces = await node.stream(request)
         // Only the status 204 marks the end: a run that was retried has events behind a terminal one.
         if (!pieces) return
         giveUp = Infinity
@@ -87,13 +98,27 @@ export class Transport {
         }
       } catch (error) {
         signal?.throwIfAborted()
-        if (!isRetryable(error)) throw error
-        this.failed(node, error)
+        const waits = outlasts(task, error, request)
+        if (!waits && !isRetryable(error)) throw error
+        this.failed(node, error as Error)
         if (error instanceof StaleToken) giveUp = Math.min(giveUp, performance.now() + this.retryForMs)
-        if (failures + 1 >= this.nodes.length && performance.now() > giveUp) throw error
+        if (!waits && failures + 1 >= this.nodes.length && performance.now() > giveUp) throw error
       }
       if (failures) await pause(backoff(failures), signal)
     }
+  }
+
+  /** The task of the calling code, if its worker serves for the same server. */
+  #caller(): Caller | undefined {
+    const task = this.retryForMs ? caller() : undefined
+    return task?.nodes.isFor(this.nodes[0]!.url) ? task : undefined
+  }
+
+  /** Every other try of a task goes where its worker has found a node. */
+  #nodeFor(task: Caller | undefined, failures: number): Endpoint {
+    const { url, token, proxy } = this.current
+    const found = task && failures % 2 ? task.nodes.current.url : url
+    return found === url ? this.current : new Endpoint(found, token, proxy)
   }
 
   /** Moves to the next node if this one is away. */

@@ -91,9 +91,11 @@ class ApiError(Error):
             self.error_type: str = error["error_type"]
             self.detail: str = error["detail"]
             self.details = error.get("details") or {}
+            if (type(self.error_type), type(self.detail), type(self.details)) != (str, str, dict):
+                raise TypeError
         except (ValueError, KeyError, TypeError):
             # Proxies respond with pages of their own.
-            self.error_type = "http_error"
+            self.error_type, self.details = "http_error", {}
             self.detail = " ".join(body[:200].decode(errors="replace").split())
 
     def __str__(self) -> str:

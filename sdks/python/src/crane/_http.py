@@ -140,7 +140,16 @@ class Connection:
 
     def __init__(self, endpoint: Endpoint) -> None:
         self.endpoint = endpoint
+        self.last = Response()
+        """The last whole response, without its body."""
         self._socket: socket.socket | None = None
+
+    def to(self, endpoint: Endpoint) -> "Connection":
+        """Returns itself if it leads there. Otherwise it is closed, and a new one is returned."""
+        if self.endpoint is endpoint:
+            return self
+        self.close()
+        return Connection(endpoint)
 
     def request(
         self, method: str, path: str, body: bytes, timeout: float, headers: Mapping[str, str] | None = None
@@ -161,6 +170,7 @@ class Connection:
             self.receive(response, timeout)
         if not (response.keeps_alive and self.endpoint.keeps_alive):
             self.close()
+        self.last = response
         if response.status >= 300:
             raise self.endpoint.refusal(response.status, response.take())
         self.endpoint.accepted()

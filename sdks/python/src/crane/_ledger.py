@@ -70,6 +70,7 @@ class Ledger:
         self.results: dict[str, bytes] = {}
         self.progress: dict[str, bytes] = {}
         self._suspects: set[str] = set()
+        self._most_results: int | None = None
 
     @property
     def free(self) -> int:
@@ -81,7 +82,7 @@ class Ledger:
         """How many more functions the worker can take."""
         return 0 if self.is_paused else max(0, (self.workflow_slots or 0) - len(self.workflows))
 
-    def batch(self, **members: object) -> Batch:
+    def batch(self, has_results: bool = True, /, **members: object) -> Batch:
         """Builds the next request, with as many results and as much progress as fit."""
         members = {**self.identity, "slots": self.free, **members}
         if self.workflow_slots is not None:
@@ -91,7 +92,7 @@ class Ledger:
         self._overdue &= self.running
         overdue = self._overdue | (set(self.working) - self.released) if self.working else self._overdue
         named = self.held | overdue if overdue and "closing" not in members else self.held
-        if not (self.results or self.progress):
+        if not (has_results and (self.results or self.progress)):
             members["holding"] = named
             return Batch(encode_plain(members)[:-1] + b',"results":[],"progress":[]}', {}, frozenset(self.released))
         room = _REQUEST_BYTES - len(encode(members)) - sum(map(len, named)) - 3 * len(named)
@@ -99,7 +100,7 @@ class Ledger:
         if suspect:
             results, progress = {suspect: self.results.pop(suspect)}, dict[str, bytes]()
         else:
-            results, room = _take(self.results, room)
+            results, room = _take(self.results, room, self._most_results)
             progress, _ = _take(self.progress, room)
         members["holding"] = named.difference(results)
         parts = (encode(members)[:-1], b",".join(results.values()), b",".join(progress.values()))
@@ -117,11 +118,20 @@ class Ledger:
         self._overdue.update(stopped)
         self.released.difference_update(batch.released)
         self._suspects.difference_update(batch.results)
+        if batch.results:
+            self._most_results = None
         return tasks
 
-    def restore(self, batch: Batch) -> None:
-        """Keeps the results of a failed request for the next one."""
-        self.results = batch.results | self.results
+    def forget(self, task: str) -> None:
+        """Stops holding a task whose attempt has ended. Requests name it while its function still runs."""
+        self.held.discard(task)
+        self._overdue.add(task)
+
+    def restore(self, batch: Batch, halves: bool) -> None:
+        """Keeps the results of a failed request. If it `halves` them, the others pass one that a firewall dislikes."""
+        self.results |= batch.results
+        if halves and batch.results:
+            self._most_results = max(1, len(batch.results) // 2)
 
     def isolate(self, batch: Batch, reason: str) -> None:
         """Handles an invalid request: each result is sent alone, and fails its step if that is invalid, too."""
@@ -138,10 +148,10 @@ def _replacement(task: str, result: bytes, reason: str) -> bytes:
     return failure(task, "permanent", f"{prefix}cannot send the result: {reason}")
 
 
-def _take(waiting: dict[str, bytes], room: int) -> tuple[dict[str, bytes], int]:
+def _take(waiting: dict[str, bytes], room: int, most: int | None = None) -> tuple[dict[str, bytes], int]:
     taken: dict[str, bytes] = {}
     for task, item in waiting.items():
-        if len(item) < room:
+        if len(item) < room and len(taken) != most:
             taken[task] = item
             room -= len(item) + 1
     for task in taken:

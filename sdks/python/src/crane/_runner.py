@@ -4,6 +4,7 @@ import asyncio
 import functools
 import inspect
 import logging
+import math
 import time
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping
 from contextlib import suppress
@@ -16,11 +17,13 @@ from pydantic_core import from_json
 from . import _around, _exceptions, _failures, _losses, _replay_worker
 from ._around import Around
 from ._context import Context
-from ._errors import ApiError
+from ._errors import Error
 from ._http import path
 from ._isolation import is_in_tool
+from ._late import Completed, Late
 from ._ledger import INLINE_BYTES, Ledger, invalid_output, success
 from ._nodes import Nodes
+from ._outages import Caller, tool_caller
 from ._outputs import Unwritable
 from ._session import Session
 from ._starter import calling_tool
@@ -34,7 +37,7 @@ from ._workflows.host import Host, Hosting
 log = logging.getLogger("crane")
 
 _CLEANUP_SECONDS = 1
-_FORGET_SECONDS = 60
+_SETTLING_SECONDS = 0.1
 
 
 @dataclass(slots=True)
@@ -44,10 +47,13 @@ class _Job:
     context: Context
     # Set only while an async tool runs. A thread cannot be interrupted, and keeps its slot until it returns.
     interruptible: asyncio.Task[Any] | None = None
-    is_stopped_by_server: bool = False
     # Whether the function has returned. It has had its effect then, whatever becomes of its output.
     has_succeeded: bool = False
     text: Text | None = None
+    timer: asyncio.TimerHandle | None = None
+    # Both are on the monotonic clock. What follows the function's end, such as an outage, does not count.
+    deadline: float = math.inf
+    ended_at: float = math.inf
 
 
 @dataclass(slots=True)
@@ -85,6 +91,7 @@ class Runner:
         self._retired: asyncio.Future[None] = self._loop.create_future()
         session = str(ledger.identity["session"])
         self._texts = Texts(nodes, session)
+        self.late = Late(nodes, self._session.forget)
         self._host = Host(hosting, nodes, session, self, self._texts, threads) if hosting else None
         if self._host:
             ledger.working = self._host.overdue.tasks
@@ -105,6 +112,8 @@ class Runner:
 
             while unfinished() and not (stop.done() or self._failure.done()):
                 await _first([*unfinished(), stop, self._failure], None)
+            while not ((self._session.is_settled and self.late.is_settled) or stop.done() or self._failure.done()):
+                await _first([stop, self._failure], _SETTLING_SECONDS)
             deadline = self._loop.time() + grace
             if (
                 stop.done()
@@ -175,6 +184,8 @@ class Runner:
             await asyncio.wait(self._running.values(), timeout=_CLEANUP_SECONDS)
         timeout = max(deadline - self._loop.time(), _CLEANUP_SECONDS)
         await self._threads.run(lambda: self._session.close(timeout))
+        # The node keeps a result only once its task is released.
+        await self._threads.run(lambda: self.late.close(max(deadline - self._loop.time(), _CLEANUP_SECONDS)))
         self._nodes.close()
 
     def _apply(self, tasks: list[dict[str, Any]], stops: list[dict[str, str]], received: float) -> None:
@@ -199,21 +210,23 @@ class Runner:
                 on_text=functools.partial(self._add_text, task["task"]),
             )
             job = self._jobs[task["task"]] = _Job(task["task"], task, context)
-            self._running[job.id] = self._loop.create_task(self._run(job, timeout))
+            self._running[job.id] = self._loop.create_task(self._run(job, received))
         for stop in stops:
             if job := self._jobs.get(stop["task"]):
-                job.is_stopped_by_server = True
                 _cancel(job, stop["reason"])
 
-    async def _run(self, job: _Job, timeout: float) -> None:
-        timer = self._loop.call_later(timeout, self._time_out, job)
-        if timeout <= 0:
-            self._time_out(job)
+    async def _run(self, job: _Job, received: float) -> None:
         result = None
         is_in_tool.set(True)
         tool_task.set((self._nodes, job.id))
         calling_tool.set(job.task)
+        tool_caller.set(Caller(self._nodes, lambda: job.context.cancelled or job.ended_at < math.inf))
         try:
+            if "input" not in job.task:
+                job.task["input"] = from_json(await self._transfer(job, "GET", "input"))
+                received, job.context.deadline = time.monotonic(), time.time() + job.task["timeout_ms"] / 1000
+            job.deadline = received + job.task["timeout_ms"] / 1000
+            self._watch(job)
             async with self._slots:
                 result = await self._execute(job)
         except (KeyboardInterrupt, GeneratorExit):
@@ -221,34 +234,39 @@ class Runner:
         except BaseException as error:
             if not job.context.cancelled:
                 result = _failure(job, error, self._tools.get(job.task["tool"]))
-            elif isinstance(error, Exception):
-                self._log_late(job, job.context.cancel_reason)
+            elif isinstance(error, Exception) and job.ended_at < math.inf:
+                self._keep_late(job, _failures.describe(error))
         finally:
-            timer.cancel()
+            if job.timer:
+                job.timer.cancel()
             del self._jobs[job.id], self._running[job.id]
             self._session.finish(job.id, result, functools.partial(self._log_late, job))
 
     async def _execute(self, job: _Job) -> bytes | None:
         tool, context = self._tools[job.task["tool"]], job.context
-        input = job.task["input"] if "input" in job.task else from_json(await self._transfer(job, "GET", "input"))
         if context.cancelled:
             return None
         try:
-            value = await self._call(job, tool, input)
+            value = await self._call(job, tool, job.task["input"])
         finally:
+            job.interruptible, job.ended_at = None, min(job.ended_at, time.monotonic())
+            self._watch(job)
             if job.text and (sent := job.text.sent) and not context.cancelled:
                 await asyncio.wrap_future(sent)
-        # A cancelled tool may return half of its work. That is only safe to send when it can no longer count.
-        if context.cancelled and not job.is_stopped_by_server:
-            self._log_late(job, context.cancel_reason)
-            return None
         output = value.data if isinstance(value, _Written) else _write(job, tool, value).data
+        # A cancelled tool may return half of its work, which must not count.
+        if context.cancelled:
+            return self._keep_late(job, output)
         if len(output) <= INLINE_BYTES:
             return success(job.id, output)
         try:
-            await self._transfer(job, "PUT", "output", output)
-        except ApiError as error:
+            response = from_json(await self._transfer(job, "PUT", "output", output))
+        except Error as error:
+            if context.cancelled:
+                return self._keep_late(job, output)
             return invalid_output(job.id, f"cannot send its {len(output)} bytes: {error}")
+        for refused in response["refused"]:
+            self._log_late(job, refused["reason"])
         self._session.forget(job.id)
         return None
 
@@ -263,6 +281,17 @@ class Runner:
                 value = _collect(cast(Iterator[object], value), job.context)
             job.has_succeeded = True
             return _write(job, tool, value)
+
+        def call_in_thread() -> object:
+            try:
+                value = _around.call(self._around(), lambda: finish(invoke()))
+            except BaseException:
+                job.ended_at = time.monotonic()
+                raise
+            # The loop may be blocked, and learn of the end only after the deadline.
+            if isinstance(value, _Written):
+                job.ended_at = time.monotonic()
+            return value
 
         async def await_end(begin: Callable[[], object]) -> object:
             value = begin()
@@ -280,7 +309,7 @@ class Runner:
         if tool.is_async:
             value = await _around.call_async(self._around(), lambda: await_end(invoke))
         else:
-            returned = await self._threads.run(lambda: _around.call(self._around(), lambda: finish(invoke())))
+            returned = await self._threads.run(call_in_thread)
             value = await await_end(lambda: returned)
         if isinstance(value, Iterator):
             return await self._threads.run(functools.partial(finish, cast(object, value)))
@@ -297,8 +326,17 @@ class Runner:
         target = path("work", job.id, part)
         return await self._threads.run(lambda: self._nodes.request(method, target, body, lambda: job.context.cancelled))
 
+    def _completed(self, job: _Job) -> Completed:
+        return Completed(job.id, job.context.run_id, job.context.step, _is_once(self._tools.get(job.task["tool"])))
+
+    def _keep_late(self, job: _Job, outcome: bytes | str) -> None:
+        self._log_late(job, job.context.cancel_reason)
+        self.late.keep(self._completed(job), outcome)
+
     def _log_late(self, job: _Job, reason: str | None) -> None:
         """Logs how a call has ended whose result the run does not record. Any thread may call it."""
+        if reason is None:
+            return self._completed(job).log_unkept("the worker has stopped before a node has acknowledged it")
         tool = self._tools.get(job.task["tool"])
         log.log(
             logging.WARNING if _is_once(tool) else logging.INFO,
@@ -310,10 +348,16 @@ class Runner:
             "the attempt has timed out, or was cancelled or replaced" if reason == "stale" else reason,
         )
 
-    def _time_out(self, job: _Job) -> None:
+    def _watch(self, job: _Job) -> None:
+        """Times a call out if that is due, and otherwise looks again at its deadline."""
+        if job.context.cancelled or job.ended_at <= job.deadline:
+            return
+        if (left := job.deadline - time.monotonic()) > 0:
+            job.timer = self._loop.call_later(left, self._watch, job)
+            return
         _cancel(job, "timeout")
-        # The server decides what a timeout means for the step, so the task is held until its `stop` arrives.
-        self._loop.call_later(_FORGET_SECONDS, self._session.forget, job.id)
+        # The server decides what a timeout means for the step, so the task is held until it has done so.
+        self.late.time_out(job.id)
 
 
 async def _first(futures: list[asyncio.Future[Any]], timeout: float | None) -> None:

@@ -332,6 +332,7 @@ class Service:
             self.version = await threads.run(lambda: worker.code_version.of(functions))
         place = self._place or await threads.run(lambda: place_of(worker, self._embeds or bool(self.workflows)))
         nodes = Nodes(endpoints(place.server, place.token, place.proxy))
+        nodes.has_served = bool(self._runners)
         tools = await threads.run(lambda: self._declare(nodes, takes_new_runs, stop.done))
         if stop.done():
             return None
@@ -353,7 +354,11 @@ class Service:
         # A worker that Crane has started for a run of the embedded node stands in for the script of that run.
         group = place.group or (os.environ.get("CRANE_WORKER_GROUP") if os.environ.get("CRANE_WORK") == "1" else None)
         group = self._replay_group or group
-        identity = present(worker=worker.label, session=place.new_session(), tools=tools, group=group or None)
+        nodes.has_served = True
+        # The prefix tells the node that the runner times the calls of tools.
+        identity = present(
+            worker=worker.label, session=f"timed-{place.new_session()}", tools=tools, group=group or None
+        )
         if not takes_new_runs:
             # Only then, since a node of an earlier release refuses the member.
             identity["new_runs"] = False

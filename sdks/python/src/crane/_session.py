@@ -3,6 +3,8 @@
     asker      always has one question open; tasks arrive through it, and quick results go with the next one
     reporter   sends results, progress, free slots and heartbeats while that question is open
 
+Once results have failed, the reporter alone offers them, to each node in turn, and sends a heartbeat between its tries.
+
 No tool runs in these threads. While functions of workflows arrive in quick succession, the asker makes a `Loan` of
 its connection to the event loop, and takes it back as soon as one question has been open for a moment.
 """
@@ -16,11 +18,12 @@ from typing import Any, Protocol
 
 from pydantic_core import from_json
 
-from ._errors import ApiError, Error, Unreachable, is_retryable
-from ._http import Connection
+from ._errors import ApiError, Error
+from ._http import Connection, Endpoint
 from ._ledger import Batch, Ledger
 from ._loan import Loan, Question
 from ._nodes import Nodes
+from ._outages import is_foreign, is_outage, recognized
 from ._values import encode
 
 log = logging.getLogger("crane")
@@ -72,22 +75,31 @@ class Session:
         self._reporter = threading.Thread(target=self._guard, args=[self._report], name="crane-reporter", daemon=True)
         self._is_asking = False
         self._is_closed = False
-        self._unacknowledged: dict[str, Callable[[str], None]] = {}
+        self._unacknowledged: dict[str, Callable[[str | None], None]] = {}
+        self._stuck = 0
+        """How many requests with results have failed in a row."""
+        self._detour: Endpoint | None = None
+        """The node for their next try."""
         self._heartbeat = 1.0
         self._offered = ledger.free
         self._offered_workflows = ledger.free_for_workflows
         self._asked_at = self._progress_at = 0.0
         self._report_at = time.monotonic() + self._heartbeat
 
+    @property
+    def is_settled(self) -> bool:
+        """Whether all results are acknowledged."""
+        return not self._unacknowledged
+
     def start(self) -> None:
         """Begins to ask for tasks."""
         self._asker.start()
         self._reporter.start()
 
-    def finish(self, task: str, result: bytes | None, on_refused: Callable[[str], None]) -> None:
+    def finish(self, task: str, result: bytes | None, on_refused: Callable[[str | None], None]) -> None:
         """Frees a task's slot and reports its result. Without a result the task remains held.
 
-        `on_refused` gets the reason if the result no longer counts.
+        `on_refused` gets the reason if the result no longer counts, or `None` if the session ends without an answer.
         """
         with self._lock:
             self._ledger.running.discard(task)
@@ -99,7 +111,7 @@ class Session:
     def forget(self, task: str) -> None:
         """Stops holding a task whose attempt has ended on the server."""
         with self._lock:
-            self._ledger.held.discard(task)
+            self._ledger.forget(task)
 
     def dismiss(self, ended: list[str], released: list[str]) -> None:
         """Frees the slots of functions. The released ones are held until the server has taken them back."""
@@ -145,6 +157,8 @@ class Session:
             self._acknowledged.wait_for(lambda: self._is_closed or not self._unacknowledged, timeout)
             if self._unacknowledged:
                 log.warning("%d results are not acknowledged; their steps may run again", len(self._unacknowledged))
+            for on_refused in self._unacknowledged.values():
+                on_refused(None)
             self._is_closed = True
             self._wake_reporter.notify()
         self._leave()
@@ -192,7 +206,7 @@ class Session:
                     if self._ledger.running and not self._ledger.results:
                         self._wake_asker.wait(_QUICK_RESULT_SECONDS)
                     batch = self._question()
-                self._questions = self._to_current_node(self._questions)
+                self._questions = self._questions.to(self._nodes.current)
                 question = self._encoded(self._questions, batch)
             response = self._exchange(self._questions, question, _WAIT_SECONDS + _MARGIN_SECONDS)
             is_quick = response and _is_for_workflows(response) and time.monotonic() < self._asked_at + _LOAN_SECONDS
@@ -203,7 +217,7 @@ class Session:
         self._questions.close()
 
     def _question(self) -> Batch:
-        batch = self._batch(wait=_WAIT)
+        batch = self._batch(not self._stuck, wait=_WAIT)
         self._is_asking, self._asked_at = True, time.monotonic()
         if self._ledger.results:
             self._wake_reporter.notify()
@@ -242,7 +256,7 @@ class Session:
                 if not (question and _is_for_workflows(response)) or response.get("refused"):
                     return self._give_back(loan)
                 loan.question = None
-                self._accept(question.batch, response, is_question=True)
+                self._accept(self._questions, question.batch, response)
             # The first entries of new functions are more urgent than the next question.
             self._listener.proceed()
             with self._lock:
@@ -252,16 +266,19 @@ class Session:
             self._fail(error)
 
     def _report(self) -> None:
-        while batch := self._next_report():
-            self._reports = self._to_current_node(self._reports)
-            if self._exchange(self._reports, self._encoded(self._reports, batch), max(self._heartbeat, 1.5)) is None:
+        has_results = True
+        while batch := self._next_report(has_results):
+            self._reports = self._reports.to((self._detour if batch.results else None) or self._nodes.current)
+            response = self._exchange(self._reports, self._encoded(self._reports, batch), max(self._heartbeat, 1.5))
+            has_results = response is not None or not batch.results
+            if response is None:
                 with self._lock:
                     self._report_at = 0
             if self._questions.endpoint is not self._nodes.current:
                 self._questions.abort()
         self._reports.close()
 
-    def _next_report(self) -> Batch | None:
+    def _next_report(self, has_results: bool) -> Batch | None:
         with self._lock:
             while not self._is_closed:
                 now, due = time.monotonic(), self._report_at
@@ -269,7 +286,7 @@ class Session:
                     due = min(due, self._progress_at)
                 has_report = self._ledger.results or self._ledger.free != self._offered or self._has_workflow_report()
                 if now >= due or (self._is_asking and has_report):
-                    batch = self._batch()
+                    batch = self._batch(has_results)
                     # This report may overtake the question, whose older number of slots would then count.
                     if now < self._asked_at + _OVERTAKING_SECONDS:
                         self._report_at = now + _OVERTAKING_SECONDS
@@ -282,19 +299,13 @@ class Session:
         free, offered = self._ledger.free_for_workflows, self._offered_workflows
         return free > 2 * offered or (offered > 0 and not self._ledger.workflow_slots) or bool(self._ledger.released)
 
-    def _batch(self, **members: object) -> Batch:
+    def _batch(self, has_results: bool, **members: object) -> Batch:
         now = time.monotonic()
         if self._ledger.progress:
             self._progress_at = now + _PROGRESS_SECONDS
         self._report_at = now + 0.9 * self._heartbeat
         self._offered, self._offered_workflows = self._ledger.free, self._ledger.free_for_workflows
-        return self._ledger.batch(**members)
-
-    def _to_current_node(self, connection: Connection) -> Connection:
-        if connection.endpoint is self._nodes.current:
-            return connection
-        connection.close()
-        return Connection(self._nodes.current)
+        return self._ledger.batch(has_results, **members)
 
     def _encoded(self, connection: Connection, batch: Batch) -> Question:
         return Question(batch, connection.endpoint.encode("POST", "/work", batch.body, self._ledger.headers))
@@ -304,41 +315,40 @@ class Session:
         timeout += len(batch.body) // _BYTES_PER_SECOND
         try:
             body = connection.complete(question.unsent, question.received, timeout)
-            response: dict[str, Any] = from_json(body)
+            response: dict[str, Any] = recognized(connection.endpoint, "POST", "/work", connection.last, body)
         except Error as error:
-            return self._recover(connection, batch, error)
-        except ValueError as error:
             connection.close()
-            return self._recover(connection, batch, Unreachable(connection.endpoint.route, error))
+            return self._recover(connection, batch, error)
         for refused in response.get("refused", ()):
             if on_refused := self._unacknowledged.get(refused["task"]):
                 on_refused(refused["reason"])
         with self._lock:
-            self._accept(batch, response, connection is self._questions)
+            self._accept(connection, batch, response)
         return response
 
-    def _accept(self, batch: Batch, response: dict[str, Any], is_question: bool) -> None:
-        self._nodes.succeeded(response.get("nodes"))
+    def _accept(self, connection: Connection, batch: Batch, response: dict[str, Any]) -> None:
+        self._nodes.succeeded(connection.endpoint, response.get("nodes"))
         tasks = self._ledger.acknowledge(batch, response)
         if batch.results:
+            self._stuck, self._detour = 0, None
             for task in batch.results:
                 self._unacknowledged.pop(task, None)
             self._acknowledged.notify()
-        heartbeat = response.get("heartbeat_ms", 5000) / 1000
+        heartbeat = response["heartbeat_ms"] / 1000
         if heartbeat < self._heartbeat:
             self._report_at -= self._heartbeat - heartbeat
             self._heartbeat = heartbeat
             self._wake_reporter.notify()
         # Only a question may slow the heartbeat: the response to a report can be older than the newest task.
-        if is_question:
+        if connection is self._questions:
             self._is_asking, self._heartbeat = False, heartbeat
         # Under the lock, so that a stop never overtakes its task.
         if _has_work(response) and not self._is_closed:
             self._listener.receive(tasks, response.get("stop", []), response.get("news", []))
 
     def _recover(self, connection: Connection, batch: Batch, error: Error) -> None:
-        status = error.status if isinstance(error, ApiError) else None
-        if status in (401, 403, 407) and not is_retryable(error):
+        status = error.status if isinstance(error, ApiError) and not is_outage(error, len(batch.body)) else None
+        if status in (401, 403):
             raise error
         with self._lock:
             if self._is_closed:
@@ -346,13 +356,17 @@ class Session:
             if status in (400, 413, 422):
                 self._ledger.isolate(batch, str(error))
             else:
-                self._ledger.restore(batch)
-        time.sleep(self._nodes.failed(connection.endpoint, error))
+                self._ledger.restore(batch, halves=is_foreign(error))
+            self._stuck += bool(batch.results)
+        node = self._nodes.again(connection.endpoint, error, self._stuck if batch.results else 1)
+        with self._lock:
+            if batch.results and self._stuck > 1:
+                self._detour = node
 
 
 def _parsed(body: bytes | None) -> dict[str, Any]:
     try:
-        return from_json(body) if body else {}
+        return from_json(body) if body and body.startswith(b'{"') and b'"heartbeat_ms"' in body else {}
     except ValueError:
         return {}
 

@@ -10,6 +10,7 @@ from typing import Any, cast
 from ._errors import Error
 from ._http import Connection
 from ._nodes import Nodes
+from ._outages import recognized
 from ._values import encode, present
 
 log = logging.getLogger("crane")
@@ -70,9 +71,7 @@ class Texts:
     def _send_all(self) -> None:
         connection = Connection(self._nodes.current)
         while taken := self._take():
-            if connection.endpoint is not self._nodes.current:
-                connection.close()
-                connection = Connection(self._nodes.current)
+            connection = connection.to(self._nodes.current)
             self._send(connection, encode({"session": self._session, "texts": list(taken.values())}))
             with self._changed:
                 for text in taken:
@@ -100,7 +99,8 @@ class Texts:
 
     def _send(self, connection: Connection, body: bytes) -> None:
         try:
-            connection.request("POST", "/work/text", body, _REQUEST_SECONDS)
+            answer = connection.request("POST", "/work/text", body, _REQUEST_SECONDS)
+            recognized(connection.endpoint, "POST", "/work/text", connection.last, answer)
         except Error:
             # The node drops the pieces that it has seen.
             try:

@@ -14,11 +14,10 @@ from contextlib import closing, contextmanager
 from typing import IO, Any
 from urllib.parse import urlencode
 
-from pydantic_core import from_json
-
 from ._errors import Error, is_retryable
 from ._http import Endpoint, backoff, path
 from ._nodes import Nodes
+from ._outages import recognized, unrecognized
 from ._transport import Incoming, Transport
 from ._values import present
 
@@ -56,9 +55,9 @@ async def upload(
                 opening = transport.open(node, head, _SILENCE_SECONDS, _pieces(content, size, digest), asks)
                 with closing(await opening) as incoming:
                     await _check(node, incoming)
-                    value = from_json(await incoming.read_all())
+                    value = recognized(node, "POST", target, incoming.response, await incoming.read_all())
             except Error as error:
-                await tries.failed(node, error)
+                await tries.failed(node, error, size + len(target))
             else:
                 _remember(value["$file"]["id"], digest.hexdigest())
                 return value
@@ -74,6 +73,8 @@ async def download(transport: Transport, task: str | None, id: str) -> AsyncGene
         try:
             with closing(await transport.open(node, request, _SILENCE_SECONDS)) as incoming:
                 await _check(node, incoming)
+                if task and "content-disposition" not in incoming.response.headers:
+                    raise unrecognized(node, incoming.response.status)
                 # A proxy may ignore the range.
                 position = received if incoming.response.status == 206 else 0
                 while data := await incoming.read():
@@ -99,11 +100,12 @@ class _Tries:
         self._failures = 0
         self._give_up: float | None = None
 
-    async def failed(self, node: Endpoint, error: Error) -> None:
+    async def failed(self, node: Endpoint, error: Error, sent_bytes: int = 0) -> None:
         """Pauses before another try, or raises the error."""
         self._transport.failed(node, error)
         self._give_up = self._give_up or time.monotonic() + self._transport.retry_for
-        if not is_retryable(error) or time.monotonic() > self._give_up:
+        is_final = not is_retryable(error) or time.monotonic() > self._give_up
+        if is_final and not ((task := self._transport.caller()) and task.outlasts(error, sent_bytes)):
             raise error
         await self._transport.sleep(backoff(self._failures))
         self._failures += 1

@@ -9,6 +9,7 @@ from typing import Literal
 from ._channel import Channel
 from ._errors import ApiError, Error, StaleToken, Unreachable, is_retryable
 from ._http import Endpoint, backoff
+from ._outages import Caller, caller, is_foreign, recognized
 from ._response import Response
 
 # The server may take 60 s for a request, and 60 s more for its `wait`.
@@ -41,6 +42,11 @@ class Transport:
     def node(self) -> Endpoint:
         """Where the next request goes."""
         return self._current
+
+    def caller(self) -> Caller | None:
+        """The task of the calling code, if its worker serves for the same server."""
+        task = caller() if self.retry_for else None
+        return task if task and task.nodes.is_for(self._endpoints[0].url) else None
 
     async def sleep(self, seconds: float) -> None:
         """Pauses in the way that suits the kind of its connections."""
@@ -82,10 +88,14 @@ class Transport:
         """Returns body and headers of a successful response. Repeats only what cannot take effect twice."""
         headers = {"Content-Type": content_type} | ({} if key is None else {"Idempotency-Key": key})
         failures, give_up, untried = 0, math.inf, len(self._endpoints) - 1
+        task = self.caller()
         while True:
-            node = self.node
+            node = self._node_for(task, failures)
             try:
-                return await self._request_once(node, method, path, body, headers, deadline)
+                data, response = await self._request_once(node, method, path, body, headers, deadline)
+                if task:
+                    recognized(node, method, path, response, data)
+                return data, response.headers
             except (ApiError, Unreachable) as error:
                 _check(deadline)
                 self.failed(node, error)
@@ -97,7 +107,11 @@ class Transport:
                 is_harmless = method == "GET" or key is not None or had_no_effect
                 is_safe = is_harmless or repeat == "always"
                 pause = max(backoff(failures), error.retry_after if isinstance(error, ApiError) else 0)
-                if not (is_safe and is_retryable(error)) or time.monotonic() + pause > give_up:
+                if task and task.outlasts(error, len(body) + len(path) + len(key or "")):
+                    if not (is_safe or task.may_repeat or is_foreign(error)):
+                        raise
+                    pause = backoff(failures)
+                elif not (is_safe and is_retryable(error)) or time.monotonic() + pause > give_up:
                     raise
             failures += 1
             await self._kind.sleep(_left(deadline, pause))
@@ -121,8 +135,9 @@ class Transport:
     ) -> AsyncGenerator[dict[bytes, bytes], None]:
         """Yields the frames of a stream of events. Once it was open, it reconnects for as long as it takes."""
         failures, give_up = 0, time.monotonic() + self.retry_for
+        task = self.caller()
         while True:
-            node = self._current
+            node = self._node_for(task, failures)
             channel = self._take(node)
             try:
                 headers = {"Accept": "text/event-stream", "Last-Event-ID": str(after)}
@@ -145,7 +160,8 @@ class Transport:
                 if isinstance(error, StaleToken):
                     give_up = min(give_up, time.monotonic() + self.retry_for)
                 has_tried_all = failures + 1 >= len(self._endpoints)
-                if not is_retryable(error) or (has_tried_all and time.monotonic() > give_up):
+                is_final = not is_retryable(error) or (has_tried_all and time.monotonic() > give_up)
+                if is_final and not (task and task.outlasts(error)):
                     raise
             finally:
                 channel.close()
@@ -158,9 +174,16 @@ class Transport:
         while self._idle:
             self._idle.pop()[0].close()
 
+    def _node_for(self, task: Caller | None, failures: int) -> Endpoint:
+        """Every other try of a task goes where its worker has found a node."""
+        node = self.node
+        if task and failures % 2 and (url := task.nodes.current.url) != node.url:
+            return Endpoint(url, node.token, node.proxy)
+        return node
+
     async def _request_once(
         self, node: Endpoint, method: str, path: str, body: bytes, headers: Mapping[str, str], deadline: float
-    ) -> tuple[bytes, dict[str, str]]:
+    ) -> tuple[bytes, Response]:
         channel = self._take(node)
         try:
             request = node.encode(method, path, body, headers)
@@ -170,7 +193,7 @@ class Transport:
             channel.close()
             raise
         self._put_back(node, channel, response)
-        return data, response.headers
+        return data, response
 
     def _put_back(self, node: Endpoint, channel: Channel, response: Response) -> None:
         if response.is_complete and response.keeps_alive and node.keeps_alive and len(self._idle) < _IDLE_CONNECTIONS:

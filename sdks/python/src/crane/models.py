@@ -196,6 +196,25 @@ class HookResponse(BaseModel):
     run_id: Annotated[str | None, Field(description="Its run, which is saved.")] = None
 
 
+class LateResult(BaseModel):
+    """
+    What an at-most-once call has reported after the end of its attempt. It has one of `output`, `output_bytes` and `error`.
+    """
+
+    model_config = ConfigDict(
+        extra="allow",
+        protected_namespaces=(),
+    )
+    at: Annotated[AwareDatetime, Field(description="When the result arrived.")]
+    attempt: Annotated[int, Field(description="The attempt.", ge=0)]
+    error: Annotated[str | None, Field(description="Why the call has failed.")] = None
+    output: Annotated[Any | None, Field(description="What the call has returned.")] = None
+    output_bytes: Annotated[
+        int | None, Field(description="The length of an output that cannot be kept, such as one above 64 KiB.", ge=0)
+    ] = None
+    step: Annotated[str, Field(description="The address of the step.")]
+
+
 class OutcomeCheck(BaseModel):
     """
     The record that a person has checked all unknown outcomes of an ended run.
@@ -1019,6 +1038,10 @@ class Run(BaseModel):
         Field(
             description="Where a replay may differ from the first attempt: at most 32 warnings, oldest first, if there are any."
         ),
+    ] = None
+    late_results: Annotated[
+        list[LateResult] | None,
+        Field(description="What at-most-once calls have reported after the end of their attempts, if anything."),
     ] = None
 
 

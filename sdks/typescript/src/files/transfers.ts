@@ -6,9 +6,11 @@ import { stat } from 'node:fs/promises'
 import { basename } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
+import { caller, outlasts } from '../caller.js'
 import { isRetryable, Unreachable } from '../errors.js'
 import { isBun } from '../hosts.js'
-import { backoff, type Endpoint, path } from '../http.js'
+import { backoff, type Endpoint, path, type Request } from '../http.js'
+import { askCrane, unrecognized } from '../outages.js'
 import { type FileValue, remember } from './value.js'
 
 // A node that refuses a larger body stops reading it, and its reason could be lost with the connection.
@@ -57,14 +59,15 @@ export async function upload({ nodes, task }: Way, source: Source, options: Uplo
     // Bun would wait for the server's answer without having asked.
     if ((size ?? Infinity) > ANNOUNCED_BYTES && !node.proxy && !isBun) headers.expect = '100-continue'
     const body = pieces(file ?? (source as Exclude<Source, URL | ArrayBuffer>), size, digest)
+    const request = { method: 'POST', path: target, headers, body, timeoutMs: SILENCE_MS }
     try {
-      const response = await node.request({ method: 'POST', path: target, headers, body, timeoutMs: SILENCE_MS })
+      const response = await askCrane(node, request)
       const value = JSON.parse(response.body) as FileValue
       remember(value.$file.id, digest.digest('hex'))
       return value
     } catch (error) {
       if (size === undefined && !(error instanceof Unreachable && !error.sent && !node.proxy)) throw error
-      await failed(node, error)
+      await failed(node, error, request)
     }
   }
 }
@@ -76,33 +79,39 @@ export async function* download({ nodes, task }: Way, id: string): AsyncGenerato
   for (;;) {
     const node = nodes.current
     const headers: Record<string, string> = received ? { range: `bytes=${received}-` } : {}
+    const request = { method: 'GET', path: target, headers, timeoutMs: SILENCE_MS }
     try {
-      const { status, pieces } = await node.bytes({ method: 'GET', path: target, headers, timeoutMs: SILENCE_MS })
+      const { status, pieces, headers: got } = await node.bytes(request)
+      const isForeign = task && !got['content-disposition']
       // A proxy may ignore the range.
       let position = status === 206 ? received : 0
       for await (const piece of pieces) {
+        if (isForeign) break
         position += piece.length
         if (position <= received) continue
         const fresh = piece.subarray(received - position)
         ;[received, failed] = [position, retries(nodes)]
         yield fresh
       }
+      if (isForeign) throw unrecognized(node, status)
       return
     } catch (error) {
-      await failed(node, error)
+      await failed(node, error, request)
     }
   }
 }
 
 /** Returns a function that pauses before another try, or throws the error. */
-function retries(nodes: Way['nodes']): (node: Endpoint, error: unknown) => Promise<void> {
+function retries(nodes: Way['nodes']): (node: Endpoint, error: unknown, request: Request) => Promise<void> {
   let giveUp: number | undefined
   let failures = 0
-  return async (node, error) => {
-    if (!isRetryable(error)) throw error
-    nodes.failed(node, error)
+  return async (node, error, request) => {
+    const task = caller()
+    const waits = task?.nodes === nodes && outlasts(task, error, request)
+    if (!waits && !isRetryable(error)) throw error
+    await nodes.failed(node, error as Error)
     giveUp ??= performance.now() + (nodes.retryForMs ?? RETRY_MS)
-    if (performance.now() > giveUp) throw error
+    if (!waits && performance.now() > giveUp) throw error
     await sleep(backoff(failures++))
   }
 }

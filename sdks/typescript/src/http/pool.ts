@@ -125,7 +125,8 @@ class Line {
   #finish(isReusable: boolean): void {
     const { reader, resolve } = this.#take()!
     resolve(reader)
-    if (!isReusable) return this.fail()
+    // Behind a load balancer, only another connection leads to another node.
+    if (!isReusable || reader.status === 503) return this.fail()
     const seconds = /^timeout=(\d+)/.exec(reader.headers['keep-alive'] ?? '')?.[1]
     this.#usableUntil = performance.now() + Math.min(IDLE_MS, 1_000 * (Number(seconds ?? Infinity) - 1))
     this.#watch()

@@ -13,6 +13,7 @@ import type { IncomingMessage } from 'node:http'
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
 import { ApiError, CraneError, Unreachable } from '../errors.js'
 import { backoff, type Request } from '../http.js'
+import { isTooLarge, sizeOf } from '../outages.js'
 import type { Nodes } from '../worker/nodes.js'
 import { type Arrival, Arrivals } from '../workflow/arrivals.js'
 import { forgotten, lateError, type Attempt } from '../workflow/attempt.js'
@@ -233,7 +234,7 @@ export class Relay {
       } catch (error) {
         if (!(error instanceof Unreachable || error instanceof ApiError)) throw error
         const isSilent = error instanceof Unreachable && error.sent && error.code === 'ETIMEDOUT'
-        if (!isSilent && !this.#aborted.signal.aborted) this.#nodes.failed(node, error)
+        if (!isSilent && !this.#aborted.signal.aborted) await outside(() => this.#nodes.failed(node, error))
       }
       this.#disconnect()
       if (failures) await sleep(backoff(failures - 1))
@@ -253,7 +254,7 @@ export class Relay {
     // An answer that the client gets whole can be exchanged for another until its last byte.
     while (!isStream && this.#pieces) pieces.push(await this.#next())
     const data = Buffer.concat(pieces)
-    if (refusal === 'unavailable' || (status >= 500 && !(refusal || step || data.includes('"error"')))) return undefined
+    if (refusal === 'unavailable' || !(refusal || step || isForClient(request, response, data))) return undefined
     const call = `${status} ${step} ${attempt}`
     if (this.#delivered) return this.#skip(call, data)
     ;[this.status, this.#call, this.#step, this.#isStream] = [status, call, String(step ?? ''), !!isStream]
@@ -325,6 +326,12 @@ export class Relay {
     else this.#response?.destroy()
     this.#response = this.#pieces = undefined
   }
+}
+
+/** Whether an answer that names no call is more than the page of an outage. */
+function isForClient(request: Request, { statusCode: status = 500, headers }: IncomingMessage, data: Buffer): boolean {
+  const isOfNode = 'x-request-id' in headers && 'x-content-type-options' in headers && /^\s*\{/.test(String(data))
+  return (isOfNode && (status < 500 || data.includes('"error"'))) || isTooLarge(status, sizeOf(request))
 }
 
 /** The node gets the client's credentials only if an entry forwards them. Of a key it gets a fingerprint. */

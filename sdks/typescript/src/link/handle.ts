@@ -5,7 +5,7 @@ import { ApiError } from '../errors.js'
 import type { Event, FollowLink, Run, RunSummary, TextEvent } from '../values.js'
 import { brief, type Errand, recording, recordRequest } from '../workflow/others.js'
 import { onlyStart } from '../workflow/requests.js'
-import { isInTask, outside } from '../workflow/scope.js'
+import { currentScope, isInTask, outside } from '../workflow/scope.js'
 
 /**
  * A run that has been started. Every method of `Client` takes it in place of an id.
@@ -41,7 +41,7 @@ export class Handle<O> {
   result({ signal }: { signal?: AbortSignal } = {}): Promise<O> {
     if (this.#turnOf && isInTask()) return Promise.reject(onlyStart(this.#turnOf))
     const [scope, wait, read] = [recording(), this.#wait, this.#read]
-    if (!scope) return outside(() => wait(signal)).then(read)
+    if (!scope) return unrecorded(() => wait(signal)).then(read)
     return recordRequest(scope, 'result_run', { run: this.runId }, (errand) => wait(errand.signal), { read, signal })
   }
 
@@ -86,7 +86,13 @@ export class Handle<O> {
     send: (errand?: Errand) => Promise<R>,
   ): Promise<R> {
     const scope = recording()
-    if (!scope) return outside(send)
+    if (!scope) return unrecorded(send)
     return recordRequest(scope, `${verb}_run`, { run: this.runId, ...input }, (errand) => send(errand).then(brief))
   }
+}
+
+/** Makes a plain request. That of a step or a tool stays with its task, and so outlasts an outage. */
+function unrecorded<T>(request: () => T): T {
+  const scope = currentScope()
+  return scope && !scope.start ? outside(request) : request()
 }

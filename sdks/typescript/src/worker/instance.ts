@@ -5,6 +5,7 @@ import { endpoints } from '../http.js'
 import { isReplayWorker, strayTask } from '../replay-worker.js'
 import { Channel } from '../workflow/channel.js'
 import { Host, type Workflows } from '../workflow/host.js'
+import { logUnkept } from './late.js'
 import { Nodes } from './nodes.js'
 import type { Command, Notice, Setup, Task } from './protocol.js'
 import { Runner, type Tools } from './runner.js'
@@ -31,6 +32,7 @@ export class Instance {
   readonly #changed = new Wakeup()
   #stops = 0
   #isRetired = false
+  #isSettled = false
   #hasEnded = false
   #error: Error | undefined
 
@@ -44,7 +46,7 @@ export class Instance {
     const send = (command: Command) => this.#send(command)
     const onIdle = () => (this.#stops || this.#isRetired) && this.#changed.notify()
     // Entries, text and files go out from this thread. The session's thread logs what is unreachable.
-    const nodes = (this.#nodes = new Nodes(endpoints(setup), () => {}))
+    const nodes = (this.#nodes = new Nodes(endpoints(setup), () => {}, true))
     const texts = (this.#texts = new Texts(nodes, setup.session, hooks.log))
     this.#runner = new Runner({ ...hooks, slots: setup.slots, texts, send, onIdle })
     if (!setup.workflowSlots) return
@@ -57,6 +59,8 @@ export class Instance {
     this.#send({ type: 'drain' })
     this.#host?.drain()
     await this.#until(() => this.#stops > 0 || this.isIdle)
+    if (!this.#stops) this.#send({ type: 'settle' })
+    await this.#until(() => this.#stops > 0 || this.#isSettled)
     const deadline = performance.now() + graceMs
     // A workflow that only waits leaves within one request.
     if (this.#runner.isIdle) await this.#until(() => this.isIdle || this.#stops > 1, Math.min(graceMs, QUIET_MS))
@@ -104,6 +108,7 @@ export class Instance {
 
   #send(command: Command): void {
     if (!this.#hasEnded) this.#thread.postMessage(command)
+    else if ('once' in command) logUnkept(this.hooks.log, command.once, 'the worker has stopped')
   }
 
   #handle(notice: Notice): void {
@@ -117,7 +122,7 @@ export class Instance {
       case 'news':
         return this.#host?.news(notice.tasks)
       case 'nodes':
-        return this.#texts.nodes.succeeded(notice.urls)
+        return this.#nodes.learn(notice.urls)
       case 'stop':
         this.#host?.stop(notice.task, notice.reason)
         return this.#runner.stop(notice.task, notice.reason)
@@ -125,6 +130,9 @@ export class Instance {
         return this.hooks.log(notice.message)
       case 'refused':
         return this.#end(refusal(notice))
+      case 'settled':
+        this.#isSettled = true
+        return this.#changed.notify()
       case 'closed':
         return this.#end()
     }

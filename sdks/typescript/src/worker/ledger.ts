@@ -28,6 +28,7 @@ export class Ledger {
   readonly results = new Map<string, string>()
   readonly progress = new Map<string, string>()
   readonly #suspects = new Set<string>()
+  #mostResults = Infinity
   /** Stopped tasks whose functions still run. They keep their permits on the server while requests name them. */
   readonly #overdue = new Set<string>()
   /** The same for the tasks of workflows whose steps may still run. */
@@ -55,7 +56,7 @@ export class Ledger {
   }
 
   /** Builds the next request, with as many results and as much progress as fit. */
-  batch(members: object): Batch {
+  batch(members: object, hasResults = true): Batch {
     const released = [...this.released]
     this.released.clear()
     const offer = { slots: this.free, workflow_slots: this.freeForWorkflows }
@@ -67,9 +68,10 @@ export class Ledger {
     if ('closing' in members) this.working.clear()
     const named = [...this.held, ...this.#overdue, ...[...this.working].filter((task) => !this.held.has(task))]
     for (const task of named) room -= task.length + 3
-    const take = (waiting: Map<string, string>) => {
+    const take = (waiting: Map<string, string>, most = Infinity) => {
       const taken = new Map<string, string>()
       for (const [task, item] of waiting) {
+        if (taken.size >= most) break
         const bytes = Buffer.byteLength(item) + 1
         if (bytes > room || (suspect && task !== suspect)) continue
         room -= bytes
@@ -78,7 +80,7 @@ export class Ledger {
       }
       return taken
     }
-    const results = take(this.results)
+    const results = take(this.results, hasResults ? this.#mostResults : 0)
     const progress = [...take(this.progress).values()]
     const holding = JSON.stringify(named.filter((task) => !results.has(task) && !released.includes(task)))
     return {
@@ -98,11 +100,15 @@ export class Ledger {
       if (workflow) this.functions.add(task)
       else this.running.add(task)
     }
-    for (const { task } of response.stop ?? []) {
-      if (this.held.delete(task)) (this.functions.has(task) ? this.working : this.#overdue).add(task)
-    }
+    for (const { task } of response.stop ?? []) this.stop(task)
     for (const task of [...batch.results.keys(), ...batch.released]) this.forget(task)
+    if (batch.results.size) this.#mostResults = Infinity
     return tasks
+  }
+
+  /** Stops holding a task that the server has ended. Requests name it while its code still runs. */
+  stop(task: string): void {
+    if (this.held.delete(task)) (this.functions.has(task) ? this.working : this.#overdue).add(task)
   }
 
   /** Removes a task whose attempt has ended on the server. */
@@ -112,8 +118,9 @@ export class Ledger {
     this.#suspects.delete(task)
   }
 
-  /** Keeps the results of a failed request for the next one. */
-  restore(batch: Batch): void {
+  /** Keeps the results of a failed request. If it `halves` them, the others pass one that a firewall dislikes. */
+  restore(batch: Batch, halves: boolean): void {
+    if (halves && batch.results.size) this.#mostResults = Math.max(1, batch.results.size >> 1)
     for (const [task, result] of batch.results) this.results.set(task, result)
     for (const task of batch.released) this.released.add(task)
   }

@@ -80,6 +80,8 @@ export interface Setup extends Connection {
   refusesNewRuns?: boolean
   group?: string
   isEmbedded?: boolean
+  /** Whether an earlier start has served for the same server. */
+  hasServed?: boolean
   /** The process that this one must not outlive. */
   parent?: number
   /** Whether it is a replay worker, which declares only what the server lacks. */
@@ -96,6 +98,19 @@ export interface Outcome {
   failure?: string
   /** What to log, before the reason, if the result no longer counts. */
   ifLate?: string
+  /** The step and the run, if the call is not idempotent. */
+  once?: string
+}
+
+/** An encoded output or the message of an error, which the run has not taken. */
+export interface LateResult extends Pick<Outcome, 'output' | 'once'> {
+  task: string
+  error?: string
+  /** Both are set for a workflow's own step. */
+  call?: string
+  attempt?: number
+  /** Whether it was on its way when the task ended. */
+  mayBeRecorded?: boolean
 }
 
 /** A message to the session's thread. */
@@ -105,7 +120,10 @@ export type Command =
   | { type: 'progress'; task: string; item: string }
   | { type: 'leave'; task: string; isReleased: boolean; isWorking?: boolean }
   | { type: 'returned'; task: string }
+  | { type: 'timeout'; task: string }
+  | ({ type: 'late' } & LateResult)
   | { type: 'drain' }
+  | { type: 'settle' }
   | { type: 'close'; timeoutMs: number }
 
 /** A message from the session's thread. `receivedAt` is on the clock of `Date.now()`. */
@@ -117,6 +135,7 @@ export type Notice =
   | { type: 'nodes'; urls: string[] }
   | { type: 'log'; message: string }
   | { type: 'refused'; status: number; body: string; declaring?: string }
+  | { type: 'settled' }
   | { type: 'closed' }
 
 /** Encodes the result of a call that has returned, and whose output cannot be used. */
@@ -148,6 +167,11 @@ export function invalid(reason: string, isUnknown: boolean): Failure {
 
 /** A failure with a message that the server takes. */
 export function shortened(failure: Failure): Failure {
+  return { ...failure, message: sendable(failure.message) }
+}
+
+/** A message as the server takes it. */
+export function sendable(message: string): string {
   // The buffer replaces half a surrogate pair, which the server would refuse.
-  return { ...failure, message: Buffer.from(hidden(failure.message).slice(0, MESSAGE_CHARACTERS)).toString() }
+  return Buffer.from(hidden(message).slice(0, MESSAGE_CHARACTERS)).toString()
 }

@@ -9,7 +9,7 @@ import { details } from '../workflow/failures.js'
 import { keeping, type Logger } from '../workflow/logger.js'
 import { describe } from './causes.js'
 import type { Nodes } from './nodes.js'
-import { type Command, explain, invalidOutput, type Outcome, shortened, type Task } from './protocol.js'
+import { type Command, explain, invalidOutput, type Outcome, sendable, shortened, type Task } from './protocol.js'
 import { Text, type Texts } from './texts.js'
 import { trace } from './traces.js'
 import { isVerdict, verdict } from './verdict.js'
@@ -19,10 +19,11 @@ const PROGRESS_BYTES = 64 * 1024
 
 interface Job {
   task: Task
+  /** On the clock of `performance.now()`. */
   deadline: number
+  timer?: NodeJS.Timeout
   controller: AbortController
   isCancelled?: boolean
-  isStoppedByServer?: boolean
   text?: Text
   /** The last lines of its logger. */
   logged?: string[]
@@ -31,7 +32,7 @@ interface Job {
 /** What a runner needs from its worker. */
 export interface Tools {
   slots: number
-  call(task: Task, context: ToolContext, nodes: Nodes): Promise<unknown>
+  call(task: Task, context: ToolContext, nodes: Nodes, isOver: () => boolean): Promise<unknown>
   isIdempotent(tool: string): boolean
   errors: ErrorClass[]
   logger: Logger
@@ -58,11 +59,13 @@ export class Runner {
   /** Starts tasks. */
   start(tasks: Task[], receivedAt: number): void {
     if (this.#isClosing) return
-    const delay = Date.now() - receivedAt
+    const delay = Math.max(0, Date.now() - receivedAt)
     if (delay > 1_000) this.tools.log(`tasks start ${delay} ms late; check whether a tool blocks the event loop`)
+    const begun = performance.now() - delay
     for (const task of tasks) {
-      const job = { task, deadline: receivedAt + task.timeout_ms, controller: new AbortController() }
+      const job = { task, deadline: begun + task.timeout_ms, controller: new AbortController() }
       this.#jobs.set(task.task, job)
+      this.#watch(job)
       if (this.#jobs.size > this.tools.slots) this.#queue.push(job)
       else void this.#run(job)
     }
@@ -71,9 +74,7 @@ export class Runner {
   /** Cancels a task that the server has stopped. */
   stop(task: string, reason: string): void {
     const job = this.#jobs.get(task)
-    if (!job) return
-    job.isStoppedByServer = true
-    cancel(job, reason)
+    if (job) cancel(job, reason)
   }
 
   /** Cancels all tasks and starts no more. */
@@ -94,24 +95,40 @@ export class Runner {
   }
 
   async #execute(job: Job): Promise<Outcome> {
-    const left = job.deadline - Date.now()
-    if (job.isCancelled || left <= 0) return {}
-    const timer = left > LONGEST_TIMER_MS ? undefined : setTimeout(cancel, left, job, 'timeout').unref()
+    const { task, tool, step, run_id } = job.task
+    this.#checkTime(job)
+    if (job.isCancelled) return {}
+    const once = this.tools.isIdempotent(tool) ? undefined : `step ${step} of run ${run_id}`
+    const isOver = () => job.isCancelled || !this.#jobs.has(task)
     try {
-      const value = await this.tools.call(job.task, this.#context(job), this.tools.texts.nodes)
-      const ifLate = this.#ifLate(job.task, 'succeeded')
-      // A cancelled tool may return half of its work. That is only safe to send when it can no longer count.
-      return job.isCancelled && !job.isStoppedByServer
-        ? this.#drop(job, ifLate)
-        : { output: encodeOutput(value), ifLate }
+      const value = await this.tools.call(job.task, this.#context(job), this.tools.texts.nodes, isOver)
+      this.#checkTime(job)
+      const outcome = { output: encodeOutput(value), ifLate: this.#ifLate(job.task, 'succeeded'), once }
+      // A cancelled tool may return half of its work, which must not count.
+      return job.isCancelled ? this.#keepLate(job, outcome) : outcome
     } catch (error) {
+      this.#checkTime(job)
       const ifLate = this.#ifLate(job.task, 'failed')
-      if (!job.isCancelled) return { failure: this.#failure(job, error), ifLate }
+      if (!job.isCancelled) return { failure: this.#failure(job, error), ifLate, once }
       // A tool that stops at the signal has no result.
-      return error instanceof Error && error.name === 'AbortError' ? {} : this.#drop(job, ifLate)
+      if (error instanceof Error && error.name === 'AbortError') return {}
+      return this.#keepLate(job, { ifLate, once }, sendable(describe(error)))
     } finally {
-      clearTimeout(timer)
+      clearTimeout(job.timer)
     }
+  }
+
+  readonly #watch = (job: Job): void => {
+    this.#checkTime(job)
+    const left = Math.min(Math.max(1, Math.ceil(job.deadline - performance.now())), LONGEST_TIMER_MS)
+    if (!job.isCancelled) job.timer = setTimeout(this.#watch, left, job).unref()
+  }
+
+  /** Times a call out if that is due. While the event loop is blocked, no timer does. */
+  #checkTime(job: Job): void {
+    if (job.isCancelled || performance.now() < job.deadline) return
+    this.tools.send({ type: 'timeout', task: job.task.task })
+    cancel(job, 'timeout')
   }
 
   #ifLate({ tool, step, run_id }: Task, ending: string): string {
@@ -119,8 +136,9 @@ export class Runner {
     return `${level}the call of ${tool} in step ${step} of run ${run_id} has ${ending}, but its result no longer counts`
   }
 
-  #drop({ controller }: Job, message: string): Outcome {
-    this.tools.log(`${message}: ${explain((controller.signal.reason as Error).message)}`)
+  #keepLate({ task, controller }: Job, { output, ifLate, once }: Outcome, error?: string): Outcome {
+    this.tools.send({ type: 'late', task: task.task, output, error, once })
+    this.tools.log(`${ifLate}: ${explain((controller.signal.reason as Error).message)}`)
     return {}
   }
 
@@ -131,7 +149,7 @@ export class Runner {
       step: task.step,
       attempt: task.attempt,
       key: task.key,
-      deadline,
+      deadline: Date.now() + Math.floor(deadline - performance.now()),
       traceId: task.trace_id,
       traceparent: task.traceparent,
       // Node creates the signal on first use, which costs more than a quick tool.
@@ -174,5 +192,6 @@ export class Runner {
 
 function cancel(job: Job, reason: string): void {
   job.isCancelled = true
+  clearTimeout(job.timer)
   job.controller.abort(Object.assign(new Error(reason), { name: 'AbortError' }))
 }

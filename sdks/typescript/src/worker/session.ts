@@ -2,11 +2,15 @@
 //
 //   ask      always has one question open; tasks arrive through it, and quick results go with the next one
 //   report   sends results, progress, free slots and heartbeats while that question is open
+//
+// Once results have failed, `report` alone offers them, to each node in turn, and sends a heartbeat between its tries.
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { ApiError, StaleToken } from '../errors.js'
-import { path } from '../http.js'
+import { ApiError } from '../errors.js'
+import { type Endpoint, path } from '../http.js'
 import { decode } from '../json/decode.js'
+import { isForeign, isOutage, unrecognized } from '../outages.js'
+import { Late, logUnkept } from './late.js'
 import type { Batch, Ledger } from './ledger.js'
 import type { Nodes } from './nodes.js'
 import { explain, failure, invalidOutput, type Notice, type Outcome, type Task, type WorkResponse } from './protocol.js'
@@ -20,15 +24,21 @@ const BYTES_PER_MS = 100
 const QUICK_RESULT_MS = 1
 const PROGRESS_MS = 100
 const OVERTAKING_MS = 50
-const FORGET_MS = 60_000
+const SETTLING_MS = 100
+const CLEANUP_MS = 1_000
 const INLINE_BYTES = 512 * 1024
 
 /** The connection of one worker to Crane. */
 export class Session {
+  readonly late: Late
   readonly #wakeAsker = new Wakeup()
   readonly #wakeReporter = new Wakeup()
   readonly #acknowledged = new Wakeup()
-  readonly #ifLate = new Map<string, string>()
+  /** What to log about each result that is not acknowledged. */
+  readonly #names = new Map<string, Outcome>()
+  /** How many requests with results have failed in a row, and the node for their next try. */
+  #stuck = 0
+  #detour: Endpoint | undefined
   #asker: Promise<void> | undefined
   #isAsking = false
   #isClosed = false
@@ -44,26 +54,31 @@ export class Session {
     readonly nodes: Nodes,
     readonly ledger: Ledger,
     readonly send: (notice: Notice) => void,
-  ) {}
+  ) {
+    this.late = new Late(nodes, (task) => ledger.stop(task))
+  }
 
   /** Asks for tasks until the session is closed. Throws `ApiError` if the server refuses the token. */
   async run(): Promise<void> {
     this.#asker = this.#ask()
-    await Promise.all([this.#asker, this.#report()])
+    try {
+      await Promise.all([this.#asker, this.#report()])
+    } catch (error) {
+      this.#logUnsent()
+      await this.late.close(0)
+      throw error
+    }
   }
 
-  /** Frees a task's slot and reports its outcome. */
-  finish(task: string, { output, failure, ifLate }: Outcome): void {
+  /** Frees a task's slot and reports its outcome. Without one, the task is held until the server has ended it. */
+  finish(task: string, { output, failure, ifLate, once }: Outcome): void {
+    if (ifLate) this.#names.set(task, { ifLate, once })
     if (output && Buffer.byteLength(output) > INLINE_BYTES) return void this.#upload(task, output)
     const result = output ? `{"task":${JSON.stringify(task)},"output":${output}}` : failure
     this.ledger.running.delete(task)
     if (result) {
-      if (ifLate) this.#ifLate.set(task, ifLate)
       this.ledger.results.set(task, result)
       this.ledger.unacknowledged.add(task)
-    } else if (this.ledger.held.has(task)) {
-      // The server decides what a timeout means for the step, so the task is held until its `stop` arrives.
-      setTimeout(() => this.ledger.forget(task), FORGET_MS)
     }
     if (this.#isAsking) this.#wakeReporter.notify()
     else this.#wakeAsker.notify()
@@ -102,18 +117,31 @@ export class Session {
     this.#wakeReporter.notify()
   }
 
+  /** Resolves when the node has all results, however long that takes, or when the session is closed. */
+  async settle(): Promise<void> {
+    while (!this.#isClosed && (this.ledger.unacknowledged.size || !this.late.isSettled)) await sleep(SETTLING_MS)
+  }
+
   /** Waits up to `timeoutMs` until all results are acknowledged, releases other tasks, and leaves. */
   async close(timeoutMs: number): Promise<void> {
-    const { unacknowledged } = this.ledger
+    const [{ unacknowledged }, deadline] = [this.ledger, performance.now() + timeoutMs]
     await this.#acknowledged.until(() => !unacknowledged.size, timeoutMs)
     if (unacknowledged.size)
       this.nodes.log(`${unacknowledged.size} results are not acknowledged; their steps may run again`)
+    this.#logUnsent()
     this.#isClosed = true
     await this.#leave(this.ledger.release())
     // Leaving ends the open question, but a response with tasks may already have been on its way.
     await Promise.race([this.#asker, sleep(500)])
     const late = this.ledger.release()
     if (late.length) await this.#leave(late)
+    // The node keeps a result only once its task is released.
+    await this.late.close(Math.max(deadline - performance.now(), CLEANUP_MS))
+  }
+
+  #logUnsent(): void {
+    for (const { once } of this.#names.values())
+      logUnkept(this.nodes.log, once, 'the worker has stopped before a node has acknowledged it')
   }
 
   async #leave(release: string[]): Promise<void> {
@@ -132,7 +160,7 @@ export class Session {
 
   async #ask(): Promise<void> {
     while (!this.#isClosed) {
-      const batch = this.#batch({ wait: `${WAIT_MS}ms` })
+      const batch = this.#batch({ wait: `${WAIT_MS}ms` }, !this.#stuck)
       this.#isAsking = true
       this.#askedAt = performance.now()
       if (this.ledger.results.size) this.#wakeReporter.notify()
@@ -149,6 +177,7 @@ export class Session {
   }
 
   async #report(): Promise<void> {
+    let hasResults = true
     while (!this.#isClosed) {
       const now = performance.now()
       const due = Math.min(this.#reportAt, this.ledger.progress.size ? this.#progressAt : Infinity)
@@ -158,10 +187,12 @@ export class Session {
         await this.#wakeReporter.wait(due - now)
         continue
       }
-      const batch = this.#batch({})
+      const batch = this.#batch({}, hasResults)
       // This report may overtake the question, whose older number of slots would then count.
       if (now < this.#askedAt + OVERTAKING_MS) this.#reportAt = now + OVERTAKING_MS
-      if (!(await this.#exchange(batch, Math.max(this.#heartbeatMs, 1_500)))) this.#reportAt = 0
+      const response = await this.#exchange(batch, Math.max(this.#heartbeatMs, 1_500))
+      hasResults = !!response || !batch.results.size
+      if (!response) this.#reportAt = 0
     }
   }
 
@@ -172,36 +203,40 @@ export class Session {
     return workflowSlots ? freeForWorkflows > 2 * this.#offeredForWorkflows : this.#offeredForWorkflows > 0
   }
 
-  #batch(members: object): Batch {
+  #batch(members: object, hasResults: boolean): Batch {
     const now = performance.now()
     if (this.ledger.progress.size) this.#progressAt = now + PROGRESS_MS
     this.#reportAt = now + 0.9 * this.#heartbeatMs
     this.#offered = this.ledger.free
     this.#offeredForWorkflows = this.ledger.freeForWorkflows ?? 0
-    return this.ledger.batch(members)
+    return this.ledger.batch(members, hasResults)
   }
 
   async #exchange(batch: Batch, timeoutMs: number): Promise<WorkResponse | undefined> {
-    const node = this.nodes.current
+    const node = (batch.results.size && this.#detour) || this.nodes.current
     timeoutMs += Math.floor(batch.body.length / BYTES_PER_MS)
+    const request = { method: 'POST', path: '/work', body: batch.body, headers: this.ledger.headers, timeoutMs }
     let response: WorkResponse
     try {
-      const request = { method: 'POST', path: '/work', body: batch.body, headers: this.ledger.headers, timeoutMs }
-      response = decode((await node.request(request)).body) as WorkResponse
+      const { status, body } = await node.request(request)
+      response = decode(body) as WorkResponse
+      if (typeof response?.heartbeat_ms !== 'number') throw unrecognized(node, status)
     } catch (error) {
-      const status = error instanceof ApiError ? error.status : 0
-      if ([401, 403, 407].includes(status) && !(error instanceof StaleToken)) throw error
+      const status = error instanceof ApiError && !isOutage(error, request) ? error.status : 0
+      if ([401, 403].includes(status)) throw error
       if ([400, 413, 422].includes(status)) this.ledger.isolate(batch, (error as Error).message)
-      else this.ledger.restore(batch)
-      await sleep(this.nodes.failed(node, error as Error))
+      else this.ledger.restore(batch, isForeign(error))
+      const next = await this.nodes.again(node, error as Error, batch.results.size ? ++this.#stuck : 1)
+      if (batch.results.size && this.#stuck > 1) this.#detour = next
       return undefined
     }
+    this.nodes.succeeded(node)
     this.#apply(batch, response)
     return response
   }
 
   #apply(batch: Batch, response: WorkResponse): void {
-    this.nodes.succeeded(response.nodes)
+    if (batch.results.size) [this.#stuck, this.#detour] = [0, undefined]
     const received = this.ledger.acknowledge(batch, response)
     this.#acknowledged.notify()
     if (response.heartbeat_ms && response.heartbeat_ms < this.#heartbeatMs) {
@@ -215,23 +250,29 @@ export class Session {
     if (response.news?.length) this.send({ type: 'news', tasks: response.news })
     if (response.nodes && String(response.nodes) !== this.#named) {
       this.#named = String(response.nodes)
+      this.nodes.learn(response.nodes)
       this.send({ type: 'nodes', urls: response.nodes })
     }
     for (const stop of response.stop ?? []) this.send({ ...stop, type: 'stop' })
-    for (const { task, reason } of response.refused ?? [])
-      this.nodes.log(`${this.#ifLate.get(task) ?? 'a result no longer counts'}: ${explain(reason)}`)
-    for (const task of batch.results.keys()) this.#ifLate.delete(task)
+    this.#answered(batch.results.keys(), response)
+  }
+
+  #answered(tasks: Iterable<string>, { refused = [] }: WorkResponse): void {
+    for (const { task, reason } of refused)
+      this.nodes.log(`${this.#names.get(task)?.ifLate ?? 'a result no longer counts'}: ${explain(reason)}`)
+    for (const task of tasks) this.#names.delete(task)
   }
 
   async #download(task: Task): Promise<void> {
-    const [id, receivedAt] = [task.task, Date.now()]
+    const id = task.task
     try {
       const input = decode(await this.#transfer(id, 'GET', 'input'))
-      if (this.ledger.held.has(id)) this.send({ type: 'tasks', tasks: [{ ...task, input }], receivedAt })
+      if (this.ledger.held.has(id)) this.send({ type: 'tasks', tasks: [{ ...task, input }], receivedAt: Date.now() })
       else if (task.workflow) this.leave(id, false)
       else this.finish(id, {})
     } catch (error) {
       if (task.workflow) return this.leave(id, true)
+      if (!this.ledger.held.has(id)) return this.finish(id, {})
       this.finish(id, { failure: failure(id, 'transient', `cannot read the input: ${error}`) })
     }
   }
@@ -239,7 +280,7 @@ export class Session {
   async #upload(task: string, output: string): Promise<void> {
     this.ledger.unacknowledged.add(task)
     try {
-      await this.#transfer(task, 'PUT', 'output', output)
+      this.#answered([task], JSON.parse(await this.#transfer(task, 'PUT', 'output', output)) as WorkResponse)
       this.ledger.forget(task)
       this.#acknowledged.notify()
       this.finish(task, {})
@@ -251,6 +292,7 @@ export class Session {
 
   #transfer(task: string, method: string, part: string, body?: string): Promise<string> {
     const request = { method, path: path('work', task, part), body, timeoutMs: 30_000 }
-    return this.nodes.request(request, () => !this.ledger.held.has(task))
+    // The node keeps the output of a task that it has stopped.
+    return this.nodes.request(request, () => this.#isClosed || !(body || this.ledger.held.has(task)))
   }
 }

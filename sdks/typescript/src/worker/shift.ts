@@ -59,6 +59,12 @@ function handle(session: Session, command: Command, send: Shift['send']): void {
       return session.leave(command.task, command.isReleased, command.isWorking)
     case 'returned':
       return session.returned(command.task)
+    case 'timeout':
+      return session.late.timeOut(command.task)
+    case 'late':
+      return session.late.keep(command)
+    case 'settle':
+      return void session.settle().then(() => send({ type: 'settled' }))
     case 'drain':
       return session.drain()
     case 'close':
@@ -71,7 +77,7 @@ async function serve(setup: Setup, own: Shift): Promise<void> {
   // A process whose event loop is blocked does not see the pipe to its parent close.
   if (setup.parent) setInterval(() => process.ppid === setup.parent || process.kill(process.pid, 'SIGKILL'), PARENT_MS)
   if (setup.isEmbedded && setup.server) embeddedUrls.add(setup.server)
-  const nodes = new Nodes(endpoints(setup), (message) => send({ type: 'log', message }))
+  const nodes = new Nodes(endpoints(setup), (message) => send({ type: 'log', message }), setup.hasServed)
   const tools: (string | { name: string; schema: string })[] = []
   const { version, refusesNewRuns } = setup
   // A node of an earlier release refuses this member, so it is sent only when it matters.
@@ -95,6 +101,7 @@ async function serve(setup: Setup, own: Shift): Promise<void> {
     } else tools.push({ name, schema: JSON.parse(await declare()).schema })
   }
   own.declaring = undefined
+  nodes.hasServed = true
   const names = setup.declarations.map(([name]) => name).join(', ')
   const served = setup.isReplayWorker ? `replays of ${names || 'no workflow'}` : names || 'later definitions'
   const terms = (version ? ` with code version ${version}` : '') + (refusesNewRuns ? ', taking no new runs' : '')

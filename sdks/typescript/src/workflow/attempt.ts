@@ -6,7 +6,7 @@ import { type ErrorClass, CraneError, Permanent } from '../errors.js'
 import { decode } from '../json/decode.js'
 import { encode } from '../json/encode.js'
 import type { Nodes } from '../worker/nodes.js'
-import type { Task } from '../worker/protocol.js'
+import type { Command, Task } from '../worker/protocol.js'
 import type { Texts } from '../worker/texts.js'
 import { Arrivals } from './arrivals.js'
 import { Bodies, type Outcome } from './bodies.js'
@@ -54,6 +54,7 @@ export interface Holder {
   readonly texts: Texts
   /** Whether the worker stops. */
   readonly isDraining: boolean
+  send(command: Command): void
   /** Warns of tools that no step records, and of providers that are called past the node. */
   logUnrecorded(attempt: Attempt, names: string[]): void
 }
@@ -276,11 +277,12 @@ export class Attempt {
 
   /** Moves the results of steps to the outbox. Returns whether the function has got one ahead of the record. */
   collect(): boolean {
-    for (const { call, start, outcome, changes } of this.bodies.takeFinished()) {
+    for (const { call, start, scope, outcome, changes } of this.bodies.takeFinished()) {
       const { id, attempt } = start
       const isUnique = call.request.body?.isIdempotent === false
       const head = `{"id":"${id}","attempt":${attempt}${changes ? `,"changes":${changes}` : ''}`
       const result: Result = { list: 'results', id, attempt, isUnique, changes, json: '' }
+      result.late = this.bodies.asLate(scope, outcome)
       this.outbox.push(result)
       call.hasFailed = 'failure' in outcome
       if ('failure' in outcome) {
@@ -375,6 +377,10 @@ export class Attempt {
   /** Abandons the function. */
   close(reason: string): void {
     this.isClosed = true
+    for (const piece of [...this.sending, ...this.outbox]) {
+      if (piece.list !== 'results' || !piece.late) continue
+      this.surroundings.send({ type: 'late', ...piece.late, mayBeRecorded: this.sending.includes(piece) })
+    }
     this.bodies.abandon(reason)
     for (const arrivals of this.arrivals) arrivals.close()
     this.traffic?.release()

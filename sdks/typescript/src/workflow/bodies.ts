@@ -4,7 +4,7 @@ import { inspect } from 'node:util'
 import { Transient } from '../errors.js'
 import { InvalidOutput } from '../tool/output.js'
 import { describe } from '../worker/causes.js'
-import { type Failure, invalid, shortened } from '../worker/protocol.js'
+import { type Failure, invalid, type LateResult, shortened } from '../worker/protocol.js'
 import { trace } from '../worker/traces.js'
 import { isVerdict, verdict } from '../worker/verdict.js'
 import { LONGEST_TIMER_MS } from '../worker/wakeup.js'
@@ -151,13 +151,34 @@ export class Bodies {
 
   /** Tells all code that nothing it does will be recorded. */
   abandon(reason: string): void {
-    for (const { scope, timer, call } of this.#steps.values()) {
+    for (const { scope, timer, call, outcome } of this.#steps.values()) {
       clearTimeout(timer)
+      if (outcome) this.#keepLate(scope, outcome)
       this.attempt.overdue.add(scope)
       // Aborting a step that only waits would run its `catch` and `finally` at a suspension.
       if (reason !== 'suspended' || call.request.body?.onlyWaits) scope.abort(reason)
     }
     if (reason !== 'suspended') this.attempt.root.abort(reason)
+  }
+
+  /** What a step that is not idempotent has returned or thrown, as the node keeps it if it comes too late. */
+  asLate({ call, start }: Scope, outcome: Outcome): LateResult | undefined {
+    if (!start || call?.request.body?.isIdempotent !== false) return undefined
+    if ('failure' in outcome && outcome.failure.kind === 'timeout') return undefined
+    const { task, run_id } = this.attempt.task
+    const end = 'output' in outcome ? outcome : { error: outcome.failure.message }
+    return { task, call: start.id, attempt: start.attempt, once: `step ${start.step} of run ${run_id}`, ...end }
+  }
+
+  #keepLate(scope: Scope, outcome: Outcome): void {
+    const late = this.asLate(scope, outcome)
+    if (late) this.attempt.surroundings.send({ type: 'late', ...late })
+  }
+
+  /** Streamed text has to reach the node before the result that ends its attempt. That wait has no timeout. */
+  #awaitText({ id, isOver, text }: Scope): Promise<void> | undefined {
+    if (id && !isOver) clearTimeout(this.#steps.get(id)?.timer)
+    return text?.sent
   }
 
   #isRunning({ id }: Call): boolean {
@@ -173,16 +194,20 @@ export class Bodies {
       if (!scope.start) this.attempt.turn?.review()
       const written = scope.run(() => code.write(value))
       const output = typeof written === 'string' ? written : await written
-      // Streamed text has to reach the node before the result that ends its attempt.
-      if (scope.text?.sent) await scope.text.sent
+      if (scope.text?.sent) await this.#awaitText(scope)
       if (!scope.isOver && !this.attempt.isClosed) this.#finish(scope, { output })
       else if (scope.call?.request.body?.isIdempotent === false) {
         this.#log(scope, 'has succeeded, but its result no longer counts', 'warning: ')
+        this.#keepLate(scope, { output })
       }
     } catch (error) {
       if (scope.errands) await scope.errands
-      if (scope.text?.sent) await scope.text.sent
-      this.fail(scope, error)
+      if (scope.text?.sent) await this.#awaitText(scope)
+      if (!scope.isOver && !this.attempt.isClosed) this.fail(scope, error)
+      // A step that stops at the signal has no result.
+      else if (!(error instanceof Error && error.name === 'AbortError')) {
+        this.#keepLate(scope, { failure: shortened({ kind: 'permanent', message: describe(error) }) })
+      }
     } finally {
       this.attempt.overdue.halt(scope)
     }

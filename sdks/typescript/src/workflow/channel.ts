@@ -1,9 +1,10 @@
 // Carries the entries of all functions of a worker to `POST /work/calls`, many in one request.
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { ApiError, isRetryable } from '../errors.js'
-import { backoff } from '../http.js'
+import { ApiError } from '../errors.js'
+import { backoff, type Endpoint, type Request } from '../http.js'
 import { decode } from '../json/decode.js'
+import { isForeign, isOutage, unrecognized } from '../outages.js'
 import type { Nodes } from '../worker/nodes.js'
 import type { Answer } from './protocol.js'
 
@@ -28,6 +29,8 @@ interface Letter {
   sender: Sender
   delays: number
   isAlone?: boolean
+  /** Where its next try goes. Another node may reach the run that one cannot. */
+  detour?: Endpoint
 }
 
 /** Sends each entry until it is answered or refused. */
@@ -50,7 +53,7 @@ export class Channel {
 
   /** Closes the connections. */
   close(): void {
-    this.nodes.current.close()
+    this.nodes.close()
   }
 
   #post(letter: Letter): void {
@@ -80,36 +83,50 @@ export class Channel {
   }
 
   async #exchange(letters: Letter[]): Promise<void> {
-    const node = this.nodes.current
+    const detour = letters.find(({ detour }) => detour)?.detour
+    const node = detour ?? this.nodes.current
     const body = `${this.#head}${letters.map(({ json }) => json).join(',')}]}`
     const timeoutMs = TIMEOUT_MS + Math.floor(body.length / BYTES_PER_MS)
+    // Behind a load balancer, only another connection leads to another node.
+    const headers = detour && { connection: 'close' }
+    const request = { method: 'POST', path: '/work/calls', headers, body, timeoutMs }
     let answers: Answer[]
     this.#open++
     try {
-      const response = await node.request({ method: 'POST', path: '/work/calls', body, timeoutMs })
+      const response = await node.request(request)
       answers = (decode(response.body) as { entries: Answer[] }).entries
-      if (answers.length !== letters.length) throw new Error(`${node.url} has not answered each entry`)
-      this.nodes.succeeded()
+      if (!Array.isArray(answers) || answers.length !== letters.length) throw unrecognized(node, response.status)
+      this.nodes.succeeded(node)
     } catch (error) {
       answers = []
-      await this.#failed(letters, error as Error, () => this.nodes.failed(node, error as Error))
+      await this.#failed(letters, error as Error, node, request)
     }
     this.#open--
     this.#schedule()
     for (const [index, answer] of answers.entries()) {
       const letter = letters[index]!
       if (answer.status !== 'later') letter.sender.answered(answer)
-      else setTimeout(() => this.#post(letter), backoff(letter.delays++))
+      else void this.#putOff(letter, node)
     }
   }
 
-  async #failed(letters: Letter[], error: Error, pauseMs: () => number): Promise<void> {
+  async #putOff(letter: Letter, node: Endpoint): Promise<void> {
+    ;[letter.detour] = await Promise.all([this.nodes.following(node), sleep(backoff(letter.delays++))])
+    this.#post(letter)
+  }
+
+  async #failed(letters: Letter[], error: Error, node: Endpoint, request: Request): Promise<void> {
     if (letters.every(({ sender }) => sender.isOver)) return
-    if (error instanceof ApiError && !(isRetryable(error) as boolean)) {
+    if (error instanceof ApiError && !isOutage(error, request)) {
       // One bad entry refuses the whole request.
       if (letters.length === 1) return letters[0]!.sender.refused(error)
       for (const letter of letters) letter.isAlone = true
-    } else await sleep(pauseMs())
-    this.#queue.unshift(...letters)
+    } else {
+      const delays = 1 + Math.max(...letters.map(({ delays }) => delays))
+      const detour = await this.nodes.again(node, error, delays)
+      // A firewall may dislike only one of them.
+      for (const one of letters) Object.assign(one, { delays, detour, isAlone: one.isAlone || isForeign(error) })
+    }
+    this.#queue.push(...letters)
   }
 }

@@ -182,6 +182,8 @@ export class Execution implements Sender, Guest {
   }
 
   #end(reason: string): void {
+    // The node has stored the results of such an entry.
+    if (['ended', 'suspended', 'diverged'].includes(reason)) this.#attempt.sending = []
     if (reason === 'diverged') this.host.onHeld(this.task)
     // A held function goes on later, like a suspended one.
     this.stop(reason === 'diverged' ? 'suspended' : reason)

@@ -1,5 +1,6 @@
 // What a function has to tell the node, and the entries that carry it.
 
+import type { LateResult } from '../worker/protocol.js'
 import type { Call } from './call.js'
 
 const ENTRY_BYTES = 900_000
@@ -18,6 +19,8 @@ export interface Result {
   isAhead?: boolean
   /** Whether the step must not be repeated for lack of this result. */
   isUnique: boolean
+  /** What the node is to keep if no entry can bring it. */
+  late?: LateResult
 }
 
 /** A part of an entry. */

@@ -15,7 +15,7 @@ import type { Start } from './protocol.js'
 const storage = new AsyncLocalStorage<Scope | InTool | undefined>()
 
 /** The way of a tool to its node, and its whole task. */
-type InTool = Way & { nodes: Nodes; calling: Task }
+type InTool = Way & { nodes: Nodes; calling: Task; isOver(): boolean }
 
 /** The calls of a scope that have the same content. */
 export interface Equals {

@@ -19,8 +19,9 @@ from concurrent.futures import Future
 from contextlib import contextmanager, nullcontext
 from typing import Any, NoReturn, cast
 
-from .._errors import ApiError, Error, Unreachable, is_retryable
+from .._errors import ApiError, Error, Unreachable
 from .._http import backoff
+from .._outages import is_outage, is_too_large
 from .._transport import Incoming
 from .._workflows import calls, threads
 from .._workflows.order import Arrival, Order
@@ -153,7 +154,7 @@ class Relay:
             try:
                 return await providers.listed(self._host, self._transport)
             except Error as error:
-                if not is_retryable(error):
+                if not is_outage(error):
                     self._fail(error)
             await self._pause()
             await self._check_scope()
@@ -246,7 +247,7 @@ class Relay:
         # An answer that the client gets whole can be exchanged for another until its last byte.
         data = await (incoming.read() if is_stream else incoming.read_all())
         call = (status, headers.get("x-crane-step"), headers.get("x-crane-attempt"))
-        if refusal == "unavailable" or (status >= 500 and not (refusal or call[1] or b'"error"' in data)):
+        if refusal == "unavailable" or not (refusal or call[1] or _is_for_client(status, headers, data, len(body))):
             return None
         if self._delivered:
             return await self._skip(incoming, call, data)
@@ -319,6 +320,12 @@ class Relay:
             with self._host.lock:
                 self._traffic.working -= 1
                 self._traffic.activity += 1
+
+
+def _is_for_client(status: int, headers: dict[str, str], data: bytes, sent_bytes: int) -> bool:
+    """Whether an answer that names no call is more than the page of an outage."""
+    is_of_node = "x-request-id" in headers and "x-content-type-options" in headers and data.lstrip().startswith(b"{")
+    return (is_of_node and (status < 500 or b'"error"' in data)) or is_too_large(status, sent_bytes)
 
 
 def _sent(route: Route, headers: Iterable[tuple[str, str]]) -> dict[str, str]:

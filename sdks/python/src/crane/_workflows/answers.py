@@ -25,7 +25,10 @@ def apply(execution: "Execution", entry: Entry, answer: dict[str, Any]) -> None:
         for warning in answer["warnings"]:
             attempt.host.hosting.shown.log(attempt.task["run_id"], warning["kind"], warning["message"])
     if status == "over":
-        attempt.host.dismiss(execution, answer.get("reason", "stale"))
+        reason = answer.get("reason", "stale")
+        for result in () if reason in ("ended", "suspended", "diverged") else entry.results:
+            attempt.keep_late(result, may_be_recorded=True)
+        attempt.host.dismiss(execution, reason)
         return
     if status == "replay":
         execution.restart()

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any
 
 from pydantic_core import from_json, to_json
 
+from .._late import Completed
 from .._values import encode
 from . import arrivals, origins
 from .order import Arrival, Order, value_id
@@ -344,6 +345,8 @@ class Attempt:
         """Reports the end of a body. Returns whether its caller, which runs in this thread, can go on with it."""
         call = scope.call
         if scope.is_closed or not call:
+            if call:
+                self.keep_late(Result(call, scope.number, outcome))
             self.host.returned(scope)
             return False
         scope.outcome = outcome
@@ -379,9 +382,22 @@ class Attempt:
             call.error = {"kind": kind, "message": message}
             self._settle(call)
 
+    def keep_late(self, result: Result, may_be_recorded: bool = False) -> None:
+        """Has the node keep what a step that is not idempotent has returned or raised, if no entry can bring it."""
+        call, outcome, task = result.call, result.outcome, self.task
+        if call.form.is_once and outcome and (isinstance(outcome, bytes) or outcome["kind"] != "timeout"):
+            step = call.step or call.form.target
+            completed = Completed(task["task"], task["run_id"], step, True, call.id, result.attempt, may_be_recorded)
+            self.host.late.keep(completed, outcome if isinstance(outcome, bytes) else outcome["message"])
+
     def abandon(self) -> None:
-        """Unwinds the function and its bodies. Nothing that they do from here on is sent."""
+        """Unwinds the function and its bodies. Nothing that they do from here on counts."""
         self.is_over = True
+        for result in self.entry.results if self.entry else ():
+            self.keep_late(result, may_be_recorded=True)
+        ended = [Result(call, scope.number, scope.outcome) for call, scope in self.bodies.items() if scope.outcome]
+        for result in self.outbox.results + ended:
+            self.keep_late(result)
         for call in list(self.open):
             call.output = call.error = None
             self._settle(call)

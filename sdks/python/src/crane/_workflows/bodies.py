@@ -108,7 +108,8 @@ def _run_function(attempt: Attempt) -> None:
 
 
 def _unsent_text(scope: Scope) -> Future[None] | None:
-    """Streamed text has to reach the node before the result that ends its attempt."""
+    """Streamed text has to reach the node before the result that ends its attempt. That wait has no timeout."""
+    scope.deadline = None
     return scope.text.sent if scope.text and not scope.is_closed else None
 
 
@@ -276,7 +277,7 @@ def _written(call: Call, value: object) -> _Outcome:
 
 def _failure(call: Call, scope: Scope, error: BaseException) -> _Outcome:
     if scope.is_closed:
-        return {}
+        return {"kind": "permanent", "message": _failures.describe(error)} if isinstance(error, Exception) else {}
     if isinstance(error, Abandoned) and scope.attempt.root.is_closed and not call.form.is_once:
         return {"kind": "permanent", "message": "the workflow has ended"}
     call.raised = error

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Protocol
 
 from .._around import Around
+from .._late import Late
 from .._nodes import Nodes
 from .._texts import Texts
 from .._threads import Threads
@@ -37,6 +38,8 @@ _Deferred = list[tuple[Callable[..., object], tuple[Any, ...]]]
 
 class Owner(Protocol):
     """The session that holds the tasks. It is never called under the host's lock."""
+
+    late: Late
 
     def dismiss(self, ended: list[str], released: list[str]) -> None:
         """Frees the slots of functions. The released ones are offered to other workers."""
@@ -111,6 +114,7 @@ class Host:
         self.nodes = nodes
         self.texts = texts
         self.fail = owner.fail
+        self.late = owner.late
         self.loop = asyncio.get_running_loop()
         self.turns = Turns.of(self.loop)
         # Both wrap `create_task`, and `timers` has to be the one that the user's code calls.

@@ -11,9 +11,10 @@ from typing import TYPE_CHECKING, Any
 
 from pydantic_core import from_json
 
-from .._errors import ApiError, Error, Unreachable, is_retryable
-from .._http import Connection, backoff
+from .._errors import ApiError, Error, Unreachable
+from .._http import Connection, Endpoint
 from .._nodes import Nodes
+from .._outages import is_foreign, is_outage
 from .._values import encode
 from . import answers
 from .attempt import Attempt
@@ -174,7 +175,7 @@ class Link:
             self._drop(lane)
         elif batch := self._take():
             body = self._body(batch)
-            if len(body) > LANE_BYTES:
+            if len(body) > LANE_BYTES or _put_off_by(batch):
                 self._repeat(batch)
                 return
             try:
@@ -204,7 +205,7 @@ class Link:
             self._drop(lane)
         else:
             batch, lane.batch = lane.batch, []
-            self._apply(batch, replies)
+            self._apply(lane.endpoint, batch, replies)
             if self._is_closed and lane is self._spare:
                 self._drop(lane)
 
@@ -291,30 +292,35 @@ class Link:
         return batch
 
     def _deliver(self, connection: Connection, batch: Batch) -> Connection:
-        body = self._body(batch)
-        failures = 0
+        node, failures = self._nodes.current, 0
+        # Another node may reach the run that one cannot. Behind a load balancer, that takes another connection.
+        if last := _put_off_by(batch):
+            node = self._nodes.following(last)
+            connection.close()
         while not self._is_closed and not all(attempt.is_over for attempt, _ in batch):
-            if connection.endpoint is not self._nodes.current:
-                connection.close()
-                connection = Connection(self._nodes.current)
+            connection, body = connection.to(node), self._body(batch)
             try:
                 replies = _exchange(connection, body, len(batch))
                 self._host.batch(self._accept, connection, batch, replies)
-                self._nodes.succeeded()
+                self._nodes.succeeded(node)
                 break
             except Error as error:
-                if isinstance(error, ApiError) and error.status in (400, 413, 422):
-                    return self._isolate(connection, batch, error)
-                if not is_retryable(error):
+                if not is_outage(error, len(body)):
+                    if isinstance(error, ApiError) and error.status in (400, 413, 422):
+                        return self._isolate(connection, batch, error)
                     raise
-                pause = self._nodes.failed(connection.endpoint, error)
-                time.sleep(max(pause, backoff(failures - 1)) if failures else pause)
+                # A firewall may dislike only one of the entries.
+                if is_foreign(error) and (half := len(batch) // 2):
+                    self._host.batch(self._repeat, batch[half:])
+                    batch = batch[:half]
                 failures += 1
+                node = self._nodes.again(node, error, failures)
         return connection
 
     def _accept(self, connection: Connection, batch: Batch, replies: list[dict[str, Any]]) -> None:
-        self._apply(batch, replies)
-        self._offer_lane(connection)
+        self._apply(connection.endpoint, batch, replies)
+        if connection.endpoint is self._nodes.current:
+            self._offer_lane(connection)
 
     def _isolate(self, connection: Connection, batch: Batch, error: ApiError) -> Connection:
         """One function's invalid entry must not fail those of the others."""
@@ -327,14 +333,22 @@ class Link:
                 raise error
         return connection
 
-    def _apply(self, batch: Batch, replies: list[dict[str, Any]]) -> None:
+    def _apply(self, node: Endpoint, batch: Batch, replies: list[dict[str, Any]]) -> None:
         for (attempt, entry), answer in zip(batch, replies):  # noqa: B905
             if attempt.is_over:
                 continue
             if answer["status"] == "later":
+                entry.put_off_by = node
                 self._later[attempt] = time.monotonic() + _LATER_SECONDS
             else:
                 answers.apply(self._host.executions[attempt.task["task"]], entry, answer)
+
+
+def _put_off_by(batch: Batch) -> Endpoint | None:
+    for _, entry in batch:
+        if entry.put_off_by:
+            return entry.put_off_by
+    return None
 
 
 def _exchange(connection: Connection, body: bytes, count: int) -> list[dict[str, Any]]:

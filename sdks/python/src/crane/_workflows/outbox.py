@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import Any
 
+from .._http import Endpoint
 from .._values import encode, encode_plain
 from .record import Record
 from .scope import Call
@@ -49,6 +50,8 @@ class Entry:
     claims: int
     """`Record.claims` when it was written."""
     notes: dict[str, Any] | None = None
+    put_off_by: Endpoint | None = None
+    """The node that has last answered it with `later`."""
 
 
 class Outbox:
