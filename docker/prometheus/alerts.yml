@@ -5,6 +5,9 @@
 #
 # An alert about a rate waits (`for`) at least as long as the rate looks back. So it never starts
 # after its cause has ended, and it ends a few minutes after it. Scrape at least every 30 s.
+#
+# `increase` misses what a node has counted before its first scrape. So an alert about a single
+# incident also fires for any count above 0 while the process is younger than the rule looks back.
 groups:
   - name: crane
     rules:
@@ -30,8 +33,9 @@ groups:
           command: "journalctl --unit crane --lines 50"
           runbook_url: "docs/alerts.md#cranerestartsagainandagain"
 
+      # A slow renewal is repeated. If it stays away, CraneLeaseWasLost reports that.
       - alert: CraneStoreTrouble
-        expr: sum by (instance, op) (increase(crane_store_errors_total[2m])) > 0
+        expr: sum by (instance, op) (increase(crane_store_errors_total{op!="renew"}[2m])) > 0
         labels: { severity: critical }
         annotations:
           summary: "the store of {{ $labels.instance }} has errors ({{ $labels.op }})"
@@ -134,7 +138,9 @@ groups:
         expr: >-
           sum by (instance, kind) (increase(crane_actor_restarts_total{reason="failed"}[5m]))
           > 5 or sum by (instance, kind) (increase(crane_restart_budget_exhausted_total[5m]))
-          > 0
+          > 0 or sum by (instance, kind) (increase(crane_actor_failures_total{kind="task"}[5m]) > 0
+          or crane_actor_failures_total{kind="task"} > 0
+          and on (job, instance) time() - process_start_time_seconds < 300)
         labels: { severity: warning }
         annotations:
           summary: "actors of kind {{ $labels.kind }} fail on {{ $labels.instance }}"
@@ -259,7 +265,9 @@ groups:
           runbook_url: "docs/alerts.md#craneworkersarebehind"
 
       - alert: CraneUndosHaveFailed
-        expr: increase(crane_undos_failed_total[30m]) > 0
+        expr: >-
+          increase(crane_undos_failed_total[30m]) > 0 or crane_undos_failed_total > 0
+          and on (job, instance) time() - process_start_time_seconds < 1800
         for: 1m
         labels: { severity: warning }
         annotations:
@@ -302,12 +310,17 @@ groups:
           command: "crane tools show {{ $labels.tool }} --server http://{{ $labels.instance }}"
           runbook_url: "docs/alerts.md#cranetaskshavenoworker"
 
+      # The series of a tool begins with its declaration, so its first sample can be above 0 too.
       - alert: CraneTasksAreLost
-        expr: increase(crane_tasks_total{outcome="lost"}[5m]) > 0
-        for: 10m
+        expr: >-
+          increase(crane_tasks_total{outcome="lost"}[5m]) > 0
+          or (crane_tasks_total{outcome="lost"} > 0
+          and on (job, instance) time() - process_start_time_seconds < 300)
+          or ((crane_tasks_total{outcome="lost"} > 0 unless crane_tasks_total offset 5m)
+          and on (job, instance) up offset 5m == 1)
         labels: { severity: warning }
         annotations:
-          summary: "workers keep losing tasks of {{ $labels.tool }} on {{ $labels.instance }}"
+          summary: "workers have lost tasks of {{ $labels.tool }} on {{ $labels.instance }}"
           description: "Workers die, or are silent for longer than their lease."
           command: "crane tools show {{ $labels.tool }} --server http://{{ $labels.instance }}"
           runbook_url: "docs/alerts.md#cranetasksarelost"
@@ -370,6 +383,94 @@ groups:
           command: "journalctl --unit crane --grep hook"
           runbook_url: "docs/alerts.md#cranehooksarerefused"
 
+  # The nodes measure how long an outage has lasted, so its alert needs no `for`.
+  - name: crane-outages
+    rules:
+      - alert: CraneOutcomeIsUnknown
+        expr: >-
+          increase(crane_unknown_outcomes_total[15m]) > 0 or crane_unknown_outcomes_total > 0
+          and on (job, instance) time() - process_start_time_seconds < 900
+        labels: { severity: critical }
+        annotations:
+          summary: "a call on {{ $labels.instance }} has an unknown outcome ({{ $labels.kind }})"
+          description: "It may have had its effect. A person has to check that."
+          command: "crane runs list --unknown-outcomes"
+          runbook_url: "docs/alerts-outages.md#craneoutcomeisunknown"
+
+      - alert: CraneRunIsHeld
+        expr: max by (job) (crane_waits{kind="diverged"}) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "runs of {{ $labels.job }} are held"
+          description: "Their code does not make the calls that they have recorded."
+          command: "crane runs list --waiting-for diverged"
+          runbook_url: "docs/alerts-outages.md#cranerunisheld"
+
+      # A connection that closes at the wrong moment causes one harmless delivery, so this waits for
+      # more.
+      - alert: CraneTasksAreGivenAgain
+        expr: increase(crane_tasks_total{outcome="given_again"}[90s]) > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} keeps delivering tasks of {{ $labels.tool }} again"
+          description: "Responses to workers are lost, or workers forget their tasks."
+          command: "crane workers"
+          runbook_url: "docs/alerts-outages.md#cranetasksaregivenagain"
+
+      - alert: CraneStoreIsUnavailable
+        expr: crane_store_unavailable_seconds > 5
+        labels: { severity: critical }
+        annotations:
+          summary: "the store does not respond to {{ $labels.instance }}"
+          description: "The database or the disk is down or stalled, or the node has no quorum."
+          command: "crane health --server http://{{ $labels.instance }}"
+          runbook_url: "docs/alerts-outages.md#cranestoreisunavailable"
+
+      - alert: CraneLeaseWasLost
+        expr: >-
+          increase(crane_leases_lost_total[15m]) > 0 or crane_leases_lost_total > 0
+          and on (job, instance) time() - process_start_time_seconds < 900
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has lost its lease"
+          description: "Its runs were interrupted, and steps may have been repeated."
+          command: "journalctl --unit crane --grep lease"
+          runbook_url: "docs/alerts-outages.md#craneleasewaslost"
+
+      # Both ends must report the link, which a node that is dead or frozen does not.
+      - alert: CraneNetworkIsPartitioned
+        expr: count by (job, link) (crane_cluster_link_down_seconds > 3) > 1
+        labels: { severity: critical }
+        annotations:
+          summary: "the nodes {{ $labels.link }} are running, but cannot reach each other"
+          description: "Requests and results may not get to the owners of their runs."
+          command: "crane cluster status"
+          runbook_url: "docs/alerts-outages.md#cranenetworkispartitioned"
+
+      - alert: CraneClockIsWrong
+        expr: abs(crane_clock_offset_seconds) > 5
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "the clock of {{ $labels.instance }} is off by {{ $value | humanizeDuration }}"
+          description: "The clocks of the node's machine and of the store differ."
+          command: "timedatectl"
+          runbook_url: "docs/alerts-outages.md#craneclockiswrong"
+
+      - alert: CraneStandbyIsAsynchronous
+        expr: >-
+          max by (job) (crane_store_standbys{mode="asynchronous"}) > 0
+          unless max by (job) (crane_store_standbys{mode="synchronous"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "the database of {{ $labels.job }} has only asynchronous standbys"
+          description: "A failover can lose runs, and repeat calls that are at most once."
+          command: "crane check"
+          runbook_url: "docs/alerts-outages.md#cranestandbyisasynchronous"
+
   - name: crane-cluster
     rules:
       # Compares what each node sees with what others see, and with the nodes that respond to
@@ -388,12 +489,14 @@ groups:
           command: "crane cluster status"
           runbook_url: "docs/alerts.md#cranenodesdonotseeeachother"
 
-      # A node outside of a cluster has no shards to own.
+      # A node measures the time only once it has joined; the last condition covers a cluster in
+      # which none can. A node outside of a cluster has no shards to own.
       - alert: CraneShardsAreUnowned
         expr: >-
-          sum by (job) (crane_shards_owned) < 512 and sum by (job)
-          (max_over_time(crane_shards_owned[1h])) > 0
-        for: 1m
+          sum by (job) (crane_shards_owned) < 512
+          and (max by (job) (crane_shards_unowned_seconds) > 10
+          or sum by (job) (max_over_time(crane_shards_owned[1m])) == 0
+          and sum by (job) (max_over_time(crane_shards_owned[1h])) > 0)
         labels: { severity: critical }
         annotations:
           summary: "only {{ $value }} of 512 shards have an owner"
@@ -442,7 +545,7 @@ groups:
         expr: >-
           max by (job) (crane_replication_has_leader) == 0
           and max by (job) (crane_replication_term) > 0
-        for: 30s
+          and max by (job) (crane_store_unavailable_seconds) > 5
         labels: { severity: critical }
         annotations:
           summary: "the nodes of {{ $labels.job }} have no leader"

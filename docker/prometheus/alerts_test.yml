@@ -248,6 +248,8 @@ tests:
         values: "0+1x200"
       - series: 'crane_runs_rejected_total{job="crane",instance="a",reason="disk_reserve"}'
         values: "0+1x200"
+      - series: 'crane_store_errors_total{job="crane",instance="a",op="renew"}'
+        values: "0x20 1x200"
       - series: 'crane_store_errors_total{job="crane",instance="a",op="journal_space"}'
         values: "0x20 1x200"
     alert_rule_test:
@@ -351,7 +353,7 @@ tests:
               command: "journalctl --unit crane --lines 50"
               runbook_url: "docs/alerts.md#cranerestartsagainandagain"
 
-  - name: tasks without a worker and tasks that keep being lost, but not busy workers or one crash
+  - name: tasks without a worker and lost tasks, but not busy workers or an earlier crash
     interval: 1m
     input_series:
       - series: 'crane_tasks_waiting{job="crane",instance="a",tool="bad"}'
@@ -365,7 +367,7 @@ tests:
       - series: 'crane_tasks_total{instance="a",tool="bad",outcome="lost"}'
         values: "0+1x20"
       - series: 'crane_tasks_total{instance="a",tool="good",outcome="lost"}'
-        values: "0x10 8x10"
+        values: "0x4 8x16"
     alert_rule_test:
       - alertname: CraneTasksHaveNoWorker
         eval_time: 2m
@@ -381,7 +383,7 @@ tests:
         exp_alerts:
           - exp_labels: { instance: a, tool: bad, outcome: lost, severity: warning }
             exp_annotations:
-              summary: "workers keep losing tasks of bad on a"
+              summary: "workers have lost tasks of bad on a"
               description: "Workers die, or are silent for longer than their lease."
               command: "crane tools show bad --server http://a"
               runbook_url: "docs/alerts.md#cranetasksarelost"
@@ -587,6 +589,8 @@ tests:
         values: "1x3 0 1x34 0x20 1x20"
       - series: 'crane_replication_has_leader{job="crane",instance="b"}'
         values: "1x3 0 1x5 0x49 1x20"
+      - series: 'crane_store_unavailable_seconds{job="crane",instance="b"}'
+        values: "0x3 0.5 0x5 0+15x49 0x20"
     alert_rule_test:
       - { alertname: CraneStoreHasNoLeader, eval_time: 1m, exp_alerts: [] }
       - { alertname: CraneStoreHasNoLeader, eval_time: 6m, exp_alerts: [] }
@@ -834,3 +838,174 @@ tests:
               command: "journalctl --unit crane --grep hook"
               runbook_url: "docs/alerts.md#cranehooksarerefused"
       - { alertname: CraneHooksAreRefused, eval_time: 60m, exp_alerts: [] }
+
+  - name: one incident, also before the first scrape after a restart, but no old one
+    interval: 15s
+    input_series:
+      - series: 'process_start_time_seconds{job="crane",instance="a"}'
+        values: "-9000x80"
+      - series: 'process_start_time_seconds{job="crane",instance="restarted"}'
+        values: "-9000x3 50x76"
+      - series: 'process_start_time_seconds{job="crane",instance="old"}'
+        values: "-9000x80"
+      - series: 'crane_unknown_outcomes_total{job="crane",instance="a",kind="step"}'
+        values: "0x3 1x76"
+      - series: 'crane_unknown_outcomes_total{job="crane",instance="restarted",kind="step"}'
+        values: "1x80"
+      - series: 'crane_unknown_outcomes_total{job="crane",instance="old",kind="step"}'
+        values: "1x80"
+      - series: 'crane_leases_lost_total{job="crane",instance="a"}'
+        values: "0x3 1x76"
+      - series: 'crane_leases_lost_total{job="crane",instance="restarted"}'
+        values: "1x80"
+      - series: 'crane_leases_lost_total{job="crane",instance="old"}'
+        values: "1x80"
+      - series: 'crane_tasks_total{job="crane",instance="a",tool="pay",outcome="lost"}'
+        values: "0x3 1x76"
+      - series: 'crane_tasks_total{job="crane",instance="restarted",tool="pay",outcome="lost"}'
+        values: "1x80"
+      - series: 'crane_tasks_total{job="crane",instance="old",tool="pay",outcome="lost"}'
+        values: "1x80"
+      - series: 'crane_actor_failures_total{job="crane",instance="a",kind="task"}'
+        values: "0x3 1x76"
+      - series: 'crane_actor_failures_total{job="crane",instance="restarted",kind="task"}'
+        values: "1x80"
+      - series: 'crane_actor_failures_total{job="crane",instance="old",kind="task"}'
+        values: "1x80"
+    alert_rule_test:
+      - { alertname: CraneOutcomeIsUnknown, eval_time: 30s, exp_alerts: [] }
+      - { alertname: CraneOutcomeIsUnknown, eval_time: 17m, exp_alerts: [] }
+      - { alertname: CraneLeaseWasLost, eval_time: 30s, exp_alerts: [] }
+      - { alertname: CraneLeaseWasLost, eval_time: 17m, exp_alerts: [] }
+      - { alertname: CraneTasksAreLost, eval_time: 30s, exp_alerts: [] }
+      - { alertname: CraneTasksAreLost, eval_time: 17m, exp_alerts: [] }
+      - { alertname: CraneActorsFail, eval_time: 30s, exp_alerts: [] }
+      - { alertname: CraneActorsFail, eval_time: 17m, exp_alerts: [] }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="CraneOutcomeIsUnknown",alertstate="firing"})
+        eval_time: 1m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+          - { labels: '{instance="restarted"}', value: 1 }
+      - expr: count by (instance) (ALERTS{alertname="CraneLeaseWasLost",alertstate="firing"})
+        eval_time: 1m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+          - { labels: '{instance="restarted"}', value: 1 }
+      - expr: count by (instance) (ALERTS{alertname="CraneTasksAreLost",alertstate="firing"})
+        eval_time: 1m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+          - { labels: '{instance="restarted"}', value: 1 }
+      - expr: count by (instance) (ALERTS{alertname="CraneActorsFail",alertstate="firing"})
+        eval_time: 1m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+          - { labels: '{instance="restarted"}', value: 1 }
+
+  - name: a new tool loses its first task, and tasks are given again once or for minutes
+    interval: 15s
+    input_series:
+      - series: 'up{job="crane",instance="a"}'
+        values: "1x50"
+      - series: 'crane_tasks_total{job="crane",instance="a",tool="new",outcome="lost"}'
+        values: "_x24 1x26"
+      - series: 'crane_tasks_total{job="crane",instance="a",tool="once",outcome="given_again"}'
+        values: "0 1x49"
+      - series: 'crane_tasks_total{job="crane",instance="a",tool="often",outcome="given_again"}'
+        values: "0+4x20 80x29"
+    alert_rule_test:
+      - { alertname: CraneTasksAreLost, eval_time: 12m, exp_alerts: [] }
+      - { alertname: CraneTasksAreGivenAgain, eval_time: 1m, exp_alerts: [] }
+      - { alertname: CraneTasksAreGivenAgain, eval_time: 8m, exp_alerts: [] }
+    promql_expr_test:
+      - expr: count by (tool) (ALERTS{alertname="CraneTasksAreLost",alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - { labels: '{tool="new"}', value: 1 }
+      - expr: count by (tool) (ALERTS{alertname="CraneTasksAreGivenAgain",alertstate="firing"})
+        eval_time: 150s
+        exp_samples:
+          - { labels: '{tool="often"}', value: 1 }
+
+  - name: a slow probe during a takeover, and then an outage of the store
+    interval: 15s
+    input_series:
+      - series: 'crane_store_unavailable_seconds{job="crane",instance="a"}'
+        values: "0 0.5 0 0.5 15 0"
+      - series: 'crane_shards_owned{job="crane",instance="a"}'
+        values: "256 256 512 0 0 512"
+      - series: 'crane_shards_unowned_seconds{job="crane",instance="a"}'
+        values: "0 4 0 1 16 0"
+    alert_rule_test:
+      - { alertname: CraneStoreIsUnavailable, eval_time: 15s, exp_alerts: [] }
+      - { alertname: CraneStoreIsUnavailable, eval_time: 75s, exp_alerts: [] }
+      - { alertname: CraneShardsAreUnowned, eval_time: 15s, exp_alerts: [] }
+      - { alertname: CraneShardsAreUnowned, eval_time: 75s, exp_alerts: [] }
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="CraneStoreIsUnavailable",alertstate="firing"})
+        eval_time: 1m
+        exp_samples:
+          - { labels: '{job="crane"}', value: 1 }
+      - expr: count by (job) (ALERTS{alertname="CraneShardsAreUnowned",alertstate="firing"})
+        eval_time: 1m
+        exp_samples:
+          - { labels: '{job="crane"}', value: 1 }
+
+  - name: a dead node is no partition, and a partition leaves no shard unowned
+    interval: 15s
+    input_series:
+      - series: 'crane_cluster_link_down_seconds{job="crane",instance="a",link="a/c"}'
+        values: "0+15x5"
+      - series: 'crane_cluster_link_down_seconds{job="crane",instance="b",link="b/c"}'
+        values: "0+15x5"
+      - series: 'crane_cluster_link_down_seconds{job="crane",instance="a",link="a/b"}'
+        values: "0x3 9 0"
+      - series: 'crane_cluster_link_down_seconds{job="crane",instance="b",link="a/b"}'
+        values: "0x3 9 0"
+      - series: 'crane_shards_owned{job="crane",instance="a"}'
+        values: "256x5"
+      - series: 'crane_shards_owned{job="crane",instance="b"}'
+        values: "256x5"
+      - series: 'crane_shards_unowned_seconds{job="crane",instance="a"}'
+        values: "0x3 12 0"
+    alert_rule_test:
+      - { alertname: CraneNetworkIsPartitioned, eval_time: 45s, exp_alerts: [] }
+      - { alertname: CraneNetworkIsPartitioned, eval_time: 75s, exp_alerts: [] }
+      - { alertname: CraneShardsAreUnowned, eval_time: 1m, exp_alerts: [] }
+    promql_expr_test:
+      - expr: count by (link) (ALERTS{alertname="CraneNetworkIsPartitioned",alertstate="firing"})
+        eval_time: 1m
+        exp_samples:
+          - { labels: '{link="a/b"}', value: 1 }
+
+  - name: one held run, a clock that is behind, and the loss of the synchronous standby
+    interval: 15s
+    input_series:
+      - series: 'crane_waits{job="crane",instance="a",kind="diverged"}'
+        values: "0 1x10 0x10"
+      - series: 'crane_clock_offset_seconds{job="crane",instance="a"}'
+        values: "-7200x12 0x10"
+      - series: 'crane_clock_offset_seconds{job="crane",instance="b"}'
+        values: "0.3x22"
+      - series: 'crane_store_standbys{job="crane",instance="a",mode="asynchronous"}'
+        values: "1x50"
+      - series: 'crane_store_standbys{job="crane",instance="a",mode="synchronous"}'
+        values: "1x24 0x25"
+    alert_rule_test:
+      - { alertname: CraneRunIsHeld, eval_time: 4m, exp_alerts: [] }
+      - { alertname: CraneClockIsWrong, eval_time: 4m, exp_alerts: [] }
+      - { alertname: CraneStandbyIsAsynchronous, eval_time: 6m, exp_alerts: [] }
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="CraneRunIsHeld",alertstate="firing"})
+        eval_time: 2m
+        exp_samples:
+          - { labels: '{job="crane"}', value: 1 }
+      - expr: count by (instance) (ALERTS{alertname="CraneClockIsWrong",alertstate="firing"})
+        eval_time: 3m
+        exp_samples:
+          - { labels: '{instance="a"}', value: 1 }
+      - expr: count by (job) (ALERTS{alertname="CraneStandbyIsAsynchronous",alertstate="firing"})
+        eval_time: 12m
+        exp_samples:
+          - { labels: '{job="crane"}', value: 1 }
