@@ -14,10 +14,12 @@ from .ports import reserve_port
 from .postgres import Postgres
 from .process import Process
 from .programs import ROOT, program, run_crane, token_hash, tool
+from .relay import Relay
 from .waiting import PATIENCE, eventually
 from .web_client import Received, bearer, fetch
 from .web_server import Request, Response, Server
 from .wires import Call, Reply, Usage
+from .workers import python_worker
 
 __all__ = [
     "PATIENCE",
@@ -28,6 +30,7 @@ __all__ = [
     "Postgres",
     "Process",
     "Received",
+    "Relay",
     "Reply",
     "Request",
     "Response",
@@ -39,6 +42,7 @@ __all__ = [
     "fetch",
     "members",
     "program",
+    "python_worker",
     "reserve_port",
     "run_crane",
     "token_hash",

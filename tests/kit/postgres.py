@@ -5,7 +5,8 @@ import pwd
 import signal
 import subprocess
 import tempfile
-from contextlib import ExitStack
+from collections.abc import Generator
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from urllib.parse import quote
 
@@ -24,7 +25,7 @@ class Postgres:
     """A running server at `url`, on loopback or on a Unix socket, with temporary data below `parent`.
 
     Only a `durable` one syncs its commits, as a benchmark needs. In tests only processes crash, so syncs would add
-    nothing but the delays of a busy disk.
+    nothing but the delays of a busy disk. With `standby_of`, it is a copy that follows that server.
     """
 
     def __init__(
@@ -35,8 +36,11 @@ class Postgres:
         superuser: str = "crane",
         on_socket: bool = False,
         port: int | None = None,
+        standby_of: "Postgres | None" = None,
     ) -> None:
         self.programs = _programs()
+        self.variables: dict[str, str] = {}
+        """The environment of its next start."""
         # PostgreSQL refuses to run as root.
         self._user = os.geteuid() or pwd.getpwnam("nobody").pw_uid
         with ExitStack() as stack:
@@ -49,7 +53,10 @@ class Postgres:
             """Its lines for crane.toml, which must stand before any table."""
             self._options = ["-h", "", "-k", folder] if on_socket else ["-h", "127.0.0.1", "-k", ""]
             self._options += ["-p", str(self.port), *([] if durable else ["-F"])]
-            self._spawn("initdb", "-U", superuser, "-A", "trust", "-E", "UTF8", "--no-locale", "--no-sync")
+            if standby_of:
+                self._spawn("pg_basebackup", "-d", standby_of.url, "-R", "--checkpoint=fast", "--no-sync")
+            else:
+                self._spawn("initdb", "-U", superuser, "-A", "trust", "-E", "UTF8", "--no-locale", "--no-sync")
             stack.callback(self.kill)
             assert self.process.wait() == 0, self.log
             self.start()
@@ -81,7 +88,30 @@ class Postgres:
         self.process.send_signal(signal.SIGQUIT)
         self.process.wait(PATIENCE)
 
+    def sql(self, statement: str) -> str:
+        """Runs a statement as the superuser, and returns its rows as lines."""
+        command = [self.programs / "psql", "-XAt", "-d", self.url, "-c", statement]
+        return subprocess.check_output(command, text=True, timeout=PATIENCE).strip()
+
+    @contextmanager
+    def frozen(self) -> Generator[None, None, None]:
+        """Stops all its processes for a `with` block. The system still accepts connections for it."""
+
+        def send(number: int) -> None:
+            self.process.send_signal(number)
+            for child in subprocess.check_output([tool("pgrep", "procps"), "-P", str(self.process.pid)]).split():
+                with suppress(ProcessLookupError):
+                    os.kill(int(child), number)
+
+        send(signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            send(signal.SIGCONT)
+
     def _spawn(self, name: str, *arguments: str) -> None:
         command = [self.programs / name, "-D", "data", *arguments]
         with (self.folder / "log").open("ab") as log:
-            self.process = subprocess.Popen(command, cwd=self.folder, user=self._user, env={}, stdout=log, stderr=log)
+            self.process = subprocess.Popen(
+                command, cwd=self.folder, user=self._user, env=self.variables, stdout=log, stderr=log
+            )

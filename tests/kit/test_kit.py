@@ -1,10 +1,11 @@
 """The kit's own failures, on which the other tests rely."""
 
+from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 
 import pytest
 
-from kit import Node, eventually, program, tool
+from kit import Node, Relay, Response, Server, eventually, fetch, program, tool
 
 
 def test_a_wait_that_fails_shows_the_last_value_and_the_explanation() -> None:
@@ -37,3 +38,19 @@ def test_a_node_ignores_the_settings_of_the_developer(monkeypatch: pytest.Monkey
     monkeypatch.setenv("CRANE__TENANTS__LABEL", "customer")
     with Node() as node, Node(variables={"CRANE__TENANTS__LABEL": "team"}) as control:
         assert [one.api("GET", "/me").get("tenant_label") for one in (node, control)] == [None, "team"]
+
+
+def test_a_relay_fails_in_each_way_until_it_is_restored() -> None:
+    with ThreadPoolExecutor() as pool, Server(lambda _: Response()) as server, Relay(server.url) as relay:
+        relay.answer(Response(404))
+        assert fetch(relay.url).status == 404
+        relay.refuse()
+        with pytest.raises(ConnectionRefusedError):
+            fetch(relay.url)
+        relay.restore()
+        relay.hang()
+        held = pool.submit(fetch, relay.url)
+        assert wait([held], timeout=0.2).not_done
+        assert not server.requests
+        relay.restore()
+        assert held.result().status == 200

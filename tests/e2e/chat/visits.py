@@ -5,12 +5,10 @@ import re
 import traceback
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
 
-from kit import PATIENCE, eventually
+from kit import PATIENCE, Relay, eventually
 from model import ANSWER, REFUND
 from pages import CLIENTS, comparable
-from relay import Relay
 from shop import AGENTS
 from tiers import IS_FULL
 
@@ -40,7 +38,7 @@ class Visit:
         self.shop, self.point, self.client = shop, point, client
         story, *arguments = POINTS[point]
         self.chat = shop.chat("interview" if story is interview else agent)
-        self.relay = stack.enter_context(closing(Relay(urls or [shop.server.url])))
+        self.relay = stack.enter_context(Relay(*urls or [shop.server.url]))
         # Only a message that was lost, or sent by another tab, needs /chat/messages. The stream must bring all else.
         needs_list = story is behind or ("request" in arguments and story is not after_approval)
         self.page = self.chat.page(client, **{"recipe": needs_list or "resume", **options})

@@ -31,6 +31,7 @@ KEPT = """
     error-of-worker file-of-worker model error-of-model agent chat result-of-step change-of-step error-of-step
     error-of-workflow warning child-of-workflow proxy started-by-workflow started-with-labels started-by-step
     started-by-scorer input-of-fork label-of-fork input-of-replay scored hook label-of-hook notified subscription
+    late-result
     schedule bulk task unknown-outcome comment-of-check key-of-thread state file-of-state result-of-turn error-of-turn
     turn-completed turn-interrupted turn-running turn-joined turn-waiting turn-delayed
 """.split()
@@ -93,6 +94,7 @@ class Customer:
         self.schedule()
         self.act_in_bulk()
         self.leave_an_outcome_unknown()
+        self.send_a_late_result()
         self.leave_a_task_open()
         self.fail()
 
@@ -229,6 +231,13 @@ class Customer:
             {"id": "a", "tool": "fail", "input": input, "pure": False, "delivery": "at_most_once"}, status="failed"
         )
         self.node.api("POST", f"/runs/{run}/mark-checked", {"comment": self.at("comment-of-check")})
+
+    def send_a_late_result(self) -> None:
+        send(self.node, self.name, {"id": "a", "tool": "slow", "input": {"text": ""}, "delivery": "at_most_once"})
+        poll = {"session": self.name, "tools": ["slow"], "slots": 1, "wait": "30s"}
+        [task] = eventually(lambda: self.node.api("POST", "/work", poll)["tasks"])
+        self.node.api("POST", "/work", {"release": [task["task"]]})
+        assert self.node.api("POST", f"/work/{task['task']}/late", {"output": self.at("late-result")})["kept"]
 
     def leave_a_task_open(self) -> None:
         send(self.node, self.name, {"id": "a", "tool": "slow", "input": {"text": self.at("task")}, "timeout": "1h"})

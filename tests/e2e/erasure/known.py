@@ -28,7 +28,7 @@ TABLES = {
     "crane.threads.1": "Customer.use_threads",
     "crane.tools": "shop.py",
     "crane.trials": "has only the ids of runs, after crashes",
-    "crane:erased": "Customer.run_plans, with a score",
+    "crane:erased": "Customer.run_plans, with a score; send_a_late_result",
     "crane:files:": "Customer.run_plans",
     "crane:replica": "has only the state of replication",
     "file/": "a prefix in crane.threads.1, for the ids of files",
