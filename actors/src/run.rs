@@ -375,7 +375,7 @@ impl Actor for RunActor {
             RunMsg::Leased => state.leased(),
             RunMsg::Released => state.released(),
             RunMsg::Describe(describer) => state.readers.describers.push(describer),
-            #[cfg(test)]
+            #[cfg(any(test, feature = "testing"))]
             RunMsg::Panic => panic!("asked to panic"),
         }
         state.proceed().await?;

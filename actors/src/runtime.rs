@@ -365,6 +365,18 @@ impl Runtime {
         self.services.hurry.send_replace(true);
     }
 
+    /// Lets the actor of a run panic, if this node has one.
+    #[cfg(feature = "testing")]
+    pub fn panic_run(&self, run: RunId) {
+        self.send(run, ShardMsg::Panic(Some(run)));
+    }
+
+    /// Lets the shard actor that carries a run panic.
+    #[cfg(feature = "testing")]
+    pub fn panic_shard(&self, run: RunId) {
+        self.send(run, ShardMsg::Panic(None));
+    }
+
     /// Sends something to the shard actor that carries a run.
     pub(crate) fn send(&self, run: RunId, message: ShardMsg) {
         self.shards.send(run.shard(), message);

@@ -215,9 +215,9 @@ impl Actor for RunShard {
             ShardMsg::Probe(reply) => drop(reply.send(())),
             ShardMsg::Close(shards, reply) => state.close(&shards, reply),
             ShardMsg::Interrupt => state.interrupt(),
-            #[cfg(test)]
+            #[cfg(any(test, feature = "testing"))]
             ShardMsg::Panic(None) => panic!("asked to panic"),
-            #[cfg(test)]
+            #[cfg(any(test, feature = "testing"))]
             ShardMsg::Panic(Some(run)) => state.panic_run(run),
             #[cfg(test)]
             ShardMsg::Stick(until) => drop(until.await),

@@ -20,6 +20,7 @@ mod dial;
 mod driver;
 pub mod envelope;
 mod greeting;
+mod groups;
 mod listener;
 mod peers;
 pub(crate) mod socket;
@@ -42,10 +43,6 @@ use actor::GatewayActor;
 use driver::Driver;
 use listener::Listener;
 use tls::Tls;
-
-/// Where gateways meet, in ractor's terms.
-const SCOPE: &str = "crane";
-const GROUP: &str = "gateway";
 
 /// Another node to be connected with, as gossip knows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -144,7 +141,7 @@ impl Gateway {
         let (actor, actor_ends) = GatewayActor::spawn(None, GatewayActor, dispatch)
             .await
             .map_err(spawn)?;
-        ractor::pg::join_scoped(SCOPE.into(), GROUP.into(), vec![actor.get_cell()]);
+        groups::join(&actor.get_cell(), &options.node, &options.boot);
         // No secret: a node whose connection comes this far has proved that it knows one (`greeting`).
         let cookie = options.cluster.clone();
         let server = ractor_cluster::NodeServer::new(

@@ -19,6 +19,7 @@ pub mod gateway;
 pub mod gossip;
 pub mod leases;
 pub mod metrics;
+pub mod network;
 pub mod ownership;
 pub mod ports;
 pub mod secret;

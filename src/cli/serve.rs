@@ -23,7 +23,6 @@ use crane_store::replicated::REMOVED;
 use crane_store::replicated::Replication;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::task::JoinSet;
-use tokio::time::Instant;
 
 use super::config::warn;
 use super::endpoint::{self, LocalEndpoint};
@@ -33,7 +32,7 @@ use super::place::Service;
 use super::supervised::{SupervisedWorkers, WorkOptions};
 use crate::config::{Config, Loaded, Purpose};
 use crate::life::{Life, Phase};
-use crate::node::{Node, OpenError};
+use crate::node::{Node, OpenError, Stop};
 use crate::server::tls::Tls;
 use crate::server::{self, Server, systemd};
 use crate::{metrics, output, telemetry};
@@ -119,7 +118,6 @@ pub(super) async fn run(arguments: Arguments, log: Option<String>) -> Result<u8,
     let stopped = tokio::select! {
         stopped = attend(&node, &workers, config, &life, &mut interrupt, &mut serving) => stopped,
         // These never end.
-        () = node.runtime().keep_schedules() => Ok(0),
         () = reload(tls, hangups) => Ok(0),
         () = watch(&node) => Ok(0),
     };
@@ -273,79 +271,46 @@ async fn attend(
     interrupt: &mut Interrupt,
     serving: &mut JoinSet<()>,
 ) -> Result<u8, Failure> {
-    let cut_off = tokio::select! {
-        () = interrupt.next() => None,
-        () = life.reached(Phase::Leaving) => None,
-        reason = cut_off(node) => Some(reason),
-        reason = node.runtime().failed() => return Err(store_stopped(&reason)),
-        _ = serving.join_next() => return Err(Failure::failed("the listener stopped unexpectedly")),
-    };
-    if let Some(reason) = &cut_off {
-        output::note(&format!("cut off from the cluster: {reason}"));
-    }
-    let stopped = tokio::select! {
-        stopped = stop(node, workers, config, life, serving) => stopped?,
-        // Everything acknowledged is durable, also without an orderly close.
-        () = interrupt.next() => return Err(Failure::Interrupted),
-    };
-    match cut_off {
-        Some(reason) => Err(Failure::failed(reason)),
-        None => Ok(stopped),
-    }
-}
-
-/// Waits until other nodes cannot reach this one any more, for good, and returns the reason.
-async fn cut_off(node: &Node) -> String {
-    match node.cluster() {
-        Some(cluster) => cluster.failed().await,
-        None => std::future::pending().await,
-    }
-}
-
-/// Closes everything in order. Requests that arrived in time get their response: a node of a cluster can
-/// forward them until its own connections have ended.
-async fn stop(
-    node: &Node,
-    workers: &SupervisedWorkers,
-    config: &Config,
-    life: &Life,
-    serving: &mut JoinSet<()>,
-) -> Result<u8, Failure> {
     let grace = config.node.drain_timeout;
-    let wait = output::duration(grace);
-    let Some(cluster) = node.cluster() else {
-        life.advance(Phase::Draining);
-        systemd::stopping("waiting for running steps");
-        output::note(&format!(
-            "waiting up to {wait} for running steps; press Ctrl-C again to stop now"
-        ));
-        // Workers first: the node has to record their last results.
-        let begun = Instant::now();
+    let stop_workers = Box::pin(async {
+        announce_stop(node, grace);
         workers.stop(grace).await;
-        node.close(grace.saturating_sub(begun.elapsed())).await?;
-        life.advance(Phase::Closing);
+    });
+    let connections = Box::pin(async {
         serving.join_next().await;
-        return Ok(0);
+    });
+    let interrupted_again = async {
+        tokio::select! {
+            () = interrupt.next() => life.advance(Phase::Leaving),
+            () = life.reached(Phase::Leaving) => {}
+        }
+        interrupt.next().await;
     };
-    life.advance(Phase::Leaving);
-    systemd::stopping("other nodes take over");
-    output::note(&format!(
-        "leaving the cluster, waiting up to {wait} for running steps; press Ctrl-C again to stop now"
-    ));
-    tokio::join!(cluster.hand_over(), workers.stop(grace));
-    node.let_go().await;
-    life.advance(Phase::Closing);
-    serving.join_next().await;
-    cluster.leave().await;
-    // Steps that still run had the whole drain timeout already. The store is closed last: a replicated
-    // one counts toward the majority until then.
-    match node.close(Duration::ZERO).await {
-        Err(error @ crane_store::Error::Fatal(_)) => return Err(error.into()),
-        // Other nodes own its shards by now, or will when its lease has run out.
-        Err(error) => tracing::warn!(%error, "left while the store was unavailable"),
-        Ok(()) => {}
+    let stopped = tokio::select! {
+        stopped = node.attend(life, grace, stop_workers, connections) => stopped,
+        // Everything acknowledged is durable, also without an orderly close.
+        () = interrupted_again => return Err(Failure::Interrupted),
+    };
+    match stopped {
+        Ok(()) => Ok(0),
+        Err(Stop::Failed(reason)) => Err(store_stopped(&reason)),
+        Err(Stop::CutOff(reason)) => Err(Failure::failed(reason)),
+        Err(Stop::Deaf) => Err(Failure::failed("the listener stopped unexpectedly")),
+        Err(Stop::Closing(error)) => Err(error.into()),
     }
-    Ok(0)
+}
+
+/// Tells the terminal and the service manager that the node stops.
+fn announce_stop(node: &Node, grace: Duration) {
+    let (status, leaving) = match node.cluster() {
+        Some(_) => ("other nodes take over", "leaving the cluster, "),
+        None => ("waiting for running steps", ""),
+    };
+    systemd::stopping(status);
+    let wait = output::duration(grace);
+    output::note(&format!(
+        "{leaving}waiting up to {wait} for running steps; press Ctrl-C again to stop now"
+    ));
 }
 
 /// Receives SIGHUP, with which a service manager asks for a reload. A node without certificates in a

@@ -48,7 +48,7 @@ pub(crate) enum RunMsg {
     /// Tell how the run stands, once that is durable.
     Describe(Viewer),
     /// Panic, for tests of supervision.
-    #[cfg(test)]
+    #[cfg(any(test, feature = "testing"))]
     Panic,
 }
 

@@ -152,7 +152,7 @@ pub(crate) enum ShardMsg {
     /// Cut off the steps that still run in shards where it is time for that.
     Interrupt,
     /// Panic, for tests of supervision.
-    #[cfg(test)]
+    #[cfg(any(test, feature = "testing"))]
     Panic(Option<RunId>),
     /// Be stuck until the other end is dropped, for tests of probes.
     #[cfg(test)]

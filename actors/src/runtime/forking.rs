@@ -12,6 +12,7 @@ use serde_json::{Map, Value};
 use super::Runtime;
 use crate::jobs::bulk;
 use crate::mail::submit::{Derived, ForkGuard, Request, SubmitError, read_to_submit};
+use crate::support::background::blocking;
 use crate::support::error::finding;
 use crate::triggers::source::{Source, invalid_from};
 use crate::triggers::submit::{self, Checker};
@@ -150,7 +151,7 @@ impl Runtime {
             self.forks.clone().acquire_owned().await,
         );
         // All turns of a run, without a pause.
-        let preview = tokio::task::spawn_blocking(move || {
+        let preview = blocking(move || {
             let _permit = permit;
             let catalog: Arc<dyn ToolCatalog + Send + Sync> = services.tools.current();
             Preview::of(
@@ -161,7 +162,7 @@ impl Runtime {
                 &services.limits,
             )
         });
-        preview.await.map_err(|_| SubmitError::Stopping)
+        preview.await.ok_or(SubmitError::Stopping)
     }
 }
 

@@ -304,7 +304,7 @@ impl ShardState {
         }
     }
 
-    #[cfg(test)]
+    #[cfg(any(test, feature = "testing"))]
     pub(super) fn panic_run(&self, run: RunId) {
         if let Some(Slot::Active(actor, _)) = self.runs.get(&run) {
             actor.send(RunMsg::Panic);

@@ -60,6 +60,21 @@ pub(crate) fn failures() -> Counter {
 pub(crate) fn fail_point(_name: &'static str) {
     #[cfg(test)]
     faults::panic_if_armed(_name);
+    #[cfg(feature = "testing")]
+    if let Some(machine) = crane_system::testing::replacement() {
+        machine.fail_point(_name);
+    }
+}
+
+/// Lets the simulation make a task panic at any of its awaits.
+#[cfg(feature = "testing")]
+fn with_fail_points(name: &'static str, mut work: BoxFuture<'_, ()>) -> impl Future<Output = ()> {
+    std::future::poll_fn(move |context| {
+        if let Some(machine) = crane_system::testing::replacement() {
+            machine.fail_point(name);
+        }
+        work.poll_unpin(context)
+    })
 }
 
 /// The restarts of one task. Use it in place of [`supervised`] if the task has a state that must outlive a panic.
@@ -88,6 +103,8 @@ impl Supervisor {
 
     /// Runs `work`, and returns whether it has panicked.
     pub async fn run(&mut self, work: BoxFuture<'_, ()>) -> bool {
+        #[cfg(feature = "testing")]
+        let work = with_fail_points(self.name, work);
         let begun = Instant::now();
         let has_panicked = AssertUnwindSafe(work).catch_unwind().await.is_err();
         if begun.elapsed() >= STEADY {

@@ -21,6 +21,7 @@ use crate::models::proxy::messages::{AnsweredBy, ProxyCall, ProxySender, Refusal
 use crate::models::proxy::order::Arrival;
 use crate::models::proxy::relay::relay;
 use crate::ports::wires::{ParsedRequest, ProxyRequest};
+use crate::support::background::blocking;
 use crate::support::memory::is_large;
 use crate::tools::tasks::token::TaskId;
 use crate::triggers::services::Services;
@@ -234,9 +235,7 @@ async fn parse(
     let (services, size) = (services.clone(), request.body.len());
     let read = move || read(&services, run, request, origin.as_deref(), &caller);
     match is_large(size) {
-        true => tokio::task::spawn_blocking(read)
-            .await
-            .map_err(|_| RefusalKind::Unavailable)?,
+        true => blocking(read).await.ok_or(RefusalKind::Unavailable)?,
         false => read(),
     }
 }

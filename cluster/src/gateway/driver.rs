@@ -9,7 +9,6 @@ use crane_core::{NodeName, limits};
 use ractor::{ActorId, ActorRef};
 use ractor_cluster::node::NodeServerSessionInformation as Session;
 use ractor_cluster::{NetworkStream, NodeEventSubscription, NodeServerMessage, NodeSessionMessage};
-use tokio::net::TcpStream;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -20,7 +19,8 @@ use super::dial::Dialer;
 use super::listener::Listener;
 use super::peers::{Link, Peers};
 use super::socket::Papers;
-use super::{Error, GROUP, Options, Refused, SCOPE, Wanted, socket};
+use super::{Error, Options, Refused, Wanted, groups, socket};
+use crate::network::Stream;
 use crate::ownership::protocol::Elapsed;
 
 /// How often the driver checks what is due.
@@ -216,12 +216,12 @@ impl Driver {
         }
     }
 
-    async fn accepted(&mut self, accepted: std::io::Result<TcpStream>) {
+    async fn accepted(&mut self, accepted: std::io::Result<Stream>) {
         match accepted {
             Ok(stream) => {
                 let papers = self.papers.clone();
                 self.made
-                    .spawn(async move { Made::Welcomed(socket::welcome(stream, &papers).await) });
+                    .spawn(async move { Made::Welcomed(socket::answer(stream, &papers).await) });
             }
             Err(error) => {
                 warn!(%error, "the gateway cannot accept connections at the moment");
@@ -302,12 +302,7 @@ impl Driver {
             session.actor.stop(Some("gossip has lost the node".into()));
             return;
         }
-        // A session's actors are known by the number that this node has given to it.
-        let members = ractor::pg::get_scoped_members(&SCOPE.into(), &GROUP.into());
-        let gateway = members.into_iter().find(|member| {
-            matches!(member.get_id(), ActorId::Remote { node_id, .. } if node_id == session.node_id)
-        });
-        let Some(gateway) = gateway else {
+        let Some(gateway) = groups::gateway_of(session, &node, &boot) else {
             warn!(%node, "a node has no gateway");
             session.actor.stop(None);
             return;

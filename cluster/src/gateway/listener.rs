@@ -3,14 +3,15 @@
 use std::io;
 use std::net::SocketAddr;
 
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 
 use super::Options;
+use crate::network::{self, Acceptor, Stream};
 
 pub(super) enum Listener {
     /// The gateway has the port for itself.
-    Own(TcpListener),
+    Own(Box<dyn Acceptor>),
     /// The replicated store listens, and passes on the connections that are not its own.
     Passed(mpsc::Receiver<std::net::TcpStream>),
 }
@@ -21,17 +22,16 @@ impl Listener {
         if let Some(streams) = &options.listener {
             return Ok((Self::Passed(streams.attach_gateway()), streams.address()));
         }
-        let listener = TcpListener::bind(options.listen).await?;
-        let address = listener.local_addr()?;
+        let (listener, address) = network::current().listen(options.listen).await?;
         Ok((Self::Own(listener), address))
     }
 
     /// The next connection. Cancel safe.
-    pub(super) async fn accept(&mut self) -> io::Result<TcpStream> {
+    pub(super) async fn accept(&mut self) -> io::Result<Stream> {
         match self {
-            Self::Own(listener) => Ok(listener.accept().await?.0),
+            Self::Own(listener) => listener.next().await,
             Self::Passed(passed) => match passed.recv().await {
-                Some(stream) => TcpStream::from_std(stream),
+                Some(stream) => TcpStream::from_std(stream).map(Stream::Tcp),
                 // A newer gateway receives the connections.
                 None => std::future::pending().await,
             },

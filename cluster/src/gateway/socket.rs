@@ -10,6 +10,7 @@ use tokio::time::timeout;
 
 use super::greeting::{Key, Side, greet};
 use super::tls::Tls;
+use crate::network::{self, Stream};
 
 /// How long bytes may stay unacknowledged before the connection is given up (RFC 5482). Without it
 /// a peer that is cut off is not noticed for many minutes.
@@ -37,13 +38,45 @@ pub(crate) struct Papers {
 
 /// Finds out whether somebody listens at `address`.
 pub(super) async fn knock(address: &str) -> io::Result<()> {
-    timeout(HANDSHAKE, TcpStream::connect(address)).await??;
+    timeout(HANDSHAKE, network::current().connect(address)).await??;
     Ok(())
 }
 
 /// Connects to `address`, a host and a port, where a node of the cluster is.
 pub(super) async fn dial(address: &str, papers: &Papers) -> io::Result<NetworkStream> {
-    introduce(connect(address).await?, papers).await
+    match timeout(HANDSHAKE, network::current().connect(address)).await?? {
+        Stream::Tcp(stream) => {
+            tune(&stream)?;
+            introduce(stream, papers).await
+        }
+        #[cfg(feature = "testing")]
+        Stream::Memory(stream) => in_memory(stream, Side::Dials, papers).await,
+    }
+}
+
+/// Does the handshake of a connection that the gateway's listener has accepted.
+pub(super) async fn answer(stream: Stream, papers: &Papers) -> io::Result<NetworkStream> {
+    match stream {
+        Stream::Tcp(stream) => welcome(stream, papers).await,
+        #[cfg(feature = "testing")]
+        Stream::Memory(stream) => in_memory(stream, Side::IsDialed, papers).await,
+    }
+}
+
+#[cfg(feature = "testing")]
+async fn in_memory(
+    mut stream: tokio::io::DuplexStream,
+    side: Side,
+    papers: &Papers,
+) -> io::Result<NetworkStream> {
+    timeout(GREETING, greet(&mut stream, side, &papers.keys)).await??;
+    let (reader, writer) = tokio::io::split(stream);
+    Ok(NetworkStream::External {
+        peer_label: None,
+        local_label: None,
+        reader: Box::new(reader),
+        writer: Box::new(writer),
+    })
 }
 
 /// Opens a TCP connection to `address`, a host and a port.

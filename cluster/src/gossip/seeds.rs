@@ -7,6 +7,8 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tracing::debug;
 
+use crate::network;
+
 /// Longest time for one name.
 pub(crate) const LOOKUP: Duration = Duration::from_secs(2);
 
@@ -19,9 +21,9 @@ pub(crate) fn addresses(seeds: &[String]) -> Vec<String> {
 /// All addresses of all seeds, but `own`. All are looked up at once.
 pub(crate) async fn look_up(seeds: Vec<String>, own: SocketAddr) -> BTreeSet<SocketAddr> {
     let looked_up = seeds.iter().map(async |seed| {
-        let found = tokio::time::timeout(LOOKUP, tokio::net::lookup_host(seed.as_str())).await;
+        let found = tokio::time::timeout(LOOKUP, network::current().resolve(seed)).await;
         match found {
-            Ok(Ok(addresses)) => Some(addresses.collect::<Vec<_>>()),
+            Ok(Ok(addresses)) => Some(addresses),
             Ok(Err(error)) => {
                 debug!(%seed, %error, "a seed is not found");
                 None

@@ -9,12 +9,12 @@ use anyhow::Context as _;
 use async_trait::async_trait;
 use chitchat::transport::{Socket, Transport};
 use chitchat::{ChitchatMessage, Deserializable as _, Serializable as _};
-use tokio::net::UdpSocket;
 use tokio::time::Instant;
 use tracing::{debug, warn};
 
 use super::seal::{DATAGRAM_BYTES, Dropped, OVERHEAD, Seal};
 use crate::metrics::GossipMetrics;
+use crate::network::{self, Datagrams};
 
 /// How often at most a warning is logged about datagrams of nodes that do not belong to the cluster.
 const SAID: Duration = Duration::from_secs(60);
@@ -31,7 +31,7 @@ impl Transport for SealedTransport {
     async fn open(&self, listen: SocketAddr) -> anyhow::Result<Box<dyn Socket>> {
         let mut sender = [0; 12];
         getrandom::fill(&mut sender).context("the system gives no random numbers")?;
-        let socket = UdpSocket::bind(listen).await;
+        let socket = network::current().bind(listen).await;
         let socket = socket.with_context(|| format!("cannot listen on {listen}/udp for gossip"))?;
         Ok(Box::new(SealedSocket {
             socket,
@@ -44,7 +44,7 @@ impl Transport for SealedTransport {
 }
 
 struct SealedSocket {
-    socket: UdpSocket,
+    socket: Box<dyn Datagrams>,
     seal: Seal,
     buffer: Vec<u8>,
     metrics: Arc<GossipMetrics>,
@@ -100,7 +100,7 @@ impl Socket for SealedSocket {
             .context("there is no key for gossip")?;
         self.metrics.sent.increment(datagram.len() as u64);
         // A peer that is not reachable at the moment must not end gossip.
-        if let Err(error) = self.socket.send_to(&datagram, to).await {
+        if let Err(error) = self.socket.send(&datagram, to).await {
             debug!(%error, %to, "gossip was not sent");
         }
         Ok(())
@@ -108,7 +108,7 @@ impl Socket for SealedSocket {
 
     async fn recv(&mut self) -> anyhow::Result<(SocketAddr, ChitchatMessage)> {
         loop {
-            let (length, from) = match self.socket.recv_from(&mut self.buffer).await {
+            let (length, from) = match self.socket.receive(&mut self.buffer).await {
                 Ok(received) => received,
                 Err(error) if is_passing(&error) => continue,
                 Err(error) => return Err(error).context("gossip cannot receive any more"),

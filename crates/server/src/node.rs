@@ -9,11 +9,13 @@
 //!
 //! This is the only place that knows all parts; what the parts do is theirs.
 
+mod equipment;
 mod error;
 mod host;
 mod mcp;
 mod publish;
 mod replicated;
+mod serving;
 mod shared;
 mod traces;
 mod unfenced;
@@ -24,7 +26,6 @@ use std::thread;
 use std::time::Duration;
 
 use crane_actors::clock::Clock;
-use crane_actors::models::ModelOptions;
 use crane_actors::runtime::StartError;
 use crane_actors::secrets::Secrets;
 use crane_actors::tools::ToolSet;
@@ -46,8 +47,11 @@ use crate::cluster::{self, Cluster, Link, Port, StoreKind};
 use crate::config::Config;
 use crate::life::Life;
 use crate::server::files;
+pub use equipment::Equipment;
 pub use error::OpenError;
 use host::Host;
+#[doc(hidden)]
+pub use serving::Stop;
 
 /// A running node.
 #[derive(Clone, Debug)]
@@ -105,9 +109,16 @@ impl Node {
                 .await
                 .map_err(|error| OpenError::Thread(error.to_string()))??;
             // Before any run is restored, so that agents find these tools.
-            let mcp = mcp::start(config).await;
-            let mut node =
-                Self::start(Arc::new(store), clock, config, mcp, Owning::All, restore).await?;
+            let equipment = Equipment::start(config).await;
+            let mut node = Self::start(
+                Arc::new(store),
+                clock,
+                config,
+                equipment,
+                Owning::All,
+                restore,
+            )
+            .await?;
             node.data = Some(config.node.data.clone());
             Ok(node)
         })
@@ -124,10 +135,10 @@ impl Node {
             let (clock, store_clock) = Clock::shared();
             // MCP servers start before the node has a lease, which could run out meanwhile.
             if let Some(postgres) = &config.store.postgres {
-                let mcp = mcp::start(config).await;
+                let equipment = Equipment::start(config).await;
                 let joined = shared::open(config, postgres, &clock, &store_clock).await?;
                 let options = cluster_options(config, &joined, None, api);
-                return Self::share(joined.store, options, clock, config, mcp).await;
+                return Self::share(joined.store, options, clock, config, equipment).await;
             }
             if !config.is_replicated() {
                 return Self::open(config, Restore::All).await;
@@ -135,13 +146,31 @@ impl Node {
             // The store comes first here: other nodes may need this one for their majority.
             let port = Port::bind(&config.cluster).await?;
             let store = replicated::open(config, &port, &clock, store_clock).await?;
-            let mcp = mcp::start(config).await;
+            let equipment = Equipment::start(config).await;
             let joined = replicated::join(&store).await?;
             let options = cluster_options(config, &joined, Some(port.streams), api);
-            let mut node = Self::share(joined.store, options, clock, config, mcp).await?;
+            let mut node = Self::share(joined.store, options, clock, config, equipment).await?;
             node.replicated = Some(store);
             node.data = Some(config.node.data.clone());
             Ok(node)
+        })
+    }
+
+    /// As [`Node::serve`], on a shared store that the caller has opened.
+    ///
+    /// # Errors
+    /// As [`Node::serve`].
+    pub fn serve_on(
+        store: Arc<dyn Leases>,
+        clock: Clock,
+        equipment: Equipment,
+        config: &Config,
+        api: String,
+    ) -> BoxFuture<'_, Result<Self, OpenError>> {
+        Box::pin(async move {
+            let joined = shared::join(store, config).await?;
+            let options = cluster_options(config, &joined, None, api);
+            Self::share(joined.store, options, clock, config, equipment).await
         })
     }
 
@@ -165,11 +194,19 @@ impl Node {
         options: cluster::Options,
         clock: Clock,
         config: &Config,
-        mcp: McpServers,
+        equipment: Equipment,
     ) -> Result<Self, OpenError> {
         let link = Arc::new(Link::default());
         let owning = Owning::Leased(host::leased(&link));
-        let node = Self::start(store.clone(), clock, config, mcp, owning, Restore::All).await?;
+        let node = Self::start(
+            store.clone(),
+            clock,
+            config,
+            equipment,
+            owning,
+            Restore::All,
+        )
+        .await?;
         let form = async |node: &mut Self| {
             let cluster = Cluster::form(options, link.clone()).await?;
             let runtime = node.runtime.clone();
@@ -240,12 +277,12 @@ impl Node {
     pub fn in_memory(config: &Config) -> BoxFuture<'_, Result<Self, OpenError>> {
         Box::pin(async move {
             let store = Arc::new(MemoryStore::new());
-            let mcp = mcp::start(config).await;
+            let equipment = Equipment::start(config).await;
             Self::start(
                 store,
                 Clock::system(),
                 config,
-                mcp,
+                equipment,
                 Owning::All,
                 Restore::None,
             )
@@ -257,19 +294,17 @@ impl Node {
         store: Arc<dyn RunStore>,
         clock: Clock,
         config: &Config,
-        mcp: McpServers,
+        equipment: Equipment,
         owning: Owning,
         restore: Restore,
     ) -> Result<Self, OpenError> {
+        let Equipment { tools, models, mcp } = equipment;
         let exporter = traces::start(config);
         let runtime = Runtime::start(Options {
             store: store.clone(),
-            tools: [crane_tools::standard(config.tools.clone()), mcp.tools()].concat(),
+            tools: [tools, mcp.tools()].concat(),
             secrets: Secrets::new(config.secrets.clone()).with_hooks(config.secret_hooks.clone()),
-            models: ModelOptions {
-                planner: config.planner.options(),
-                ..config.models.options()
-            },
+            models,
             planner: Arc::new(RulesPlanner),
             spans: exporter.clone().map(|exporter| exporter as _),
             tenant_label: config.tenant_label.clone(),

@@ -10,9 +10,11 @@
 
 mod data;
 mod files;
+#[cfg(any(test, feature = "testing"))]
+pub mod shared;
 mod worker;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -20,11 +22,10 @@ use std::sync::mpsc::{Sender, channel};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread;
 
-use crane_core::ids::SHARD_COUNT;
 use crane_core::payload::PayloadHash;
 use crane_core::run::OpenWaits;
 use crane_core::score::Score;
-use crane_core::{Epoch, Json, RunId, RunStatus, Seq, ShardId};
+use crane_core::{Json, RunId, RunStatus, Seq, ShardId};
 use futures_core::future::BoxFuture;
 use futures_core::stream::BoxStream;
 use futures_util::{FutureExt, StreamExt, future, stream};
@@ -69,16 +70,7 @@ impl fmt::Debug for MemoryStore {
 impl MemoryStore {
     /// An empty store.
     pub fn new() -> Self {
-        Self::on(Arc::new(Mutex::new(Data {
-            runs: HashMap::new(),
-            payloads: HashMap::new(),
-            chunks: HashMap::new(),
-            catalog: Catalog::default(),
-            rows: RowData::default(),
-            epochs: vec![Epoch(0); SHARD_COUNT.into()],
-            fail_next: None,
-            reserve: None,
-        })))
+        Self::on(Arc::default())
     }
 
     /// Another store on the same data, as after a restart: it works although this one was closed
@@ -113,6 +105,17 @@ impl MemoryStore {
     /// Removes every ended run, as retention does with old ones.
     pub fn retire_ended(&self) {
         self.lock().retire_ended();
+    }
+
+    /// An empty store without a thread, whose owner writes to its data directly.
+    #[cfg(any(test, feature = "testing"))]
+    fn read_only() -> Self {
+        Self {
+            data: Arc::default(),
+            queue: channel().0,
+            failed: watch::channel(None).1,
+            loads: AtomicUsize::new(0),
+        }
     }
 
     fn on(data: Arc<Mutex<Data>>) -> Self {

@@ -16,7 +16,7 @@
 //!
 //! What never lives here: sockets and secrets ([`Network`]), and the placement of shards.
 
-mod command;
+pub(crate) mod command;
 mod directory;
 mod discovery;
 mod driver;
@@ -25,7 +25,7 @@ mod links;
 mod machine;
 mod network;
 mod offline;
-mod ownership;
+pub(crate) mod ownership;
 mod protocol;
 mod session;
 mod shared;

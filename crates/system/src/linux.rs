@@ -52,7 +52,7 @@ pub fn limit_unacknowledged(socket: BorrowedFd<'_>, longest: Duration) -> io::Re
 }
 
 /// Memory of this process that is in use, in bytes; `None` where the system does not report it.
-pub fn resident_bytes() -> Option<u64> {
+pub(crate) fn resident_bytes() -> Option<u64> {
     resident(&fs::read_to_string("/proc/self/status").ok()?)
 }
 

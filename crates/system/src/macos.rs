@@ -46,7 +46,7 @@ pub fn limit_unacknowledged(socket: BorrowedFd<'_>, longest: Duration) -> io::Re
 }
 
 /// Memory of this process that is in use, which is not known here.
-pub fn resident_bytes() -> Option<u64> {
+pub(crate) fn resident_bytes() -> Option<u64> {
     None
 }
 

@@ -2,8 +2,8 @@
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 
+use crane_cluster::network;
 use crane_core::limits;
-use tokio::net::lookup_host;
 use tokio::time::Instant;
 
 use super::StartError;
@@ -58,9 +58,8 @@ fn free_port() -> std::io::Result<SocketAddr> {
 async fn resolve(name: &str, listen: SocketAddr) -> Result<SocketAddr, StartError> {
     let begun = Instant::now();
     loop {
-        let error = match lookup_host(name).await {
+        let error = match network::current().resolve(name).await {
             Ok(found) => {
-                let found: Vec<SocketAddr> = found.collect();
                 let fits = |address: &&SocketAddr| address.is_ipv4() == listen.is_ipv4();
                 match found.iter().find(fits).or(found.first()) {
                     Some(address) => return Ok(*address),

@@ -84,9 +84,10 @@ impl Link {
                 return;
             };
             let mut standing = ownership.standing();
+            let reached = async { standing.wait_for(|now| now.phase == phase).await.is_ok() };
             tokio::select! {
-                reached = standing.wait_for(|standing| standing.phase == phase) => {
-                    if reached.is_ok() {
+                is_reached = reached => {
+                    if is_reached {
                         return;
                     }
                     // That one has ended before it; the next one gets the order to drain as well.

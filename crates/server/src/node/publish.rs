@@ -12,7 +12,7 @@ use crane_cluster::gossip::Members;
 use crane_cluster::gossip::info::{Load, PeerBreaker};
 use crane_cluster::ownership::protocol::Liveness;
 use crane_core::{NodeName, Timestamp};
-use rustix::time::{ClockId, clock_gettime};
+use crane_system::processor_time;
 use tokio::time::{Instant, MissedTickBehavior};
 
 use crate::cluster::Cluster;
@@ -119,14 +119,14 @@ impl Cpu {
         let cores = thread::available_parallelism().map_or(1, usize::from);
         Self {
             at: Instant::now(),
-            used: used(),
+            used: processor_time(),
             cores: u32::try_from(cores).unwrap_or(1),
         }
     }
 
     /// Of all processors, since it was asked last.
     fn percent(&mut self) -> u32 {
-        let (at, used) = (Instant::now(), used());
+        let (at, used) = (Instant::now(), processor_time());
         let possible = (at - self.at).as_millis() * u128::from(self.cores);
         let percent = (used.saturating_sub(self.used).as_millis() * 100)
             .checked_div(possible)
@@ -134,12 +134,6 @@ impl Cpu {
         (self.at, self.used) = (at, used);
         u32::try_from(percent).unwrap_or(100).min(100)
     }
-}
-
-fn used() -> Duration {
-    let time = clock_gettime(ClockId::ProcessCPUTime);
-    let seconds = u64::try_from(time.tv_sec).unwrap_or(0);
-    Duration::new(seconds, u32::try_from(time.tv_nsec).unwrap_or(0))
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use std::time::Duration;
 use crane_actors::clock::Clock;
 use crane_core::limits;
 use crane_store::Error;
-use crane_store::leases::{Leases as _, NodeLease, StoreClock};
+use crane_store::leases::{Leases, NodeLease, StoreClock};
 use crane_store::postgres::{Options, PostgresStore};
 use tokio::time::Instant;
 
@@ -63,13 +63,18 @@ async fn try_open(
         ..Options::new(url, name, Arc::new(move || now.now()))
     };
     let store = Arc::new(PostgresStore::open(options).await?);
-    check_name(store.as_ref(), name, config.cluster.lease).await?;
+    join(store, config).await
+}
+
+/// Takes out a lease under the node's name.
+pub(super) async fn join(store: Arc<dyn Leases>, config: &Config) -> Result<Joined, OpenError> {
+    check_name(store.as_ref(), &config.node.name, config.cluster.lease).await?;
     Ok(Joined::of(store).await?)
 }
 
 /// Refuses a name that another living node has. A node that was killed a moment ago has left its
 /// lease; but nobody renews that.
-async fn check_name(store: &PostgresStore, name: &str, ttl: Duration) -> Result<(), OpenError> {
+async fn check_name(store: &dyn Leases, name: &str, ttl: Duration) -> Result<(), OpenError> {
     let before = namesakes(store, name).await?;
     if before.is_empty() {
         return Ok(());
@@ -89,7 +94,7 @@ async fn check_name(store: &PostgresStore, name: &str, ttl: Duration) -> Result<
     }
 }
 
-async fn namesakes(store: &PostgresStore, name: &str) -> Result<Vec<NodeLease>, Error> {
+async fn namesakes(store: &dyn Leases, name: &str) -> Result<Vec<NodeLease>, Error> {
     let leases = store.table().await?.leases.into_iter();
     let living =
         leases.filter(|lease| !lease.remaining.is_zero() && lease.owner.node.as_str() == name);

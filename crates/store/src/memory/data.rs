@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use crane_core::file::FileId;
+use crane_core::ids::SHARD_COUNT;
 use crane_core::payload::PayloadHash;
 use crane_core::{Epoch, Json, RunId, Seq, Timestamp};
 
@@ -29,6 +30,21 @@ pub(super) struct Data {
     pub(super) reserve: Option<(u64, u64)>,
 }
 
+impl Default for Data {
+    fn default() -> Self {
+        Self {
+            runs: HashMap::new(),
+            payloads: HashMap::new(),
+            chunks: HashMap::new(),
+            catalog: Catalog::default(),
+            rows: RowData::default(),
+            epochs: vec![Epoch(0); SHARD_COUNT.into()],
+            fail_next: None,
+            reserve: None,
+        }
+    }
+}
+
 /// The data, also after a panic of a thread that held them.
 pub(super) fn lock(data: &Mutex<Data>) -> MutexGuard<'_, Data> {
     data.lock().unwrap_or_else(PoisonError::into_inner)
@@ -38,6 +54,11 @@ impl Data {
     /// Adds events to a run, or begins it.
     pub(super) fn append(&mut self, append: &Append) -> Result<(), Error> {
         self.check_fence(append)?;
+        self.append_unfenced(append)
+    }
+
+    /// The same, whoever owns the run's shard.
+    pub(super) fn append_unfenced(&mut self, append: &Append) -> Result<(), Error> {
         let stored = self
             .catalog
             .get(append.run)
@@ -84,13 +105,19 @@ impl Data {
         self.remove(&erasure.runs);
     }
 
-    /// Removes every ended run that no row spares, and the marks of erased ones.
-    pub(super) fn retire_ended(&mut self) {
+    /// Removes those of the runs that have ended and that no row spares, and returns them.
+    pub(super) fn retire(&mut self, mut runs: Vec<RunId>) -> Vec<RunId> {
         let spared = self.rows.rows(&RowQuery::sparing());
         let spared: HashSet<RunId> = spared.iter().filter_map(Row::spared_run).collect();
-        let mut all = Vec::from_iter(self.runs.keys().copied());
-        all.retain(|run| !spared.contains(run));
-        self.remove(&Erasure::of(&self.catalog, all, Timestamp(0)).runs);
+        runs.retain(|run| !spared.contains(run));
+        let ended = Erasure::of(&self.catalog, runs, Timestamp(0)).runs;
+        self.remove(&ended);
+        ended
+    }
+
+    /// Removes every ended run that no row spares, and the marks of erased ones.
+    pub(super) fn retire_ended(&mut self) {
+        self.retire(self.runs.keys().copied().collect());
         let marks = erasure::marks(|query| self.rows.rows(query));
         let marked: Vec<RunId> = marks.into_iter().map(|(run, _)| run).collect();
         self.rows.apply(&erasure::unmark(&marked));

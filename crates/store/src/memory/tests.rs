@@ -4,7 +4,7 @@
 #![allow(clippy::unwrap_used)]
 
 use crane_core::event::Fact;
-use crane_core::{Seq, Timestamp};
+use crane_core::{Epoch, Seq, Timestamp};
 
 use super::*;
 use crate::conformance::{Open, Retire};

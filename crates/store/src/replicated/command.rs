@@ -67,7 +67,7 @@ pub(super) struct Origin {
 /// A command that is not a write. Nodes are named by their generation, and shards have their epochs beside them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Change {
+pub(crate) enum Change {
     /// Begins a new life of a node, and ends the earlier ones of its member.
     Join { node: String, ttl_ms: u64 },
     /// Takes those of the shards that have no other living owner.

@@ -15,26 +15,26 @@ const EPOCH_LEAP: u64 = 1 << 32;
 
 /// What a change has done.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Outcome {
+pub(crate) struct Outcome {
     /// The life that has begun.
-    pub(super) joined: Option<Generation>,
+    pub(crate) joined: Option<Generation>,
     /// The shards that have a new owner, in their new epochs.
-    pub(super) moved: Vec<Fence>,
+    pub(crate) moved: Vec<Fence>,
 }
 
 /// One life of a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Life {
+pub(crate) struct Life {
     node: String,
     member: u64,
     /// How long its lease lives.
-    pub(super) ttl_ms: u64,
+    pub(crate) ttl_ms: u64,
     is_dead: bool,
 }
 
 /// All lives that last or still own shards, and all shards.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Ownership {
+pub(crate) struct Ownership {
     last_generation: u64,
     lives: BTreeMap<u64, Life>,
     /// The generation of each shard's owner, and its epoch. Empty before the first reset.
@@ -43,7 +43,7 @@ pub(super) struct Ownership {
 
 impl Ownership {
     /// Makes a change that `member` has proposed, and that is an entry of `term`.
-    pub(super) fn apply(&mut self, change: &Change, member: u64, term: u64) -> Outcome {
+    pub(crate) fn apply(&mut self, change: &Change, member: u64, term: u64) -> Outcome {
         let mut outcome = Outcome::default();
         match *change {
             Change::Join { ref node, ttl_ms } => {
@@ -100,7 +100,7 @@ impl Ownership {
         outcome
     }
 
-    fn join(&mut self, node: &str, member: u64, ttl_ms: u64) -> Generation {
+    pub(crate) fn join(&mut self, node: &str, member: u64, ttl_ms: u64) -> Generation {
         let owners: BTreeSet<u64> = self.shards.iter().filter_map(|(owner, _)| *owner).collect();
         self.lives.retain(|generation, life| {
             // One process at a time has the directory of a member.
@@ -131,20 +131,20 @@ impl Ownership {
     }
 
     /// Whether a life has begun and is not declared dead.
-    pub(super) fn is_alive(&self, generation: u64) -> bool {
+    pub(crate) fn is_alive(&self, generation: u64) -> bool {
         self.lives
             .get(&generation)
             .is_some_and(|life| !life.is_dead)
     }
 
     /// The lives that are not declared dead.
-    pub(super) fn living(&self) -> impl Iterator<Item = (u64, &Life)> {
+    pub(crate) fn living(&self) -> impl Iterator<Item = (u64, &Life)> {
         let lives = self.lives.iter().filter(|(_, life)| !life.is_dead);
         lives.map(|(generation, life)| (*generation, life))
     }
 
     /// A life with the name of its node.
-    pub(super) fn owner(&self, generation: u64) -> Owner {
+    pub(crate) fn owner(&self, generation: u64) -> Owner {
         let node = self
             .lives
             .get(&generation)
@@ -156,7 +156,7 @@ impl Ownership {
     }
 
     /// The epoch in which a shard takes writes.
-    pub(super) fn epoch(&self, shard: ShardId) -> Epoch {
+    pub(crate) fn epoch(&self, shard: ShardId) -> Epoch {
         Epoch(
             self.shards
                 .get(usize::from(shard.0))
@@ -165,14 +165,14 @@ impl Ownership {
     }
 
     /// Whether a life owns a shard.
-    pub(super) fn owns(&self, generation: Generation, shard: ShardId) -> bool {
+    pub(crate) fn owns(&self, generation: Generation, shard: ShardId) -> bool {
         self.shards
             .get(usize::from(shard.0))
             .is_some_and(|(owner, _)| *owner == Some(generation.0))
     }
 
     /// The rows of all shards.
-    pub(super) fn rows(&self) -> Vec<ShardRow> {
+    pub(crate) fn rows(&self) -> Vec<ShardRow> {
         let row = |(owner, epoch): &(Option<u64>, u64)| ShardRow {
             owner: owner.map(|generation| self.owner(generation)),
             epoch: Epoch(*epoch),
