@@ -1,0 +1,190 @@
+//! All runs as the database has stored them. Reading them here wakes no run, which a request could.
+//!
+//! Invariants: each journal folds to its summary, each epoch has one writer, and no epoch returns.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crane_core::{Epoch, Event, Plan, Record, Run, RunId, RunStatus, ShardId, StepIndex};
+use crane_store::{Append, codec};
+use tokio::sync::Notify;
+
+use super::{Situation, in_time};
+use crate::world::scheduler::{Process, absorb};
+use crate::world::{Global, Machine, Millis, ensure, fail, note, now};
+
+static RUNS: Global<BTreeMap<RunId, Journal>> = Global::new();
+static WRITERS: Global<BTreeMap<ShardId, (Epoch, Arc<Process>)>> = Global::new();
+/// By their text, so that each is compiled once.
+static PLANS: Global<BTreeMap<String, Arc<Plan>>> = Global::new();
+
+/// One run. It stays here when the database removes it, until its id is used again.
+pub(crate) struct Journal {
+    pub(crate) run: Run,
+    pub(crate) entries: Vec<Entry>,
+    grown: Arc<Notify>,
+}
+
+pub(crate) struct Entry {
+    pub(crate) record: Record,
+    /// When it became durable.
+    pub(crate) at: Millis,
+    pub(crate) writer: Machine,
+}
+
+impl Journal {
+    pub(crate) fn label(&self, name: &str) -> Option<&str> {
+        self.run
+            .accepted
+            .as_ref()?
+            .labels
+            .get(name)
+            .map(|value| &**value)
+    }
+
+    pub(crate) fn of_step(&self, step: StepIndex) -> impl DoubleEndedIterator<Item = &Entry> {
+        let is_own =
+            move |entry: &&Entry| entry.record.step.is_some_and(|(index, _)| index == step);
+        self.entries.iter().filter(is_own)
+    }
+
+    /// How many events have this type.
+    pub(crate) fn count(&self, event: &str) -> usize {
+        self.entries
+            .iter()
+            .filter(|entry| entry.record.event.name() == event)
+            .count()
+    }
+
+    /// The node that has written last.
+    pub(crate) fn owner(&self) -> Machine {
+        self.entries[self.entries.len() - 1].writer
+    }
+
+    fn apply(&mut self, record: Record, writer: Machine) -> String {
+        let compiled = self.run.apply_with(&record, |text| {
+            PLANS.with(|plans| {
+                if !plans.contains_key(text.as_str()) {
+                    plans.insert(text.as_str().to_owned(), Arc::new(Plan::load(text).ok()?));
+                }
+                plans.get(text.as_str()).cloned()
+            })
+        });
+        compiled.unwrap_or_else(|error| fail!(self.run.id, "does not fold: {error}"));
+        let mut line = record.event.name().to_owned();
+        if let Some((address, attempt)) = record
+            .step
+            .and_then(|(step, attempt)| Some((self.run.address(step)?, attempt)))
+        {
+            line += &format!(" {address}#{attempt}");
+        }
+        if let Event::StepFailed { error, .. } | Event::StepAttemptFailed { error, .. } =
+            &record.event
+        {
+            line += &format!(" ({})", error.message);
+        }
+        Situation::RunMoved.count_if(!self.entries.is_empty() && self.owner() != writer);
+        self.entries.push(Entry {
+            record,
+            at: now(),
+            writer,
+        });
+        line
+    }
+}
+
+/// Takes in events at the moment at which they become durable.
+pub(crate) fn appended(append: &Append, writer: &Arc<Process>) {
+    let (id, fence, node) = (append.run, append.fence, writer.machine);
+    absorb(&append.events.bytes);
+    let records = codec::decode(&append.events).unwrap_or_else(|error| fail!(id, "{error}"));
+    RUNS.with(|runs| {
+        if append.expected.0 == 0 {
+            Situation::RunQueued.count_if(append.summary.status == RunStatus::Pending);
+            runs.insert(
+                id,
+                Journal {
+                    run: Run::empty(id),
+                    entries: Vec::new(),
+                    grown: Arc::default(),
+                },
+            );
+        }
+        let journal = runs
+            .get_mut(&id)
+            .expect("a run begins with its first event");
+        let lines = Vec::from_iter(
+            records
+                .into_iter()
+                .map(|record| journal.apply(record, node)),
+        );
+        note!(
+            "{id} stored by n{node} in epoch {}: {}",
+            fence.epoch,
+            lines.join(", ")
+        );
+        let (folded, stored) = (journal.run.status(), append.summary.status);
+        ensure!(
+            folded == stored,
+            id,
+            "folds to {folded:?}, and is stored as {stored:?}"
+        );
+        journal.grown.notify_waiters();
+    });
+    let before = WRITERS.with(|writers| writers.insert(fence.shard, (fence.epoch, writer.clone())));
+    if let Some((epoch, other)) = before {
+        let is_owner = epoch < fence.epoch || epoch == fence.epoch && Arc::ptr_eq(&other, writer);
+        ensure!(
+            is_owner,
+            id,
+            "was written by a former owner, after n{} had its shard in epoch {epoch}",
+            other.machine
+        );
+    }
+}
+
+/// Looks at a run, which must be stored.
+pub(crate) fn look<T>(id: RunId, look: impl FnOnce(&Journal) -> T) -> T {
+    RUNS.with(|runs| {
+        look(
+            runs.get(&id)
+                .unwrap_or_else(|| fail!(id, "is known outside, and was never stored")),
+        )
+    })
+}
+
+/// The runs with a label.
+pub(crate) fn labeled(name: &str, value: &str) -> Vec<RunId> {
+    RUNS.with(|runs| {
+        let found = runs
+            .values()
+            .filter(|journal| journal.label(name) == Some(value));
+        found.map(|journal| journal.run.id).collect()
+    })
+}
+
+pub(crate) fn all() -> Vec<RunId> {
+    RUNS.with(|runs| runs.keys().copied().collect())
+}
+
+/// Invariant: nobody outside learns of an event before it is durable.
+pub(crate) fn require_durable(id: RunId, seq: u64) {
+    let stored = look(id, |journal| journal.run.seq.0);
+    ensure!(
+        seq <= stored,
+        id,
+        "has shown event {seq}, and only {stored} are stored"
+    );
+}
+
+/// Waits until the stored run meets a condition.
+pub(crate) async fn until(id: RunId, complaint: &str, holds: impl Fn(&Journal) -> bool + Sync) {
+    let waiting = async {
+        while let Some(grown) = look(id, |journal| {
+            (!holds(journal)).then(|| journal.grown.clone())
+        }) {
+            grown.notified().await;
+        }
+    };
+    in_time(id, complaint, waiting).await;
+}

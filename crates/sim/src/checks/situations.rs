@@ -1,0 +1,62 @@
+//! Rare situations. A batch in which one never occurs has not tested what depends on it.
+
+use std::collections::BTreeMap;
+
+use strum::{Display, VariantNames};
+
+use crate::world::Global;
+
+static COUNTS: Global<BTreeMap<Situation, u64>> = Global::new();
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Display, VariantNames)]
+#[strum(serialize_all = "snake_case")]
+pub(crate) enum Situation {
+    ActorPanicked,
+    AnswerReplayed,
+    AttemptLost,
+    BudgetExhausted,
+    CapFull,
+    ChatResumed,
+    DeliveryRepeated,
+    EffectRepeated,
+    ForkErased,
+    ForkRefused,
+    KeyReused,
+    MessageJoined,
+    OutcomeUnknown,
+    PaymentApproved,
+    PaymentOutlivedOwner,
+    PaymentUndone,
+    ResultLate,
+    ResultRefused,
+    RunHeld,
+    RunMoved,
+    RunQueued,
+    RunRetired,
+    StreamResumed,
+    TaskPanicked,
+    TwinMetFailure,
+    WriteResent,
+}
+
+impl Situation {
+    pub(crate) fn count(self) {
+        self.count_if(true);
+    }
+
+    pub(crate) fn count_if(self, occurs: bool) {
+        if occurs {
+            COUNTS.with(|counts| *counts.entry(self).or_default() += 1);
+        }
+    }
+
+    /// The situations of this seed, as `name=count`.
+    pub(crate) fn summary() -> String {
+        COUNTS.with(|counts| {
+            counts
+                .iter()
+                .map(|(name, count)| format!(" {name}={count}"))
+                .collect()
+        })
+    }
+}

@@ -1,0 +1,132 @@
+//! Requests as a patient client makes them.
+//!
+//! Invariants: no valid request gets 500 or an unexpected refusal, no response precedes its events, and an orderly restart
+//! fails no request.
+
+use crane_core::RunId;
+use futures_util::future::BoxFuture;
+use serde_json::Value;
+
+use super::http::{Broken, Request, Response};
+use crate::checks::journal;
+use crate::world::{Machine, below, ensure, fail, history, note, now, setup, sleep};
+
+/// The statuses after which a client tries again.
+const PASSING: [u16; 4] = [429, 503, 504, 507];
+
+pub(crate) struct Answer {
+    pub(crate) status: u16,
+    pub(crate) json: Value,
+    /// Whether an earlier try may have had an effect.
+    pub(crate) is_repeat: bool,
+}
+
+impl Answer {
+    pub(crate) fn run(&self) -> RunId {
+        run_id(&self.json)
+    }
+
+    pub(crate) fn is_ok(&self) -> bool {
+        self.status < 300
+    }
+}
+
+impl Request {
+    /// Tries once at a node. A passing refusal counts as [`Broken::Reset`].
+    pub(crate) fn at(&self, node: Machine) -> BoxFuture<'_, Result<Answer, Broken>> {
+        Box::pin(async move {
+            let answer = async { self.judge(node, self.open(node).await?).await }.await;
+            if let Err(broken) = answer {
+                note!("{self} at n{node} fails: {broken:?}");
+                ensure!(
+                    !setup().is_orderly || broken == Broken::Refused,
+                    self,
+                    "fails during an orderly restart"
+                );
+            }
+            answer
+        })
+    }
+
+    async fn judge(&self, node: Machine, response: Response) -> Result<Answer, Broken> {
+        let (status, text) = (response.status, response.text().await?);
+        match history::is_verbose() {
+            true => note!("{self:#} at n{node}: {status} {text}"),
+            false => note!("{self} at n{node}: {status} {text:.200}"),
+        }
+        if PASSING.contains(&status) && !self.allowed.contains(&status) {
+            return Err(Broken::Reset);
+        }
+        if status >= 300 && !self.allowed.contains(&status) {
+            let line = self.to_string();
+            let run = line.split('/').find(|part| part.parse::<RunId>().is_ok());
+            fail!(run.unwrap_or(&line), "gets {status} {text} for {self:#}");
+        }
+        let json: Value = serde_json::from_str(&text).unwrap_or_default();
+        if status < 300 && json["run_id"].is_string() {
+            journal::require_durable(run_id(&json), json["seq"].as_u64().unwrap_or(1));
+        }
+        Ok(Answer {
+            status,
+            json,
+            is_repeat: false,
+        })
+    }
+
+    /// Tries at any node until one answers.
+    pub(crate) async fn send(&self) -> Answer {
+        let mut is_repeat = false;
+        loop {
+            match self.at(setup().any_node()).await {
+                Ok(answer) => {
+                    return Answer {
+                        is_repeat,
+                        ..answer
+                    };
+                }
+                Err(broken) => is_repeat |= broken != Broken::Refused,
+            }
+            self.pause().await;
+        }
+    }
+
+    /// Tries at any node until a stream begins, or the request gets an allowed refusal.
+    pub(crate) async fn stream(&self) -> Response {
+        loop {
+            let node = setup().any_node();
+            match self.open(node).await {
+                Ok(response)
+                    if response.status < 300 || self.allowed.contains(&response.status) =>
+                {
+                    note!("{self} at n{node}: {}", response.status);
+                    return response;
+                }
+                Ok(response) => drop(self.judge(node, response).await),
+                Err(_) => {}
+            }
+            self.pause().await;
+        }
+    }
+
+    async fn pause(&self) {
+        ensure!(now() < setup().deadline(), self, "is never answered");
+        sleep(50 + below(400)).await;
+    }
+}
+
+/// The items of a list, or none.
+pub(crate) fn items(list: &Value) -> &[Value] {
+    list.as_array().map_or(&[], Vec::as_slice)
+}
+
+pub(crate) fn text(value: &Value) -> &str {
+    value
+        .as_str()
+        .unwrap_or_else(|| fail!("", "{value} is not a string"))
+}
+
+pub(crate) fn run_id(object: &Value) -> RunId {
+    text(&object["run_id"])
+        .parse()
+        .expect("it is the id of a run")
+}

@@ -1,0 +1,32 @@
+//! Retention, within seconds instead of days.
+//!
+//! Real retention outlasts every message that is under way. So a run goes only when its client is done with it, no worker
+//! holds a task of it, and nothing has held messages back for a while.
+
+use crane_core::RunId;
+
+use crate::checks::Situation;
+use crate::cluster::database::STORE;
+use crate::workers;
+use crate::world::{Global, Millis, conditions, note, now};
+
+const CALM: Millis = 1_000;
+
+static RELEASED: Global<Vec<(RunId, Millis)>> = Global::new();
+
+/// Allows retention to remove a run.
+pub(crate) fn release(run: RunId) {
+    RELEASED.with(|released| released.push((run, now())));
+}
+
+pub(crate) fn sweep() {
+    let is_due = |(run, since): &mut (RunId, Millis)| {
+        conditions::last_end().max(*since) + CALM < now() && !workers::hold(*run)
+    };
+    let due = RELEASED
+        .with(|released| Vec::from_iter(released.extract_if(.., is_due).map(|(run, _)| run)));
+    for run in STORE.retire(due) {
+        note!("{run} is removed by retention");
+        Situation::RunRetired.count();
+    }
+}

@@ -1,0 +1,38 @@
+//! A deterministic simulation of a whole cluster (docs/internals/simulation.md). Each module uses only those below it.
+//!
+//! ```text
+//!   runner      the test program: one process for each seed
+//!   scripts     the faults that seeds have found, step by step
+//!   scenario    what a seed draws, and its course
+//!   workloads   clients that check their own results
+//!   faults      what goes wrong
+//!   workers     processes that speak the workers' protocols
+//!   cluster     Crane's real nodes, their database, and the way to their routes
+//!   checks      invariants on the journal and on the effects outside
+//!   world       processes, time, chance and the network
+//! ```
+
+#[cfg(target_os = "linux")]
+mod checks;
+#[cfg(target_os = "linux")]
+mod cluster;
+#[cfg(target_os = "linux")]
+mod faults;
+#[cfg(target_os = "linux")]
+mod runner;
+#[cfg(target_os = "linux")]
+mod scenario;
+#[cfg(target_os = "linux")]
+mod scripts;
+#[cfg(target_os = "linux")]
+mod workers;
+#[cfg(target_os = "linux")]
+mod workloads;
+#[cfg(target_os = "linux")]
+mod world;
+
+#[cfg(target_os = "linux")]
+use {crane_allocator as _, runner::main};
+
+#[cfg(not(target_os = "linux"))]
+fn main() {}

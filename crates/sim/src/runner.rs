@@ -1,0 +1,26 @@
+//! The test program. Its variables ask for one seed or for a batch. Without them it runs the usual tests.
+
+mod batch;
+mod harness;
+mod options;
+mod seed;
+
+use std::process::ExitCode;
+
+use options::Options;
+
+pub(crate) fn main() -> ExitCode {
+    let options = match Options::read() {
+        Ok(options) => options,
+        Err(problem) => {
+            eprintln!("error: {problem}");
+            return ExitCode::from(2);
+        }
+    };
+    let has_passed = match (options.seed, options.seeds.clone()) {
+        (Some(number), _) => seed::play(number, options),
+        (None, Some(seeds)) => batch::run(seeds, &options),
+        (None, None) => harness::run(),
+    };
+    ExitCode::from(u8::from(!has_passed))
+}

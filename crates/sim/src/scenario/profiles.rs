@@ -1,0 +1,186 @@
+//! How a seed draws its scenario. The mixed profile finds what nobody has thought of, and each narrow one makes a few
+//! features meet often.
+
+use strum::{Display, EnumString, VariantArray};
+
+use super::{Ending, Scenario};
+use crate::faults::Fault::{self, *};
+use crate::workloads::Workload::{self, *};
+use crate::world::setup::{START, Setup};
+use crate::world::{below, one_in, pick};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Display, EnumString, VariantArray)]
+#[strum(serialize_all = "snake_case")]
+pub(crate) enum Profile {
+    Mixed,
+    Submissions,
+    Backlog,
+    Caps,
+    Outages,
+    Deployments,
+    Partitions,
+    Panics,
+    Retention,
+    Models,
+    /// Orderly restarts, which may fail no request.
+    Rolling,
+    /// The same, with calls that outlast the drain timeout.
+    Drains,
+    /// A node with a long lease is killed.
+    Takeover,
+    /// A node stays dead, or a link stays cut.
+    Degraded,
+}
+
+impl Profile {
+    /// Odd seeds are mixed, and even ones take the narrow profiles in turn.
+    pub(crate) fn of(seed: u64) -> Self {
+        let narrow = &Self::VARIANTS[1..];
+        match seed % 2 {
+            0 => narrow[(seed / 2 % narrow.len() as u64) as usize],
+            _ => Self::Mixed,
+        }
+    }
+
+    pub(crate) fn draw(self) -> Scenario {
+        let (faults, workloads) = self.features();
+        let ending = match self {
+            Self::Takeover => Ending::DeadNode,
+            Self::Degraded => pick(&[Ending::DeadNode, Ending::CutLink]),
+            _ => Ending::Healed,
+        };
+        Scenario {
+            setup: self.setup(),
+            faults,
+            workloads,
+            ending,
+        }
+    }
+
+    fn features(self) -> (Vec<Fault>, Vec<Workload>) {
+        match self {
+            Self::Mixed => (
+                some(Fault::VARIANTS, pick(&[2, 4, 8])),
+                some(Workload::VARIANTS, pick(&[4, 8])),
+            ),
+            Self::Submissions => (
+                vec![Ambush, Ambush, FullDisk, SlowStore],
+                vec![Twins, Unkeyed],
+            ),
+            Self::Backlog => (vec![Kill], vec![Backlog]),
+            Self::Caps => (
+                some(&[Kill, Drain, SlowStore, Pause], 2),
+                vec![Payments, Rates],
+            ),
+            Self::Outages => (
+                some(&[DatabaseDown, ProxyDown, Isolate, Pause, LostResponses], 2),
+                vec![Payments, Orders],
+            ),
+            Self::Deployments => (
+                vec![Rollout, Rollout, WorkerKill, WorkerPause, Ambush],
+                vec![Orders, pick(&[Threads, Proxy, Payments])],
+            ),
+            Self::Partitions => (
+                vec![CutPair, Isolate, Resets],
+                vec![Declarations, Signals, Children],
+            ),
+            Self::Panics => (
+                some(&[ActorPanic, TaskPanic, ClusterPanic], 2),
+                vec![
+                    Effects,
+                    Twins,
+                    pick(&[Keys, Threads, Notifications, Payments]),
+                ],
+            ),
+            Self::Retention => (
+                vec![Retention, Retention, Kill, Drain],
+                vec![ReusedKeys, pick(&[Keys, Threads, Erasure])],
+            ),
+            Self::Models => (
+                some(&[Kill, Drain, LostResponses, LostAnswers], 2),
+                vec![Proxy, pick(&[Chats, Agents, Budgets])],
+            ),
+            Self::Rolling => (
+                vec![RollingRestart],
+                vec![Retries, pick(&[Effects, Signals, Unkeyed])],
+            ),
+            Self::Drains => (vec![RollingRestart], vec![Gate]),
+            Self::Takeover => (Vec::new(), vec![Agents]),
+            Self::Degraded => {
+                // Calls under caps wait for as long as their owner is out of reach, and retention waits for calm.
+                let mut workloads = Workload::VARIANTS.to_vec();
+                workloads
+                    .retain(|workload| ![Payments, Backlog, Rates, ReusedKeys].contains(workload));
+                (some(Fault::VARIANTS, 8), some(&workloads, 6))
+            }
+        }
+    }
+
+    fn setup(self) -> Setup {
+        let usual = Setup::default();
+        match self {
+            Self::Mixed => Setup {
+                nodes: pick(&[1, 2, 3, 3, 3, 4, 5]),
+                fault_gap: pick(&[1_500, 3_000, 6_000]),
+                store_delay: pick(&[2, 2, 20]),
+                task_lease: pick(&[8_000, usual.task_lease]),
+                drain_timeout: pick(&[3_000, usual.drain_timeout]),
+                active_runs: pick(&[4, usual.active_runs, usual.active_runs]),
+                inline_bytes: pick(&[1_024, usual.inline_bytes]),
+                ..usual
+            },
+            Self::Submissions => Setup {
+                nodes: pick(&[2, 3]),
+                store_delay: pick(&[10, 100]),
+                ..usual
+            },
+            Self::Backlog => Setup {
+                fault_gap: 12_000,
+                end: START + 36_000,
+                nodes: pick(&[2, 3]),
+                ..usual
+            },
+            Self::Caps => Setup {
+                nodes: pick(&[1, 2, 3]),
+                fault_gap: 8_000,
+                ..usual
+            },
+            Self::Outages => Setup {
+                task_lease: 8_000,
+                fault_gap: 8_000,
+                ..usual
+            },
+            Self::Rolling => Setup {
+                is_orderly: true,
+                store_delay: pick(&[2, 60]),
+                load: 2,
+                fault_gap: 1_000,
+                ..usual
+            },
+            Self::Drains => Setup {
+                is_orderly: true,
+                nodes: 2,
+                drain_timeout: 1_000,
+                ..usual
+            },
+            Self::Takeover => Setup {
+                nodes: 2,
+                lease: 20_000,
+                store_delay: 200,
+                end: 30_000 + below(30_000),
+                ..usual
+            },
+            _ => usual,
+        }
+    }
+}
+
+/// About one in `count` of the options, and at least one.
+fn some<T: Copy>(options: &[T], count: u64) -> Vec<T> {
+    let chosen = Vec::from_iter(options.iter().copied().filter(|_| one_in(count)));
+    if chosen.is_empty() {
+        vec![pick(options)]
+    } else {
+        chosen
+    }
+}

@@ -1,0 +1,32 @@
+//! Nodes that do not reach each other.
+
+use serde_json::json;
+
+use crate::checks::journal;
+use crate::faults::acts;
+use crate::scenario::begin;
+use crate::workloads::proxy;
+use crate::workloads::steps::{completed, submit};
+use crate::world::setup::{PATIENCE, START, Setup};
+use crate::world::{OUTSIDE, ensure, sleep, sleep_until};
+
+/// Workers reach only n1, which reaches n2 only through n3. Their claims, entries and requests to models are relayed.
+pub(super) async fn workers_get_tasks_across_a_cut_link() {
+    begin(Setup::of(3)).await;
+    sleep_until(START).await;
+    acts::cut(2, [OUTSIDE, 1], 2 * PATIENCE);
+    acts::cut(3, [OUTSIDE], 2 * PATIENCE);
+    proxy::PROGRAM.deploy(1).await;
+    sleep(10_000).await;
+    for number in 0.. {
+        let run = submit(&format!("far{number}"), &json!({ "workflow": "research" })).await;
+        if journal::look(run, |journal| journal.owner()) == 2 {
+            completed(run).await;
+            return ensure!(
+                journal::look(run, |journal| journal.owner()) == 2,
+                run,
+                "has moved, so nothing was relayed"
+            );
+        }
+    }
+}

@@ -1,0 +1,62 @@
+//! Undos, which must match what was done.
+
+use serde_json::json;
+
+use crate::cluster::http::Request;
+use crate::scenario::begin;
+use crate::workers::Program;
+use crate::workloads::payments::{PAY, REFUND};
+use crate::workloads::steps::{cancel, chain, completed, ended_as, submit};
+use crate::world::setup::Setup;
+use crate::world::{ensure, sleep};
+
+/// A run ends while its payment waits for a worker: by a cancel, by another step, or by a budget of time. It ends before the
+/// wait is recorded, after that, or when the run is no longer loaded. A retry then pays once.
+pub(super) async fn a_payment_that_no_worker_took_is_not_refunded() {
+    begin(Setup::of(1)).await;
+    let program = |service| Program::Tool {
+        service,
+        slots: 4,
+        timeout: 2_000,
+    };
+    program(PAY).deploy(0).await;
+    program(REFUND).deploy(1).await;
+    let mut retried = Vec::new();
+    for time in [100, 2_000, 7_000] {
+        for cause in ["cancel", "step", "budget"] {
+            let mut request = chain([
+                json!({ "id": "rest", "wait": format!("{time}ms") }),
+                json!({ "id": "other", "tool": "effect", "input": { "fails": (cause == "step").then_some("round") } }),
+                json!({ "id": "pay", "tool": "pay", "undo": { "tool": "refund" } }),
+            ]);
+            request["plan"]["steps"][2]["depends_on"] = json!([]);
+            if cause == "budget" {
+                request["plan"]["budget"] = json!({ "time": format!("{time}ms") });
+            }
+            let run = submit(&format!("{cause}{time}"), &request).await;
+            if cause == "cancel" {
+                sleep(time).await;
+                cancel(run).await;
+            }
+            ended_as(run, &["cancelled", "failed"]).await;
+            ensure!(
+                REFUND.count(run) == 0,
+                run,
+                "refunds what was never paid, after {time} ms and a {cause}"
+            );
+            retried.extend((cause != "budget").then_some(run));
+        }
+    }
+    program(PAY).deploy(1).await;
+    for run in retried {
+        Request::post(format!("runs/{run}/retry"), "{}")
+            .send()
+            .await;
+        completed(run).await;
+        ensure!(
+            PAY.count(run) == 1,
+            run,
+            "has completed without its payment"
+        );
+    }
+}

@@ -1,0 +1,127 @@
+//! Workers, which follow docs/worker-protocol.md and sdks/workflow-protocol.md. Each is a process of its own.
+
+mod attempt;
+mod session;
+mod task;
+
+use std::sync::Arc;
+
+use crane_core::RunId;
+use futures_util::future::BoxFuture;
+use serde_json::{Value, json};
+
+use crate::checks::ledger::Service;
+use crate::cluster::http::Request;
+use crate::world::scheduler::Process;
+use crate::world::{DATABASE, Global, Machine, Millis, below, setup, sleep};
+pub(crate) use attempt::Attempt;
+pub(crate) use session::Worker;
+
+/// The code of a workflow. It returns `None` as soon as its attempt is over.
+pub(crate) type Function = for<'a> fn(&'a mut Attempt) -> BoxFuture<'a, Option<()>>;
+
+static WORKERS: Global<Vec<Arc<Worker>>> = Global::new();
+static VERSION: Global<u64> = Global::new();
+
+/// What some equal workers serve.
+#[derive(Clone, Copy)]
+pub(crate) enum Program {
+    /// A call takes `input.time`.
+    Tool {
+        service: Service,
+        slots: usize,
+        timeout: Millis,
+    },
+    Workflow {
+        name: &'static str,
+        /// The key of its thread.
+        thread: Option<&'static str>,
+        function: Function,
+    },
+}
+
+impl Program {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Tool { service, .. } => service.name,
+            Self::Workflow { name, .. } => name,
+        }
+    }
+
+    fn declaration(self) -> Value {
+        let mut declaration = match self {
+            Self::Tool {
+                service, timeout, ..
+            } => {
+                json!({ "idempotent": !service.is_at_most_once, "timeout": format!("{timeout}ms") })
+            }
+            Self::Workflow { thread: None, .. } => json!({ "workflow": {} }),
+            Self::Workflow { thread, .. } => json!({ "workflow": { "thread": { "key": thread } } }),
+        };
+        declaration["lease"] = json!(format!("{}ms", setup().task_lease));
+        declaration
+    }
+
+    /// Declares the program and its cap, and keeps so many workers running.
+    pub(crate) async fn deploy(self, workers: usize) {
+        let name = self.name();
+        Request::put(format!("tools/{name}"), self.declaration())
+            .send()
+            .await;
+        if let Self::Tool {
+            service:
+                Service {
+                    parallel: Some(parallel),
+                    ..
+                },
+            ..
+        } = self
+        {
+            Request::put(
+                format!("caps/{name}"),
+                json!({ "on": [name], "parallel": parallel }),
+            )
+            .send()
+            .await;
+        }
+        for _ in 0..workers {
+            Process::outside().spawn(self.keep_running());
+        }
+    }
+
+    async fn keep_running(self) {
+        loop {
+            let worker = WORKERS.with(|workers| {
+                let process = Process::start(DATABASE + 1 + workers.len() as Machine);
+                let worker = Arc::new(Worker::new(self, process, VERSION.with(|version| *version)));
+                workers.push(worker.clone());
+                worker
+            });
+            tokio::select! {
+                _ = worker.process.spawn(worker.clone().serve()) => {}
+                () = worker.until_stopping() => {}
+            }
+            sleep(below(2_000)).await;
+        }
+    }
+}
+
+pub(crate) fn living() -> Vec<Arc<Worker>> {
+    WORKERS.with(|workers| {
+        workers
+            .iter()
+            .filter(|worker| !worker.process.is_dead())
+            .cloned()
+            .collect()
+    })
+}
+
+/// Sets the code version of the workers that start from now on.
+pub(crate) fn release(version: u64) {
+    VERSION.with(|current| *current = version);
+}
+
+/// Whether a living worker holds a task of this run.
+pub(crate) fn hold(run: RunId) -> bool {
+    living().iter().any(|worker| worker.holds(run))
+}

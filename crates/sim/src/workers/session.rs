@@ -1,0 +1,156 @@
+//! One worker's polls and the tasks that it holds.
+//!
+//! Invariant: no worker gets a task that it holds.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crane_core::RunId;
+use serde_json::{Value, json};
+use tokio::sync::{Notify, watch};
+
+use super::{Attempt, Program, task};
+use crate::checks::excuses;
+use crate::cluster::client::{items, run_id, text};
+use crate::cluster::http::{Broken, Request};
+use crate::world::conditions::Condition;
+use crate::world::scheduler::Process;
+use crate::world::{Global, below, ensure, now, one_in, setup, sleep};
+
+const FUNCTIONS: usize = 16;
+
+pub(crate) struct Worker {
+    pub(crate) process: Arc<Process>,
+    pub(super) session: String,
+    pub(super) version: u64,
+    program: Program,
+    /// The run of each task, and the bell for its news.
+    held: Global<BTreeMap<String, (RunId, Arc<Notify>)>>,
+    is_stopping: watch::Sender<bool>,
+}
+
+impl Worker {
+    pub(super) fn new(program: Program, process: Arc<Process>, version: u64) -> Self {
+        Self {
+            session: format!("timed-w{}", process.machine),
+            process,
+            version,
+            program,
+            held: Global::new(),
+            is_stopping: watch::Sender::new(false),
+        }
+    }
+
+    /// As SIGTERM: the worker finishes its tasks, and closes.
+    pub(crate) fn stop(&self) {
+        self.is_stopping.send_replace(true);
+    }
+
+    pub(super) async fn until_stopping(&self) {
+        let _ = self
+            .is_stopping
+            .subscribe()
+            .wait_for(|is_stopping| *is_stopping)
+            .await;
+    }
+
+    pub(super) fn holds(&self, run: RunId) -> bool {
+        self.held
+            .with(|held| held.values().any(|(of, _)| *of == run))
+    }
+
+    /// A `POST /work` with these members.
+    pub(super) fn request(&self, mut body: Value) -> Request {
+        (body["session"], body["worker"]) = (json!(self.session), json!(self.program.name()));
+        let request = Request::post("work", body)
+            .header("x-crane-code-version", format!("v{}", self.version));
+        match *self.is_stopping.borrow() {
+            true => request.header("x-crane-stopping", true),
+            false => request,
+        }
+    }
+
+    fn poll(&self, holding: &[String]) -> Request {
+        let mut body = json!({ "tools": [self.program.name()], "slots": 0, "wait": "1500ms", "holding": holding });
+        let (member, slots) = match self.program {
+            Program::Tool { slots, .. } => ("slots", slots),
+            Program::Workflow { .. } => ("workflow_slots", FUNCTIONS),
+        };
+        let slots = if *self.is_stopping.borrow() { 0 } else { slots };
+        body[member] = json!(slots.saturating_sub(holding.len()));
+        self.request(body).patience(2_500)
+    }
+
+    pub(super) async fn serve(self: Arc<Self>) {
+        // The silence is the time since the last answer in which no node could have heard this worker.
+        let (mut node, mut silence) = (setup().any_node(), 0);
+        loop {
+            let (holding, sent) = (
+                self.held.with(|held| Vec::from_iter(held.keys().cloned())),
+                now(),
+            );
+            let is_stopping = *self.is_stopping.borrow();
+            match self.poll(&holding).at(node).await {
+                Ok(answer) => {
+                    silence = 0;
+                    self.take(&answer.json, &holding);
+                    if is_stopping && self.held.with(|held| held.is_empty()) {
+                        break;
+                    }
+                }
+                Err(broken) => {
+                    if broken != Broken::Refused {
+                        excuses::grant_lost_messages(0);
+                    }
+                    node = node % setup().nodes + 1;
+                    sleep(100).await;
+                    if broken == Broken::TimedOut || Condition::ProxyDown.holds() {
+                        silence += now() - sent;
+                    }
+                    if silence > setup().task_lease / 2 {
+                        excuses::grant(self.process.machine, 0);
+                    }
+                }
+            }
+            // During a nap, tasks wait long enough for the journal to say so.
+            let naps = self.held.with(|held| held.is_empty()) && silence == 0 && one_in(8);
+            sleep(below(if naps { 2_500 } else { 20 })).await;
+        }
+        self.request(json!({ "closing": true })).send().await;
+        self.process.kill();
+    }
+
+    fn take(self: &Arc<Self>, response: &Value, holding: &[String]) {
+        // A function learns of a stop from its next entry. A tool cannot be interrupted.
+        let stopped = items(&response["stop"]).iter().map(|stop| &stop["task"]);
+        for task in items(&response["news"]).iter().chain(stopped) {
+            self.held
+                .with(|held| held.get(text(task)).map(|(_, news)| news.notify_one()));
+        }
+        for task in items(&response["tasks"]).to_vec() {
+            let (id, run, news) = (
+                text(&task["task"]).to_owned(),
+                run_id(&task),
+                Arc::new(Notify::new()),
+            );
+            let earlier = self
+                .held
+                .with(|held| held.insert(id.clone(), (run, news.clone())));
+            ensure!(
+                earlier.is_none() && !holding.contains(&id),
+                run,
+                "gives a worker a task that it holds: {id}"
+            );
+            let worker = self.clone();
+            self.process.spawn(async move {
+                match worker.program {
+                    Program::Tool { service, .. } => task::carry_out(&worker, service, &task).await,
+                    Program::Workflow { function, .. } => {
+                        Attempt::new(worker.clone(), task, news).run(function).await
+                    }
+                }
+                worker.held.with(|held| held.remove(&id));
+            });
+        }
+    }
+}

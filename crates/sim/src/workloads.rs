@@ -1,0 +1,78 @@
+//! Clients that use only the HTTP API. Each checks its own results, beside the invariants that hold for all.
+
+pub(crate) mod chats;
+mod erasure;
+mod models;
+mod operators;
+pub(crate) mod orders;
+pub(crate) mod payments;
+pub(crate) mod proxy;
+pub(crate) mod runs;
+pub(crate) mod steps;
+pub(crate) mod threads;
+mod triggers;
+
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use strum::{Display, EnumString, VariantArray};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Display, EnumString, VariantArray)]
+#[strum(serialize_all = "snake_case")]
+pub(crate) enum Workload {
+    Effects,
+    Twins,
+    Unkeyed,
+    Children,
+    Signals,
+    Keys,
+    Schedule,
+    Notifications,
+    Declarations,
+    Retries,
+    Commands,
+    Views,
+    Payments,
+    ReusedKeys,
+    Backlog,
+    Gate,
+    Rates,
+    Orders,
+    Threads,
+    Chats,
+    Proxy,
+    Agents,
+    Budgets,
+    Erasure,
+}
+
+impl Workload {
+    /// Prepares, makes load until the seed's end, and returns when it has checked all results.
+    pub(crate) fn run(self) -> BoxFuture<'static, ()> {
+        match self {
+            Self::Effects => steps::every(1_000, runs::effects).boxed(),
+            Self::Twins => steps::every(1_000, runs::twins).boxed(),
+            Self::Unkeyed => runs::unkeyed().boxed(),
+            Self::Children => steps::every(2_000, runs::children).boxed(),
+            Self::Signals => steps::every(1_500, runs::signals).boxed(),
+            Self::Keys => triggers::keys().boxed(),
+            Self::Schedule => triggers::schedule().boxed(),
+            Self::Notifications => triggers::notifications().boxed(),
+            Self::Declarations => steps::every(2_500, operators::declarations).boxed(),
+            Self::Retries => steps::every(1_500, operators::retries).boxed(),
+            Self::Commands => steps::every(2_000, operators::commands).boxed(),
+            Self::Views => steps::every(1_000, operators::views).boxed(),
+            Self::Payments => payments::payments().boxed(),
+            Self::ReusedKeys => payments::reused_keys().boxed(),
+            Self::Backlog => payments::backlog().boxed(),
+            Self::Gate => steps::every(3_000, payments::gate).boxed(),
+            Self::Rates => payments::rates().boxed(),
+            Self::Orders => orders::run().boxed(),
+            Self::Threads => threads::run().boxed(),
+            Self::Chats => chats::run().boxed(),
+            Self::Proxy => proxy::run().boxed(),
+            Self::Agents => steps::every(5_000, models::agents).boxed(),
+            Self::Budgets => models::budgets().boxed(),
+            Self::Erasure => erasure::run().boxed(),
+        }
+    }
+}
