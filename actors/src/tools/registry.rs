@@ -173,6 +173,10 @@ impl ToolCatalog for ToolSet {
             .unwrap_or_default()
     }
 
+    fn declared_at(&self, tool: &str) -> Option<crane_core::Timestamp> {
+        self.tools.get(tool)?.declared_at
+    }
+
     fn models(&self) -> &Models {
         &self.models
     }

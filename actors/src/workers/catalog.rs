@@ -368,12 +368,9 @@ fn install(services: &Services, record: ToolRecord) {
     {
         return;
     }
-    let entry = Arc::new(ToolEntry::labeled(
-        spec,
-        newest,
-        record.clone(),
-        &queue.metrics.label,
-    ));
+    let mut entry = ToolEntry::labeled(spec, newest, record.clone(), &queue.metrics.label);
+    entry.declared_at = Some(crane_core::Timestamp(record.revision));
+    let entry = Arc::new(entry);
     // A deploy must not close a breaker, least of all one that an operator has opened, nor refill the rate.
     if let Some(old) = &queue.tool {
         let now = services.clock.now();

@@ -95,6 +95,11 @@ pub trait ToolCatalog {
     /// As [`ToolCatalog::check_input`], for any schema that has passed [`ToolCatalog::check_schema`].
     fn check_data(&self, schema: &Value, data: &Value) -> Vec<(String, String)>;
 
+    /// When a tool of workers was last declared; `None` for a tool that runs in the node.
+    fn declared_at(&self, _tool: &str) -> Option<crate::Timestamp> {
+        None
+    }
+
     /// The models that steps can use.
     fn models(&self) -> &Models {
         static NONE: Models = Models {

@@ -2,4 +2,5 @@
 
 pub(super) mod recover;
 mod tool_queue;
+mod untaken;
 mod workers;

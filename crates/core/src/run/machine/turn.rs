@@ -321,6 +321,7 @@ impl Run {
                 .extend((!was_loading).then_some(Effect::Load(missing)));
             return false;
         }
+        self.record_untaken(decision);
         for fact in decision.events.drain(..) {
             let mut record = fact.record(self.seq.next(), now);
             self.defer_end(&mut record.event);
