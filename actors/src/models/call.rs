@@ -147,6 +147,12 @@ pub(super) fn report(
     })
 }
 
+/// A call whose budget is out of reach starts over as the same attempt.
+fn refused_by_ledger(error: ToolError) -> Refused {
+    let put_off = (error.kind == ErrorKind::Unavailable).then_some(PutOff::Withdrawn);
+    Refused { error, put_off }
+}
+
 /// Waits for a permit, and only then reserves from the budgets of labels: a crash in the queue leaves no reservation.
 /// A call that does not fit into them holds no permit and uses up no rate.
 pub(super) async fn admit_and_reserve(
@@ -173,7 +179,8 @@ pub(super) async fn admit_and_reserve(
     loop {
         let left = wait_limit.after(begun.elapsed());
         let acquire = move || async move {
-            ledger.wait_for_room(call, price, paying, left).await?;
+            let room = ledger.wait_for_room(call, price, paying, left).await;
+            room.map_err(refused_by_ledger)?;
             entry.gate.acquire(&services.admission, request, left).await
         };
         let admitted = admit(services, term, gate, how.recorder, acquire).await;
@@ -194,7 +201,7 @@ pub(super) async fn admit_and_reserve(
         };
         permit.used(None);
         drop(permit);
-        if let Some(reservation) = unused? {
+        if let Some(reservation) = unused.map_err(refused_by_ledger)? {
             reservation.settle(None).await;
         }
     }

@@ -193,7 +193,7 @@ impl Ledger {
         })?;
         let key = match origin {
             Some(of) => format!("{day:06}/{}/{}/{}", of.run, of.index.0, of.attempt),
-            None => format!("{day:06}/{:x}", getrandom::u64().map_err(unusable)?),
+            None => format!("{day:06}/{:x}", getrandom::u64().map_err(failure)?),
         };
         self.sweep_once(day);
         let charges = accounts.into_iter().map(|(table, accounts)| Charge {
@@ -380,7 +380,19 @@ impl Account {
     }
 }
 
-fn unusable(error: impl std::fmt::Display) -> ToolError {
+/// An outage of the store has the kind `Unavailable`, so that it costs the call no attempt.
+fn unusable(error: Error) -> ToolError {
+    match error {
+        Error::Unavailable(_) | Error::LeaseLost { .. } => ToolError {
+            kind: ErrorKind::Unavailable,
+            retry_after: Some(limits::RELOAD_PAUSE),
+            ..failure(error)
+        },
+        _ => failure(error),
+    }
+}
+
+fn failure(error: impl std::fmt::Display) -> ToolError {
     ToolError::new(
         ErrorKind::Transient,
         format!("cannot update the budget of a label: {error}"),

@@ -21,9 +21,33 @@ use crate::mail::runs::{Runs, Unreached};
 /// When an earlier run cannot be reached at the moment, or a model would miss the answer to the last message.
 pub async fn with_earlier(
     runs: &dyn Runs,
-    mut conversation: Conversation,
+    conversation: Conversation,
     is_whole: bool,
 ) -> Result<Conversation, Unreached> {
+    let gathered = gather(runs, conversation, is_whole).await;
+    gathered.map_err(|gap| match gap {
+        Gap::Outage(error) => error,
+        Gap::Refusal(error) => Unreached {
+            message: error.message.to_string(),
+            is_retryable: true,
+            is_gone: false,
+        },
+    })
+}
+
+/// Why a conversation cannot be continued.
+pub(crate) enum Gap {
+    /// An earlier run cannot be read at the moment.
+    Outage(Unreached),
+    /// Waiting does not help.
+    Refusal(ToolError),
+}
+
+async fn gather(
+    runs: &dyn Runs,
+    mut conversation: Conversation,
+    is_whole: bool,
+) -> Result<Conversation, Gap> {
     let mut seen = HashSet::new();
     let mut has_messages = !conversation.messages.is_empty();
     let (mut newest_first, mut bytes) = (Vec::new(), 0);
@@ -38,7 +62,7 @@ pub async fn with_earlier(
         let mut earlier = match runs.conversation(&step, is_whole).await {
             // A step that was refused for that still passes on what it was to continue.
             Ok(earlier) if earlier.tenant == conversation.tenant => earlier,
-            Err(error) if error.is_retryable => return Err(error),
+            Err(error) if error.is_retryable => return Err(Gap::Outage(error)),
             Ok(_) | Err(_) => {
                 conversation.history_lost = true;
                 break;
@@ -68,37 +92,32 @@ pub(crate) async fn recall(
     runs: &dyn Runs,
     step: &EarlierStep,
     tenant: &Tenant,
-) -> Result<Arc<History>, ToolError> {
-    let failure = |error: Unreached| match error.is_retryable {
-        true => ToolError::transient(format!("continue: {error}")),
-        false => ToolError::invalid_input(format!("continue: {error}")),
-    };
+) -> Result<Arc<History>, Gap> {
+    let invalid = |message: String| Gap::Refusal(ToolError::invalid_input(message));
     let last = match runs.conversation(step, false).await {
         Ok(last) if last.tenant != *tenant => {
-            return Err(ToolError::invalid_input(format!(
-                "continue: run {} belongs to another tenant; give all runs of a chat the same tenant label",
+            return Err(invalid(format!(
+                "run {} belongs to another tenant; give all runs of a chat the same tenant label",
                 step.run
             )));
         }
         Ok(last) if last.has_ended => last,
-        Ok(_) => return Err(failure(not_ended(step))),
+        Ok(_) => return Err(not_ended(step)),
         Err(error) if error.is_gone => Conversation {
             history_lost: true,
             ..Conversation::default()
         },
-        Err(error) => return Err(failure(error)),
+        Err(error) if error.is_retryable => return Err(Gap::Outage(error)),
+        Err(error) => return Err(invalid(error.message)),
     };
-    let all = with_earlier(runs, last, false).await.map_err(failure)?;
+    let all = gather(runs, last, false).await?;
     Ok(Arc::new(History {
         messages: all.messages,
         is_lost: all.history_lost,
     }))
 }
 
-fn not_ended(EarlierStep { run, step }: &EarlierStep) -> Unreached {
-    Unreached {
-        message: format!("step {step} of run {run} has not ended; retry when it has"),
-        is_retryable: true,
-        is_gone: false,
-    }
+fn not_ended(EarlierStep { run, step }: &EarlierStep) -> Gap {
+    let message = format!("step {step} of run {run} has not ended; retry when it has");
+    Gap::Refusal(ToolError::transient(message))
 }

@@ -51,7 +51,7 @@ impl RunState {
                 }
                 Effect::MakePlan { .. } => self.make_plan(),
                 Effect::Load(references) => Box::pin(self.load(&references)).await?,
-                Effect::Recall(agent, earlier) => Box::pin(self.recall(agent, &earlier)).await,
+                Effect::Recall(agent, earlier) => Box::pin(self.recall(agent, &earlier)).await?,
                 Effect::OrderChild(step, order) => self.order_child(step, order),
                 Effect::Gather(gathering) => self.gather(gathering),
                 Effect::Close => self.close(),

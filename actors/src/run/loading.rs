@@ -6,10 +6,11 @@ use crane_core::tool::ToolError;
 use crane_core::{Json, StepIndex, limits};
 use crane_store::Error;
 use ractor::ActorProcessingErr;
+use tokio::time::Instant;
 
 use super::{Refused, RunState};
 use crate::mail::queued::Queued;
-use crate::run::conversations;
+use crate::run::conversations::{self, Gap};
 use crate::support::error::ReadError;
 use crate::support::payloads::DAMAGED;
 
@@ -53,29 +54,44 @@ impl RunState {
     }
 
     /// The same for the conversation that an agent continues.
-    pub(super) async fn recall(&mut self, agent: StepIndex, earlier: &EarlierStep) {
+    pub(super) async fn recall(
+        &mut self,
+        agent: StepIndex,
+        earlier: &EarlierStep,
+    ) -> Result<(), ActorProcessingErr> {
         // Reading the other run may have to wait for room.
         if let Some(memory) = &self.memory {
             memory.hold.set(0);
         }
-        // A node restores its runs before its router is connected.
-        let connected = async {
-            loop {
-                match self.services.runs() {
-                    Some(runs) => break Some(runs),
-                    None if self.term.is_closing() => break None,
-                    None => tokio::time::sleep(limits::LAZY_DELAY).await,
-                }
+        let (tenant, begun) = (
+            self.services.tenants.share(&self.run).tenant,
+            Instant::now(),
+        );
+        let recalled = loop {
+            let (problem, pause) = match self.services.runs() {
+                // A node restores its runs before its router is connected.
+                None => (
+                    "this node cannot read other runs".to_owned(),
+                    limits::LAZY_DELAY,
+                ),
+                Some(runs) => match conversations::recall(&*runs, earlier, &tenant).await {
+                    Ok(history) => break Ok(history),
+                    Err(Gap::Refusal(error)) => break Err(error),
+                    Err(Gap::Outage(error)) => (error.message, limits::RELOAD_PAUSE),
+                },
+            };
+            if self.term.is_over() || self.term.is_closing() {
+                return Err(Box::new(Refused(Error::Unavailable(problem.into()))));
             }
+            if begun.elapsed() >= limits::STEP_TIMEOUT {
+                break Err(ToolError::transient(problem));
+            }
+            tokio::time::sleep(pause).await;
         };
-        let tenant = self.services.tenants.share(&self.run).tenant;
-        let recalled = match tokio::time::timeout(limits::STEP_TIMEOUT, connected).await {
-            Ok(Some(runs)) => conversations::recall(&*runs, earlier, &tenant).await,
-            Ok(None) | Err(_) => Err(ToolError::transient(
-                "continue: this node cannot read other runs",
-            )),
-        };
+        let recalled = recalled
+            .map_err(|error| ToolError::new(error.kind, format!("continue: {}", error.message)));
         self.queue
             .push_front(Queued::silent(Input::Recalled(agent, recalled)));
+        Ok(())
     }
 }
