@@ -8,6 +8,7 @@
 //! The relay calls the named node once, and neither waits for a shard nor tries again. So a request takes at most one
 //! extra hop, and only the node that asks decides whether it is repeated.
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use crane_cluster::gateway::CallError;
@@ -37,6 +38,27 @@ pub(crate) async fn call(
     let wrapped = relayed::encode(owner, message);
     let reply = cluster.call(&relay, &wrapped).await?;
     relayed::decode_reply(reply).ok_or(unconnected)
+}
+
+/// The same for a caller that does not count its attempts. Its calls take the relays in turn.
+pub(crate) async fn call_in_turn(
+    cluster: &dyn ClusterView,
+    owner: &NodeName,
+    message: &envelope::Request,
+) -> Result<Reply, CallError> {
+    static TURNS: AtomicU64 = AtomicU64::new(0);
+    match cluster.reaches(owner) {
+        true => cluster.call(owner, message).await,
+        false => {
+            Box::pin(call(
+                cluster,
+                owner,
+                message,
+                TURNS.fetch_add(1, Ordering::Relaxed),
+            ))
+            .await
+        }
+    }
 }
 
 fn choose(cluster: &dyn ClusterView, owner: &NodeName, turn: u64) -> Option<NodeName> {

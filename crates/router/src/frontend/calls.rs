@@ -15,6 +15,7 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 
 use super::WorkerFrontend;
+use crate::relay;
 use crate::wire::WORK;
 
 /// What a frontend wants of another node: each is a method of its task service.
@@ -51,11 +52,13 @@ pub(crate) fn is_work(message: &envelope::Request) -> bool {
 }
 
 impl WorkerFrontend {
-    /// The other nodes that can be called.
+    /// The other nodes that can be called, directly or through a relay.
     pub(super) fn peers(&self) -> Vec<NodeName> {
         let cluster = self.routing.cluster();
-        let peers = cluster.peers().into_iter().map(|peer| peer.node);
-        peers.filter(|node| cluster.reaches(node)).collect()
+        let mut peers = cluster.peers();
+        let has_relay = peers.iter().any(|peer| cluster.reaches(&peer.node));
+        peers.retain(|peer| has_relay && peer.accepts || cluster.reaches(&peer.node));
+        peers.into_iter().map(|peer| peer.node).collect()
     }
 
     /// Calls another node once; `None` without a response, when the call may have been carried out or not.
@@ -78,7 +81,7 @@ impl WorkerFrontend {
             hops: 0,
             body: serde_json::to_vec(call).ok()?,
         };
-        match self.routing.cluster().call(node, &message).await {
+        match relay::call_in_turn(self.routing.cluster().as_ref(), node, &message).await {
             Ok(Reply::Done(bytes)) => serde_json::from_slice(&bytes).ok(),
             failed => {
                 tracing::debug!(%node, ?failed, "a call for a worker has failed");

@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::WorkerFrontend;
+use crate::relay;
 use crate::wire::PROXY;
 
 #[derive(Serialize, Deserialize)]
@@ -142,7 +143,8 @@ impl WorkerFrontend {
             body: join(message, body).map_err(|_| RefusalKind::Unavailable)?,
         };
         let cluster = self.routing.cluster();
-        let Ok(Reply::Done(bytes)) = cluster.call(node, &message).await else {
+        let Ok(Reply::Done(bytes)) = relay::call_in_turn(cluster.as_ref(), node, &message).await
+        else {
             tracing::debug!(%node, "a call for the model proxy has failed");
             cluster.refresh();
             return Err(RefusalKind::Unavailable.into());
