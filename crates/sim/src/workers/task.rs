@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::Worker;
 use crate::checks::ledger::Service;
-use crate::checks::{Situation, journal};
+use crate::checks::{Situation, excuses, journal};
 use crate::cluster::client::{items, run_id, text};
 use crate::cluster::http::Request;
 use crate::world::{ensure, now, sleep};
@@ -18,6 +18,7 @@ pub(super) async fn carry_out(worker: &Worker, service: Service, task: &Value) {
     let time = task["input"]["time"].as_u64().unwrap_or(100);
     let receipt = service.call(run, step, text(&task["key"]), time).await;
     if Some(now() - begun) > task["timeout_ms"].as_u64() {
+        excuses::grant(worker.process.machine, 0);
         Request::post(format!("work/{id}/timeout"), "")
             .allow(&[404, 409])
             .send()

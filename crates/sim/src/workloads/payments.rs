@@ -38,10 +38,13 @@ pub(super) async fn payments() {
     .await;
     steps::every(1_500, |number| async move {
         let (time, end) = (below(pick(&[300, 3_000, 8_000])), pick(&["completed", "completed", "failed", "cancelled"]));
-        let request = chain([
+        let mut request = chain([
             json!({ "id": "pay", "tool": "pay", "input": { "time": time }, "undo": { "tool": "refund" } }),
             json!({ "id": "book", "tool": "effect", "input": { "fails": (end == "failed").then_some("round") } }),
         ]);
+        if one_in(3) {
+            request["plan"]["steps"][1]["depends_on"] = json!([]);
+        }
         let run = submit(&format!("payments{number}"), &request).await;
         let shown = if end == "cancelled" {
             sleep(below(3_000)).await;
@@ -81,7 +84,9 @@ pub(super) async fn reused_keys() {
     .deploy(1)
     .await;
     steps::every(3_000, |number| async move {
-        let mut request = chain([json!({ "id": "rent", "tool": "rent" })]);
+        let time = if one_in(8) { 2_500 } else { 100 };
+        let mut request =
+            chain([json!({ "id": "rent", "tool": "rent", "input": { "time": time } })]);
         if one_in(3) {
             request["plan"]["concurrency"] = json!({ "key": "rent" });
         }

@@ -82,11 +82,12 @@ async fn ask(run: RunId, key: &str, task: &str) -> Option<String> {
 pub(super) async fn run() {
     PROGRAM.deploy(2).await;
     steps::every(2_500, |number| async move {
+ let request = json!({ "workflow": "research", "labels": { model::CUSTOMER: format!("customer{number}") } });
         let (begun, run) = (
             now(),
             submit(
                 &format!("proxy{number}"),
-                &json!({ "workflow": "research" }),
+                &request,
             )
             .await,
         );
