@@ -5,6 +5,7 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use crane_core::{Run, limits};
 use tokio::sync::oneshot;
@@ -16,7 +17,11 @@ use crate::support::term::ShardTerm;
 type Look = dyn FnOnce(Result<&Run, ChangeError>) + Send + Sync;
 
 /// A caller that takes what it needs from a run. Dropping it closes its receiver.
-pub(crate) struct Viewer(Box<Look>);
+pub(crate) struct Viewer {
+    look: Box<Look>,
+    /// Set when the run accepts the input that the viewer comes with.
+    is_decided: Option<Arc<AtomicBool>>,
+}
 
 impl Viewer {
     /// A viewer, and the receiver of what `show` makes of the run. That runs in the actor, and must be quick.
@@ -30,11 +35,24 @@ impl Viewer {
                 drop(sender.send(run.map(show)));
             }
         };
-        (Self(Box::new(look)), shown)
+        let (look, is_decided) = (Box::new(look), None);
+        (Self { look, is_decided }, shown)
+    }
+
+    /// Lets the caller tell an input that may have been written from one that never had its turn, if no answer comes.
+    pub(crate) fn reporting_to(self, is_decided: Arc<AtomicBool>) -> Self {
+        let is_decided = Some(is_decided);
+        Self { is_decided, ..self }
+    }
+
+    pub(crate) fn note_decision(&self) {
+        if let Some(is_decided) = &self.is_decided {
+            is_decided.store(true, Ordering::Release);
+        }
     }
 
     pub(crate) fn show(self, run: Result<&Run, ChangeError>) {
-        (self.0)(run);
+        (self.look)(run);
     }
 }
 

@@ -194,7 +194,12 @@ impl RunState {
                     again.push(Queued { input, by, reply })
                 }
                 _ if matches!(reply, Reply::None) => {}
-                (verdict, _) => replies.push((reply, verdict)),
+                (verdict, _) => {
+                    if let (Reply::Verdict(viewer), Ok(())) = (&reply, &verdict) {
+                        viewer.note_decision();
+                    }
+                    replies.push((reply, verdict));
+                }
             }
         }
         self.decide_again(again);

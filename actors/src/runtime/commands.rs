@@ -1,10 +1,11 @@
 //! Commands and signals, on their way to the actor of an existing run.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use crane_core::approvers::is_same_caller;
 use crane_core::model::FixedArguments;
-use crane_core::run::{Control, Input, Rejected, RetryOptions, Signal};
+use crane_core::run::{Control, Input, Rejected, RetryOptions, Signal, SignalTo};
 use crane_core::{Address, Json, Run, RunCommand, RunId, limits};
 
 use super::signal::{asking_call, check_signal, edits_call};
@@ -208,12 +209,13 @@ impl Runtime {
         by: Option<Arc<str>>,
         show: impl Fn(&Run) -> T + Clone + Send + Sync + 'static,
     ) -> Result<T, ChangeError> {
-        for tries in 0..limits::ENDED_ACTOR_TRIES {
-            // An earlier try may have been carried out.
-            let elsewhere = |shard| match tries {
-                0 => ChangeError::Elsewhere(shard),
-                _ => ChangeError::NotOwner(shard),
-            };
+        let (decision, is_idempotent) = (Arc::new(AtomicBool::new(false)), is_idempotent(&input));
+        let may_be_written = || decision.load(Ordering::Acquire);
+        let elsewhere = |shard| match may_be_written() {
+            true => ChangeError::NotOwner(shard),
+            false => ChangeError::Elsewhere(shard),
+        };
+        for _ in 0..limits::ENDED_ACTOR_TRIES {
             // Also in a shard that is being closed: what runs there can be cancelled.
             if !self.holds(id.shard()) {
                 return Err(elsewhere(id.shard()));
@@ -233,16 +235,36 @@ impl Runtime {
             let queued = Queued {
                 input: input.clone(),
                 by: by.clone(),
-                reply: Reply::Verdict(viewer),
+                reply: Reply::Verdict(viewer.reporting_to(decision.clone())),
             };
             self.send(id, ShardMsg::Deliver(id, queued));
             match answer.await {
                 Ok(Err(ChangeError::Elsewhere(shard))) => return Err(elsewhere(shard)),
+                // The router gives such an input to the next owner only if it has certainly had no effect.
+                Ok(Err(ChangeError::NotOwner(shard))) if !is_idempotent => {
+                    return Err(elsewhere(shard));
+                }
                 Ok(verdict) => return verdict,
+                Err(_) if may_be_written() && !is_idempotent => break,
                 // The run's actor ended before it got to it: ask again, the store knows more now.
                 Err(_) => tokio::time::sleep(limits::ENDED_ACTOR_PAUSE).await,
             }
         }
         Err(ChangeError::Lost(id))
+    }
+}
+
+/// Whether a run may get an input twice. For commands, this agrees with [`RunCommand::is_idempotent`].
+fn is_idempotent(input: &Input) -> bool {
+    match input {
+        Input::Retry(_)
+        | Input::Control(Control::Undo)
+        | Input::TryNow(_)
+        | Input::TryAllNow
+        | Input::SkipTimer => false,
+        Input::Signal(signal) => {
+            signal.key.is_some() || !matches!(signal.to, SignalTo::Name(_) | SignalTo::Step(_))
+        }
+        _ => true,
     }
 }
