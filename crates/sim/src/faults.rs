@@ -7,18 +7,22 @@ use crane_server::life::Phase;
 use crane_store::memory::shared::Reply;
 use strum::{Display, EnumString, VariantArray};
 
-use crate::checks::excuses;
+use crate::checks::{excuses, journal, ledger};
 use crate::cluster::database::{self, Fate};
 use crate::cluster::nodes;
 use crate::workers;
 use crate::world::conditions::Condition;
 use crate::world::scheduler::Process;
-use crate::world::{Machine, Millis, OUTSIDE, below, history, one_in, panics, pick, setup, sleep};
+use crate::world::{
+    Machine, Millis, OUTSIDE, below, history, now, one_in, panics, pick, setup, sleep,
+};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Display, EnumString, VariantArray)]
 #[strum(serialize_all = "snake_case")]
 pub(crate) enum Fault {
     Kill,
+    /// A kill right after a worker has taken one of the node's tasks.
+    KillOwner,
     /// A machine goes silent, and refuses no connection.
     Vanish,
     Pause,
@@ -62,6 +66,7 @@ impl Fault {
         let (node, time) = (setup().any_node(), 1 + below(pick(&[1_000, 5_000, 12_000])));
         match self {
             Self::Kill => acts::kill(node),
+            Self::KillOwner => kill_owner(),
             Self::Vanish => vanish(node, time),
             Self::Pause => acts::pause(&nodes::process(node), time),
             Self::Stalls => stall(node),
@@ -117,6 +122,20 @@ fn is_up(node: Machine) -> bool {
             && cluster.has_joined()
             && cluster.peers().connected().len() == peers
     })
+}
+
+fn kill_owner() {
+    Process::outside().spawn(async {
+        while now() < setup().end {
+            let since = now();
+            sleep(200).await;
+            if let Some(call) =
+                ledger::select(|call| call.from >= since && call.is_in_worker()).first()
+            {
+                return acts::kill(journal::look(call.run, |journal| journal.owner()));
+            }
+        }
+    });
 }
 
 fn vanish(node: Machine, time: Millis) {

@@ -1,5 +1,6 @@
 //! Scripted tests. A seed means something else after each commit, so what one has found is kept here, step by step.
 
+mod commands;
 mod controls;
 mod outages;
 mod partitions;
@@ -26,7 +27,9 @@ macro_rules! scripts {
 }
 
 pub(crate) const SCRIPTS: &[Script] = scripts![
-    controls::a_store_without_fences_is_found => "never ends",
+    commands::a_handover_fails_no_retry,
+    commands::a_panic_does_not_repeat_a_command,
+    controls::a_store_without_fences_is_found => "was written by a former owner",
     controls::fences_refuse_a_former_owner,
     controls::a_second_payment_is_found => "has paid twice",
     controls::a_thread_is_found => "failed to spawn thread",

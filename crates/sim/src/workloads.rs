@@ -1,15 +1,16 @@
 //! Clients that use only the HTTP API. Each checks its own results, beside the invariants that hold for all.
 
-pub(crate) mod chats;
+mod chats;
 mod erasure;
 mod models;
 mod operators;
-pub(crate) mod orders;
+mod orders;
 pub(crate) mod payments;
 pub(crate) mod proxy;
-pub(crate) mod runs;
+mod queues;
+mod runs;
 pub(crate) mod steps;
-pub(crate) mod threads;
+mod threads;
 mod triggers;
 
 use futures_util::FutureExt;
@@ -34,6 +35,8 @@ pub(crate) enum Workload {
     Payments,
     ReusedKeys,
     Backlog,
+    CappedBacklog,
+    Transfers,
     Gate,
     Rates,
     Orders,
@@ -63,9 +66,11 @@ impl Workload {
             Self::Views => steps::every(1_000, operators::views).boxed(),
             Self::Payments => payments::payments().boxed(),
             Self::ReusedKeys => payments::reused_keys().boxed(),
-            Self::Backlog => payments::backlog().boxed(),
-            Self::Gate => steps::every(3_000, payments::gate).boxed(),
-            Self::Rates => payments::rates().boxed(),
+            Self::Backlog => queues::backlog(queues::JOB).boxed(),
+            Self::CappedBacklog => queues::backlog(queues::CAPPED_JOB).boxed(),
+            Self::Transfers => queues::backlog(queues::TRANSFER).boxed(),
+            Self::Gate => steps::every(3_000, queues::gate).boxed(),
+            Self::Rates => queues::rates().boxed(),
             Self::Orders => orders::run().boxed(),
             Self::Threads => threads::run().boxed(),
             Self::Chats => chats::run().boxed(),

@@ -1,12 +1,12 @@
 //! All runs as the database has stored them. Reading them here wakes no run, which a request could.
 //!
-//! Invariants: each journal folds to its summary, each epoch has one writer, and no epoch returns.
+//! Invariants: each journal folds to its summary, and each epoch has one writer.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crane_core::{Epoch, Event, Plan, Record, Run, RunId, RunStatus, ShardId, StepIndex};
-use crane_store::{Append, codec};
+use crane_core::{Epoch, Event, Plan, Record, Run, RunId, RunStatus, StepIndex};
+use crane_store::{Append, Fence, codec};
 use tokio::sync::Notify;
 
 use super::{Situation, in_time};
@@ -14,7 +14,7 @@ use crate::world::scheduler::{Process, absorb};
 use crate::world::{Global, Machine, Millis, ensure, fail, note, now};
 
 static RUNS: Global<BTreeMap<RunId, Journal>> = Global::new();
-static WRITERS: Global<BTreeMap<ShardId, (Epoch, Arc<Process>)>> = Global::new();
+static WRITERS: Global<BTreeMap<Fence, Arc<Process>>> = Global::new();
 /// By their text, so that each is compiled once.
 static PLANS: Global<BTreeMap<String, Arc<Plan>>> = Global::new();
 
@@ -94,7 +94,7 @@ impl Journal {
 }
 
 /// Takes in events at the moment at which they become durable.
-pub(crate) fn appended(append: &Append, writer: &Arc<Process>) {
+pub(crate) fn appended(append: &Append, writer: &Arc<Process>, current: Epoch) {
     let (id, fence, node) = (append.run, append.fence, writer.machine);
     absorb(&append.events.bytes);
     let records = codec::decode(&append.events).unwrap_or_else(|error| fail!(id, "{error}"));
@@ -131,16 +131,18 @@ pub(crate) fn appended(append: &Append, writer: &Arc<Process>) {
         );
         journal.grown.notify_waiters();
     });
-    let before = WRITERS.with(|writers| writers.insert(fence.shard, (fence.epoch, writer.clone())));
-    if let Some((epoch, other)) = before {
-        let is_owner = epoch < fence.epoch || epoch == fence.epoch && Arc::ptr_eq(&other, writer);
-        ensure!(
-            is_owner,
-            id,
-            "was written by a former owner, after n{} had its shard in epoch {epoch}",
-            other.machine
-        );
-    }
+    ensure!(
+        fence.epoch == current,
+        id,
+        "was written by a former owner in epoch {current}"
+    );
+    let first = WRITERS.with(|writers| writers.entry(fence).or_insert(writer.clone()).clone());
+    ensure!(
+        Arc::ptr_eq(&first, writer),
+        id,
+        "was written in an epoch of n{}",
+        first.machine
+    );
 }
 
 /// Looks at a run, which must be stored.

@@ -149,7 +149,7 @@ impl Service {
 }
 
 impl Call {
-    fn is_in_worker(&self) -> bool {
+    pub(crate) fn is_in_worker(&self) -> bool {
         self.machine > DATABASE
     }
 
@@ -164,6 +164,13 @@ impl Call {
     /// Whether the manual promises that its cap counts it (docs/concurrency.md, "When nodes fail").
     fn has_place(&self, service: Service, is_new: bool) -> bool {
         if Culprit::Only(self.machine).is_excused(self.from, now()) {
+            return false;
+        }
+        // A task that a failure has given to two workers has one place, which the first result frees.
+        let is_double = of_run(self.run)
+            .iter()
+            .any(|other| other.key == self.key && other.from != self.from);
+        if is_double && self.is_in_worker() {
             return false;
         }
         if !self.is_in_worker() || !Culprit::Cluster.is_excused(self.from, now()) {
@@ -193,7 +200,7 @@ impl Drop for Open {
     }
 }
 
-fn select(is_wanted: impl Fn(&Call) -> bool) -> Vec<Call> {
+pub(crate) fn select(is_wanted: impl Fn(&Call) -> bool) -> Vec<Call> {
     CALLS.with(|calls| {
         calls
             .iter()

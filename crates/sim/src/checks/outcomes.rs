@@ -10,7 +10,7 @@ use super::Situation;
 use super::excuses::Culprit;
 use super::journal::{self, Journal};
 use super::ledger::{self, Call};
-use crate::world::{DATABASE, Millis, ensure, setup};
+use crate::world::{Millis, ensure, setup};
 
 pub(crate) fn check(id: RunId) {
     let calls = ledger::of_run(id);
@@ -94,7 +94,7 @@ fn check_unknown(journal: &Journal, step: StepIndex, call: Option<&Call>) {
     };
     let is_excused = match call {
         // Only the worker's own fault counts: no outage voids what a living worker has done.
-        Some(call) if call.machine > DATABASE => Culprit::Only(call.machine).is_excused(from, to),
+        Some(call) if call.is_in_worker() => Culprit::Only(call.machine).is_excused(from, to),
         Some(call) => call.may_be_lost(),
         None if journal
             .entries

@@ -149,7 +149,7 @@ impl Connection for Wire {
     }
 
     fn appended(&self, append: &Append) {
-        journal::appended(append, &self.0);
+        journal::appended(append, &self.0, STORE.epoch(append.fence.shard));
     }
 }
 

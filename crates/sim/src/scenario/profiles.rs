@@ -67,10 +67,10 @@ impl Profile {
                 vec![Ambush, Ambush, FullDisk, SlowStore],
                 vec![Twins, Unkeyed],
             ),
-            Self::Backlog => (vec![Kill], vec![Backlog]),
+            Self::Backlog => (vec![KillOwner], vec![pick(&[Backlog, CappedBacklog])]),
             Self::Caps => (
-                some(&[Kill, Drain, SlowStore, Pause], 2),
-                vec![Payments, Rates],
+                vec![Kill, Drain, pick(&[Kill, SlowStore, Pause])],
+                vec![pick(&[Transfers, Transfers, Payments, Rates])],
             ),
             Self::Outages => (
                 some(&[DatabaseDown, ProxyDown, Isolate, Pause, LostResponses], 2),
@@ -109,8 +109,9 @@ impl Profile {
             Self::Degraded => {
                 // Calls under caps wait for as long as their owner is out of reach, and retention waits for calm.
                 let mut workloads = Workload::VARIANTS.to_vec();
-                workloads
-                    .retain(|workload| ![Payments, Backlog, Rates, ReusedKeys].contains(workload));
+                workloads.retain(|workload| {
+                    ![Payments, CappedBacklog, Transfers, Rates, ReusedKeys].contains(workload)
+                });
                 (some(Fault::VARIANTS, 8), some(&workloads, 6))
             }
         }
@@ -141,6 +142,7 @@ impl Profile {
                 ..usual
             },
             Self::Caps => Setup {
+                store_delay: pick(&[2, 100]),
                 nodes: pick(&[1, 2, 3]),
                 fault_gap: 8_000,
                 ..usual

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use tokio::sync::{Notify, watch};
 
 use super::{Attempt, Program, task};
-use crate::checks::excuses;
+use crate::checks::excuses::{self, Culprit};
 use crate::cluster::client::{items, run_id, text};
 use crate::cluster::http::{Broken, Request};
 use crate::world::conditions::Condition;
@@ -113,10 +113,23 @@ impl Worker {
                 }
             }
             // During a nap, tasks wait long enough for the journal to say so.
-            let naps = self.held.with(|held| held.is_empty()) && silence == 0 && one_in(8);
+            let naps = match self.program {
+                Program::Tool { service, .. }
+                    if !service.is_at_most_once && service.parallel.is_none() =>
+                {
+                    one_in(3)
+                }
+                _ => self.held.with(|held| held.is_empty()) && one_in(8),
+            };
             sleep(below(if naps { 2_500 } else { 20 })).await;
         }
-        self.request(json!({ "closing": true })).send().await;
+        // An owner that is cut off does not learn that a task has never arrived, and nobody is left to tell it.
+        if Culprit::Cluster.is_excused(now(), now()) {
+            excuses::grant(self.process.machine, 0);
+        }
+        self.request(json!({ "closing": true, "slots": 0, "wait": "0s", "holding": [] }))
+            .send()
+            .await;
         self.process.kill();
     }
 

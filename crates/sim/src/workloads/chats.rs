@@ -9,7 +9,7 @@ use crate::cluster::http::{Request, Response};
 use crate::workers::{Attempt, Program};
 use crate::world::{ensure, note, sleep};
 
-pub(crate) const PROGRAM: Program = Program::Workflow {
+const PROGRAM: Program = Program::Workflow {
     name: "support",
     thread: Some("${input.chat}"),
     function: |attempt| Box::pin(reply(attempt)),

@@ -15,12 +15,12 @@ use crate::workers::{Attempt, Program};
 use crate::world::scheduler::Process;
 use crate::world::{Global, Millis, below, ensure, now, one_in, pick, sleep};
 
-pub(crate) const PROGRAM: Program = Program::Workflow {
+const PROGRAM: Program = Program::Workflow {
     name: "order",
     thread: None,
     function: |attempt| Box::pin(order(attempt)),
 };
-pub(crate) const CHARGE: Service = Service::at_most_once("charge");
+const CHARGE: Service = Service::at_most_once("charge");
 const RESERVE: Service = Service::idempotent("reserve");
 const MAIL: Service = Service::idempotent("mail");
 

@@ -18,7 +18,7 @@ use crate::world::setup::START;
 use crate::world::{Global, below, ensure, now, one_in, pick, setup, sleep, sleep_until};
 use rules::{Message, Record};
 
-pub(crate) const PROGRAM: Program = Program::Workflow {
+const PROGRAM: Program = Program::Workflow {
     name: "notes",
     thread: Some("${input.book}"),
     function: |attempt| Box::pin(turn(attempt)),

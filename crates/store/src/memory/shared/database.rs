@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crane_core::ids::SHARD_COUNT;
-use crane_core::{Generation, RunId, ShardId, Timestamp};
+use crane_core::{Epoch, Generation, RunId, ShardId, Timestamp};
 use crane_system::boot_time;
 
 use super::Connection;
@@ -58,6 +58,11 @@ impl Database {
     /// Removes those of the runs that retention may remove, and returns them.
     pub fn retire(&self, runs: Vec<RunId>) -> Vec<RunId> {
         self.contents.lock().retire(runs)
+    }
+
+    /// The epoch of a shard's present owner.
+    pub fn epoch(&self, shard: ShardId) -> Epoch {
+        lock(&self.ownership).epoch(shard)
     }
 
     /// All shards and leases.
