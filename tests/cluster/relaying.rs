@@ -28,7 +28,7 @@ fn submit_for(node: &Node, owner: &Node) -> String {
 }
 
 #[test]
-#[ignore = "needs root, iptables and PostgreSQL"]
+#[ignore = "long: the simulation has the short form"]
 fn relays_requests_when_the_link_to_the_owner_is_cut() {
     let _turn = system::turn();
     let fleet = Fleet::start(Shape {

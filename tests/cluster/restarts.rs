@@ -101,7 +101,7 @@ pub(crate) fn users(
 }
 
 #[test]
-#[ignore = "needs root, iptables and PostgreSQL"]
+#[ignore = "long: the simulation has the short form"]
 fn a_rolling_restart_fails_no_request() {
     rolling_restart(Shape::replicated());
 }

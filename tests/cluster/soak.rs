@@ -106,7 +106,7 @@ fn replicas_survive_a_few_disturbances() {
 }
 
 #[test]
-#[ignore = "needs root, iptables and PostgreSQL"]
+#[ignore = "long: the simulation has the short form"]
 fn nodes_on_postgres_survive_a_few_disturbances() {
     let _turn = system::turn();
     let mut fleet = Fleet::start(Shape {
@@ -258,7 +258,7 @@ fn without_fences_the_checker_turns_red() {
 }
 
 #[test]
-#[ignore = "needs root, iptables and PostgreSQL"]
+#[ignore = "long: the simulation has the short form"]
 fn without_fences_the_checker_turns_red_on_postgres() {
     unfenced(Store::Postgres);
 }

@@ -15,7 +15,7 @@ fn get(node: &Node, path: &str) -> Value {
 }
 
 #[test]
-#[ignore = "needs root, iptables and PostgreSQL"]
+#[ignore = "long: the simulation has the short form"]
 fn a_node_reports_on_another_and_on_its_takeover() {
     let _turn = system::turn();
     let mut fleet = Fleet::start(Shape {
@@ -61,7 +61,7 @@ fn a_node_reports_on_another_and_on_its_takeover() {
 }
 
 #[test]
-#[ignore = "needs root, iptables and PostgreSQL"]
+#[ignore = "long: the simulation has the short form"]
 fn selects_by_a_wait_that_only_the_owner_knows() {
     let _turn = system::turn();
     let fleet = Fleet::start(Shape {

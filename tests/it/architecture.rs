@@ -70,6 +70,7 @@ const BELOW: &[(&str, &[&str])] = &[
     ),
     ("crane-stamp", &[]),
     ("crane-launcher", &[]),
+    ("crane-sim", &[]),
     (
         "crane",
         &[
@@ -154,6 +155,11 @@ fn sources() -> Vec<String> {
         folder.expect("it is in the workspace").to_string()
     };
     metadata.packages.iter().map(source).collect()
+}
+
+/// The same without the simulation, which is a test.
+fn product_sources() -> impl Iterator<Item = String> {
+    sources().into_iter().filter(|source| source != "crates/sim/src")
 }
 
 /// The limit for a crate: its own if it is among the `exceptions`.

@@ -110,7 +110,7 @@ fn files(root: &Path, folder: &Path, found: &mut Vec<(String, String)>) {
 fn every_queue_has_its_number_in_limits() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut found = Vec::new();
-    for source in super::sources() {
+    for source in super::product_sources() {
         files(root, &root.join(source), &mut found);
     }
     let makes = |(_, text): &&(String, String)| {

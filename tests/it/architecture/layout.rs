@@ -92,7 +92,7 @@ fn asking_for_the_system(modules: &Modules) -> Vec<String> {
 
 #[test]
 fn only_one_crate_tells_systems_apart() {
-    for source in sources() {
+    for source in super::product_sources() {
         let asking = asking_for_the_system(&modules_of(&source));
         let is_that_crate = source == "crates/system/src";
         assert_eq!(!asking.is_empty(), is_that_crate, "{source}: {asking:?}");

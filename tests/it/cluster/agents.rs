@@ -6,7 +6,7 @@ use crane_models::testing::{FakeProvider, Scripted};
 use super::*;
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: the simulation has the short form"]
 fn a_chat_continues_on_another_node() {
     let provider = FakeProvider::start(|asked| Scripted::text(asked.turn()));
     let (model, seed) = (provider.toml("any", Wire::OpenAi), free_port());

@@ -6,7 +6,7 @@ use crane_models::testing::{FakeProvider, Scripted};
 use super::*;
 
 #[test]
-#[ignore = "needs PostgreSQL"]
+#[ignore = "long: the simulation has the short form"]
 fn parallel_runs_on_two_nodes_stay_within_a_daily_budget() {
     let store = shared::store();
     // A call reserves $0.10 and costs $0.04, so 23 of them fit.

@@ -31,7 +31,7 @@ pub(super) fn completed(node: &Node, id: &str) -> Value {
 }
 
 #[test]
-#[ignore = "needs PostgreSQL"]
+#[ignore = "long: the simulation has the short form"]
 fn runs_continue_on_other_nodes_when_an_operator_drains_theirs() {
     let nodes = three();
     status_and_metrics_say_who_is_there(&nodes);

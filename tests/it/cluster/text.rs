@@ -7,7 +7,7 @@ use super::*;
 use crate::streaming::{check_readers, cut_once};
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: the simulation has the short form"]
 fn streams_text_through_nodes_with_a_replicated_store() {
     let hold = Hold::default();
     let provider = cut_once(&hold);
@@ -19,7 +19,7 @@ fn streams_text_through_nodes_with_a_replicated_store() {
 }
 
 #[test]
-#[ignore = "needs PostgreSQL"]
+#[ignore = "long: the simulation has the short form"]
 fn streams_text_through_nodes_that_are_not_the_owner() {
     let hold = Hold::default();
     let provider = cut_once(&hold);

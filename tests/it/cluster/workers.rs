@@ -113,7 +113,7 @@ fn join(name: &'static str, seed: Option<u16>, store: &str) -> (Node, u16) {
 
 /// The same tasks through all failures, since each costs a lease. Shards move with each node that joins.
 #[test]
-#[ignore = "needs PostgreSQL"]
+#[ignore = "long: the simulation has the short form"]
 fn tasks_continue_when_door_owner_or_both_are_killed() {
     let store = store();
     let (a, port) = join("a", None, &store);
@@ -150,7 +150,7 @@ fn tasks_continue_when_door_owner_or_both_are_killed() {
 
 /// The negative control: the same count finds both faults.
 #[test]
-#[ignore = "needs PostgreSQL"]
+#[ignore = "long: the simulation has the short form"]
 fn tasks_are_lost_when_the_worker_is_cut_off_as_well() {
     let store = store();
     let (a, port) = join("a", None, &store);
@@ -169,7 +169,7 @@ fn tasks_are_lost_when_the_worker_is_cut_off_as_well() {
 }
 
 #[test]
-#[ignore = "needs PostgreSQL"]
+#[ignore = "long: the simulation has the short form"]
 fn young_tasks_continue_when_their_node_leaves() {
     let store = store();
     let (a, port) = join("a", None, &store);
@@ -182,7 +182,7 @@ fn young_tasks_continue_when_their_node_leaves() {
 }
 
 #[test]
-#[ignore = "needs PostgreSQL"]
+#[ignore = "long: the simulation has the short form"]
 fn results_wait_when_the_database_is_away() {
     let server = Server::start("");
     let (node, _) = join("a", None, &store_in(&server, &server.database()));
