@@ -13,6 +13,7 @@ mod call;
 mod files;
 mod forward;
 pub(crate) mod ledger;
+mod outage;
 pub(crate) mod planning;
 pub(crate) mod proxy;
 pub(crate) mod services;

@@ -12,6 +12,7 @@ use crane_core::trace::TraceContext;
 use tokio::time::Instant;
 
 use super::ledger::LabelReservation;
+use super::outage;
 use crate::admission::Request;
 use crate::admission::caps::Lender;
 use crate::models::files;
@@ -100,7 +101,7 @@ async fn admit_and_send(
                 permit.used(None);
                 drop(permit);
                 reservation.settle(None).await;
-                unused?;
+                unused.map_err(outage::refusal)?;
                 continue;
             }
         };
@@ -147,12 +148,6 @@ pub(super) fn report(
     })
 }
 
-/// A call whose budget is out of reach starts over as the same attempt.
-fn refused_by_ledger(error: ToolError) -> Refused {
-    let put_off = (error.kind == ErrorKind::Unavailable).then_some(PutOff::Withdrawn);
-    Refused { error, put_off }
-}
-
 /// Waits for a permit, and only then reserves from the budgets of labels: a crash in the queue leaves no reservation.
 /// A call that does not fit into them holds no permit and uses up no rate.
 pub(super) async fn admit_and_reserve(
@@ -180,7 +175,7 @@ pub(super) async fn admit_and_reserve(
         let left = wait_limit.after(begun.elapsed());
         let acquire = move || async move {
             let room = ledger.wait_for_room(call, price, paying, left).await;
-            room.map_err(refused_by_ledger)?;
+            room.map_err(outage::refusal)?;
             entry.gate.acquire(&services.admission, request, left).await
         };
         let admitted = admit(services, term, gate, how.recorder, acquire).await;
@@ -201,7 +196,7 @@ pub(super) async fn admit_and_reserve(
         };
         permit.used(None);
         drop(permit);
-        if let Some(reservation) = unused.map_err(refused_by_ledger)? {
+        if let Some(reservation) = unused.map_err(outage::refusal)? {
             reservation.settle(None).await;
         }
     }

@@ -11,6 +11,7 @@ use crane_core::model::{Attachment, FileContent, Message, ModelCall};
 use crane_core::tool::ToolError;
 use crane_store::Error;
 
+use super::outage;
 use crate::support::files::{FileError, FileRecord};
 use crate::support::memory::{Hold, is_large};
 use crate::tools::services::Services;
@@ -128,6 +129,6 @@ fn failure(error: &FileError) -> ToolError {
         FileError::Store(Error::Corrupt { .. })
         | FileError::Unknown(_)
         | FileError::TooLarge(_) => ToolError::permanent(problem),
-        FileError::Store(_) => ToolError::transient(problem),
+        FileError::Store(error) => outage::failure(error, problem),
     }
 }

@@ -32,6 +32,7 @@ use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 use self::tables::Tables;
+use super::outage;
 use crate::ports::model::LabelBudget;
 use crate::ports::tool::Origin;
 use crate::support::background::background;
@@ -193,7 +194,10 @@ impl Ledger {
         })?;
         let key = match origin {
             Some(of) => format!("{day:06}/{}/{}/{}", of.run, of.index.0, of.attempt),
-            None => format!("{day:06}/{:x}", getrandom::u64().map_err(failure)?),
+            None => format!(
+                "{day:06}/{:x}",
+                getrandom::u64().map_err(|error| ToolError::transient(problem(error)))?
+            ),
         };
         self.sweep_once(day);
         let charges = accounts.into_iter().map(|(table, accounts)| Charge {
@@ -380,23 +384,16 @@ impl Account {
     }
 }
 
-/// An outage of the store has the kind `Unavailable`, so that it costs the call no attempt.
+#[allow(
+    clippy::needless_pass_by_value,
+    reason = "it is the argument of map_err"
+)]
 fn unusable(error: Error) -> ToolError {
-    match error {
-        Error::Unavailable(_) | Error::LeaseLost { .. } => ToolError {
-            kind: ErrorKind::Unavailable,
-            retry_after: Some(limits::RELOAD_PAUSE),
-            ..failure(error)
-        },
-        _ => failure(error),
-    }
+    outage::failure(&error, problem(&error))
 }
 
-fn failure(error: impl std::fmt::Display) -> ToolError {
-    ToolError::new(
-        ErrorKind::Transient,
-        format!("cannot update the budget of a label: {error}"),
-    )
+fn problem(error: impl std::fmt::Display) -> String {
+    format!("cannot update the budget of a label: {error}")
 }
 
 impl LabelReservation {

@@ -56,8 +56,8 @@ pub(crate) struct ToolEntry {
     pub(crate) gates: Gates,
     /// The group whose gates its calls pass in place of its own.
     pub(super) group: Option<Arc<ToolEntry>>,
-    /// When a worker has declared it, if one has.
-    pub(crate) declared_at: Option<crane_core::Timestamp>,
+    /// For a tool of workers, since when this node has given out its tasks with their present delivery.
+    pub(crate) delivery_since: Option<crane_core::Timestamp>,
     queue: Mutex<Queue>,
     actor: Arc<Guard>,
     /// Tells the actor when a cap may let a tenant through.
@@ -98,7 +98,7 @@ impl ToolEntry {
             metrics: ToolMetrics::new(label, spec.concurrency),
             gates: Gates::new(spec.clone()),
             group: None,
-            declared_at: None,
+            delivery_since: None,
             queue: Mutex::default(),
             actor,
             waker: Arc::new(move |tenant: &Tenant| send(&guard, ToolMsg::Unpark(tenant.clone()))),

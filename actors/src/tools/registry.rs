@@ -173,8 +173,8 @@ impl ToolCatalog for ToolSet {
             .unwrap_or_default()
     }
 
-    fn declared_at(&self, tool: &str) -> Option<crane_core::Timestamp> {
-        self.tools.get(tool)?.declared_at
+    fn delivery_since(&self, tool: &str) -> Option<crane_core::Timestamp> {
+        self.tools.get(tool)?.delivery_since
     }
 
     fn models(&self) -> &Models {

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use crane_core::concurrency::thread::ThreadSpec;
 use crane_core::plan::Finding;
-use crane_core::{Json, ToolName, limits};
+use crane_core::{Json, Timestamp, ToolName, limits};
 use crane_store::tables::TOOLS;
 use crane_store::{Error, RowQuery, RowWrite, rows};
 use serde_json::Value;
@@ -369,7 +369,7 @@ fn install(services: &Services, record: ToolRecord) {
         return;
     }
     let mut entry = ToolEntry::labeled(spec, newest, record.clone(), &queue.metrics.label);
-    entry.declared_at = Some(crane_core::Timestamp(record.revision));
+    entry.delivery_since = delivery_since(&record, queue.tool.as_deref(), services.clock.now());
     let entry = Arc::new(entry);
     // A deploy must not close a breaker, least of all one that an operator has opened, nor refill the rate.
     if let Some(old) = &queue.tool {
@@ -392,4 +392,19 @@ fn install(services: &Services, record: ToolRecord) {
         thread,
     }));
     queues.wake_sessions();
+}
+
+/// A change of the delivery counts from when this node learns of it, which may be long after its revision.
+fn delivery_since(
+    new: &ToolRecord,
+    old: Option<&DeclaredTool>,
+    now: Timestamp,
+) -> Option<Timestamp> {
+    match old {
+        Some(old) if old.record.declaration.idempotent == new.declaration.idempotent => {
+            old.entry.delivery_since
+        }
+        Some(_) => Some(now.max(Timestamp(new.revision))),
+        None => Some(Timestamp(new.revision)),
+    }
 }

@@ -95,8 +95,8 @@ pub trait ToolCatalog {
     /// As [`ToolCatalog::check_input`], for any schema that has passed [`ToolCatalog::check_schema`].
     fn check_data(&self, schema: &Value, data: &Value) -> Vec<(String, String)>;
 
-    /// When a tool of workers was last declared; `None` for a tool that runs in the node.
-    fn declared_at(&self, _tool: &str) -> Option<crate::Timestamp> {
+    /// Since when a tool of workers has been idempotent, or has not; `None` for a tool that runs in the node.
+    fn delivery_since(&self, _tool: &str) -> Option<crate::Timestamp> {
         None
     }
 

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use crane_cluster::gateway::CallError;
 use crane_cluster::gateway::envelope::{self, Reply};
-use crane_core::NodeName;
+use crane_core::{NodeName, limits};
 
 use crate::cluster_view::ClusterView;
 use crate::wire::relayed;
@@ -40,25 +40,29 @@ pub(crate) async fn call(
     relayed::decode_reply(reply).ok_or(unconnected)
 }
 
-/// The same for a caller that does not count its attempts. Its calls take the relays in turn.
+/// The same for a caller that does not count its attempts. It tries a few relays, and begins with another each time.
 pub(crate) async fn call_in_turn(
     cluster: &dyn ClusterView,
     owner: &NodeName,
     message: &envelope::Request,
 ) -> Result<Reply, CallError> {
     static TURNS: AtomicU64 = AtomicU64::new(0);
-    match cluster.reaches(owner) {
-        true => cluster.call(owner, message).await,
-        false => {
-            Box::pin(call(
-                cluster,
-                owner,
-                message,
-                TURNS.fetch_add(1, Ordering::Relaxed),
-            ))
-            .await
+    if cluster.reaches(owner) {
+        return cluster.call(owner, message).await;
+    }
+    let first = TURNS.fetch_add(1, Ordering::Relaxed);
+    let relays = cluster
+        .peers()
+        .len()
+        .saturating_sub(1)
+        .min(limits::RELAY_TRIES);
+    for turn in (first..).take(relays) {
+        match Box::pin(call(cluster, owner, message, turn)).await {
+            Err(CallError::NotConnected(_)) => {}
+            reply => return reply,
         }
     }
+    Err(CallError::NotConnected(owner.clone()))
 }
 
 fn choose(cluster: &dyn ClusterView, owner: &NodeName, turn: u64) -> Option<NodeName> {

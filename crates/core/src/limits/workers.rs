@@ -58,6 +58,8 @@ pub const NODE_PAUSE: Duration = Duration::from_secs(2);
 pub const PARTITION_GRACE: Duration = Duration::from_secs(600);
 /// How often a node checks that it reaches the owners of all shards.
 pub const PARTITION_CHECK: Duration = Duration::from_millis(500);
+/// The nodes through which one call for a worker is tried, if there is no connection with its target.
+pub const RELAY_TRIES: usize = 3;
 /// Limit: an output that is kept although it came after the end of its attempt.
 pub const LATE_OUTPUT_BYTES: usize = 64 << 10;
 /// How long a poll that carries results waits for tasks.

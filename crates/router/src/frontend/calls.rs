@@ -55,10 +55,9 @@ impl WorkerFrontend {
     /// The other nodes that can be called, directly or through a relay.
     pub(super) fn peers(&self) -> Vec<NodeName> {
         let cluster = self.routing.cluster();
-        let mut peers = cluster.peers();
-        let has_relay = peers.iter().any(|peer| cluster.reaches(&peer.node));
-        peers.retain(|peer| has_relay && peer.accepts || cluster.reaches(&peer.node));
-        peers.into_iter().map(|peer| peer.node).collect()
+        let peers = Vec::from_iter(cluster.peers().into_iter().map(|peer| peer.node));
+        let reaches_any = peers.iter().any(|node| cluster.reaches(node));
+        if reaches_any { peers } else { Vec::new() }
     }
 
     /// Calls another node once; `None` without a response, when the call may have been carried out or not.

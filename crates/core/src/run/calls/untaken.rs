@@ -38,11 +38,13 @@ impl Run {
 
     fn untaken(&self, step: StepIndex) -> Option<Fact> {
         let (state, tool, catalog) = (self.step(step)?, self.tool(step)?, self.live.catalog.get()?);
-        let declared_at = catalog.declared_at(tool.as_str())?;
+        let delivery_since = catalog.delivery_since(tool.as_str())?;
         let is_once = match self.planned_delivery(step) {
             Some(delivery) => delivery == Delivery::AtMostOnce,
             // Under an earlier declaration the task may have left without a record.
-            None => declared_at <= state.attempted_at && !catalog.spec(tool.as_str())?.idempotent,
+            None => {
+                delivery_since <= state.attempted_at && !catalog.spec(tool.as_str())?.idempotent
+            }
         };
         let is_task = self.definition(step)?.is_call() && self.executor(step).waits_for_a_slot();
         let is_queued =
