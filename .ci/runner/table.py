@@ -10,7 +10,7 @@ ROOT = Path(__file__).resolve().parents[2]
 TABLE = ROOT / ".ci/steps.toml"
 SHORT = "short"
 SETUP = "setup"
-PARTS = ("soaks", "crashes", "upgrades", "clients", "hosts", "packages", "portability", "benchmarks")
+PARTS = ("soaks", "simulation", "crashes", "upgrades", "clients", "hosts", "packages", "portability", "benchmarks")
 
 
 @dataclass(frozen=True)

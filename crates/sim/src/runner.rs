@@ -18,6 +18,7 @@ pub(crate) fn main() -> ExitCode {
         }
     };
     let has_passed = match (options.seed, options.seeds.clone()) {
+        _ if harness::is_only_asked() => harness::run(),
         (Some(number), _) => seed::play(number, options),
         (None, Some(seeds)) => batch::run(seeds, &options),
         (None, None) => harness::run(),

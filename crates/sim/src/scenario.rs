@@ -11,7 +11,7 @@ use crate::faults::{Fault, acts};
 use crate::workloads::Workload;
 use crate::world::conditions::{self, Condition};
 use crate::world::scheduler::Process;
-use crate::world::setup::{PATIENCE, START, Setup};
+use crate::world::setup::{FOR_EVER, START, Setup};
 use crate::world::{below, ensure, now, pick, setup, sleep, sleep_until};
 
 /// What a seed has drawn.
@@ -80,9 +80,9 @@ impl Ending {
         let node = setup().any_node();
         match self {
             Self::Healed => {}
-            Self::CutLink => acts::cut(node, [setup().other_node(node)], 2 * PATIENCE),
+            Self::CutLink => acts::cut(node, [setup().other_node(node)], FOR_EVER),
             Self::DeadNode => {
-                Condition::Down(node).hold(2 * PATIENCE);
+                Condition::Down(node).hold(FOR_EVER);
                 acts::kill(node);
                 // A refused connection proves a death, so the shards move long before a long lease ends.
                 if setup().lease >= 20_000 {

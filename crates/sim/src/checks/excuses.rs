@@ -16,7 +16,6 @@ static EXCUSES: Global<Vec<(Machine, RangeInclusive<Millis>)>> = Global::new();
 pub(crate) enum Culprit {
     Only(Machine),
     AnyNode,
-    AnyWorker,
     /// A node that may have lost track of a worker: by a fault of its own, or by lost messages.
     Cluster,
 }
@@ -39,7 +38,6 @@ impl Culprit {
             Self::Only(one) => machine == one,
             Self::AnyNode => machine < DATABASE && machine != OUTSIDE,
             Self::Cluster => machine < DATABASE,
-            Self::AnyWorker => machine > DATABASE,
         };
         EXCUSES.with(|excuses| {
             let mut own = excuses.iter().filter(|(machine, _)| is_meant(*machine));

@@ -83,6 +83,13 @@ impl Journal {
         {
             line += &format!(" ({})", error.message);
         }
+        if let Event::StepTaken {
+            worker: Some(worker),
+            ..
+        } = &record.event
+        {
+            line += &format!(" by {worker}");
+        }
         Situation::RunMoved.count_if(!self.entries.is_empty() && self.owner() != writer);
         self.entries.push(Entry {
             record,

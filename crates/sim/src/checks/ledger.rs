@@ -35,6 +35,7 @@ pub(crate) struct Call {
     pub(crate) from: Millis,
     /// When it has returned, or was dropped.
     pub(crate) to: Option<Millis>,
+    pub(crate) is_overdue: bool,
 }
 
 impl Service {
@@ -82,6 +83,7 @@ impl Service {
             machine,
             from: now(),
             to: None,
+            is_overdue: false,
         };
         self.check_repeat(&call);
         self.check_cap(&call);
@@ -214,6 +216,11 @@ pub(crate) fn select(is_wanted: impl Fn(&Call) -> bool) -> Vec<Call> {
 pub(crate) fn of_run(run: RunId) -> Vec<Call> {
     let since = journal::look(run, |journal| journal.entries[0].at);
     select(|call| call.run == run && call.from >= since)
+}
+
+/// The call with this receipt has exceeded its timeout.
+pub(crate) fn note_overdue(receipt: usize) {
+    CALLS.with(|calls| calls[receipt].is_overdue = true);
 }
 
 /// The call with this receipt.

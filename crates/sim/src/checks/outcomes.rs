@@ -8,9 +8,9 @@ use crane_core::{Event, RunId, StepIndex};
 
 use super::Situation;
 use super::excuses::Culprit;
-use super::journal::{self, Journal};
+use super::journal::{self, Entry, Journal};
 use super::ledger::{self, Call};
-use crate::world::{Millis, ensure, setup};
+use crate::world::{Machine, Millis, ensure, setup};
 
 pub(crate) fn check(id: RunId) {
     let calls = ledger::of_run(id);
@@ -19,10 +19,13 @@ pub(crate) fn check(id: RunId) {
             let Some((step, _)) = entry.record.step else {
                 continue;
             };
+            let (call, seq) = (
+                calls.iter().rfind(|call| call.step == step),
+                entry.record.seq,
+            );
+            let address = || journal.run.address(step).expect("the run has it");
             match &entry.record.event {
-                Event::StepCompleted { output, .. }
-                    if calls.iter().any(|call| call.step == step) =>
-                {
+                Event::StepCompleted { output, .. } if call.is_some() => {
                     let call = output.as_str().parse().ok().and_then(ledger::by_receipt);
                     let is_own = call.is_some_and(|call| {
                         (call.run, call.step) == (id, step) && call.from >= journal.entries[0].at
@@ -30,28 +33,33 @@ pub(crate) fn check(id: RunId) {
                     ensure!(
                         is_own,
                         id,
-                        "has the receipt {output} of another call in event {}",
-                        entry.record.seq
+                        "has the receipt {output} of another call in event {seq}"
                     );
                 }
                 Event::StepAttemptLost { .. } => {
-                    let from = begun(journal, step);
-                    let is_excused = [Culprit::Cluster, Culprit::AnyWorker]
-                        .iter()
-                        .any(|one| one.is_excused(from, entry.at));
+                    let is_excused = Attempt::before(journal, step, entry).may_be_lost();
                     ensure!(
                         is_excused,
                         id,
-                        "has lost an attempt in event {}, and no fault explains it",
-                        entry.record.seq
+                        "has lost an attempt of {} at {} ms, and no fault explains it",
+                        address(),
+                        entry.at
                     );
                     Situation::AttemptLost.count();
                 }
-                Event::StepFailed { error, .. }
-                    if error.kind == ErrorKind::OutcomeUnknown
+                event
+                    if is_unknown(event)
                         && journal.run.definition(step).is_some_and(Step::is_call) =>
                 {
-                    check_unknown(journal, step, calls.iter().rfind(|call| call.step == step));
+                    let is_excused = Attempt::before(journal, step, entry).may_be_unknown(call);
+                    let made = call.map_or("never made", |_| "made");
+                    ensure!(
+                        is_excused,
+                        id,
+                        "has an unknown outcome that no fault explains: {}, which was {made}",
+                        address()
+                    );
+                    Situation::OutcomeUnknown.count();
                 }
                 _ => {}
             }
@@ -59,9 +67,12 @@ pub(crate) fn check(id: RunId) {
     });
 }
 
+fn is_unknown(event: &Event) -> bool {
+    matches!(event, Event::StepFailed { error, .. } if error.kind == ErrorKind::OutcomeUnknown)
+}
+
 /// Whether a call of a run has failed with an unknown outcome. The run no longer lists one that it has undone.
 pub(crate) fn was_unknown(id: RunId) -> bool {
-    let is_unknown = |event: &Event| matches!(event, Event::StepFailed { error, .. } if error.kind == ErrorKind::OutcomeUnknown);
     journal::look(id, |journal| {
         journal
             .entries
@@ -70,49 +81,61 @@ pub(crate) fn was_unknown(id: RunId) -> bool {
     })
 }
 
-/// The earliest time at which a step may have begun. The write of a node that has died can be under way for a lease.
-fn begun(journal: &Journal, step: StepIndex) -> Millis {
-    journal
-        .of_step(step)
-        .next()
-        .map_or(0, |first| first.at.saturating_sub(setup().lease))
+/// Who had an attempt, and when.
+struct Attempt {
+    node: Machine,
+    worker: Option<Machine>,
+    from: Millis,
+    to: Millis,
 }
 
-fn check_unknown(journal: &Journal, step: StepIndex, call: Option<&Call>) {
-    let (from, to) = (
-        begun(journal, step),
-        journal.of_step(step).last().map_or(0, |last| last.at),
-    );
-    let names_worker = |event: &Event| {
-        matches!(
-            event,
-            Event::StepTaken {
-                worker: Some(_),
-                ..
+impl Attempt {
+    /// The attempt that `end` ends.
+    fn before(journal: &Journal, step: StepIndex, end: &Entry) -> Self {
+        let mut earlier = journal.entries[..end.record.seq.0 as usize].iter().rev();
+        let is_own = |entry: &Entry| entry.record.step == end.record.step;
+        let start = earlier
+            .clone()
+            .find(|entry| is_own(entry) && entry.record.event.name() == "step_started");
+        let start = start.unwrap_or(end);
+        // A local call is in the worker of its function.
+        let is_local = journal.run.executor(step).is_inline();
+        let worker = earlier.find_map(|entry| match &entry.record.event {
+            Event::StepTaken { worker, .. } if is_local || is_own(entry) => {
+                worker.as_ref()?[1..].parse().ok()
             }
-        )
-    };
-    let is_excused = match call {
-        // Only the worker's own fault counts: no outage voids what a living worker has done.
-        Some(call) if call.is_in_worker() => Culprit::Only(call.machine).is_excused(from, to),
-        Some(call) => call.may_be_lost(),
-        None if journal
-            .entries
-            .iter()
-            .any(|entry| names_worker(&entry.record.event)) =>
-        {
-            Culprit::AnyWorker.is_excused(from, to)
+            _ => None,
+        });
+        // The write of a node that has died can be under way for a lease. A dead worker gets tasks while its poll seems open.
+        let from = start.at.saturating_sub(setup().lease);
+        Self {
+            node: start.writer,
+            worker,
+            from,
+            to: end.at,
         }
-        None => !setup().is_orderly && Culprit::AnyNode.is_excused(from, to),
-    };
-    let (address, made) = (
-        journal.run.address(step).expect("the run has it"),
-        call.map_or("never made", |_| "made"),
-    );
-    ensure!(
-        is_excused,
-        journal.run.id,
-        "has an unknown outcome that no fault explains: {address}, which was {made}"
-    );
-    Situation::OutcomeUnknown.count();
+    }
+
+    fn has_excuse(&self, culprit: Culprit) -> bool {
+        culprit.is_excused(self.from, self.to)
+    }
+
+    fn may_be_lost(&self) -> bool {
+        match self.worker {
+            Some(worker) => {
+                self.has_excuse(Culprit::Only(worker)) || self.has_excuse(Culprit::Cluster)
+            }
+            None => self.has_excuse(Culprit::Only(self.node)),
+        }
+    }
+
+    fn may_be_unknown(&self, call: Option<&Call>) -> bool {
+        match (self.worker, call) {
+            (_, Some(call)) if call.is_overdue => true,
+            // Only the worker's own fault counts: no outage voids what a living worker has done.
+            (Some(worker), _) => self.has_excuse(Culprit::Only(worker)),
+            (None, Some(call)) => call.may_be_lost(),
+            (None, None) => !setup().is_orderly && self.may_be_lost(),
+        }
+    }
 }

@@ -35,6 +35,7 @@ pub(crate) enum Situation {
     RunRetired,
     StreamResumed,
     TaskPanicked,
+    TextStreamed,
     TwinMetFailure,
     WriteResent,
 }

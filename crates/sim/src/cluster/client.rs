@@ -36,22 +36,24 @@ impl Request {
     pub(crate) fn at(&self, node: Machine) -> BoxFuture<'_, Result<Answer, Broken>> {
         Box::pin(async move {
             let answer = async { self.judge(node, self.open(node).await?).await }.await;
-            if let Err(broken) = answer {
-                note!("{self} at n{node} fails: {broken:?}");
-                ensure!(
-                    !setup().is_orderly || broken == Broken::Refused,
-                    self,
-                    "fails during an orderly restart"
-                );
-            }
-            answer
+            answer.inspect_err(|broken| self.note_failure(node, *broken))
         })
+    }
+
+    fn note_failure(&self, node: Machine, broken: Broken) {
+        note!("{self} at n{node} fails: {broken:?}");
+        ensure!(
+            !setup().is_orderly || broken == Broken::Refused,
+            self,
+            "fails during an orderly restart"
+        );
     }
 
     async fn judge(&self, node: Machine, response: Response) -> Result<Answer, Broken> {
         let (status, text) = (response.status, response.text().await?);
         match history::is_verbose() {
             true => note!("{self:#} at n{node}: {status} {text}"),
+            false if text.starts_with(r#"{"tasks":[],"#) && text.contains(r#""refused":[]"#) => {}
             false => note!("{self} at n{node}: {status} {text:.200}"),
         }
         if PASSING.contains(&status) && !self.allowed.contains(&status) {
@@ -101,8 +103,11 @@ impl Request {
                     note!("{self} at n{node}: {}", response.status);
                     return response;
                 }
-                Ok(response) => drop(self.judge(node, response).await),
-                Err(_) => {}
+                Ok(response) => {
+                    let _ = self.judge(node, response).await;
+                    self.note_failure(node, Broken::Reset);
+                }
+                Err(broken) => self.note_failure(node, broken),
             }
             self.pause().await;
         }

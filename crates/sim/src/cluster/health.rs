@@ -1,4 +1,4 @@
-//! What must hold for a cluster at rest: every link carries a call, shards are balanced, and no place stays taken.
+//! What must hold for a cluster at rest: every link carries a call, each node has half its share of shards, and no place stays taken.
 
 use crane_cluster::ownership::protocol::Liveness;
 use crane_core::ids::SHARD_COUNT;
@@ -86,7 +86,10 @@ async fn ask(node: Machine, living: &[Machine]) -> Result<(), String> {
         .at(node)
         .await
         .map_err(|_| "it lists no caps")?;
-    match items(&caps.json).iter().find(|cap| cap["running"] != 0) {
+    match items(&caps.json)
+        .iter()
+        .find(|cap| cap["running"].as_u64() > Some(0))
+    {
         Some(cap) => Err(format!("a place stays taken: {cap}")),
         None => Ok(()),
     }

@@ -14,8 +14,9 @@ use tokio::sync::watch;
 
 use super::{database, model, tools};
 use crate::checks::excuses::{self, Culprit};
-use crate::world::conditions::Condition;
+use crate::world::conditions::{self, Condition};
 use crate::world::scheduler::Process;
+use crate::world::setup::Setup;
 use crate::world::{
     Global, Machine, Millis, ensure, history, network, note, now, pick, setup, sleep, timeout,
 };
@@ -104,7 +105,7 @@ fn configure(node: Machine) -> Config {
 }
 
 async fn serve(machine: Machine) -> Result<(), OpenError> {
-    let (config, life, begun) = (configure(machine), Life::default(), now());
+    let (config, life) = (configure(machine), Life::default());
     let (name, grace) = (config.node.name.clone(), config.node.drain_timeout);
     let (url, (clock, store_clock)) = (format!("http://{name}"), Clock::shared());
     let mut equipment = Equipment::start(&config).await;
@@ -139,7 +140,7 @@ async fn serve(machine: Machine) -> Result<(), OpenError> {
         .await
     {
         ensure!(
-            Culprit::Only(machine).is_excused(begun, now()),
+            Culprit::Only(machine).is_excused(now() - CLOSING, now()),
             name,
             "has stopped without a fault: {stop:?}"
         );
@@ -149,11 +150,12 @@ async fn serve(machine: Machine) -> Result<(), OpenError> {
     Ok(())
 }
 
-/// A node cuts off the steps that it still has at the end of its drain timeout.
+/// A node cuts off the steps that it still has at the end of its drain timeout. Only a short timeout or a fault leads there.
 async fn excuse_overdue_drain(server: Arc<Server>) {
     server.life.reached(Phase::Leaving).await;
+    let begun = now();
     sleep(setup().drain_timeout).await;
-    loop {
+    while setup().drain_timeout < Setup::default().drain_timeout || conditions::last_end() > begun {
         excuses::grant(server.process.machine, 0);
         sleep(1_000).await;
     }

@@ -67,7 +67,8 @@ pub(crate) fn cut(node: Machine, others: impl IntoIterator<Item = Machine>, time
     fault(format_args!(
         "n{node} is cut off from the machines {others:?} for {time} ms"
     ));
-    excuses::grant_lost_messages(time);
+    // A cut that lasts is bypassed.
+    excuses::grant_lost_messages(time.min(12_000));
     others.iter().for_each(|other| sever(node, *other, time));
 }
 

@@ -31,8 +31,16 @@ fn all_hold(reports: &[Report]) -> bool {
 }
 
 fn tests() -> Vec<Test> {
-    let mut again = seed::command(7);
+    let [first, mut again] = [(); 2].map(|()| {
+        let mut command = seed::command(7);
+        command.env("CRANE_SIM_PROFILE", "everything");
+        command
+    });
     libc::pin(again.env("CRANE_SIM_LOG", "1"));
+    let mut narrow = seed::command(2);
+    narrow
+        .env("CRANE_SIM_WORKLOADS", "reused_keys")
+        .env("CRANE_SIM_FAULTS", "");
     let seeds = [
         Test {
             name: "seeds::a_few_hold",
@@ -41,7 +49,7 @@ fn tests() -> Vec<Test> {
         },
         Test {
             name: "seeds::one_repeats_itself_on_one_core_and_with_its_log",
-            commands: vec![seed::command(7), again, seed::command(8)],
+            commands: vec![first, again, seed::command(8)],
             passes: Box::new(|reports| {
                 let [first, again, other] = [0, 1, 2].map(|at| reports[at].field("hash"));
                 all_hold(reports) && first == again && first != other
@@ -49,11 +57,11 @@ fn tests() -> Vec<Test> {
         },
         Test {
             name: "seeds::a_batch_notices_a_situation_that_never_occurs",
-            commands: vec![seed::command(2)],
+            commands: vec![narrow],
             passes: Box::new(|reports| {
                 let mut tally = Tally::default();
                 (0..200).for_each(|_| tally.add(&reports[0]));
-                tally.missing().contains(&"fork_erased") && !tally.missing().contains(&"cap_full")
+                tally.missing().contains(&"fork_erased") && !tally.missing().contains(&"key_reused")
             }),
         },
     ];
@@ -108,10 +116,15 @@ fn select(arguments: &[String]) -> Vec<Test> {
     tests
 }
 
+/// Whether the arguments ask for the list of tests, which is all the help that there is.
+pub(super) fn is_only_asked() -> bool {
+    std::env::args().any(|argument| ["--list", "--help", "-h"].contains(&argument.as_str()))
+}
+
 pub(super) fn run() -> bool {
     let arguments = Vec::from_iter(std::env::args().skip(1));
     let mut tests = select(&arguments);
-    if arguments.iter().any(|argument| argument == "--list") {
+    if is_only_asked() {
         tests
             .iter()
             .for_each(|test| println!("{}: test", test.name));

@@ -39,11 +39,22 @@ impl Options {
                 options
                     .set(name, &value)
                     .map_err(|problem| format!("{variable}={value:?}: {problem}"))?;
+            } else if variable.starts_with("REVERSE_") && value == "1" {
+                options.narrowing += &format!("{variable}=1 ");
             }
+        }
+        if options.script.is_some() {
+            if options.profile.is_some() || options.faults.is_some() || options.workloads.is_some()
+            {
+                return Err(
+                    "a script has its own faults and workloads; set CRANE_SIM_SCRIPT alone".into(),
+                );
+            }
+            options.seed = options.seed.or(options.seeds.is_none().then_some(1));
         }
         match (options.seed, &options.seeds) {
             (Some(_), Some(_)) => Err("set either CRANE_SIM_SEED or CRANE_SIM_SEEDS".into()),
-            (None, None) if !options.narrowing.is_empty() => Err(format!(
+            (None, None) if options.narrowing.contains(PREFIX) => Err(format!(
                 "{}needs seeds; add CRANE_SIM_SEED=7 or CRANE_SIM_SEEDS=1-200",
                 options.narrowing
             )),
@@ -63,15 +74,17 @@ impl Options {
             "WORKLOADS" => self.workloads = Some(variants(value)?),
             "SCRIPT" => {
                 let script = SCRIPTS.iter().find(|script| script.name == value);
-                self.script =
-                    Some(script.ok_or("there is no such script; `-- --list` prints their names")?);
+                self.script = Some(
+                    script
+                        .ok_or("there is no such script; crates/sim/src/scripts.rs lists them")?,
+                );
             }
             "UNFENCED" => self.is_unfenced = flag(value)?,
             "LOG" => self.is_verbose = flag(value)?,
             "KEEP_GOING" => self.keeps_going = flag(value)?,
             _ => return Err("unknown variable; docs/internals/simulation.md lists them".into()),
         }
-        if NARROWING.contains(&name) {
+        if NARROWING.contains(&name) && (name != "UNFENCED" || self.is_unfenced) {
             self.narrowing += &format!("{PREFIX}{name}={value} ");
         }
         Ok(())

@@ -10,6 +10,7 @@ use crate::checks::{Situation, journal};
 use crate::cluster::database::STORE;
 use crate::scenario::profiles::Profile;
 use crate::world::scheduler::{self, Process};
+use crate::world::setup::FOR_EVER;
 use crate::world::{fail, history, libc, now, panics, sleep};
 
 /// Runs a seed in this process, which a violation ends.
@@ -25,7 +26,7 @@ pub(super) fn play(seed: u64, options: Options) -> bool {
             if options.is_unfenced {
                 STORE.unfence();
             }
-            sleep(600_000).await;
+            sleep(FOR_EVER).await;
             fail!("", "a workload waits without a bound");
         });
         if let Some(script) = options.script {
@@ -33,6 +34,7 @@ pub(super) fn play(seed: u64, options: Options) -> bool {
         }
         let profile = options.profile.unwrap_or(Profile::of(seed));
         let mut scenario = profile.draw();
+        scenario.setup.is_orderly &= options.faults.is_none();
         scenario.faults = options.faults.unwrap_or(scenario.faults);
         scenario.workloads = options.workloads.unwrap_or(scenario.workloads);
         println!("seed: {seed}\nprofile: {profile}\n{scenario}");

@@ -30,6 +30,8 @@ pub(crate) enum Profile {
     Takeover,
     /// A node stays dead, or a link stays cut.
     Degraded,
+    /// All workloads at once, for a few seconds.
+    Everything,
 }
 
 impl Profile {
@@ -43,14 +45,21 @@ impl Profile {
     }
 
     pub(crate) fn draw(self) -> Scenario {
-        let (faults, workloads) = self.features();
+        let (faults, mut workloads) = self.features();
         let ending = match self {
             Self::Takeover => Ending::DeadNode,
             Self::Degraded => pick(&[Ending::DeadNode, Ending::CutLink]),
             _ => Ending::Healed,
         };
+        let mut setup = self.setup();
+        if ending == Ending::CutLink {
+            // Calls under caps wait for as long as their owner is out of reach, and the payments of a dead worker for a while.
+            workloads
+                .retain(|workload| ![Payments, CappedBacklog, Transfers, Rates].contains(workload));
+            setup.patience += crane_core::limits::PARTITION_GRACE.as_millis() as u64;
+        }
         Scenario {
-            setup: self.setup(),
+            setup,
             faults,
             workloads,
             ending,
@@ -63,6 +72,7 @@ impl Profile {
                 some(Fault::VARIANTS, pick(&[2, 4, 8])),
                 some(Workload::VARIANTS, pick(&[4, 8])),
             ),
+            Self::Everything => (Fault::VARIANTS.to_vec(), Workload::VARIANTS.to_vec()),
             Self::Submissions => (
                 vec![Ambush, Ambush, FullDisk, SlowStore],
                 vec![Twins, Unkeyed],
@@ -107,11 +117,9 @@ impl Profile {
             Self::Drains => (vec![RollingRestart], vec![Gate]),
             Self::Takeover => (Vec::new(), vec![Agents]),
             Self::Degraded => {
-                // Calls under caps wait for as long as their owner is out of reach, and retention waits for calm.
+                // Retention waits for a calm that never comes.
                 let mut workloads = Workload::VARIANTS.to_vec();
-                workloads.retain(|workload| {
-                    ![Payments, CappedBacklog, Transfers, Rates, ReusedKeys].contains(workload)
-                });
+                workloads.retain(|workload| *workload != ReusedKeys);
                 (some(Fault::VARIANTS, 8), some(&workloads, 6))
             }
         }
@@ -170,6 +178,11 @@ impl Profile {
                 lease: 20_000,
                 store_delay: 200,
                 end: 30_000 + below(30_000),
+                ..usual
+            },
+            Self::Everything => Setup {
+                end: START + 4_000,
+                fault_gap: 1_000,
                 ..usual
             },
             _ => usual,

@@ -8,7 +8,7 @@ use crate::faults::acts;
 use crate::scenario::{begin, finish};
 use crate::workloads::steps::{chain, completed, effect, submission, submit};
 use crate::world::conditions::Condition;
-use crate::world::setup::{PATIENCE, START, Setup};
+use crate::world::setup::{FOR_EVER, START, Setup};
 use crate::world::{setup, sleep, sleep_until};
 
 /// The first write of a run arrives after its node was killed and its shard has moved.
@@ -25,7 +25,7 @@ async fn write_arrives_late(is_fenced: bool) {
     sleep_until(START).await;
     database::set_trap(|node, statement| {
         database::appends(statement).next()?;
-        Condition::Down(node).hold(2 * PATIENCE);
+        Condition::Down(node).hold(FOR_EVER);
         acts::kill(node);
         Some(Fate {
             before: 15_000,

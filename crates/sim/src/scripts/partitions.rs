@@ -7,15 +7,15 @@ use crate::faults::acts;
 use crate::scenario::begin;
 use crate::workloads::proxy;
 use crate::workloads::steps::{completed, submit};
-use crate::world::setup::{PATIENCE, START, Setup};
+use crate::world::setup::{FOR_EVER, START, Setup};
 use crate::world::{OUTSIDE, ensure, sleep, sleep_until};
 
 /// Workers reach only n1, which reaches n2 only through n3. Their claims, entries and requests to models are relayed.
 pub(super) async fn workers_get_tasks_across_a_cut_link() {
     begin(Setup::of(3)).await;
     sleep_until(START).await;
-    acts::cut(2, [OUTSIDE, 1], 2 * PATIENCE);
-    acts::cut(3, [OUTSIDE], 2 * PATIENCE);
+    acts::cut(2, [OUTSIDE, 1], FOR_EVER);
+    acts::cut(3, [OUTSIDE], FOR_EVER);
     proxy::PROGRAM.deploy(1).await;
     sleep(10_000).await;
     for number in 0.. {

@@ -36,6 +36,9 @@ pub(super) async fn a_payment_that_no_worker_took_is_not_refunded() {
             let run = submit(&format!("{cause}{time}"), &request).await;
             if cause == "cancel" {
                 sleep(time).await;
+                // A deployment that keeps the delivery changes nothing.
+                let declaration = json!({ "idempotent": false, "description": time.to_string() });
+                Request::put("tools/pay", declaration).send().await;
                 cancel(run).await;
             }
             ended_as(run, &["cancelled", "failed"]).await;

@@ -13,7 +13,7 @@ use super::{Attempt, Program, task};
 use crate::checks::excuses::{self, Culprit};
 use crate::cluster::client::{items, run_id, text};
 use crate::cluster::http::{Broken, Request};
-use crate::world::conditions::Condition;
+use crate::world::conditions::{self, Condition};
 use crate::world::scheduler::Process;
 use crate::world::{Global, below, ensure, now, one_in, setup, sleep};
 
@@ -61,7 +61,10 @@ impl Worker {
 
     /// A `POST /work` with these members.
     pub(super) fn request(&self, mut body: Value) -> Request {
-        (body["session"], body["worker"]) = (json!(self.session), json!(self.program.name()));
+        (body["session"], body["worker"]) = (
+            json!(self.session),
+            json!(format!("w{}", self.process.machine)),
+        );
         let request = Request::post("work", body)
             .header("x-crane-code-version", format!("v{}", self.version));
         match *self.is_stopping.borrow() {
@@ -99,7 +102,7 @@ impl Worker {
                     }
                 }
                 Err(broken) => {
-                    if broken != Broken::Refused {
+                    if broken != Broken::Refused && conditions::last_end() >= sent {
                         excuses::grant_lost_messages(0);
                     }
                     node = node % setup().nodes + 1;
@@ -107,7 +110,8 @@ impl Worker {
                     if broken == Broken::TimedOut || Condition::ProxyDown.holds() {
                         silence += now() - sent;
                     }
-                    if silence > setup().task_lease / 2 {
+                    if silence > setup().task_lease / 2 && conditions::last_end() + silence >= sent
+                    {
                         excuses::grant(self.process.machine, 0);
                     }
                 }

@@ -2,12 +2,12 @@
 //!
 //! Invariant: an acknowledged result is stored.
 
-use crane_core::Event;
+use crane_core::{Event, StepStatus};
 use serde_json::{Value, json};
 
 use super::Worker;
-use crate::checks::ledger::Service;
-use crate::checks::{Situation, excuses, journal};
+use crate::checks::ledger::{self, Service};
+use crate::checks::{Situation, journal};
 use crate::cluster::client::{items, run_id, text};
 use crate::cluster::http::Request;
 use crate::world::{ensure, now, sleep};
@@ -18,20 +18,40 @@ pub(super) async fn carry_out(worker: &Worker, service: Service, task: &Value) {
     let time = task["input"]["time"].as_u64().unwrap_or(100);
     let receipt = service.call(run, step, text(&task["key"]), time).await;
     if Some(now() - begun) > task["timeout_ms"].as_u64() {
-        excuses::grant(worker.process.machine, 0);
+        ledger::note_overdue(receipt);
         Request::post(format!("work/{id}/timeout"), "")
             .allow(&[404, 409])
             .send()
             .await;
         let late =
             Request::post(format!("work/{id}/late"), json!({ "output": receipt })).allow(&[409]);
-        while !late.send().await.is_ok() {
-            sleep(500).await;
-        }
-        return Situation::ResultLate.count();
+        let kept = loop {
+            match late.send().await {
+                answer if answer.is_ok() => break answer.json["kept"] == true,
+                _ => sleep(500).await,
+            }
+        };
+        let shown = Request::get(format!("runs/{run}")).send().await.json;
+        ensure!(
+            !kept || !items(&shown["late_results"]).is_empty(),
+            run,
+            "has lost the late result of {id}"
+        );
+        return Situation::ResultLate.count_if(kept);
     }
     let result = worker.request(json!({ "results": [{ "task": id, "output": receipt }] }));
     if !items(&result.patience(2_500).send().await.json["refused"]).is_empty() {
+        let state = journal::look(run, |journal| {
+            journal.run.step(journal.run.find(step)?).cloned()
+        });
+        let is_open = state.is_some_and(|state| {
+            state.status == StepStatus::Running && task["attempt"] == state.attempt.0
+        });
+        ensure!(
+            !is_open,
+            run,
+            "refuses the result of {id}, which is still running"
+        );
         return Situation::ResultRefused.count();
     }
     journal::look(run, |journal| {

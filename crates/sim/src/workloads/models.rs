@@ -4,9 +4,10 @@ use serde_json::{Value, json};
 
 use super::steps::{self, chain, completed, ended, follow, submit};
 use crate::checks::Situation;
+use crate::checks::excuses::Culprit;
 use crate::cluster::client::text;
 use crate::cluster::model::{self, CUSTOMER, DAILY_REQUESTS};
-use crate::world::{ensure, one_in};
+use crate::world::{conditions, ensure, now, one_in};
 
 /// A conversation continues in a run on any node, and its text streams through any node.
 pub(super) async fn agents(number: usize) {
@@ -26,6 +27,7 @@ pub(super) async fn agents(number: usize) {
             run,
             "has lost its conversation: {answer}"
         );
+        Situation::TextStreamed.count_if(!streamed.is_empty());
         earlier = json!({ "run": run, "step": "chat" });
     }
 }
@@ -56,6 +58,14 @@ pub(super) async fn budgets() {
         );
         Situation::BudgetExhausted.count_if(is_exhausted);
         let requests = model::requests(prompt);
+        // A call reserves twice what it costs, and one that is lost keeps its reservation.
+        let is_spent = requests + usize::from(is_daily) >= most;
+        let is_undisturbed = !Culprit::AnyNode.is_excused(0, now()) && conditions::last_end() == 0;
+        ensure!(
+            is_spent || !is_exhausted || !is_undisturbed,
+            run,
+            "is refused after {requests} of {most} requests"
+        );
         ensure!(
             requests <= most,
             run,

@@ -98,7 +98,16 @@ pub(super) async fn commands(number: usize) {
                     completed(answer.run()).await;
                 }
             }
-            verb => drop(command(verb).send().await),
+            verb => {
+                let (answer, event) = (command(verb).send().await, recorded_as(verb));
+                let is_stored = event
+                    .is_none_or(|event| journal::look(run, |journal| journal.count(event) > 0));
+                ensure!(
+                    is_stored || !answer.is_ok(),
+                    run,
+                    "has acknowledged a {verb}, which is not stored"
+                );
+            }
         }
     }
     // A pause whose sender has given up may still arrive.
@@ -113,7 +122,16 @@ pub(super) async fn commands(number: usize) {
     ensure!(!has_failed, run, "has failed after an operator's commands");
 }
 
-/// The pages of the console answer at any time.
+fn recorded_as(verb: &str) -> Option<&'static str> {
+    match verb {
+        "pause" => Some("run_paused"),
+        "retry" => Some("run_reopened"),
+        "skip-timer" => Some("step_retry_requested"),
+        _ => None,
+    }
+}
+
+/// The pages of the console answer at any time. That of health is left out, since it has the id of the real process.
 pub(super) async fn views(_number: usize) {
     let page = pick(&[
         "runs?limit=5",
@@ -127,7 +145,6 @@ pub(super) async fn views(_number: usize) {
         "caps",
         "threads",
         "audit",
-        "health",
     ]);
     Request::get(page).patience(30_000).send().await;
 }

@@ -11,6 +11,7 @@ use crate::checks::outcomes::was_unknown;
 use crate::checks::{Situation, journal};
 use crate::cluster::client::{items, run_id, text};
 use crate::cluster::http::Request;
+use crate::cluster::tools::EFFECT;
 use crate::workers::{Attempt, Program};
 use crate::world::scheduler::Process;
 use crate::world::{Global, Millis, below, ensure, now, one_in, pick, sleep};
@@ -91,7 +92,7 @@ async fn case(number: usize) {
         shown["error"]
     );
     ensure!(
-        is_completed || shown["undo"]["completed"] != 0,
+        is_completed || EFFECT.count(run) > 0,
         run,
         "has failed without its undo"
     );

@@ -53,7 +53,7 @@ pub(super) async fn payments() {
         let is_right = match shown["status"] == "completed" {
             true => (paid, refunded) == (1, 0),
             // A task that was on its way to a worker may have been paid, so it is undone.
-            false => paid == refunded || paid < refunded && was_given_out(run) || was_unknown(run),
+            false => paid == refunded || paid < refunded && was_given_out(run) || shown["undo"]["failed"] == 1,
         };
         ensure!(is_right, run, "is {}, with {paid} payments and {refunded} refunds", shown["status"]);
         Situation::PaymentUndone.count_if(refunded > 0);

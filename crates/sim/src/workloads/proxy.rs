@@ -9,8 +9,8 @@ use serde_json::json;
 use sha2::{Digest, Sha256};
 
 use super::steps::{self, completed, submit};
-use crate::checks::Situation;
 use crate::checks::excuses::Culprit;
+use crate::checks::{Situation, journal};
 use crate::cluster::client::text;
 use crate::cluster::http::Request;
 use crate::cluster::model;
@@ -93,6 +93,8 @@ pub(super) async fn run() {
         );
         completed(run).await;
         let requests = model::requests(&run.to_string());
+        let recorded = journal::look(run, |journal| journal.count("model_called"));
+ ensure!(requests <= recorded, run, "has paid for {requests} answers, and recorded {recorded}");
         let is_excused = Culprit::AnyNode.is_excused(begun, now()) || setup().drain_timeout < 2_000;
         ensure!(
             requests == 1 || is_excused,

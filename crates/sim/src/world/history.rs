@@ -104,6 +104,7 @@ pub(crate) fn report(subject: &dyn fmt::Display, violation: fmt::Arguments<'_>) 
         violation.trim()
     );
     println!("repeat it with: {}", OPTIONS.wait().command);
+    println!("add CRANE_SIM_LOG=1 for the whole history");
     std::process::exit(1)
 }
 

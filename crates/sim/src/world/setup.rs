@@ -6,8 +6,8 @@ use super::{Machine, Millis, below};
 
 /// When load and faults begin. Until then the cluster forms, and declarations spread.
 pub(crate) const START: Millis = 8_000;
-/// How long everything may take after the last fault has begun. The hourly sweeps must not be needed.
-pub(crate) const PATIENCE: Millis = 180_000;
+/// Longer than any seed.
+pub(crate) const FOR_EVER: Millis = 1_000_000;
 
 static SETUP: OnceLock<Setup> = OnceLock::new();
 
@@ -16,6 +16,8 @@ pub(crate) struct Setup {
     pub(crate) nodes: Machine,
     /// When load and faults end.
     pub(crate) end: Millis,
+    /// How long everything may take after that. The hourly sweeps must not be needed.
+    pub(crate) patience: Millis,
     /// The longest time between two faults.
     pub(crate) fault_gap: Millis,
     /// How many times the usual load each workload makes.
@@ -37,6 +39,7 @@ impl Default for Setup {
         Self {
             nodes: 3,
             end: START + 24_000,
+            patience: 180_000,
             fault_gap: 4_000,
             load: 1,
             store_delay: 2,
@@ -77,7 +80,7 @@ impl Setup {
 
     /// When all work must have ended.
     pub(crate) fn deadline(&self) -> Millis {
-        self.end + PATIENCE
+        self.end + self.patience
     }
 }
 
