@@ -132,7 +132,10 @@ fn kill_owner() {
             if let Some(call) =
                 ledger::select(|call| call.from >= since && call.is_in_worker()).first()
             {
-                return acts::kill(journal::look(call.run, |journal| journal.owner()));
+                let owner = journal::look(call.run, |journal| journal.owner());
+                // While it is down, its heirs keep the task.
+                Condition::Down(owner).hold(pick(&[0, 18_000]));
+                return acts::kill(owner);
             }
         }
     });

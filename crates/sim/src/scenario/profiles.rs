@@ -144,6 +144,7 @@ impl Profile {
                 ..usual
             },
             Self::Backlog => Setup {
+                task_lease: 8_000,
                 fault_gap: 12_000,
                 end: START + 36_000,
                 nodes: pick(&[2, 3]),
