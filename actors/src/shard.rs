@@ -20,6 +20,7 @@ mod activation;
 mod admission;
 mod adoption;
 mod closing;
+pub(crate) mod latecomers;
 mod ownership;
 mod queue;
 mod supervision;

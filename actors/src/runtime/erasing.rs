@@ -8,6 +8,7 @@ use super::{ReadError, Restore, Runtime};
 use crate::jobs::erasure::Subject;
 use crate::mail::submit::{Request, SubmitError, Submitted};
 use crate::observe::activity::{AuditKind, AuditNote};
+use crate::shard::latecomers;
 
 impl Runtime {
     /// Refuses the new runs of a tenant from now until `job` has ended, which the caller submits next. Returns that job,
@@ -63,12 +64,18 @@ impl Runtime {
         source: RunId,
     ) -> Result<Submitted, SubmitError> {
         let submitted = self.take_in(&request, watch).await?;
-        if !submitted.created || self.services.store.summary(source).await?.is_some() {
+        let (run, store) = (submitted.run.id, &self.services.store);
+        // A repeated request may come after retention has taken the source.
+        let is_gone = match submitted.created {
+            true => store.summary(source).await.map(|found| found.is_none()),
+            false => store.is_erased(source).await,
+        };
+        if !is_gone.inspect_err(|_| latecomers::check(&self.services, run, source))? {
             return Ok(submitted);
         }
-        let run = submitted.run.id;
         if let Err(error) = crate::jobs::erasure::erase_latecomer(&self.services, run).await {
-            tracing::error!(run_id = %run, %error, "the run has data of an erased one; remove it with `crane runs erase`");
+            tracing::warn!(run_id = %run, %error, "the run has data of an erased one; its erasure is tried again");
+            latecomers::check(&self.services, run, source);
         }
         Err(SubmitError::NoSource(source))
     }

@@ -1,6 +1,7 @@
 //! From a stored run to a running actor, and back to sleep.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use crane_core::run::{Input, Phase};
@@ -43,10 +44,16 @@ fn held_tools(run: &Run) -> Vec<&str> {
 }
 
 impl LoadedRun {
-    pub(super) async fn read(services: &Services, id: RunId) -> Result<Option<Self>, LoadError> {
+    pub(super) async fn read(
+        services: &Arc<Services>,
+        id: RunId,
+    ) -> Result<Option<Self>, LoadError> {
         let Some(run) = services.load(id).await? else {
             return Ok(None);
         };
+        if let Some(source) = run.forked_from() {
+            super::latecomers::check(services, id, source);
+        }
         // A task is counted under the declaration of its tool, which this node may have missed.
         catalog::learn(services, &held_tools(&run)).await?;
         let was_on_trial = services.quarantine.was_on_trial(&run).await?;

@@ -302,7 +302,10 @@ fn surviving(
         });
     let is_once = |tool: Arc<DeclaredTool>| {
         // Under an earlier declaration the task may have left without a record.
-        let was_declared = tool.record.revision <= task.since.0;
+        let was_declared = tool
+            .entry
+            .delivery_since
+            .is_some_and(|since| since <= task.since);
         task.settings
             .is_once
             .unwrap_or(was_declared && !tool.record.declaration.idempotent)

@@ -152,6 +152,10 @@ impl Machine {
         for shard in lost {
             self.drop_shard(shard, out);
         }
+        // The store repeats a take whose answer was lost. That raises the epoch again, and would cut off what had begun.
+        if self.busy.contains(&Call::Take) {
+            return;
+        }
         let mine = self.view.rows().filter(|(_, row)| is_mine(row));
         let mine: Vec<(ShardId, Epoch)> = mine.map(|(shard, row)| (shard, row.epoch)).collect();
         let mut back = Vec::new();

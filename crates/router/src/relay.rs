@@ -53,8 +53,9 @@ pub(crate) async fn call_in_turn(
     let first = TURNS.fetch_add(1, Ordering::Relaxed);
     let relays = cluster
         .peers()
-        .len()
-        .saturating_sub(1)
+        .iter()
+        .filter(|peer| peer.node != *owner)
+        .count()
         .min(limits::RELAY_TRIES);
     for turn in (first..).take(relays) {
         match Box::pin(call(cluster, owner, message, turn)).await {

@@ -2,6 +2,7 @@
 
 mod commands;
 mod controls;
+mod erasure;
 mod outages;
 mod partitions;
 mod undos;
@@ -33,8 +34,11 @@ pub(crate) const SCRIPTS: &[Script] = scripts![
     controls::fences_refuse_a_former_owner,
     controls::a_second_payment_is_found => "has paid twice",
     controls::a_thread_is_found => "failed to spawn thread",
+    erasure::a_late_fork_is_erased_after_a_kill,
+    erasure::a_late_fork_is_erased_after_an_outage,
     outages::a_conversation_outlasts_failed_reads,
     outages::a_daily_budget_outlasts_failed_reads,
     partitions::workers_get_tasks_across_a_cut_link,
+    undos::a_late_result_outlasts_the_undo,
     undos::a_payment_that_no_worker_took_is_not_refunded,
 ];

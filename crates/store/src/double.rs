@@ -127,6 +127,10 @@ impl<D: Double> RunStore for D {
         Double::erase(self, runs)
     }
 
+    fn is_erased(&self, run: RunId) -> BoxFuture<'_, Result<bool, Error>> {
+        self.inner().is_erased(run)
+    }
+
     fn needs_scrub(&self) -> bool {
         self.inner().needs_scrub()
     }

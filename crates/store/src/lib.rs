@@ -426,6 +426,12 @@ pub trait RunStore: fmt::Debug + Send + Sync + 'static {
         Box::pin(std::future::ready(Err(erasure::unsupported())))
     }
 
+    /// Whether the run has the mark that [`Self::erase`] leaves.
+    fn is_erased(&self, run: RunId) -> BoxFuture<'_, Result<bool, Error>> {
+        let mark = self.row(&erasure::MARKS, &run.to_string());
+        Box::pin(async move { Ok(mark.await?.is_some()) })
+    }
+
     /// Whether files of the store keep the bytes of erased runs until they are [scrubbed](embedded::scrub).
     fn needs_scrub(&self) -> bool {
         false

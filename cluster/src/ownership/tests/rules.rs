@@ -121,6 +121,21 @@ fn renews_the_lease_each_quarter_of_its_time() {
 }
 
 #[test]
+fn a_shard_stays_closed_while_the_store_may_take_it_again() {
+    for (answer, epoch) in [
+        (taken(&[(0, 2)]), 2),
+        (Event::StoreFailed { call: Call::Take }, 1),
+    ] {
+        let (mut machine, _) = up(vec![nobody(), nobody()], &[]);
+        let me = owner("me", 7);
+        machine.step(at(2_005), table(vec![row(me.clone(), 1), nobody()], &[me]));
+        assert_eq!(machine.open().count(), 0);
+        machine.step(at(2_010), answer);
+        assert_eq!(Vec::from_iter(machine.open()), [(ShardId(0), Epoch(epoch))]);
+    }
+}
+
+#[test]
 fn a_late_renewal_counts_from_when_it_was_sent() {
     let (mut machine, _) = up(vec![nobody(), nobody()], &[]);
     let (by, sent) = (LIFE, at(2_400));

@@ -72,8 +72,10 @@ impl WorkerFrontend {
             if since.elapsed() >= limits::DECLARATION_SYNC {
                 (compared, since) = (Vec::new(), Instant::now());
             }
-            let peers = self.peers();
-            for node in peers.iter().filter(|node| !compared.contains(*node)) {
+            let mut peers = self.peers();
+            compared.retain(|node| peers.contains(node));
+            peers.retain(|node| !compared.contains(node));
+            for node in peers {
                 let known = self.service.records().into_iter();
                 let call = WorkCall::Records(
                     known
@@ -81,14 +83,14 @@ impl WorkerFrontend {
                         .collect(),
                 );
                 let newer: Option<Vec<ToolRecord>> =
-                    self.call(node, &call, limits::DECLARATION_SYNC).await;
+                    self.call(&node, &call, limits::DECLARATION_SYNC).await;
+                compared.extend(newer.is_some().then_some(node));
                 for record in newer.unwrap_or_default() {
                     if let Err(error) = self.service.merge(&record).await {
                         tracing::warn!(tool = %record.name, %error, "a declaration of another node was not stored");
                     }
                 }
             }
-            compared = peers;
             tokio::time::sleep(limits::DIAL_PAUSE).await;
         }
     }

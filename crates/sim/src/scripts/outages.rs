@@ -10,12 +10,8 @@ use crate::workloads::steps::{chain, completed, submit};
 use crate::world::setup::Setup;
 use crate::world::{ensure, sleep};
 
-/// Runs a step while the next 40 reads fail, and returns its output.
-async fn through_failed_reads(step: Value) -> Value {
-    let mut request = chain([json!({ "id": "first", "wait": "1s" }), step]);
-    request["labels"] = json!({ CUSTOMER: "acme" });
-    let run = submit("disturbed", &request).await;
-    sleep(900).await;
+/// Lets the next 40 reads fail.
+pub(super) fn fail_reads() {
     for _ in 0..40 {
         database::set_trap(|_, statement| {
             matches!(statement, Statement::Read).then_some(Fate {
@@ -24,6 +20,15 @@ async fn through_failed_reads(step: Value) -> Value {
             })
         });
     }
+}
+
+/// Runs a step while reads fail, and returns its output.
+async fn through_failed_reads(step: Value) -> Value {
+    let mut request = chain([json!({ "id": "first", "wait": "1s" }), step]);
+    request["labels"] = json!({ CUSTOMER: "acme" });
+    let run = submit("disturbed", &request).await;
+    sleep(900).await;
+    fail_reads();
     completed(run).await["result"].take()
 }
 

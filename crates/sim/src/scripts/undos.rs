@@ -2,6 +2,7 @@
 
 use serde_json::json;
 
+use crate::checks::ledger::Service;
 use crate::cluster::http::Request;
 use crate::scenario::begin;
 use crate::workers::Program;
@@ -10,15 +11,18 @@ use crate::workloads::steps::{cancel, chain, completed, ended_as, submit};
 use crate::world::setup::Setup;
 use crate::world::{ensure, sleep};
 
+fn program(service: Service) -> Program {
+    Program::Tool {
+        service,
+        slots: 4,
+        timeout: 2_000,
+    }
+}
+
 /// A run ends while its payment waits for a worker: by a cancel, by another step, or by a budget of time. It ends before the
 /// wait is recorded, after that, or when the run is no longer loaded. A retry then pays once.
 pub(super) async fn a_payment_that_no_worker_took_is_not_refunded() {
     begin(Setup::of(1)).await;
-    let program = |service| Program::Tool {
-        service,
-        slots: 4,
-        timeout: 2_000,
-    };
     program(PAY).deploy(0).await;
     program(REFUND).deploy(1).await;
     let mut retried = Vec::new();
@@ -62,4 +66,21 @@ pub(super) async fn a_payment_that_no_worker_took_is_not_refunded() {
             "has completed without its payment"
         );
     }
+}
+
+/// A payment outlasts its timeout, so its refund comes first. The run shows that it was paid after all.
+pub(super) async fn a_late_result_outlasts_the_undo() {
+    begin(Setup::of(1)).await;
+    program(PAY).deploy(1).await;
+    program(REFUND).deploy(1).await;
+    let step = json!({ "id": "pay", "tool": "pay", "input": { "time": 60_000 }, "undo": { "tool": "refund" } });
+    let run = submit("late", &chain([step])).await;
+    sleep(61_000).await;
+    let shown = Request::get(format!("runs/{run}")).send().await.json;
+    let is_shown = !shown["late_results"][0].is_null();
+    ensure!(
+        REFUND.count(run) == 1 && is_shown,
+        run,
+        "does not show its late result: {shown}"
+    );
 }

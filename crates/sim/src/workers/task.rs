@@ -31,12 +31,19 @@ pub(super) async fn carry_out(worker: &Worker, service: Service, task: &Value) {
                 _ => sleep(500).await,
             }
         };
-        let shown = Request::get(format!("runs/{run}")).send().await.json;
-        ensure!(
-            !kept || !items(&shown["late_results"]).is_empty(),
-            run,
-            "has lost the late result of {id}"
+        // A run is shown without them while the store fails.
+        let (read, until) = (
+            Request::get(format!("runs/{run}")).allow(&[404]),
+            now() + 20_000,
         );
+        while kept
+            && let shown = read.send().await
+            && shown.is_ok()
+            && items(&shown.json["late_results"]).is_empty()
+        {
+            ensure!(now() < until, run, "has lost the late result of {id}");
+            sleep(500).await;
+        }
         return Situation::ResultLate.count_if(kept);
     }
     let result = worker.request(json!({ "results": [{ "task": id, "output": receipt }] }));

@@ -82,19 +82,17 @@ async fn ask(run: RunId, key: &str, task: &str) -> Option<String> {
 pub(super) async fn run() {
     PROGRAM.deploy(2).await;
     steps::every(2_500, |number| async move {
- let request = json!({ "workflow": "research", "labels": { model::CUSTOMER: format!("customer{number}") } });
-        let (begun, run) = (
-            now(),
-            submit(
-                &format!("proxy{number}"),
-                &request,
-            )
-            .await,
-        );
+        let labels = json!({ model::CUSTOMER: format!("customer{number}") });
+        let request = json!({ "workflow": "research", "labels": labels });
+        let (begun, run) = (now(), submit(&format!("proxy{number}"), &request).await);
         completed(run).await;
         let requests = model::requests(&run.to_string());
         let recorded = journal::look(run, |journal| journal.count("model_called"));
- ensure!(requests <= recorded, run, "has paid for {requests} answers, and recorded {recorded}");
+        ensure!(
+            requests <= recorded,
+            run,
+            "has paid for {requests} answers, and recorded {recorded}"
+        );
         let is_excused = Culprit::AnyNode.is_excused(begun, now()) || setup().drain_timeout < 2_000;
         ensure!(
             requests == 1 || is_excused,

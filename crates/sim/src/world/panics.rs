@@ -11,10 +11,11 @@ const ASKED: &str = "asked to panic";
 
 /// Called with the node and the task, right before the panic.
 type Witness = fn(Machine, &'static str);
+type Task = (Machine, &'static str);
 
 static TASKS: Global<BTreeSet<&str>> = Global::new();
 /// How many fail points each task may still pass.
-static ARMED: Global<BTreeMap<(Machine, &str), (u64, Witness)>> = Global::new();
+static ARMED: Global<BTreeMap<Task, (u64, Witness)>> = Global::new();
 
 struct Simulated;
 

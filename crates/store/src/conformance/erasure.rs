@@ -62,7 +62,9 @@ pub async fn an_erased_run_is_gone_for_good(open: &Open) {
             assert_eq!(session.load(gone.run).await, None);
             let again = session.create_again(number).await;
             assert!(matches!(again, Err(Error::Erased(_))), "{again:?}");
+            assert!(matches!(session.store.is_erased(gone.run).await, Ok(true)));
         }
+        assert!(matches!(session.store.is_erased(busy.run).await, Ok(false)));
         let listing = session.store.list(Filter::default(), Page::new(0, 9)).await;
         assert_eq!(listing.expect("a list").total, 2);
         session.expect(&kept).await;

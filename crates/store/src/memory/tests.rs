@@ -140,7 +140,7 @@ async fn a_released_or_foreign_shard_cannot_be_written_to() {
     let Write::Append(mut foreign) = first(run(1), epoch) else {
         panic!("it is an append")
     };
-    foreign.fence.shard = ShardId((fence.shard.0 + 1) % SHARD_COUNT);
+    foreign.fence.shard = ShardId((fence.shard.0 + 1) % crane_core::ids::SHARD_COUNT);
     let result = commit(&store, Write::Append(foreign)).await;
     assert!(matches!(result, Err(Error::Fenced { .. })));
     store.release(vec![fence]).await.unwrap();

@@ -129,3 +129,8 @@ fn ids(runs: &[RunId]) -> Vec<Uuid> {
 fn unreadable(error: tokio_postgres::Error) -> Error {
     Problem::from(error).into_error("runs cannot be erased")
 }
+
+pub(super) async fn is_erased(shared: &Shared, run: RunId) -> Result<bool, Error> {
+    let rows = query(shared, "rows", MARK, &[&Uuid(run)]).await?;
+    Ok(!rows.is_empty())
+}

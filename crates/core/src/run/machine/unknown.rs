@@ -39,13 +39,15 @@ impl Run {
     /// it has failed with `outcome_unknown`. Unlike [`Self::unknown_outcomes`], this includes the calls inside of
     /// completed steps.
     pub fn is_outcome_unknown(&self, step: StepIndex) -> bool {
-        self.step(step).is_some_and(|state| {
-            let kind = state.error.as_ref().map(|error| error.kind);
-            state.has_ended_unanswered()
-                && self.definition(step).is_some_and(Step::is_call)
-                && (kind == Some(ErrorKind::OutcomeUnknown)
-                    || self.delivery(step) == Delivery::AtMostOnce)
-        })
+        self.step(step)
+            .is_some_and(|state| state.has_ended_unanswered() && self.must_not_repeat(step, state))
+    }
+
+    fn must_not_repeat(&self, step: StepIndex, state: &StepState) -> bool {
+        let kind = state.error.as_ref().map(|error| error.kind);
+        self.definition(step).is_some_and(Step::is_call)
+            && (kind == Some(ErrorKind::OutcomeUnknown)
+                || self.delivery(step) == Delivery::AtMostOnce)
     }
 
     /// All steps for which [`Self::is_outcome_unknown`] holds. A run can complete with such calls.
@@ -62,11 +64,25 @@ impl Run {
 
     /// False only if [`Self::unanswered_attempts`] has none for any step.
     pub fn may_have_late_results(&self) -> bool {
-        self.round.0 > 1 || self.unknown_calls().next().is_some()
+        let mut undone = self.facts.undos.undone.iter();
+        self.round.0 > 1
+            || self.unknown_calls().next().is_some()
+            || undone.any(|step| self.was_undone_unanswered(*step))
     }
 
-    /// The attempts of an at-most-once call for which a result may still come: one with an unknown outcome, and those
-    /// that a retry of the run has replaced or assumed.
+    /// Whether an undo has settled the unknown outcome of this call. Only a call without an answer is undone
+    /// although it has not completed.
+    fn was_undone_unanswered(&self, step: StepIndex) -> bool {
+        let has_failed =
+            |state: &StepState| matches!(state.status, StepStatus::Failed | StepStatus::Cancelled);
+        self.is_undone(step)
+            && self
+                .step(step)
+                .is_some_and(|state| has_failed(state) && self.must_not_repeat(step, state))
+    }
+
+    /// The attempts of an at-most-once call for which a result may still come: one with an unknown outcome, also
+    /// after its undo, and those that a retry of the run has replaced or assumed.
     pub fn unanswered_attempts(&self, step: StepIndex) -> impl Iterator<Item = Attempt> {
         let calls = self
             .step(step)
@@ -84,6 +100,7 @@ impl Run {
             let is_retried =
                 self.round.0 > 1 && (is_undecided || self.delivery(step) == Delivery::AtMostOnce);
             let has_last = self.is_outcome_unknown(step)
+                || self.was_undone_unanswered(step)
                 || is_retried && (is_assumed || state.started_at.is_none());
             let first = if is_retried { 1 } else { state.attempt.0 };
             first..state.attempt.0.saturating_add(u32::from(has_last))

@@ -59,7 +59,19 @@ impl Run {
         address: &Address,
         since: Timestamp,
     ) -> Result<StepIndex, Rejected> {
-        let step = self.answerable(address)?;
+        // The code of a workflow keeps no trace of a hold that has ended.
+        let has_moved_on = || {
+            let state = self.find(address.as_str()).and_then(|step| self.step(step));
+            state.is_some_and(|state| state.attempted_at >= since)
+        };
+        let step = self
+            .answerable(address)
+            .map_err(|rejected| match rejected {
+                Rejected::NoSuchWait { .. } if has_moved_on() => {
+                    Rejected::WaitIsOver(address.to_string())
+                }
+                _ => rejected,
+            })?;
         let is_other = self
             .step(step)
             .is_some_and(|state| state.attempted_at != since);

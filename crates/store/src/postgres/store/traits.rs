@@ -102,6 +102,11 @@ impl RunStore for PostgresStore {
         self.on_engine(async move { erasure::erase(&shared, &runs).await })
     }
 
+    fn is_erased(&self, run: RunId) -> BoxFuture<'_, Result<bool, Error>> {
+        let shared = Arc::clone(&self.shared);
+        self.on_engine(async move { erasure::is_erased(&shared, run).await })
+    }
+
     fn counts(&self) -> BoxFuture<'_, Result<BTreeMap<RunStatus, usize>, Error>> {
         let shared = Arc::clone(&self.shared);
         self.on_engine(async move { counts::counts(&shared).await })

@@ -169,6 +169,24 @@ fn a_held_run_shows_both_calls_and_has_done_nothing() {
 }
 
 #[test]
+fn an_answer_to_a_hold_that_has_ended_is_too_late() {
+    let mut flow = replaying(&[once("a", "pay")]);
+    flow.say(json!({"unreached": ["a"], "calls": [once("new", "pay")]}));
+    let run = &flow.bench.run;
+    let since = run
+        .step(run.find("order:code").unwrap())
+        .unwrap()
+        .attempted_at;
+    flow.turn([answer("order:code", json!("keep"))]);
+    let to = SignalTo::Question(Address::new("order:code"), since);
+    let refused = flow.try_turn([send(to, json!("keep"), SignalKind::Any)]);
+    assert!(
+        matches!(refused[0], Err(Rejected::WaitIsOver(_))),
+        "{refused:?}"
+    );
+}
+
+#[test]
 fn keep_gives_the_recorded_calls_to_the_new_one() {
     let mut flow = replaying(&[once("a", "pay"), once("b", "pay"), once("c", "ship")]);
     flow.decide(&["a", "b", "c"], once("new", "charge"), "keep");
