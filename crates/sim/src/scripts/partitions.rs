@@ -12,7 +12,11 @@ use crate::world::{OUTSIDE, ensure, sleep, sleep_until};
 
 /// Workers reach only n1, which reaches n2 only through n3. Their claims, entries and requests to models are relayed.
 pub(super) async fn workers_get_tasks_across_a_cut_link() {
-    begin(Setup::of(3)).await;
+    begin(Setup {
+        entry: Some(1),
+        ..Setup::of(3)
+    })
+    .await;
     sleep_until(START).await;
     acts::cut(2, [OUTSIDE, 1], FOR_EVER);
     acts::cut(3, [OUTSIDE], FOR_EVER);

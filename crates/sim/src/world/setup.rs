@@ -14,6 +14,8 @@ static SETUP: OnceLock<Setup> = OnceLock::new();
 #[derive(Clone, Debug)]
 pub(crate) struct Setup {
     pub(crate) nodes: Machine,
+    /// The only node whose address clients and workers know.
+    pub(crate) entry: Option<Machine>,
     /// When load and faults end.
     pub(crate) end: Millis,
     /// How long everything may take after that. The hourly sweeps must not be needed.
@@ -38,6 +40,7 @@ impl Default for Setup {
     fn default() -> Self {
         Self {
             nodes: 3,
+            entry: None,
             end: START + 24_000,
             patience: 180_000,
             fault_gap: 4_000,
@@ -70,7 +73,8 @@ impl Setup {
     }
 
     pub(crate) fn any_node(&self) -> Machine {
-        1 + below(self.nodes.into()) as Machine
+        self.entry
+            .unwrap_or_else(|| 1 + below(self.nodes.into()) as Machine)
     }
 
     /// A node other than `one`, if there is another.
