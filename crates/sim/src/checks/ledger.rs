@@ -182,7 +182,13 @@ impl Call {
             let taken = journal
                 .of_step(self.step)
                 .rfind(|entry| entry.record.event.name() == "step_taken");
+            // An attempt that was given up has no place, although its worker may go on.
+            let is_held = journal
+                .run
+                .step(self.step)
+                .is_some_and(|step| step.lease.is_some());
             let is_known = !is_new
+                && is_held
                 && taken.is_some_and(|entry| (self.from..=now() - REPORT).contains(&entry.at));
             let is_running = journal
                 .run
