@@ -159,7 +159,9 @@ fn sources() -> Vec<String> {
 
 /// The same without the simulation, which is a test.
 fn product_sources() -> impl Iterator<Item = String> {
-    sources().into_iter().filter(|source| source != "crates/sim/src")
+    sources()
+        .into_iter()
+        .filter(|source| source != "crates/sim/src")
 }
 
 /// The limit for a crate: its own if it is among the `exceptions`.
