@@ -169,7 +169,7 @@ fn a_held_run_shows_both_calls_and_has_done_nothing() {
 }
 
 #[test]
-fn an_answer_to_a_hold_that_has_ended_is_too_late() {
+fn an_answer_to_a_hold_that_was_tried_again_is_too_late() {
     let mut flow = replaying(&[once("a", "pay")]);
     flow.say(json!({"unreached": ["a"], "calls": [once("new", "pay")]}));
     let run = &flow.bench.run;
@@ -177,7 +177,7 @@ fn an_answer_to_a_hold_that_has_ended_is_too_late() {
         .step(run.find("order:code").unwrap())
         .unwrap()
         .attempted_at;
-    flow.turn([answer("order:code", json!("keep"))]);
+    flow.turn([Input::TryAllNow]);
     let to = SignalTo::Question(Address::new("order:code"), since);
     let refused = flow.try_turn([send(to, json!("keep"), SignalKind::Any)]);
     assert!(
