@@ -297,6 +297,7 @@ async fn attend(
         Err(Stop::CutOff(reason)) => Err(Failure::failed(reason)),
         Err(Stop::Deaf) => Err(Failure::failed("the listener stopped unexpectedly")),
         Err(Stop::Closing(error)) => Err(error.into()),
+        Err(other) => Err(Failure::failed(format!("the node has stopped: {other:?}"))),
     }
 }
 

@@ -12,6 +12,7 @@ use crate::output;
 
 /// Why a node has stopped, if not in order and on request.
 #[derive(Debug)]
+#[non_exhaustive]
 pub enum Stop {
     /// The store has stopped, or the runtime has given up, for this reason.
     Failed(Arc<str>),
