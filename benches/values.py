@@ -26,7 +26,7 @@ from quick import scaled  # pyright: ignore[reportUnknownVariableType]
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "sdks/python/src"))
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "tests"))
 import crane
-from crane._response import Response
+from crane._http.response import Response
 from kit import Call, Model, Reply, Usage
 
 SHARE = float(scaled(1.0))  # pyright: ignore[reportUnknownArgumentType]

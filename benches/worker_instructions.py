@@ -23,8 +23,8 @@ from quick import scaled  # pyright: ignore[reportUnknownVariableType]
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "sdks/python/src"))
 import crane
-from crane import _session
-from crane._workflows import host, link
+from crane._protocol import session
+from crane._engine import host, entry_sender
 
 SHARE = float(scaled(1.0))  # pyright: ignore[reportUnknownArgumentType]
 STEPS = 10
@@ -124,7 +124,7 @@ def main() -> None:
 
 if __name__ == "__main__":
     if sys.argv[1:] == ["--worker"]:
-        for module, name in ((host, "_TICK_SECONDS"), (link, "_LOOK_SECONDS"), (_session, "_LOAN_SECONDS")):
+        for module, name in ((host, "_TICK_SECONDS"), (entry_sender, "_LOOK_SECONDS"), (session, "_LOAN_SECONDS")):
             vars(module)[name] *= SLOWDOWN
         asyncio.run(worker.serve(on_ready=lambda: print("ready", flush=True)))
     else:

@@ -7,7 +7,7 @@ import pytest
 from kit import Call, Model, Reply, Request
 
 import crane
-from crane._text import fresh
+from crane._client.text import fresh
 from crane.sync import Client
 
 TEXT_ARRIVED = threading.Event()

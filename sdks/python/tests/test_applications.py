@@ -16,7 +16,7 @@ from pydantic import BaseModel, TypeAdapter
 from scripted_model import Model
 
 import crane
-from crane._transport import Incoming
+from crane._http.transport import Incoming
 from crane.sync import Client
 
 pytestmark = pytest.mark.server_rule

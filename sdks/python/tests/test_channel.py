@@ -8,10 +8,10 @@ from unittest.mock import patch
 
 import pytest
 
-from crane._channel import AsyncChannel
 from crane._errors import Unreachable
-from crane._http import Endpoint
-from crane._response import Response
+from crane._http.channel import AsyncChannel
+from crane._http.connection import Endpoint
+from crane._http.response import Response
 
 pytestmark = pytest.mark.interpreter
 

@@ -19,9 +19,9 @@ from unittest.mock import Mock
 import pytest
 
 import crane
-from crane import _service
-from crane._service import service_of
-from crane._workers import unregister
+from crane._discovery.workers import unregister
+from crane._worker import service
+from crane._worker.service import service_of
 
 Execute = Callable[..., dict[str, Any]]
 
@@ -156,7 +156,7 @@ def order(ctx: crane.sync.Flow) -> str:
     order, around = execute(source)["order"], Mock(return_value=nullcontext())
     with crane.testing.server() as server, server.client() as client:
         server.question(run := order.start())
-        monkeypatch.setattr(_service, "_SETTLING_SECONDS", 2)
+        monkeypatch.setattr(service, "_SETTLING_SECONDS", 2)
         execute(source.replace("v1", "v2"))
         crane.configure(around_step=lambda: around())
         server.approve(run)
@@ -347,7 +347,7 @@ import multiprocessing, crane
 crane.running()
 
 def serves():
-    print(bool(crane._service.service_of(crane.configure())))
+    print(bool(crane._worker.service.service_of(crane.configure())))
 
 def child():
     serves()
@@ -363,7 +363,7 @@ if __name__ == "__main__":
 @pytest.mark.parametrize(("then", "warnings"), [("", 1), (".result()", 0)])
 def test_warns_once_when_nothing_serves_started_run(tmp_path: Path, then: str, warnings: int):
     # The patience outlasts the script, so that a slow machine cannot cause the warning.
-    patient = "crane._workflows.unserved._PATIENCE_SECONDS = 600"
+    patient = "crane._worker.unserved._PATIENCE_SECONDS = 600"
     said = script(tmp_path, f"{SHOP}\n{patient}\nhello.start('a')\nhello.start('b'){then}").stderr
     assert said.count('no process serves the workflow "hello"') == warnings
 

@@ -18,9 +18,9 @@ import pytest
 from scripted_model import Model
 
 import crane
-from crane._instrument import routes
-from crane._transport import Incoming, Transport
-from crane._workflows import upkeep
+from crane._engine import upkeep
+from crane._http.transport import Incoming, Transport
+from crane._model_proxy import routes
 
 pytestmark = pytest.mark.server_rule
 

@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 
 import crane
-from crane._nodes import Nodes
-from crane._service import Service, renew
-from crane._workflows import runs
+from crane._http.nodes import Nodes
+from crane._worker import runs
+from crane._worker.service import Service, renew
 
 CELL = "@worker.workflow\ndef quote(field{0}: int) -> int: return {0}"
 

@@ -7,7 +7,7 @@ import pytest
 
 import crane
 from crane._errors import ApiError
-from crane._transport import Transport
+from crane._http.transport import Transport
 
 worker = crane.Worker()
 
@@ -58,7 +58,7 @@ def received(monkeypatch: pytest.MonkeyPatch) -> list[int]:
 
 @pytest.mark.parametrize("is_attended", [False, True])
 def test_values_of_steps_are_not_downloaded(received: list[int], monkeypatch: pytest.MonkeyPatch, is_attended: bool):
-    service = crane._service.service_of(worker)
+    service = crane._worker.service.service_of(worker)
     monkeypatch.setattr(service, "is_implicit", is_attended)
     assert flow.run("small") == flow.start("small").result() == 1
     with pytest.raises(Declined, match=r"\('no', 7\)"):

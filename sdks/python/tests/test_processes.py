@@ -113,7 +113,9 @@ def test_second_signal_cuts_off(program: Program, client: crane.sync.Client):
     assert output == "ended\n" and "Traceback" not in errors, errors
 
 
-@pytest.mark.parametrize("before", ["", "crane._child.parent and __import__('ctypes').CDLL(None).prctl(1, 0, 0, 0, 0)"])
+@pytest.mark.parametrize(
+    "before", ["", "crane._worker.child.parent and __import__('ctypes').CDLL(None).prctl(1, 0, 0, 0, 0)"]
+)
 def test_no_process_outlives_its_parent(program: Program, client: crane.sync.Client, before: str):
     """The second time without the help of Linux."""
     parent = program.start(before if sys.platform == "linux" else "")
@@ -135,8 +137,10 @@ def test_a_tool_stops_all_processes(program: Program, client: crane.sync.Client)
     ("before", "problem"),
     [
         ("worker.tool(lambda: 1, name='echo')", '"echo"'),
-        pytest.param("crane._child.parent and os._exit(3)", "exit code 3 before it was ready", marks=pytest.mark.long),
-        ("crane._child.parent and {}['key']", "exit code 1 before it was ready: KeyError: 'key'"),
+        pytest.param(
+            "crane._worker.child.parent and os._exit(3)", "exit code 3 before it was ready", marks=pytest.mark.long
+        ),
+        ("crane._worker.child.parent and {}['key']", "exit code 1 before it was ready: KeyError: 'key'"),
         pytest.param("nothing.start()", "exit code 1 before it was ready", marks=pytest.mark.long),
     ],
 )

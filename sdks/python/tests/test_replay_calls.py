@@ -69,7 +69,7 @@ def test_recorded_call_is_withheld_from_a_namesake(way: Way):
 def test_moved_function_keeps_its_record(way: Way):
     def program(_: object):
         # The function of the first attempt is gone, as after a deployment.
-        crane._workflows.origins._loaded.pop("send", None)  # pyright: ignore
+        crane._engine.origins._loaded.pop("send", None)  # pyright: ignore
         return sender(f"module{len(attempts)}")("ada")
 
     way.check(program, "module1", "module1")

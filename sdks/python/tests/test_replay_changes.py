@@ -19,9 +19,10 @@ from pydantic import BaseModel, SecretStr
 from replays import Way, effects, pause
 
 import crane
-from crane._workflows import shots, upkeep
-from crane._workflows.assignments import Assignments
-from crane._workflows.packing import pack, unpack
+from crane._engine import upkeep
+from crane._mutations import snapshots
+from crane._mutations.assignments import Assignments
+from crane._serialization.packing import pack, unpack
 
 
 class Color(Enum):
@@ -282,9 +283,9 @@ def test_context_variable_that_stays_changed_gives_a_warning(way: Way, resets: b
     way.check(program, None, warns="" if resets else "unrecorded_change")
 
 
-def snapshot(value: object) -> shots.Comparison:
+def snapshot(value: object) -> snapshots.Comparison:
     seen: dict[int, object] = {}
-    return shots.Comparison({("value",): shots.shoot(value, seen)}, seen, ())
+    return snapshots.Comparison({("value",): snapshots.shoot(value, seen)}, seen, ())
 
 
 def make_twice(changes: list[dict[str, Any]], value: object) -> None:

@@ -12,8 +12,8 @@ from replays import Way, attempts, effect, effects, pause
 from scripted_model import Model
 
 import crane
-from crane._instrument import providers
-from crane._workflows import timers, upkeep
+from crane._engine import timers, upkeep
+from crane._model_proxy import providers
 
 pytestmark = pytest.mark.interpreter
 

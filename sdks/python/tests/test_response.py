@@ -2,7 +2,7 @@
 
 import pytest
 
-from crane._response import Response, whole_body
+from crane._http.response import Response, whole_body
 
 SIZED = b"HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\nab\r\ncd"
 CHUNKED = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n4;x=y\r\nab\r\n\r\n2\r\ncd\r\n0\r\n"

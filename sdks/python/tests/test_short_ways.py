@@ -10,10 +10,10 @@ from typing import Any
 import pytest
 
 import crane
-from crane import _session
-from crane._runner import Runner
-from crane._workflows import link
-from crane._workflows.lanes import Lane
+from crane._engine import entry_sender
+from crane._engine.lanes import Lane
+from crane._protocol import session
+from crane._worker.runner import Runner
 
 worker = crane.Worker()
 seen: list[object] = []
@@ -108,8 +108,8 @@ def lend_at_once(monkeypatch: pytest.MonkeyPatch, seconds: float) -> list[None]:
     """Returns a list with an item for each response that the loop has read."""
     polls: list[None] = []
     proceed = Runner.proceed
-    monkeypatch.setattr(_session, "_RESPONSES_BEFORE_LOAN", 0)
-    monkeypatch.setattr(_session, "_LOAN_SECONDS", seconds)
+    monkeypatch.setattr(session, "_RESPONSES_BEFORE_LOAN", 0)
+    monkeypatch.setattr(session, "_LOAN_SECONDS", seconds)
     monkeypatch.setattr(Runner, "proceed", lambda self: (polls.append(None), proceed(self)))  # pyright: ignore
     return polls
 
@@ -165,7 +165,7 @@ def test_function_without_async_sends_its_entries_and_survives_lost_answers(monk
         return data
 
     monkeypatch.setattr(Lane, "receive", lose_some)
-    monkeypatch.setattr(link, "_LOOK_SECONDS", 1)
+    monkeypatch.setattr(entry_sender, "_LOOK_SECONDS", 1)
     assert serve(lambda: count.run(40)) == 40
     assert seen == list(range(40))
     assert "crane-tool" in lost

@@ -12,8 +12,8 @@ import pytest
 from kit import eventually
 
 import crane
-from crane._transport import Transport
-from crane._workflows import serving
+from crane._http.transport import Transport
+from crane._worker import serving
 
 
 @pytest.fixture(scope="module")
@@ -44,7 +44,7 @@ def test_worker_lingers_without_taking_runs(client: crane.sync.Client, monkeypat
 def test_script_exits_while_its_worker_lingers_and_imports_no_models(client: crane.sync.Client):
     source = """
 import sys, crane
-crane._workflows.serving.LINGER_SECONDS = 600
+crane._worker.serving.LINGER_SECONDS = 600
 print(crane.Worker(name="script").workflow(lambda: 1, name="once").run(), "crane.models" in sys.modules)
 """
     ended = subprocess.run([sys.executable, "-c", source], capture_output=True, text=True)

@@ -11,7 +11,7 @@ import pytest
 from scripted_model import Model
 
 import crane
-from crane._workflows import stays, upkeep
+from crane._engine import stays, upkeep
 
 worker = crane.Worker(stay_memory=2_000_000)
 BIG = 250_000

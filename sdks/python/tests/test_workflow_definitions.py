@@ -16,10 +16,10 @@ import requests
 from pydantic import BaseModel
 
 import crane
-from crane import _exceptions
-from crane._values import encode
-from crane._workflows.identity import Parameters, digest
-from crane._workflows.options import Form
+from crane._engine import recorded_errors
+from crane._engine.identity import Parameters, digest
+from crane._engine.options import Form
+from crane._serialization.values import encode
 
 pytestmark = pytest.mark.interpreter
 
@@ -209,7 +209,7 @@ def carrying(error: Exception) -> Exception:
 
 
 def round_trip(error: BaseException) -> Exception:
-    return _exceptions.rebuilt(_exceptions.recorded(error, "permanent", "the message"), "pay.1")
+    return recorded_errors.rebuilt(recorded_errors.recorded(error, "permanent", "the message"), "pay.1")
 
 
 @pytest.mark.parametrize(
@@ -243,18 +243,18 @@ def test_error_of_a_client_is_caught_by_its_class_and_explains_what_it_lacks():
 
 def test_permanent_comes_back_without_what_cannot_be_recorded():
     assert repr(round_trip(carrying(Refused("x")))) == "Refused('the message')"
-    assert type(_exceptions.rebuilt({"kind": "permanent", "message": "no", "type": "Refused"}, None)) is Refused
+    assert type(recorded_errors.rebuilt({"kind": "permanent", "message": "no", "type": "Refused"}, None)) is Refused
 
 
 def test_large_exception_fits_the_record():
-    recorded = _exceptions.recorded(ValueError("é" * 100_000), "permanent", "x")
+    recorded = recorded_errors.recorded(ValueError("é" * 100_000), "permanent", "x")
     assert len(encode(recorded["data"])) <= 4096
-    assert type(_exceptions.rebuilt(recorded, None)) is ValueError
+    assert type(recorded_errors.rebuilt(recorded, None)) is ValueError
 
 
 def test_record_cannot_name_a_function():
     error = {"kind": "permanent", "message": "x", "type": "builtins.print", "data": {"args": ["hello"]}}
-    assert type(_exceptions.rebuilt(error, None)) is crane.CallFailed
+    assert type(recorded_errors.rebuilt(error, None)) is crane.CallFailed
 
 
 def test_warns_that_budget_of_step_limits_nothing_inside():

@@ -20,8 +20,9 @@ from unittest import mock
 from pydantic_core import to_jsonable_python
 
 import crane
-from crane._workflows import steps, upkeep
-from crane._workflows.scope import hosts
+from crane._engine import upkeep
+from crane._engine.scope import hosts
+from crane._workflow import step
 from frameworks.provider import PLACEHOLDER, Account, Provider
 from frameworks.workers import NO_TELEMETRY
 from workflows.sites import ENDS, until
@@ -99,7 +100,7 @@ class Way:
         if name not in self._plain:
             account = self._open()
             # As in a process without a worker, where all steps are plain functions.
-            with mock.patch.object(steps, "hosts", None):
+            with mock.patch.object(step, "hosts", None):
                 result = program(name)(account.ticket)
                 result = asyncio.run(result) if inspect.iscoroutine(result) else result
             assert not any(request.has_key for request in account.requests)

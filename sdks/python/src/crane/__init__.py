@@ -2,32 +2,34 @@
 
 from typing import TYPE_CHECKING
 
-from . import _lazy, sync
-from ._builders import agent_step, llm_step
-from ._context import Context
-from ._default import configure, running, serve, tool, workflow
+from . import sync
+from ._client.streams import Progress
+from ._client.text import Delta, Message
+from ._client.thread_handles import ThreadHandle
+from ._engine.turn import Interrupted
+from ._engine.warnings import ReplayWarning
 from ._errors import ApiError, CallFailed, Error, OutcomeUnknown, Permanent, Rejected, Transient, Unreachable
-from ._files import File
-from ._instrument import instrument, model_env, model_url
-from ._running import Running
-from ._streams import Progress
-from ._text import Delta, Message
-from ._tool import Step, Tool
-from ._values import Approvers, Priority
-from ._worker import Worker
-from ._workflows.flow import Flow, current
-from ._workflows.handles import RunHandle
-from ._workflows.state import Interrupted
-from ._workflows.steps import StepFunction, step
-from ._workflows.stores import recorded
-from ._workflows.thread_handles import ThreadHandle
-from ._workflows.waits import Approval
-from ._workflows.warnings import ReplayWarning
-from ._workflows.workflow import Hook, Workflow
+from ._model_proxy.addresses import instrument, model_env, model_url
+from ._protocol.tool_context import Context
+from ._serialization.values import Approvers, Priority
+from ._support import lazy as _lazy
+from ._support import stored_names as _stored_names
+from ._worker.default import configure, running, serve, tool, workflow
+from ._worker.run_handles import RunHandle
+from ._worker.running import Running
+from ._worker.worker import Worker
+from ._worker.workflow import Hook, Workflow
+from ._workflow.files import File
+from ._workflow.flow import Flow, current
+from ._workflow.plan_steps import agent_step, llm_step
+from ._workflow.step import StepFunction, step
+from ._workflow.stores import recorded
+from ._workflow.tool import Step, Tool
+from ._workflow.waits import Approval
 
 if TYPE_CHECKING:
     from . import models, testing
-    from ._client import Client
+    from ._client.client import Client
     from .models import (
         Cap,
         ChatPass,
@@ -59,7 +61,10 @@ _MODELS = (
     "Thread",
     "Turn",
 )
-_lazy.export(globals(), {"Client": "_client", "testing": "testing", **dict.fromkeys(("models", *_MODELS), "models")})
+_stored_names.register()
+_lazy.export(
+    globals(), {"Client": "_client.client", "testing": "testing", **dict.fromkeys(("models", *_MODELS), "models")}
+)
 
 __all__ = [
     "ApiError",

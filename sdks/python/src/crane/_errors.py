@@ -4,7 +4,7 @@ import json
 import re
 from typing import Any
 
-from ._values import Duration, duration
+from ._serialization.values import Duration, duration
 
 _EMBEDDED_ADVICE = "the embedded node is started again, and attach/node.log in its data folder says why it has ended"
 

@@ -2,14 +2,14 @@
 
 from typing import TYPE_CHECKING
 
-from . import _lazy
-from ._workflows.handles import SyncRunHandle as RunHandle
-from ._workflows.sync_flow import CallHandle, Flow, current
-from ._workflows.thread_handles import SyncThreadHandle as ThreadHandle
+from ._client.thread_handles import SyncThreadHandle as ThreadHandle
+from ._support import lazy as _lazy
+from ._worker.run_handles import SyncRunHandle as RunHandle
+from ._workflow.sync_flow import CallHandle, Flow, current
 
 if TYPE_CHECKING:
-    from ._sync_client import Client
+    from ._client.sync_client import Client
 
 __all__ = ["CallHandle", "Client", "Flow", "RunHandle", "ThreadHandle", "current"]
 
-_lazy.export(globals(), {"Client": "_sync_client"})
+_lazy.export(globals(), {"Client": "_client.sync_client"})

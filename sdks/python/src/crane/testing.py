@@ -16,21 +16,21 @@ from pathlib import Path
 from typing import Any, TypeVar, cast
 
 from . import sync
-from ._binary import binary
-from ._client import RunRef
-from ._context import Context
-from ._default import worker as default_worker
+from ._client.client import RunRef
+from ._discovery.binary import binary
+from ._discovery.destination import Place
+from ._engine import pool_jobs
+from ._engine.scope import current
 from ._errors import ApiError, Error
-from ._place import Place
-from ._service import Service
-from ._stubs import Stub, key_of, stubs
-from ._tool import Tool
-from ._transfers import tool_task
-from ._worker import Worker
-from ._workflows import threads
-from ._workflows.scope import current
-from ._workflows.serving import end_lingering
-from ._workflows.steps import step_of
+from ._http.transfers import tool_task
+from ._protocol.tool_context import Context
+from ._worker.default import worker as default_worker
+from ._worker.service import Service
+from ._worker.serving import end_lingering
+from ._worker.worker import Worker
+from ._workflow.step import step_of
+from ._workflow.stubs import Stub, key_of, stubs
+from ._workflow.tool import Tool
 from .models import OpenWait
 
 __all__ = ["Block", "Server", "binary", "call", "server"]
@@ -224,7 +224,7 @@ def server(*workers: Worker, config: str = "", replay: bool = False) -> Block:
 
 def _is_in_run_of(url: str) -> bool:
     """The process may also serve the runs of another node, such as the embedded one."""
-    job, task = threads.carried.get(), tool_task.get()
+    job, task = pool_jobs.carried.get(), tool_task.get()
     scope = current.get() or (job and job[0])
     nodes = scope.attempt.host.nodes if scope else task and task[0]
     return bool(nodes and nodes.is_for(url))

@@ -8,7 +8,7 @@ from google.adk.tools import ToolContext
 from google.genai import types
 
 import crane
-from crane._workflows.scope import current
+from crane._engine.scope import current
 from frameworks.apps.styles import desk
 from frameworks.apps.styles.desk import effect, publish, question
 from frameworks.ways import accounts

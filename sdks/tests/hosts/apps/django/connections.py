@@ -16,7 +16,7 @@ from django.db import connection, transaction  # noqa: E402
 from shop.models import Order  # noqa: E402
 
 if "unreleased" in sys.argv:
-    crane._django.is_loaded = lambda: False
+    crane._integrations.django.is_loaded = lambda: False
 
 
 def others() -> int:

@@ -5,8 +5,9 @@ from contextlib import ExitStack
 from typing import Any
 from unittest.mock import patch
 
-from crane._workflows import changes, order, origins, others, warnings
-from crane._workflows.record import Record
+from crane._client import recorded_requests
+from crane._engine import changes, order, origins, warnings
+from crane._engine.record import Record
 
 _patches = ExitStack()
 _selected = [""]
@@ -50,7 +51,7 @@ _FAULTS: dict[str, Callable[[], Any]] = {
     "timer_notes": lambda: _without_notes(of_timers=True),
     "answer_order": lambda: _without_notes(of_timers=False),
     "origins": lambda: patch.object(origins, "_is_other", _nothing),
-    "other_runs": lambda: patch.object(others, "recording", _nothing),
+    "other_runs": lambda: patch.object(recorded_requests, "recording", _nothing),
     # The jobs of a pool stay outside while a function repeats what an earlier release has recorded.
     "threads": lambda: patch.object(Record, "is_on_old_ground", True),
 }

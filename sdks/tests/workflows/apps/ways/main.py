@@ -45,7 +45,7 @@ async def run_plainly() -> None:
 
 def replay_always() -> None:
     """As the testing kit does, and a function that waits is suspended soon."""
-    from crane._workflows import host, upkeep
+    from crane._engine import host, upkeep
 
     build = host.Host.__init__
 

@@ -1,0 +1,1 @@
+"""`Client`, and the requests that it shares with the handles of workflows."""

@@ -1,0 +1,58 @@
+"""What a workflow's own code does with other runs and threads, as calls. Inside a step, these stay plain requests."""
+
+from collections.abc import Awaitable, Callable
+from typing import Any, Literal, get_args
+
+from .._engine import calls, pool_jobs
+from .._engine.identity import canonical, digest
+from .._engine.options import Form
+from .._engine.recorded_outputs import Returns
+from .._engine.scope import Call, Scope, current
+from .._serialization.values import encode
+
+_Read = Literal["get_run", "result_run", "get_thread", "list_turns"]
+_Write = Literal["start_run", "signal_run", "cancel_run", "stop_thread", "erase_thread", "set_thread_state"]
+Name = _Read | _Write
+
+# The request has its own repeats, and the caller may count on its error.
+FORMS: dict[Name, Form] = {
+    name: Form("step", name, {"retry": 1, "pure": name in get_args(_Read) or None})
+    for name in (*get_args(_Read), *get_args(_Write))
+}
+_AT_MOST_ONCE = {name: Form("step", name, {"retry": 1, "idempotent": False}) for name in get_args(_Write)}
+_ANY = Returns("a request about a run", None)
+
+
+def recording() -> Scope | None:
+    """The scope of the calling code, if its requests about runs are recorded."""
+    scope = current.get()
+    if scope is None or scope.call or scope.attempt.record.is_on_old_ground or pool_jobs.has_outlived(scope):
+        return None
+    return scope
+
+
+def block(scope: Scope, name: Name, input: dict[str, Any], request: Callable[[], Any], returns: Returns = _ANY) -> Any:
+    """Makes a blocking request once for the run."""
+    return calls.block(_call(scope, name, input, request, returns))
+
+
+async def wait(
+    scope: Scope, name: Name, input: dict[str, Any], request: Callable[[], Awaitable[Any]], returns: Returns = _ANY
+) -> Any:
+    """Like `block`, for a request that is awaited."""
+    call = _call(scope, name, input, request, returns)
+    call.is_async = True
+    return await calls.wait(call)
+
+
+def _may_repeat(name: Name, input: dict[str, Any]) -> bool:
+    """Whether the request, if it is sent again after a crash, spares the messages that have come since."""
+    return "turn" in input and "all" not in input if name == "stop_thread" else name != "erase_thread"
+
+
+def _call(scope: Scope, name: Name, input: dict[str, Any], request: Callable[[], Any], returns: Returns) -> Call:
+    form = FORMS[name] if _may_repeat(name, input) else _AT_MOST_ONCE[name]
+    members = form.members(b"input", encode(input), {})
+    call = Call(scope, form, digest(scope.id, b"run/" + form.stem, canonical(input)), members, returns)
+    call.body = request
+    return call

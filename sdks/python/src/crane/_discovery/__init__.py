@@ -1,0 +1,1 @@
+"""Finds the server for a worker or a client, and starts the embedded node if there is none."""

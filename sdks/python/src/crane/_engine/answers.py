@@ -1,0 +1,142 @@
+"""What the node's answer to an entry means for an attempt. The caller holds the host's lock."""
+
+from typing import TYPE_CHECKING, Any
+
+from .._errors import Error
+from .._protocol import replay_worker
+from .._protocol.ledger import UNKNOWN
+from .._serialization.values import encode
+from .attempt import Attempt
+from .outbox import Entry
+from .warnings import warn
+
+if TYPE_CHECKING:
+    from .host import Execution
+
+
+def apply(execution: "Execution", entry: Entry, answer: dict[str, Any]) -> None:
+    """Applies an answer with any status but `later`."""
+    attempt, status = execution.attempt, answer["status"]
+    outbox = attempt.outbox
+    attempt.entry = None
+    if "unrecorded_tools" in answer:
+        attempt.host.log_unrecorded(attempt, answer["unrecorded_tools"])
+    if "warnings" in answer:
+        for warning in answer["warnings"]:
+            attempt.host.hosting.shown.log(attempt.task["run_id"], warning["kind"], warning["message"])
+    if status == "over":
+        reason = answer.get("reason", "stale")
+        for result in () if reason in ("ended", "suspended", "diverged") else entry.results:
+            attempt.keep_late(result, may_be_recorded=True)
+        attempt.host.dismiss(execution, reason)
+        return
+    if status == "replay":
+        execution.restart()
+        return
+    outbox.after = answer.get("after", 0)
+    if "rehearsal" in answer and answer["rehearsal"]:
+        # The node's declaration is that of the old code.
+        schema = attempt.definition.declaration.get("input_schema")
+        steps = list(replay_worker.steps)
+        outbox.declared = {"input_schema": schema, "strict": attempt.definition.is_strict, "steps": steps}
+    if status == "diverges":
+        outbox.restore_calls(entry)
+        outbox.doubted, outbox.insists = entry.claims, False
+    elif entry.calls:
+        outbox.doubted, outbox.insists = None, False
+        for call in entry.calls:
+            if call.scope.id:
+                attempt.record.add(call)
+    if ("more" in answer and answer["more"]) or attempt.is_reading:
+        execution.pages.append(answer)
+        attempt.is_reading = outbox.wants_news = bool(answer.get("more"))
+        if attempt.is_reading:
+            attempt.push()
+            return
+        pages, execution.pages = execution.pages, []
+        answer = {part: [one for page in pages for one in page.get(part, ())] for part in ("record", "start", "ready")}
+    _read(execution, answer)
+
+
+def _read(execution: "Execution", answer: dict[str, Any]) -> None:
+    attempt = execution.attempt
+    items = answer.get("record", ())
+    may_start_over = wants_replay = attempt.host.replays or attempt.is_outdated
+    for item in items:
+        if "error" in item:
+            may_start_over = True
+    if not execution.has_begun:
+        for item in items:
+            attempt.record.update(item)
+        execution.begin()
+    elif may_start_over and _starts_over(execution, answer, wants_replay):
+        execution.restart()
+        return
+    else:
+        for item in items:
+            attempt.observe(item)
+    for start in answer.get("start", ()):
+        if (call := attempt.calls.get(start["id"])) and call.body and call not in attempt.bodies:
+            attempt.start(call, start)
+    for id in answer.get("ready", ()):
+        call = attempt.calls.get(id)
+        # The node has not seen the result that is in the outbox.
+        if call and not any(result.call is call for result in attempt.outbox.results):
+            attempt.resend(call)
+    if attempt.ended:
+        attempt.host.watch(attempt)
+    outbox = attempt.outbox
+    if attempt.is_urgent or outbox.calls or outbox.end or outbox.results or outbox.wants_news or outbox.notes:
+        attempt.is_urgent = False
+        attempt.push()
+    if attempt.traffic:
+        attempt.traffic.answered(attempt)
+
+
+def _starts_over(execution: "Execution", answer: dict[str, Any], wants_replay: bool) -> bool:
+    """Whether the function has an output that does not count, or a replay is wanted and loses nothing."""
+    attempt = execution.attempt
+    ends = attempt.ends
+    for item in answer.get("record", ()):
+        if "seq" in item and (call := attempt.calls.get(item["id"])):
+            if call.is_ahead and "error" in item:
+                return True
+            ends += not call.scope.id
+    # Counting keeps a function whose pure calls differ in each attempt from being replayed for ever.
+    if not wants_replay or ends <= max(attempt.ends, execution.replayed_ends) or attempt.root.is_closed:
+        return False
+    if attempt.bodies or attempt.outbox.results or attempt.outbox.values or answer.get("start"):
+        return False
+    execution.replayed_ends = ends
+    return True
+
+
+def refused(attempt: Attempt, entry: Entry, reason: str) -> bool:
+    """Finds and replaces the part of an entry that the node cannot take. Returns false if it has no such part."""
+    outbox = attempt.outbox
+    attempt.entry = None
+    if len(entry.results) + len(entry.values) + len(entry.calls) + entry.ends + bool(entry.notes) > 1:
+        outbox.is_careful = True
+        outbox.restore(entry)
+    elif entry.results and entry.results[0].changes:
+        result, problem = entry.results[0], f"the changes of {entry.results[0].call.form.what} cannot be sent: {reason}"
+        warn(result.call.scope, "unrecorded_change", f"{problem}; let it return less, or list them in `ignore`")
+        result.changes = None
+        outbox.restore(entry)
+    elif entry.results and not (result := entry.results[0]).is_replaced:
+        form = result.call.form
+        prefix = UNKNOWN if form.is_once else ""
+        result.outcome = {"kind": "permanent", "message": f"{prefix}cannot send the result of {form.what}: {reason}"}
+        result.is_replaced, result.call.written = True, None
+        outbox.restore(entry)
+    elif entry.notes:
+        attempt.fail(Error(f"cannot use the model proxy of the node, which may need an upgrade: {reason}"))
+    elif entry.calls:
+        attempt.refuse(entry.calls[0], "invalid_input", f"cannot send the call of {entry.calls[0].form.what}: {reason}")
+    elif entry.ends and outbox.end and outbox.end.startswith(b'{"output"'):
+        error = {"kind": "permanent", "message": f"cannot send the output of the workflow: {reason}"}
+        outbox.end = encode({"error": error})
+    else:
+        return False
+    attempt.push()
+    return True

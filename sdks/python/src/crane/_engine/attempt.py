@@ -1,0 +1,574 @@
+"""One run of a function from the top: which calls it makes, in which order it gets their results, and when it ends.
+
+    made ──> fresh ──(idle)──> outbox ──> sent ──> body ──> ended ──(idle, lowest seq)──> settled
+      └── the record has its end ─────────────────────────────^
+
+Only calls that are awaited on the worker's loop wait for idleness; all others go straight on. Unless a method says
+that it takes the host's lock, its caller holds it.
+"""
+
+import functools
+import heapq
+import threading
+import time
+import weakref
+from typing import TYPE_CHECKING, Any
+
+from pydantic_core import from_json, to_json
+
+from .._protocol.late_results import Completed
+from .._serialization.values import encode
+from . import arrivals, origins
+from .order import Arrival, Order, value_id
+from .outbox import Entry, Outbox, Result
+from .record import RULES, Item, Record
+from .scope import Abandoned, Call, Scope
+from .traffic import Traffic
+from .turn import State
+
+if TYPE_CHECKING:
+    from asyncio import TimerHandle
+
+    from .host import Host
+    from .timers import Timer
+    from .unawaited import Note
+
+# A larger output is more likely to be stored in another form, which would start the function over.
+_AHEAD_BYTES = 256 * 1024
+
+
+class Attempt:
+    """The state of one function. A task has another attempt after the status `replay`, and in the testing kit."""
+
+    __slots__ = (
+        "__weakref__",
+        "_end",
+        "_woken",
+        "bodies",
+        "calls",
+        "changes",
+        "definition",
+        "ended",
+        "ends",
+        "entry",
+        "fresh",
+        "has_rules",
+        "has_withheld",
+        "host",
+        "is_live",
+        "is_over",
+        "is_reading",
+        "is_urgent",
+        "most_timers",
+        "open",
+        "orders",
+        "other_timers",
+        "outbox",
+        "record",
+        "remembered",
+        "result_bytes",
+        "root",
+        "started_at",
+        "state",
+        "stirred",
+        "task",
+        "timers",
+        "traffic",
+        "unawaited",
+        "unread",
+        "unrecorded",
+    )
+
+    def __init__(self, host: "Host", task: dict[str, Any], n: int = 0) -> None:
+        self.host = host
+        self.task = task
+        self.definition = host.hosting.workflows[task["tool"]]
+        self.has_rules: bool = "rules" in task["workflow"]
+        """Whether the node takes warnings and changes."""
+        self.state = State(thread) if (thread := task["workflow"].get("thread")) else None
+        self.unread: dict[Call, None] = {}
+        """The calls of the inbox whose messages the function has not got."""
+        self.started_at = time.time()
+        self.traffic: Traffic | None = None
+        self.unrecorded: set[str] = set()
+        """The providers that it has called past the node."""
+        self.record = Record()
+        self.outbox = Outbox(task["task"], self.record, n)
+        self.root = Scope(self, None, task)
+        self.entry: Entry | None = None
+        """The entry that is on its way."""
+        self.is_urgent = False
+        """Whether the next entry should follow as soon as that one is answered."""
+        self.is_reading = False
+        self.is_over = False
+        self.calls: dict[str, Call] = {}
+        """The calls that have not ended at the node, even if nothing awaits them any more."""
+        self.open: dict[Call, None] = {}
+        """The calls that are not settled."""
+        self.fresh: list[Call] = []
+        self.ended: list[tuple[float, str, int, Call]] = []
+        self.bodies: dict[Call, Scope] = {}
+        self.unawaited: dict[int, Note] = {}
+        self.orders: dict[Order, None] = {}
+        self.timers: list[Timer] = []
+        self.most_timers = 16
+        """When to clear `timers` of those that have fired or were cancelled."""
+        self.other_timers: list[tuple[TimerHandle, float]] = []
+        """Those of installed packages, each with when it is due. They end with a suspension."""
+        self.stirred = 0
+        """The clock of `Turns` when a callback of the function was last scheduled."""
+        self.ends = 0
+        """How many calls of the function itself have ended."""
+        self.result_bytes = 0
+        """The size of the outputs of all calls."""
+        self.changes = 0
+        """How often steps have changed their arguments."""
+        self.is_live = False
+        """Whether it has gone beyond its record."""
+        self.has_withheld = False
+        """Whether a worker that stops has kept a call from being sent."""
+        self.remembered: list[bytes] = []
+        """Values of the SDK's own, which are stored with the next call."""
+        self._end: bytes | None = None
+        self._woken: threading.Condition | None = None
+
+    @property
+    def is_replaying(self) -> bool:
+        """Whether the function is passing code that an earlier attempt has passed."""
+        return not self.is_live and bool(self.record.unreached or self.ended)
+
+    @property
+    def is_outdated(self) -> bool:
+        """Whether the workflow has been defined again since the attempt began."""
+        return self.definition is not self.host.hosting.workflows[self.task["tool"]]
+
+    @property
+    def takes_overdue(self) -> bool:
+        """Whether entries may name the bodies that go on after their timeouts."""
+        return "overdue" in self.task.get("accepts", ())
+
+    def open_record(self) -> None:
+        """Takes note of a record that is complete, before the function runs."""
+        if not self.record.read_rules():
+            self.remembered.append(b'{"id":"rules","value":{"version":%d,"older":%d}}' % (RULES, self.record.older))
+        if self.record.has_notes:
+            self.order_of(self.root)
+
+    def order_of(self, scope: Scope) -> Order:
+        """That of an open scope, which is made at the first need."""
+        if not scope.order:
+            scope.order = Order(scope, self.record)
+            self.orders[scope.order] = None
+        return scope.order
+
+    def make(self, call: Call, is_last: bool = False) -> bool:
+        """Gives a call its id, and answers it from the record or has it sent. Raises `Abandoned`.
+
+        It `is_last` if the function is idle once it awaits the call. Returns whether nothing is left to `advance`.
+        """
+        scope = call.scope
+        if self.is_over or (scope.is_closed and scope.call):
+            raise Abandoned
+        record, origin = self.record, call.origin
+        if origin and len(origin.namesakes) > 1:
+            call.id = id = origins.free_id(self, call, origin)
+            origins.note(self, call, origin)
+            self.outbox.unguarded = functools.partial(origins.without_namesakes, weakref.proxy(self))
+        else:
+            id = scope.next_id(call.digest)
+            # A call with `keep` may have taken the place of this one.
+            while id in record.reached:
+                id = scope.next_id(call.digest)
+            if origin and record.values.get(origin.key) != origin.text:
+                call.id = id
+                origins.note(self, call, origin)
+        if record.older and not scope.id:
+            record.made += 1
+        self.open[call] = scope.open[call] = None
+        if record.unreached:
+            if not self._claim(call, id):
+                self._send_later(call)
+            return False
+        call.id, self.calls[id] = id, call
+        record.reached.add(id)
+        if not is_last or self.fresh or self.ended or self.orders or self.unawaited or scope.is_closed:
+            self._send_later(call)
+            return False
+        self._send(call)
+        self.push()
+        return True
+
+    def value(self, scope: Scope, digest: str, drawn: object) -> Any:
+        """Returns the recorded value, or records the one that was drawn. Takes the lock."""
+        with self.host.lock:
+            id = scope.next_id(digest)
+            if id in self.record.values:
+                return self.record.values[id]
+            if self.is_over or scope.is_closed:
+                return drawn
+            value: dict[str, object] = {"id": id, "value": drawn}
+            if scope.id:
+                value["parent"], self.record.values[id] = scope.id, drawn
+            self.outbox.values.append(to_json(value))
+            durable = self.traffic.durable(self, True) if self.traffic and self.traffic.is_exposed else None
+        # A request that the SDK does not see could take the value to a model at any moment.
+        if durable:
+            durable.result()
+        return drawn
+
+    def advance(self) -> None:
+        """Moves an idle function on, on the loop's thread, and has it watched if it has work again. Takes the lock."""
+        with self.host.lock:
+            due = self._next_due() if self.ended or self.orders else None
+            if not due:
+                self.release()
+                due = self._next_due() if self.ended else None
+            if not due:
+                return
+            self.host.turns.watched[self] = 0
+            is_awaited = isinstance(due, Call) and not due.is_settled
+            if is_awaited and isinstance(due, Call):
+                self._forget(due)
+                due.scope.last = due
+        if isinstance(due, Arrival):
+            due.deliver()
+        elif is_awaited and due.future and not due.future.done():
+            due.future.set_result(None)
+        elif due.watch:
+            due.watch.replay(due)
+
+    def release(self) -> None:
+        """Sends the fresh calls, unless one of them can keep a recorded result that the function has to see first."""
+        fresh, self.fresh = self.fresh, []
+        if self.record.unreached:
+            fresh = [call for call in fresh if not call.is_settled and not self._keep(call)]
+        if self.ended or (self.orders and arrivals.hold_calls(self)):
+            self.fresh = fresh
+            return
+        if self.orders:
+            arrivals.flush(self, is_needed=False)
+        if self.unawaited and fresh:
+            # Waits may be made first and then awaited one after the other.
+            has_effect = any(not call.form.is_wait and not call.is_settled for call in fresh)
+            if note := next((note for note in list(self.unawaited.values()) if has_effect or note.is_dropped), None):
+                self.fail(note.error())
+        for call in fresh:
+            self._send(call)
+        self.push()
+
+    def release_started(self) -> None:
+        """Sends what `ctx.start` has made in a replay. That waits until its thread blocks, or a moment has passed."""
+        if self.fresh and not any(call.is_ordered for call in self.fresh):
+            self.release()
+
+    def block(self) -> None:
+        """Blocks this thread until any call of a thread is settled or has a body to run."""
+        self._woken = self._woken or threading.Condition(self.host.lock)
+        self._woken.wait()
+
+    def withdraw(self, call: Call) -> None:
+        """Ends a call that nothing awaits any more, unless it has started. The inbox gets its messages back."""
+        if call in self.unread:
+            del self.unread[call]
+            if call.seq is not None:
+                self.outbox.cancels[call.id] = None
+        if call.is_settled:
+            return
+        call.output = call.error = None
+        self._settle(call)
+        if call in self.outbox.calls:
+            del self.outbox.calls[call]
+            self.outbox.doubted = None
+        if call.is_sent and call.seq is None and call not in self.bodies:
+            self.outbox.cancels[call.id] = None
+
+    def push(self) -> None:
+        """Has the next entry sent, if there is anything to send."""
+        if self.entry:
+            self.is_urgent = True
+        elif (self.outbox.results or not self.outbox.is_empty) and not self.is_over:
+            self.host.link.push(self)
+
+    def observe(self, item: Item) -> None:
+        """Applies an item of an answer."""
+        call = self.calls.get(item["id"])
+        if not item.get("same"):
+            self.record.update(item)
+        elif call and call.is_ahead and "seq" in item and not (call.watch or self.record.inside):
+            # The function has gone on with it, and has left nothing to clear up.
+            del self.calls[call.id]
+            call.seq = item["seq"]
+            self.ends += 1
+            self.result_bytes += len(call.written or b"")
+            return
+        elif call and call.scope.id:
+            self.record.add(
+                call, seq=item["seq"], written=call.written, changes=call.changed and from_json(call.changed)
+            )
+        if not call:
+            return
+        if "seq" in item:
+            self._ended(call, item)
+        elif item.get("again") and not call.form.is_local:
+            self.resend(call)
+
+    def resend(self, call: Call) -> None:
+        """Sends a call again that the node does not work on, if it is still awaited."""
+        if not call.is_settled and call not in self.bodies and call not in self.outbox.calls:
+            self._send_later(call)
+            if call.is_ordered:
+                self.host.watch(self)
+
+    def start(self, call: Call, start: dict[str, Any]) -> None:
+        """Has the body of a step run, whose start the node has recorded."""
+        scope = self.bodies[call] = Scope(self, call, start)
+        call.step = scope.step
+        call.scope.running += 1
+        outbox, record = self.outbox, self.record
+        outbox.end = None
+        if outbox.calls or outbox.cancels:
+            outbox.calls.pop(call, None)
+            outbox.cancels.pop(call.id, None)
+        if record.inside:
+            record.reopen(call.id)
+        if record.has_notes and value_id(call.id, 1) in record.values:
+            self.order_of(scope)
+        if call.form.timeout is not None:
+            scope.deadline = time.monotonic() + call.form.timeout
+        if call.is_inline and not call.is_settled:
+            call.turn = scope
+            self._wake_threads()
+        else:
+            self.host.run_body(call, scope)
+
+    def finish(self, scope: Scope, outcome: bytes | dict[str, Any], is_with_caller: bool = False) -> bool:
+        """Reports the end of a body. Returns whether its caller, which runs in this thread, can go on with it."""
+        call = scope.call
+        if scope.is_closed or not call:
+            if call:
+                self.keep_late(Result(call, scope.number, outcome))
+            self.host.returned(scope)
+            return False
+        scope.outcome = outcome
+        call.changed = scope.changes
+        if isinstance(outcome, bytes):
+            call.written = outcome
+            if is_with_caller and len(outcome) < _AHEAD_BYTES and self._may_run_ahead(call):
+                self._run_ahead(call, scope, outcome)
+                return True
+        else:
+            call.written = None
+            if call.watch:
+                call.watch.given.note_failure()
+        self._close(scope)
+        self.push()
+        return False
+
+    def conclude(self, end: bytes) -> None:
+        """Ends the workflow with an encoded output or error, once its running bodies have ended."""
+        if not self.root.is_closed:
+            self._end = self.root.outcome = end
+            self._close(self.root)
+            self.push()
+
+    def fail(self, error: Exception) -> None:
+        """Ends the workflow with an error that its function cannot catch."""
+        if not self.root.is_closed:
+            self.conclude(b'{"error":%b}' % encode(self.host.failure(self, error)))
+
+    def refuse(self, call: Call, kind: str, message: str) -> None:
+        """Fails a call that the node will not record."""
+        if not call.is_settled:
+            call.error = {"kind": kind, "message": message}
+            self._settle(call)
+
+    def keep_late(self, result: Result, may_be_recorded: bool = False) -> None:
+        """Has the node keep what a step that is not idempotent has returned or raised, if no entry can bring it."""
+        call, outcome, task = result.call, result.outcome, self.task
+        if call.form.is_once and outcome and (isinstance(outcome, bytes) or outcome["kind"] != "timeout"):
+            step = call.step or call.form.target
+            completed = Completed(task["task"], task["run_id"], step, True, call.id, result.attempt, may_be_recorded)
+            self.host.late.keep(completed, outcome if isinstance(outcome, bytes) else outcome["message"])
+
+    def abandon(self) -> None:
+        """Unwinds the function and its bodies. Nothing that they do from here on counts."""
+        self.is_over = True
+        for result in self.entry.results if self.entry else ():
+            self.keep_late(result, may_be_recorded=True)
+        ended = [Result(call, scope.number, scope.outcome) for call, scope in self.bodies.items() if scope.outcome]
+        for result in self.outbox.results + ended:
+            self.keep_late(result)
+        for call in list(self.open):
+            call.output = call.error = None
+            self._settle(call)
+        for scope in (*self.bodies.values(), self.root):
+            if not scope.is_closed:
+                scope.is_closed = True
+                self.host.interrupt(scope)
+        if self.traffic:
+            self.traffic.abandon()
+        for order in list(self.orders):
+            arrivals.close(self, order)
+        # These would keep the attempt alive until the collector looks for cycles.
+        self.calls.clear()
+        self.unread.clear()
+        self.fresh.clear()
+        self.ended.clear()
+        self.timers.clear()
+        self.other_timers.clear()
+        self.root.twins.clear()
+        self.root.task = self.root.last = None
+        self.root = Scope(weakref.proxy(self), None, self.task)
+        self.root.is_closed = True
+
+    def _claim(self, call: Call, id: str) -> bool:
+        """Gives the call this id. Returns whether the node has its end or works on it."""
+        call.id = id
+        self.calls[id] = call
+        item = self.record.claim(id)
+        if not item:
+            return False
+        call.step, call.changes = item.get("step"), item.get("changes")
+        if "seq" in item:
+            self._ended(call, item)
+        else:
+            call.is_sent = True
+            if id in self.outbox.cancels:
+                del self.outbox.cancels[id]
+            if call.scope.is_closed:
+                self.withdraw(call)
+            elif item.get("again"):
+                return False
+        if self.outbox.doubted is not None and not call.is_ordered:
+            self.push()
+        return True
+
+    def _keep(self, call: Call) -> bool:
+        id = None if call.is_sent else self.record.substitute(call)
+        if not id:
+            return False
+        del self.calls[call.id]
+        return self._claim(call, id)
+
+    def _send_later(self, call: Call) -> None:
+        if call.scope.is_closed:
+            self.withdraw(call)
+        elif call.is_ordered or (not call.is_watched and self.record.unreached):
+            self.fresh.append(call)
+        elif not (self.record.unreached and self._keep(call)):
+            self._send(call)
+            self.push()
+
+    def _send(self, call: Call) -> None:
+        if call.is_settled or call.seq is not None or call in self.bodies:
+            return
+        # A worker needs its loop to stop.
+        if self.host.is_draining and not call.scope.id and not call.holds_loop:
+            self.has_withheld = True
+        else:
+            self.is_live = self.is_live or not call.is_sent
+            self.outbox.calls[call] = None
+            if self.remembered:
+                self.outbox.values += self.remembered
+                self.remembered.clear()
+            if self.orders:
+                arrivals.flush(self)
+
+    def _ended(self, call: Call, item: Item) -> None:
+        del self.calls[call.id]
+        self.outbox.calls.pop(call, None)
+        self.ends += not call.scope.id
+        call.seq = seq = item["seq"]
+        call.step = item.get("step") or call.step
+        if scope := self.bodies.get(call):
+            # The node has ended it, as when the budget of a step around it is used up.
+            self.host.interrupt(scope)
+            scope.outcome = None
+            self._close(scope)
+        self.record.finish(call)
+        if call.watch:
+            call.changes = item.get("changes")
+        if call.is_settled:
+            self.result_bytes += len(call.written or b"")
+            return
+        if "error" in item:
+            call.error = item["error"]
+        else:
+            call.output = call.written if item.get("same") else item.get("written") or to_json(item.get("output"))
+            self.result_bytes += len(call.output or b"")
+        if call.is_ordered:
+            heapq.heappush(self.ended, (seq, call.id, id(call), call))
+        else:
+            self._settle(call)
+
+    def _next_due(self) -> Call | Arrival | None:
+        """A call that nothing awaits any more still has its changes made."""
+        while self.ended:
+            seq, _, _, call = self.ended[0]
+            if call.is_settled and not (call.changes and call.watch):
+                heapq.heappop(self.ended)
+            elif not call.scope.order or call.scope.order.lets_pass(seq):
+                return heapq.heappop(self.ended)[-1]
+            else:
+                return arrivals.take(self, call)
+        return arrivals.take(self, None) if self.orders else None
+
+    def _may_run_ahead(self, call: Call) -> bool:
+        scope, host = call.scope, self.host
+        # Inside a step, the status `replay` would have to abandon that step too.
+        if call.form.is_once or scope.id or host.replays or call.is_settled:
+            return False
+        if (self.traffic and self.traffic.is_exposed) or (scope.order and scope.order.is_replaying):
+            return False
+        # In a replay, it would get this output only when it is idle.
+        return len(self.open) == len(self.bodies) == 1 and not (call.is_ordered and self in host.turns.watched)
+
+    def _run_ahead(self, call: Call, scope: Scope, output: bytes) -> None:
+        """Gives the only open call its output. Its result waits for the next entry."""
+        call.is_ahead = call.is_settled = scope.is_closed = True
+        call.output, around = output, call.scope
+        del self.open[call], around.open[call], self.bodies[call]
+        around.running -= 1
+        if call.is_ordered:
+            around.last = call
+        if scope.order:
+            arrivals.close(self, scope.order)
+        self.outbox.results.append(Result(call, scope.number, output, scope.changes))
+        self.outbox.end = self._end
+
+    def _close(self, scope: Scope) -> None:
+        """Ends what is open in a scope whose code has returned, and reports each body that has nothing left inside."""
+        scope.is_closed = True
+        if scope.order:
+            arrivals.close(self, scope.order)
+        for call in list(self.unread) if self.unread else ():
+            if call.scope is scope and call.seq is not None:
+                self.withdraw(call)
+        for call in list(scope.open) if scope.open else ():
+            if call.seq is None or scope.call:
+                self.withdraw(call)
+        while (call := scope.call) and scope.is_closed and not scope.running and self.bodies.get(call) is scope:
+            del self.bodies[call]
+            if scope.outcome is not None:
+                self.outbox.results.append(Result(call, scope.number, scope.outcome, scope.changes))
+                if call.is_settled and call.written is None:
+                    self.outbox.cancels[call.id] = None
+            scope = call.scope
+            scope.running -= 1
+        if not self.bodies:
+            self.outbox.end = self._end
+
+    def _forget(self, call: Call) -> None:
+        call.is_settled = True
+        del self.open[call], call.scope.open[call]
+
+    def _settle(self, call: Call) -> None:
+        self._forget(call)
+        if call.future:
+            self.host.resolve(call.future)
+        else:
+            self._wake_threads()
+
+    def _wake_threads(self) -> None:
+        if self._woken:
+            self._woken.notify_all()

@@ -1,0 +1,298 @@
+"""Runs the code of the user, functions and steps alike, and turns what it returns or raises into an outcome."""
+
+import asyncio
+import contextvars
+import logging
+import sys
+from concurrent.futures import Future
+from typing import Any, cast
+
+from pydantic_core import from_json
+
+from .._errors import Error, Transient
+from .._http.connection import path
+from .._patches.isolation import is_in_tool
+from .._protocol import verdicts
+from .._protocol.ledger import UNKNOWN
+from .._protocol.traces import trace
+from .._serialization import frameworks, numbers
+from .._serialization.outputs import Unwritable
+from .._serialization.shapes import dotted
+from .._serialization.values import encode, encode_plain
+from . import around, recorded_errors
+from .attempt import Attempt
+from .changes import check_variables
+from .identity import refuse_coroutine
+from .recorded_outputs import Unfit
+from .scope import Abandoned, Call, Scope, current, running_loop
+from .warnings import warn
+
+log = logging.getLogger("crane")
+
+_Outcome = bytes | dict[str, Any]
+
+
+def begin(attempt: Attempt) -> None:
+    """Starts the function of a workflow. The caller holds the lock."""
+    host = attempt.host
+    if "input" not in attempt.task:
+        host.pool.submit(_fetch_input, attempt)
+    elif attempt.state and (burst := host.hosting.burst()):
+        burst.add_done_callback(lambda _: host.pool.submit(host.batch, begin, attempt))
+    elif attempt.definition.is_async:
+        host.defer(_start_function, attempt)
+    else:
+        host.pool.submit(contextvars.Context().run, _run_function, attempt)
+
+
+def _fetch_input(attempt: Attempt) -> None:
+    host, task = attempt.host, attempt.task
+    try:
+        data = host.nodes.request("GET", path("work", task["task"], "input"), b"", lambda: attempt.is_over)
+    except Error as error:
+        _conclude(attempt, None, Transient(f"cannot fetch the input of the workflow: {error}"))
+        return
+    task["input"] = from_json(data)
+    with host.lock:
+        begin(attempt)
+
+
+def _start_function(attempt: Attempt) -> None:
+    if not attempt.is_over:
+        task = attempt.host.turns.at_once(True, _create_task, attempt)
+        # It may have ended in another thread before it had a task to cancel.
+        if attempt.is_over:
+            task.cancel()
+
+
+def _create_task(attempt: Attempt) -> "asyncio.Task[None]":
+    attempt.root.task = task = attempt.host.loop.create_task(_await_function(attempt))
+    return task
+
+
+def _invoke(attempt: Attempt) -> Any:
+    if attempt.is_over:
+        raise Abandoned
+    current.set(attempt.root)
+    is_in_tool.set(True)
+    return attempt.definition.enter(attempt)
+
+
+async def _await_function(attempt: Attempt) -> None:
+    try:
+        try:
+            value = await around.call_async(None, lambda: _invoke(attempt))
+        finally:
+            if sent := _unsent_text(attempt.root):
+                await asyncio.wrap_future(sent)
+    except (KeyboardInterrupt, GeneratorExit):
+        raise
+    except BaseException as error:
+        _conclude(attempt, None, error)
+    else:
+        _conclude(attempt, value, None)
+    finally:
+        attempt.root.task = None
+
+
+def _run_function(attempt: Attempt) -> None:
+    try:
+        try:
+            value = around.call(None, lambda: _invoke(attempt))
+        finally:
+            if sent := _unsent_text(attempt.root):
+                sent.result()
+    except BaseException as error:
+        _conclude(attempt, None, error)
+    else:
+        _conclude(attempt, value, None)
+
+
+def _unsent_text(scope: Scope) -> Future[None] | None:
+    """Streamed text has to reach the node before the result that ends its attempt. That wait has no timeout."""
+    scope.deadline = None
+    return scope.text.sent if scope.text and not scope.is_closed else None
+
+
+def _conclude(attempt: Attempt, value: object, error: BaseException | None) -> None:
+    if attempt.is_over or attempt.root.is_closed:
+        return
+    end = b""
+    if error is None and attempt.unawaited:
+        error = next(iter(attempt.unawaited.values())).error()
+    if error is None:
+        definition = attempt.definition
+        try:
+            refuse_coroutine(value, "it", TypeError)
+            output = _output(attempt, value)
+            end = b'{"output":%b%b}' % (output, attempt.state.last_member(attempt.root) if attempt.state else b"")
+        except Exception as unwritable:
+            error = TypeError(f'cannot record the output of workflow "{definition.name}": {unwritable}')
+    if error is not None:
+        end = b'{"error":%b}' % encode(function_failure(attempt, error))
+    if attempt.definition.is_async:
+        with attempt.host.lock:
+            attempt.conclude(end)
+    else:
+        attempt.host.link.carry(attempt, attempt.conclude, end)
+
+
+def _output(attempt: Attempt, value: object) -> bytes:
+    returns = attempt.definition.returns
+    if type(value) in returns.exact:
+        return encode_plain(value)
+    output = attempt.definition.output
+    data = output.write(output.fitted(value))
+    try:
+        back = returns.read(data)
+        if (place := numbers.long_integer(data, ("output",))) and returns.read(numbers.as_stored(data)) != back:
+            warn(attempt.root, "changed_value", f"{dotted(place[:2])} of {returns.what} has {numbers.ADVICE}")
+    except Exception as error:
+        if isinstance(error, Unfit):
+            warn(attempt.root, "changed_value", f"the output of {returns.what} {error.advice}")
+    return data
+
+
+def function_failure(attempt: Attempt, error: BaseException) -> dict[str, Any]:
+    """The error of a function. Running it again helps only if it asks for that, or was cancelled from outside."""
+    run_id, address = attempt.task["run_id"], attempt.root.step.removesuffix(":code")
+    on_failure = attempt.host.hosting.on_failure
+    if not (on_failure and on_failure(run_id, address, error)) and not verdicts.is_deliberate(error):
+        details = (type(error), error, recorded_errors.own_traceback(error))
+        log.warning("workflow %s of run %s failed", address, run_id, exc_info=details)
+    is_transient = isinstance(error, Transient | asyncio.CancelledError) and not verdicts.is_recorded(error)
+    failure = recorded_errors.recorded(error, "transient" if is_transient else "permanent", verdicts.describe(error))
+    failure |= trace(attempt.task, recorded_errors.formatted(error), attempt.root.logged)
+    if is_transient and (pause := getattr(error, "retry_after", None)):
+        failure["retry_after"] = pause
+    return failure
+
+
+def start_task(call: Call, scope: Scope) -> None:
+    """Starts an async body on the running loop. It has a task of its own, so that it outlives a cancelled caller."""
+    if scope.is_closed or call.context is None:
+        return
+    host = scope.attempt.host
+    loop = host.loop if call.is_ordered else asyncio.get_running_loop()
+    task: asyncio.Task[None]
+    if sys.version_info >= (3, 12):
+        task = asyncio.Task(_await_body(call, scope), loop=loop, context=call.context.copy(), eager_start=True)
+    elif loop is host.loop:
+        task = cast(Any, host.turns.at_once(False, call.context.run, asyncio.Task, _await_body(call, scope)))
+    else:
+        task = call.context.run(asyncio.Task, _await_body(call, scope))
+    if not task.done():
+        scope.task = task
+        if scope.is_closed:
+            task.cancel()
+    elif call.is_ahead and call.future and not call.future.done():
+        host.turns.resume(scope.attempt, call.future)
+
+
+async def _await_body(call: Call, scope: Scope) -> None:
+    current.set(scope)
+    scope.is_working = True
+    attempt, variables = scope.attempt, contextvars.copy_context()
+    if call.watch:
+        call.watch.begin(call)
+    try:
+        assert call.body
+        try:
+            value = await around.call_async(attempt.host.hosting.around_step(), call.body)
+        finally:
+            if scope.text and (sent := _unsent_text(scope)):
+                await asyncio.wrap_future(sent)
+        outcome = _written(call, value)
+    except (KeyboardInterrupt, GeneratorExit):
+        raise
+    except BaseException as error:
+        outcome = _failure(call, scope, error)
+    has_awaited, scope.task, scope.is_working = scope.task is not None, None, False
+    _look_back(call, scope, variables)
+    with attempt.host.lock:
+        is_ahead = attempt.finish(scope, outcome, call.is_ordered)
+    # Otherwise `start_task` wakes the caller, which cannot run inside this task.
+    if is_ahead and has_awaited and call.future and not call.future.done():
+        call.future.set_result(None)
+        attempt.host.turns.watch(attempt)
+
+
+def run_in_thread(call: Call, scope: Scope) -> None:
+    """Runs a body without `async` in a thread of the pool."""
+    (call.context or contextvars.Context()).copy().run(run, call, scope, False)
+
+
+def run(call: Call, scope: Scope, is_with_caller: bool) -> None:
+    """Runs a body without `async` in this thread."""
+    if scope.is_closed:
+        return
+    scope.outer_loop, scope.is_working = running_loop(), True
+    token, variables = current.set(scope), contextvars.copy_context()
+    if call.watch:
+        call.watch.begin(call)
+    try:
+        assert call.body
+        try:
+            value = around.call(scope.attempt.host.hosting.around_step(), call.body)
+        finally:
+            if scope.text and (sent := _unsent_text(scope)):
+                sent.result()
+        outcome = _written(call, value)
+    except KeyboardInterrupt:
+        raise
+    except BaseException as error:
+        outcome = _failure(call, scope, error)
+    finally:
+        scope.is_working = False
+        _look_back(call, scope, variables)
+        current.reset(token)
+    with scope.attempt.host.lock:
+        scope.attempt.finish(scope, outcome, is_with_caller)
+
+
+def _look_back(call: Call, scope: Scope, variables: contextvars.Context) -> None:
+    """Finds what a body has changed."""
+    if call.watch and not scope.is_closed:
+        call.watch.end(scope)
+    elif call.watch and scope.outcome is not None and not call.is_async:
+        call.watch.outlive(call)
+    try:
+        # Contexts that nothing has touched are equal without a look at their values.
+        if variables == contextvars.copy_context():
+            return
+    except Exception:
+        pass
+    check_variables(call, variables)
+
+
+def _written(call: Call, value: object) -> _Outcome:
+    try:
+        return call.returns.keep(call, value)
+    except Exception as problem:
+        reason = str(problem) if isinstance(problem, Unwritable) else verdicts.describe(problem)
+    call.raised = error = TypeError(f"cannot record the output of {call.form.what}: {reason}")
+    if call.form.is_once:
+        return {"kind": "permanent", "message": f"{UNKNOWN}{call.form.what} has run, but its output is lost: {reason}"}
+    return recorded_errors.recorded(error, "permanent", str(error))
+
+
+def _failure(call: Call, scope: Scope, error: BaseException) -> _Outcome:
+    if scope.is_closed:
+        return {"kind": "permanent", "message": verdicts.describe(error)} if isinstance(error, Exception) else {}
+    if isinstance(error, Abandoned) and scope.attempt.root.is_closed and not call.form.is_once:
+        return {"kind": "permanent", "message": "the workflow has ended"}
+    call.raised = error
+    kind, message, pause = verdicts.judge(error, call.form.is_once)
+    if is_signal := frameworks.is_signal(error):
+        kind = "permanent"
+    if isinstance(error, asyncio.CancelledError) and call.form.is_once and not isinstance(error, Abandoned):
+        message = UNKNOWN + message
+    if not (is_signal or verdicts.is_deliberate(error) or verdicts.is_recorded(error)):
+        run_id = scope.attempt.task["run_id"]
+        log.warning("attempt %d of step %s in run %s failed: %s", scope.number, scope.step, run_id, message)
+    failure = recorded_errors.recorded(error, kind, message)
+    if is_signal and not failure["data"].keys() & {"args", "packed"}:
+        problem = f"raises a {type(error).__name__} whose content does not fit the record; keep that small and plain"
+        warn(call.scope, "changed_value", f"{call.form.what} at {call.place} {problem}", scope.step)
+    failure |= trace(scope.attempt.task, recorded_errors.formatted(error), scope.logged)
+    return failure | {"retry_after": pause} if pause else failure

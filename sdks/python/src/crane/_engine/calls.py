@@ -1,0 +1,304 @@
+"""Makes calls, and waits for them in the way that suits the calling code: by blocking, or as a coroutine."""
+
+import asyncio
+import contextvars
+import functools
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any, cast
+
+from .._integrations import django
+from .._serialization import numbers
+from .._serialization.frameworks import context_member, renew_interrupt
+from .._serialization.shapes import dotted
+from .._support import frames
+from . import bodies, recorded_errors, unawaited
+from .identity import Parameters, digest
+from .options import Form
+from .recorded_outputs import Returns
+from .scope import Abandoned, Call, Scope, running_loop
+from .warnings import misused, warn
+
+_NO_ARGUMENTS: Mapping[str, Any] = {}
+_capture = contextvars.ContextVar[list[Call] | None]("crane_capture", default=None)
+
+
+def prepare(
+    scope: Scope, form: Form, parameters: Parameters, given: Mapping[str, Any], returns: Returns, advice: str
+) -> Call:
+    """A call of a function with bound arguments. `advice` is for an argument that has no JSON form."""
+    arguments = parameters.with_defaults(given) if form.undo or form.needs_approval else _NO_ARGUMENTS
+    # Who approves a call has to see the defaults too, and no framework's context.
+    input, hashed = parameters.encode(arguments if form.needs_approval else given, advice)
+    if form.needs_approval and any(map(context_member, arguments.values())):
+        input, _ = parameters.encode({name: one for name, one in arguments.items() if not context_member(one)}, advice)
+    members = form.members(b"input", input, arguments, parameters.context_of(given) if form.names_call_id else None)
+    call = Call(scope, form, digest(scope.id, form.stem, hashed), members, returns)
+    return call if form.is_local else check_input(call, input)
+
+
+def check_input(call: Call, input: bytes) -> Call:
+    """Warns if the input of a call that runs elsewhere has an integer that does not arrive as one."""
+    if place := numbers.long_integer(input, ("input",)):
+        call.long_integer = f"{dotted(place[:2])} of {call.form.what} has {numbers.ADVICE}"
+        warn(call.scope, "changed_value", f"{call.long_integer} (at {frames.users_place()})")
+    return call
+
+
+def is_async_code(scope: Scope) -> bool:
+    """Whether the caller can await. A step without `async` cannot, even on the thread of a loop."""
+    loop = running_loop()
+    return loop is not None and loop is not scope.outer_loop
+
+
+def perform(call: Call) -> Any:
+    """Returns the result of a call, or a coroutine for it if the caller can await."""
+    if (taken := _capture.get()) is not None:
+        return taken.append(call)
+    if not is_async_code(call.scope):
+        return block(call)
+    coroutine = wait(call)
+    return unawaited.Wait(call, coroutine) if call.form.is_wait else coroutine
+
+
+def captured(method: Callable[[], object]) -> Call:
+    """The call that a method of `ctx` would make."""
+    taken: list[Call] = []
+    token = _capture.set(taken)
+    try:
+        method()
+    finally:
+        _capture.reset(token)
+    if not taken:
+        raise TypeError("ctx.start cannot start this method of ctx, which makes no call; use it directly")
+    return taken[0]
+
+
+async def wait(call: Call) -> Any:
+    """Makes a call, and awaits its result."""
+    attempt = call.scope.attempt
+    host = attempt.host
+    loop = asyncio.get_running_loop()
+    call.future = future = loop.create_future()
+    call.is_watched = True
+    call.is_ordered = loop is host.loop
+    if call.body:
+        call.context = contextvars.copy_context()
+    elif call.scope.holds_loop:
+        raise _would_block(call)
+    if call.owner is not None or call.function is not None:
+        check_twins(call)
+    turns = host.turns
+    is_last = call.is_ordered and turns.last_task is not None and turns.last_task is asyncio.current_task(loop)
+    with host.lock:
+        is_sent = attempt.make(call, is_last)
+    if is_sent:
+        turns.watched.pop(attempt, None)
+    elif call.is_ordered:
+        turns.watch(attempt)
+    try:
+        await future
+    except asyncio.CancelledError:
+        if call.watch and call in attempt.bodies and not call.scope.is_closed:
+            call.watch.leave(call)
+        with host.lock:
+            attempt.withdraw(call)
+            if not call.is_ordered:
+                attempt.push()
+        if call.is_ordered:
+            host.turns.watch(attempt)
+        raise
+    return result(call)
+
+
+def block(call: Call) -> Any:
+    """Makes a call, and blocks this thread until it has its result. The body of a step runs in this thread."""
+    scope = call.scope
+    attempt = scope.attempt
+    is_on_loop = running_loop() is attempt.host.loop
+    call.is_watched = True
+    call.holds_loop = is_on_loop or scope.holds_loop
+    if call.holds_loop and (not call.body or call.is_async):
+        raise _would_block(call)
+    if call.body:
+        # A thread cannot be interrupted, so a body with a timeout gets one that its caller can leave behind.
+        call.is_inline = not call.is_async and call.form.timeout is None
+        call.context = None if call.is_inline else contextvars.copy_context()
+    if attempt.unawaited:
+        _check_waits(scope, is_on_loop)
+    if call.owner is not None or call.function is not None:
+        check_twins(call)
+    if not call.is_inline or call.form.needs_approval:
+        django.rest()
+    attempt.host.link.carry(attempt, attempt.make, call)
+    if not call.is_settled:
+        _block_on(call)
+    if is_on_loop:
+        attempt.host.turns.watch(attempt)
+    return result(call)
+
+
+def start(call: Call) -> Call:
+    """Makes a call without waiting for it."""
+    if call.scope.holds_loop or running_loop() is call.scope.attempt.host.loop:
+        raise _would_block(call)
+    call.context = contextvars.copy_context()
+    if call.owner is not None or call.function is not None:
+        check_twins(call)
+    with call.scope.attempt.host.lock:
+        call.scope.attempt.make(call)
+    return call
+
+
+def first(calls: Sequence[Call]) -> Call:
+    """Blocks until one of some started calls has ended, and returns the one that the record has first."""
+    attempt = calls[0].scope.attempt
+    django.rest()
+    with attempt.host.lock:
+        if not any(call.is_settled for call in calls):
+            attempt.release_started()
+        for call in calls:
+            call.is_watched = True
+        while not (settled := [call for call in calls if call.is_settled]):
+            attempt.push()
+            attempt.block()
+        for call in calls:
+            call.is_watched = False
+    if attempt.is_over:
+        raise Abandoned
+    call = min(settled, key=lambda call: call.seq or 0)
+    if call.changes and call.watch:
+        call.watch.replay(call)
+    return call
+
+
+def result(call: Call) -> Any:
+    """What a settled call returns or raises."""
+    if call.changes and call.watch:
+        call.watch.replay(call)
+    if kept := call.read_back:
+        call.read_back = None
+        if kept[0] is call.output:
+            return kept[1]
+    if call.output is not None:
+        return call.returns.take(call, call.output)
+    if call.error is None:
+        raise Abandoned
+    if call.long_integer and call.error.get("kind") == "invalid_input":
+        call.error = call.error | {"message": call.long_integer}
+    error = recorded_errors.rebuilt(call.error, call.step, call.raised)
+    if call.raised is None:
+        renew_interrupt(error)
+    if call.origin and (lost := recorded_errors.lost_class(error)):
+        problem = (
+            f"raises a {lost}, which its caller gets as one of its bases; catch it inside the step, or catch a base"
+        )
+        warn(call.scope, "changed_value", f"{call.form.what} at {call.place} {problem}", call.step)
+    elif call.origin and recorded_errors.is_cut(call.error):
+        problem = "raises a group whose members do not all fit the record; catch it in the step, and raise fewer"
+        warn(call.scope, "changed_value", f"{call.form.what} at {call.place} {problem}", call.step)
+    raise error
+
+
+def _block_on(call: Call) -> None:
+    attempt = call.scope.attempt
+    host = attempt.host
+    while True:
+        with host.lock:
+            attempt.release_started()
+            while not call.is_settled and not call.turn:
+                if call.holds_loop:
+                    host.blocking = call
+                    host.link.hurry()
+                attempt.block()
+            if host.blocking is call:
+                host.blocking = None
+            scope, call.turn = call.turn, None
+        if scope:
+            bodies.run(call, scope, True)
+        if call.is_settled:
+            return
+        if scope and not isinstance(scope.outcome, bytes):
+            # The next attempt may be far away.
+            django.rest()
+
+
+def check_awaited(scope: Scope) -> None:
+    """Fails the workflow if it is about to ask a model, and has gone on without awaiting a wait."""
+    if scope.attempt.unawaited:
+        _check_waits(scope, running_loop() is scope.attempt.host.loop)
+
+
+def check_twins(call: Call) -> None:
+    """Refuses equal calls that differ in what the record cannot see: a replay could swap their results."""
+    if call.form.name is not None or call.is_checked:
+        return
+    call.is_checked = True
+    earlier, overlapping = call.scope.twins.setdefault(call.digest, (call.owner, []))
+    while overlapping and overlapping[-1].is_settled:
+        overlapping.pop()
+    if earlier is not call.owner and not _is_equal(earlier, call.owner):
+        difference = "on different objects"
+    elif overlapping and not _is_equal(_captured(overlapping[-1].function), _captured(call.function)):
+        difference = "at the same time, in closures with different variables"
+    else:
+        if call.function is not None:
+            overlapping.append(call)
+        return
+    remedy = f"pass what differs as an argument, or label each call: {call.form.target}.options(name=...)(...)"
+    problem = f"is called with equal arguments {difference}, so a replay could not tell the calls apart"
+    raise misused(TypeError(f"{call.form.what} {problem}; {call.remedy or remedy}"), call.scope)
+
+
+def _captured(function: Any) -> list[object]:
+    if isinstance(function, functools.partial):
+        partial = cast("functools.partial[Any]", function)
+        return [*partial.args, partial.keywords, *_captured(partial.func)]
+    if not hasattr(function, "__code__"):
+        return [function]
+    captured: list[object] = [function.__code__, function.__defaults__, function.__kwdefaults__]
+    for cell in function.__closure__ or ():
+        try:
+            captured.append(cell.cell_contents)
+        except ValueError:
+            captured.append(None)
+    return captured
+
+
+def _is_equal(one: object, other: object) -> bool:
+    try:
+        return bool(one == other)
+    except Exception:
+        return False
+
+
+def _would_block(call: Call) -> RuntimeError:
+    return misused(_blocking_error(call), call.scope)
+
+
+def _blocking_error(call: Call) -> RuntimeError:
+    around = call.scope.call
+    if not around or not call.scope.holds_loop:
+        name = call.form.target
+        return RuntimeError(
+            f"waiting for {call.form.what} would block the event loop; use `await ctx.call({name}, ...)`"
+        )
+    return recorded_errors.without_retry(
+        RuntimeError(
+            f"waiting for {call.form.what} would block the event loop, because {around.form.what} has no `async` and "
+            f"is called from async code; call it as `await ctx.call({around.form.target}, ...)`, which gives it a "
+            "thread, or define it with `async def`"
+        )
+    )
+
+
+def _check_waits(scope: Scope, is_on_loop: bool) -> None:
+    """Fails the workflow if it has made a wait that no task can be about to await."""
+    attempt = scope.attempt
+    for note in list(attempt.unawaited.values()):
+        if note.is_dropped or (is_on_loop and note.stirred == attempt.stirred):
+            with attempt.host.lock:
+                attempt.fail(note.error())
+            raise Abandoned
+
+
+unawaited.watched.add(wait.__code__)

@@ -1,0 +1,256 @@
+"""What a step changes outside of its result: in its arguments, in a framework's context, and in context variables.
+
+The first two are stored beside its outcome, and made again wherever the record answers the call.
+"""
+
+import contextvars
+import sys
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from typing import Any
+
+from .._mutations import snapshots
+from .._mutations.assignments import Assignments
+from .._mutations.copies import checksum, is_buffer
+from .._mutations.snapshots import LEAVES, Change, Comparison
+from .._serialization import frameworks
+from .._serialization.plain import Snapshot
+from .._serialization.values import encode_plain
+from .._support import frames
+from .given import Given
+from .identity import Parameters, Unlisted
+from .scope import Call, Scope
+from .warnings import warn
+
+_is_users: dict[contextvars.ContextVar[Any], bool] = {}
+_MOST_VARIABLES = 1000
+_MOST_BESIDE = 16
+
+
+class Watch:
+    """The arguments of one call that its body can change."""
+
+    def __init__(self, call: Call, arguments: dict[str, Any], parameters: Parameters) -> None:
+        self._arguments = arguments
+        self._ignored = parameters.ignored_paths
+        self._what = f"{call.form.what} at {call.place}"
+        self._shots: dict[tuple[str, ...], Any] | None = None
+        self._seen: dict[int, object] = {}
+        self._plain: tuple[dict[tuple[str, ...], object], Snapshot] | None = None
+        """Plain arguments with their snapshot, of which shots are made only after a change."""
+        self._buffers: list[tuple[Any, int]] = []
+        """The arrays and buffers among them, each with a checksum."""
+        self._beside: dict[Call, None] = {}
+        """The calls that have run at the same time, with some of the same objects."""
+        self._last: dict[tuple[int, bytes], Change] = {}
+        """Its latest changes, by the container and the place."""
+        self._ended_with: list[Change] | None = None
+        self._recorded: list[Change] = []
+        """The changes of its attempts so far."""
+        self.given = Given(call, arguments, parameters)
+
+    @staticmethod
+    def of(call: Call, given: Mapping[str, Any], parameters: Parameters) -> "Watch | None":
+        """`None` if no argument can change."""
+        mutable = {
+            name: value
+            for name, value in given.items()
+            if type(value) not in LEAVES and name not in parameters.ignored and not isinstance(value, Unlisted)
+        }
+        return Watch(call, mutable, parameters) if mutable else None
+
+    def begin(self, call: Call) -> None:
+        """Takes the snapshots before the body first runs here, and goes on from where a failed attempt has ended."""
+        attempt = call.scope.attempt
+        if call.id in attempt.record.overlapped:
+            problem = "runs again after a step has recorded changes of the same objects, which may include its own"
+            self._warn(call, f"{problem}; give each its own object, or let it return what it adds")
+        known = None
+        if self._shots is None:
+            # The steps that start with this one are checked under the lock, before it changes anything.
+            with attempt.host.lock:
+                self._recorded = call.changes or []
+            self._shoot(call)
+            known = self._plain[1] if self._plain and not call.changes else None
+            self._make(call)
+        is_shared = False
+        with attempt.host.lock:
+            for other in attempt.bodies:
+                watch = other.watch
+                if watch and len(self._beside) < _MOST_BESIDE and self._shares(watch, call, other):
+                    self._beside[other] = watch._beside[call] = None
+                    is_shared = True
+        self.given.restore(call, is_shared or len(self._beside) >= _MOST_BESIDE, known)
+
+    def end(self, scope: Scope) -> None:
+        """Puts the changes since `begin` into the scope of a body that has ended."""
+        call = scope.call
+        assert call
+        earlier = self._hand_back(call) if self.given.copies else []
+        comparison = self._compare()
+        self._ended_with = comparison.changes
+        for reason in list(dict.fromkeys(comparison.lost))[:4]:
+            self._warn(call, f"makes a change that a replay will lack: {reason}; return it, or list it in `ignore`")
+        changes = comparison.changes
+        # The counts of a framework's usage only add up.
+        own = [one for one in changes if one["at"][1:2] != ["usage"]] if self._beside else ()
+        self._last = {(comparison.holders[one["path"]], _place(one)): one for one in own}
+        changes = self._recorded = earlier + changes
+        scope.attempt.changes += bool(changes or comparison.lost)
+        if changes and not scope.attempt.has_rules:
+            self._warn(call, f"changes {changes[0]['path']}, which this node cannot record; upgrade the node")
+        elif changes:
+            self._check_overlaps(call)
+            running = [other.id for other in self._beside if other in scope.attempt.bodies]
+            scope.changes = encode_plain([changes[0] | {"beside": running}, *changes[1:]] if running else changes)
+
+    def leave(self, call: Call) -> None:
+        """Warns if a caller stops waiting for a body that has changed something. A replay has that only at its end."""
+        if not self.given.copies and (changes := self._compare().changes):
+            problem = (
+                f"has changed {changes[0]['path']} when its caller stops waiting for it, which a replay sees later"
+            )
+            self._warn(call, f"{problem}; give the step a `timeout`, or make each part a step of its own")
+
+    def outlive(self, call: Call) -> None:
+        """Warns if a body has gone on changing its arguments after its timeout."""
+        if self._ended_with is not None and (changes := self._compare().changes) != self._ended_with:
+            problem = f"changes {changes[0]['path'] if changes else 'its arguments'} after its timeout"
+            self._warn(call, f"{problem}, which is not recorded; let it check ctx.cancelled first")
+
+    def _shoot(self, call: Call) -> None:
+        seen: dict[int, object] = {}
+        self._shots, self._plain = {}, None
+        if all(type(value) in (dict, list) for value in self._arguments.values()):
+            roots = dict(self._roots(seen))
+            if plain := self.given.snapshot({at[0]: value for at, value in roots.items()}):
+                self._seen, self._plain = plain.containers, (roots, plain)
+                return
+        try:
+            self._shots = {at: snapshots.shoot(value, seen) for at, value in self._roots(seen)}
+            self._buffers = [(one, checksum(one)) for one in seen.values() if is_buffer(one)]
+        except Exception as error:
+            self._warn(call, f"has arguments whose changes cannot be seen ({type(error).__name__})")
+        self._seen = seen
+
+    def _hand_back(self, call: Call) -> list[Change]:
+        """Ends an attempt that had copies. Returns the earlier changes, which the new snapshots already contain."""
+        before = self._shots or {}
+        self._shoot(call)
+        # A framework's context is not copied.
+        self._shots = (self._shots or {}) | {at: shot for at, shot in before.items() if len(at) > 1}
+        try:
+            if replaced := self.given.hand_back(call):
+                problem = f"changes {replaced[0]}, and so replaces what other code has put there since the call"
+                self._warn(call, f"{problem}; give it its own object, or let it return the value")
+        except Exception as error:
+            self._warn(call, f"has changed a copy of its arguments, but cannot change the originals ({error!r})")
+        return self._recorded
+
+    def _compare(self) -> Comparison:
+        roots, seen = self._shots or {}, self._seen
+        if plain := self._plain:
+            (values, snapshot), seen = plain, dict[int, object]()
+            if not snapshot.is_current():
+                earlier = snapshot.contents()
+                roots = {at: snapshots.shoot(value, seen, earlier) for at, value in values.items()}
+        comparison = Comparison(roots, seen, self._ignored)
+        try:
+            comparison.compare()
+            changed = [type(one).__name__ for one, before in self._buffers if checksum(one) != before]
+            comparison.lost += [f"the content of a {name} cannot be stored" for name in changed]
+        except Exception as error:
+            comparison.lost.append(f"its changes cannot be read ({type(error).__name__})")
+        return comparison
+
+    def replay(self, call: Call) -> None:
+        """Makes the recorded changes of a call, unless its body has made them here."""
+        if self._shots is None:
+            self._make(call)
+
+    def _make(self, call: Call) -> None:
+        changes, call.changes = call.changes, None
+        call.scope.attempt.changes += bool(changes)
+        assignments = None
+        for change in changes or ():
+            try:
+                assignments = assignments or Assignments(changes or [], self._holders(), self._present)
+                assignments.make(change)
+            except Exception as error:
+                self._warn(call, f"has changed {change['path']}, which the replay cannot do again ({error!r})")
+
+    def _holders(self) -> dict[str, Any]:
+        given = self._arguments.items()
+        return {name: dict(frameworks.state_of(one)) if frameworks.is_context(one) else one for name, one in given}
+
+    def _present(self) -> Comparison:
+        seen: dict[int, object] = {}
+        return Comparison({at: snapshots.shoot(value, seen) for at, value in self._roots(seen)}, seen, self._ignored)
+
+    def _roots(self, seen: dict[int, object]) -> Iterator[tuple[tuple[str, ...], object]]:
+        for name, value in self._arguments.items():
+            if not frameworks.is_context(value):
+                if not frameworks.is_supplied(value):
+                    yield (name,), value
+                continue
+            for member, state in frameworks.state_of(value):
+                # A view is made for each call, so the object behind it shows who else has the state.
+                if isinstance(state, frameworks.Keyed):
+                    seen[id(state.holder)] = state.holder
+                if f"{name}.{member}" not in self._ignored:
+                    yield (name, member), state
+
+    def _shares(self, watch: "Watch", call: Call, other: Call) -> bool:
+        if watch is self or self._seen.keys().isdisjoint(watch._seen.keys()):
+            return False
+        if all(snapshots.is_constant(one) for key, one in self._seen.items() if key in watch._seen):
+            return False
+        scope = call.scope
+        while scope.call and scope.call is not other:
+            scope = scope.call.scope
+        return scope.call is None
+
+    def _check_overlaps(self, call: Call) -> None:
+        """Each sees the changes of the other too, so only a different end shows that both have made some."""
+        for other in self._beside:
+            for place, theirs in other.watch._last.items() if other.watch else ():
+                mine = self._last.get(place)
+                if mine and any(mine.get(part) != theirs.get(part) for part in ("set", "items", "add", "remove")):
+                    self._warn(
+                        call,
+                        f"and {other.form.what} both change {mine['path']} at the same time, so a replay may see "
+                        "other values between their ends; let them return what they add, or call them in turn",
+                    )
+
+    def _warn(self, call: Call, text: str) -> None:
+        warn(call.scope, "unrecorded_change", f"{self._what} {text}", call.step)
+
+
+def _place(change: Change) -> bytes:
+    """Two steps may have different names for one parameter."""
+    return encode_plain([change["at"][1:], "if" in change, "last" in change])
+
+
+def check_variables(call: Call, before: contextvars.Context) -> None:
+    """Warns if a body leaves a context variable of the user's code changed. Libraries keep caches in theirs."""
+    for variable, value in contextvars.copy_context().items():
+        if before.get(variable, before) is not value and _belongs_to_user(variable):
+            message = (
+                f"{call.form.what} at {call.place} leaves the context variable {variable.name} changed, which its "
+                "caller does not see in a replay; return the value, and set the variable in the workflow"
+            )
+            warn(call.scope, "unrecorded_change", message, call.step)
+
+
+def _belongs_to_user(variable: contextvars.ContextVar[Any]) -> bool:
+    if (known := _is_users.get(variable)) is not None:
+        return known
+    owners: list[bool] = []
+    for module in list(sys.modules.values()):
+        with suppress(Exception):
+            if any(value is variable for value in list(vars(module).values())):
+                owners.append(frames.is_users(module))
+    known = bool(owners) and all(owners)
+    if len(_is_users) < _MOST_VARIABLES:
+        _is_users[variable] = known
+    return known

@@ -1,0 +1,100 @@
+"""Keeps the arguments of a step as they were recorded, until it starts.
+
+If other code has changed them by then, the step gets copies of what was recorded, and its changes of those are handed
+back at its end. Two kinds of change are left in place, unless the step needs an approval: those of its own failed
+attempts, and those of other steps, which share the objects as in plain code.
+"""
+
+import functools
+from collections.abc import Mapping
+from contextlib import suppress
+from typing import Any, cast
+
+from .._errors import Permanent
+from .._mutations.copies import Copies, Held
+from .._serialization import frameworks
+from .._serialization.plain import Snapshot
+from .identity import Parameters
+from .scope import Call
+from .warnings import warn
+
+
+class Given:
+    """The recorded arguments of one call that can change."""
+
+    def __init__(self, call: Call, arguments: Mapping[str, Any], parameters: Parameters) -> None:
+        self._parameters = parameters
+        self._body = cast("functools.partial[Any]", call.body)
+        own = {
+            name: value
+            for name, value in arguments.items()
+            if not frameworks.is_supplied(value) and name not in parameters.unhashed
+        }
+        self._held = Held(own, parameters.ignored_paths)
+        self.copies: Copies | None = None
+        """What the running attempt has got in their place."""
+        self._approved = self._written(own) if call.form.needs_approval else None
+        self._changes = call.scope.attempt.changes
+
+    def restore(self, call: Call, is_shared: bool, present: Snapshot | None = None) -> None:
+        """Gives the call the body for its next attempt: one with the recorded arguments, or one that fails.
+
+        `is_shared` tells whether a running step has some of the objects. `present` has them as they are now.
+        """
+        body = call.body = self._body
+        may_stay = not self._approved and (is_shared or call.scope.attempt.changes != self._changes)
+        is_current = present is not None and present is self._held.snapshot
+        try:
+            if self._held.originals or (not may_stay and not is_current and self._has_changed()):
+                copies = Copies(self._held)
+                named = {name: copies.of(value) for name, value in body.keywords.items()}
+                self.copies, call.body = copies, functools.partial(body.func, *map(copies.of, body.args), **named)
+            lost = self._held.lost() if self.copies else None
+            if self._approved and self._approved != self._written((self.copies or self._held).values):
+                lost = lost or "an argument"
+        except Exception:
+            lost = "an argument"
+        if lost:
+            message = (
+                f"{call.form.what} at {call.place} is not run, because {lost} has changed since the call was "
+                "recorded, and cannot be restored; pass a copy, or change it only after the step has ended"
+            )
+            warn(call.scope, "unrecorded_change", message, call.step)
+            self.copies, call.body = None, functools.partial(_refuse, message)
+
+    def hand_back(self, call: Call) -> list[str]:
+        """Ends an attempt that had copies. Returns the paths at which its changes replace those of other code."""
+        copies, self.copies = self.copies, None
+        assert copies
+        if not self._approved:
+            self._body = cast("functools.partial[Any]", call.body)
+            self._held = Held(copies.values, self._parameters.ignored_paths, dict(copies.originals))
+        return copies.hand_back()
+
+    def snapshot(self, roots: Mapping[str, Any]) -> Snapshot | None:
+        """That of these arguments as they are now, if they are plain. Mostly it is the one that is held already."""
+        held = self._held
+        is_held = [*map(id, held.values.values())] == [*map(id, roots.values())]
+        if is_held and held.snapshot and held.snapshot.is_current():
+            return held.snapshot
+        return Snapshot.of(roots.values())
+
+    def note_failure(self) -> None:
+        """The next attempt goes on from what this one has left."""
+        if not self._approved and not self._held.originals:
+            with suppress(Exception):
+                self._held = Held(self._held.values, self._parameters.ignored_paths)
+
+    def _has_changed(self) -> bool:
+        try:
+            return self._held.has_changed()
+        except Exception:
+            # Another thread is changing it.
+            return True
+
+    def _written(self, values: Mapping[str, Any]) -> bytes:
+        return self._parameters.encode(values, "pass plain data")[1]
+
+
+def _refuse(message: str) -> None:
+    raise Permanent(message)

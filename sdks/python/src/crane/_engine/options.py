@@ -1,0 +1,209 @@
+"""The options of calls, and the `Form` that all calls of one target with the same options share."""
+
+import math
+from collections.abc import Collection, Mapping
+from typing import TYPE_CHECKING, Any, Literal, TypedDict, cast
+
+from .._protocol import replay_worker
+from .._serialization.values import Approvers, Duration, duration, encode, present, seconds
+
+if TYPE_CHECKING:
+    from .._workflow.tool import Tool
+
+Kind = Literal["step", "tool", "workflow", "plan", "wait"]
+IfChanged = Literal["hold", "repeat", "keep"]
+
+
+class Retry(TypedDict, total=False):
+    """How failed attempts are repeated, as in plans."""
+
+    max_attempts: int
+    """Default: 3."""
+    initial: Duration
+    """The delay before the second attempt. Default: 1 s."""
+    factor: float
+    max: Duration
+    jitter: bool
+
+
+class SharedOptions(TypedDict, total=False):
+    """What every call accepts besides its name."""
+
+    approve: bool
+    """Whether the call first waits for an approval that shows its arguments. A no raises `Rejected`."""
+    approvers: Approvers
+    """Who may decide that approval, such as `{"groups": ["finance"]}`. It implies `approve`."""
+    if_changed: IfChanged
+    """What happens if a replay makes this call with other arguments: `hold` the run for a person, `repeat` the call,
+    or `keep` the recorded result."""
+    retry: int | Retry
+    """The number of attempts, or a whole policy."""
+    timeout: Duration
+    """How long an attempt may take."""
+    undo: "Tool[..., Any]"
+    """The tool that takes the call back if the run fails or is cancelled. It gets the call's arguments of the same
+    names, and `output` and `key` if it has such parameters."""
+    budget: Mapping[str, float | str]
+    """What a call of a workflow, a plan or a model may use, such as `{"usd": 1}`. A step's covers no call inside."""
+
+
+class RemoteOptions(SharedOptions, total=False):
+    """What the calls that do not run in the workflow's process accept besides their name."""
+
+    start_within: Duration
+    """How long the call may wait for its tool."""
+    delivery: Literal["at_least_once", "at_most_once"]
+    child: bool
+    """Whether a workflow or a plan gets a run of its own, with its own limits."""
+
+
+class CallOptions(RemoteOptions, total=False):
+    """The options of a call of a tool, a workflow or a plan."""
+
+    name: str
+    """A label. It is part of the call's identity and of its address."""
+
+
+class StepOptions(SharedOptions, total=False):
+    """The options of one call of a step."""
+
+    name: str
+    """In the decorator, the name of the step, by default that of the function. In `options`, a label of the call."""
+    idempotent: bool
+    """Whether a repeat with the same key has no further effect (the default). If not, the step runs at most once."""
+    pure: bool
+    """Whether a repeat changes nothing and costs nothing. Default: false."""
+    replay: Literal["enter"]
+    """Lets an evaluation run the body, which should only call models and other steps. Default: it never does."""
+
+
+class StepSettings(StepOptions, total=False):
+    """The settings of a step."""
+
+    ignore: Collection[str]
+    """Parameters that are neither recorded nor compared, such as a connection, or paths such as "ctx.deps.token"."""
+
+
+def check(options: Mapping[str, object], known: Any, what: str) -> None:
+    """Raises `TypeError` for a name that the `TypedDict` does not have."""
+    for option in options:
+        if option not in known.__annotations__:
+            raise TypeError(f'unknown option "{option}" of {what}; use {", ".join(sorted(known.__annotations__))}')
+
+
+class Form:
+    """A target with options, encoded once. Raises `TypeError` or `ValueError` for an invalid option."""
+
+    def __init__(self, kind: Kind, target: str, options: Mapping[str, Any]) -> None:
+        given = {name: value for name, value in options.items() if value is not None}
+        if given.get("timeout") == math.inf and kind in ("step", "wait"):
+            del given["timeout"]
+        self.what = f'{kind} "{target}"'
+        self.target = target
+        self.name: str | None = given.pop("name", None)
+        self.undo: Tool[..., Any] | None = _checked_undo(given.pop("undo", None), self.what)
+        self.is_local = kind == "step"
+        self.is_wait = kind == "wait"
+        self.is_child = bool(given.get("child"))
+        self.is_once = given.get("idempotent") is False
+        self.is_pure = bool(given.get("pure"))
+        self.keeps = given.get("if_changed") == "keep"
+        if "approvers" in given:
+            given["approvers"] = checked_approvers(given["approvers"], self.what, given.setdefault("approve", True))
+        self.needs_approval = bool(given.get("approve"))
+        self.timeout = seconds(given["timeout"]) if self.is_local and "timeout" in given else None
+        if self.name is not None and not isinstance(cast(object, self.name), str):
+            raise TypeError(f"invalid name {self.name!r} for a call of {self.what}; use a string")
+        if self.is_pure and self.is_once:
+            raise ValueError(f"{self.what} is pure but not idempotent; remove one of the two options")
+        if self.is_local:
+            given["idempotent"] = not self.is_once
+        if given.get("replay", "enter") != "enter":
+            raise ValueError(f'invalid replay {given["replay"]!r} of {self.what}; use "enter", or leave it out')
+        # A node of an earlier release refuses the option.
+        if not (self.is_local and replay_worker.is_active()):
+            given.pop("replay", None)
+        self.names_call_id = self.is_local and replay_worker.is_active() and not self.needs_approval
+        """Whether its calls tell the node which member of their input is the id of a model's call."""
+        self.stem = encode([target, self.name])
+        self.written = _written(given, self.what)
+        self._head = present(name=self.name) if self.is_wait else present(name=self.name, **{kind: target})
+        self._members = encode(self._head | present(options=self.written or None))[1:-1]
+        is_fixed = not (self.undo or self.needs_approval or self.names_call_id)
+        self.input_head = self.members(b"input", b"", {}) if is_fixed else None
+        """The members of a call up to its input, unless they or the input depend on more than the given arguments."""
+
+    def members(
+        self, field: bytes, content: bytes, arguments: Mapping[str, Any], call_id_in: str | None = None
+    ) -> bytes:
+        """The members of a call whose `input` or `wait` is this content."""
+        head = self._members
+        if self.undo or call_id_in:
+            more = present(undo=self.undo and self._undo(self.undo, arguments), call_id_in=call_id_in)
+            head = encode(self._head | {"options": self.written | more})[1:-1]
+        return b'%b,"%b":%b' % (head, field, content) if head else b'"%b":%b' % (field, content)
+
+    def _undo(self, tool: "Tool[..., Any]", arguments: Mapping[str, Any]) -> dict[str, object]:
+        wanted = tool.parameters
+        input = {name: value for name, value in arguments.items() if name in wanted.names}
+        added = [name for name in ("output", "key") if name in wanted.names and name not in input]
+        if missing := sorted(wanted.names.difference(input, added, wanted.defaults, [wanted.rest])):
+            raise TypeError(
+                f'the undo "{tool.name}" needs "{missing[0]}", which the call of {self.what} does not have; an undo '
+                f'gets the arguments of the same names ({", ".join(arguments) or "none"}), "output" and "key"'
+            )
+        return {"tool": tool.name, "input": input, "with": added}
+
+
+def form_of(callee: Any) -> Form | None:
+    """That of the calls of a step, a tool or a workflow."""
+    found = getattr(callee, "remote", None) or getattr(callee, "__crane_step__", [None])[0]
+    return getattr(found, "form", None)
+
+
+def checked_approvers(approvers: Any, what: str, approve: object = True) -> dict[str, Any]:
+    """Returns `Approvers` in the form of the API. A mistake must not leave an approval open to everybody."""
+    if not approve or approve == "never":
+        raise ValueError(f"{what} has approvers but needs no approval; remove one of the two options")
+    written: dict[str, Any] = dict(cast(Any, approvers)) if isinstance(approvers, Mapping) else {}
+    check(written, Approvers, f"the approvers of {what}")
+    if isinstance(written.get("groups"), str) or not any(written.values()):
+        raise TypeError(
+            f'invalid approvers {approvers!r} of {what}; use {{"groups": ["NAME"]}}, {{"not_submitter": True}} or both'
+        )
+    return written
+
+
+def _checked_undo(undo: Any, what: str) -> Any:
+    if undo is not None and not hasattr(undo, "as_undo"):
+        name = getattr(undo, "__name__", undo)
+        raise TypeError(
+            f'invalid undo "{name}" of {what}; decorate it with @worker.tool, '
+            "since an undo runs when the workflow's function has ended"
+        )
+    return undo
+
+
+def _written(options: dict[str, Any], what: str) -> dict[str, Any]:
+    if options.get("if_changed", "hold") not in ("hold", "repeat", "keep"):
+        raise ValueError(f'invalid if_changed "{options["if_changed"]}" of {what}; use "hold", "repeat" or "keep"')
+    written = with_durations(options, "timeout", "start_within")
+    if "retry" in written:
+        retry = written["retry"]
+        if isinstance(retry, bool) or not isinstance(retry, int | Mapping):
+            raise TypeError(f'invalid retry {retry!r} of {what}; use a number of attempts, or {{"max_attempts": 5}}')
+        policy = {"max_attempts": retry} if isinstance(retry, int) else cast(Mapping[str, Any], retry)
+        check(policy, Retry, f"the retry of {what}")
+        written["retry"] = with_durations(policy, "initial", "max")
+    if "budget" in written:
+        written["budget"] = with_durations(written["budget"], "time")
+    if written.pop("child", False):
+        written["child_runs"] = True
+    if not written.get("approve", True):
+        del written["approve"]
+    return written
+
+
+def with_durations(members: Mapping[str, Any], *names: str) -> dict[str, Any]:
+    """Copies a mapping, with these members in the form of the API."""
+    return {name: duration(value) if name in names else value for name, value in members.items()}

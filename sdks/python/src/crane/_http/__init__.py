@@ -1,0 +1,1 @@
+"""The HTTP client of all other layers: addresses, connections, repeats and failover."""

@@ -1,0 +1,107 @@
+"""Tells Crane's answers from those of whatever stands in front of it. To a worker, the others are an outage."""
+
+import re
+from collections.abc import Callable
+from contextlib import suppress
+from contextvars import ContextVar
+from dataclasses import dataclass
+from typing import Any, Protocol, cast
+
+from pydantic_core import from_json
+
+from .._engine.scope import current
+from .._errors import ApiError, Error, Unreachable, is_retryable
+from .connection import Endpoint
+from .response import Response
+
+# No usual proxy refuses a smaller request for its size.
+_LARGE_BYTES = 8 * 1024
+# A task has any input that is not far larger than this.
+_FETCHED_BYTES = 64 * 1024
+_MEMBERS = {
+    "heartbeat_ms": re.compile(r"POST /work|PUT /work/.+/output"),
+    "kept": re.compile(r"POST /work/.+/late"),
+    "name": re.compile(r"(GET|PUT) /tools/[^/]+"),
+    "providers": re.compile(r"GET /proxy"),
+    "$file": re.compile(r"POST /files"),
+    "run_id": re.compile(r"POST /runs(/.+/signals/.+)?|(GET|DELETE) /runs/[^/]+"),
+}
+"""A member that all releases have in their answer to these requests."""
+_KEYLESS_CALLS = ("cancel_run", "stop_thread", "set_thread_state")
+
+
+def is_foreign(error: Error) -> bool:
+    """Whether something else than Crane has turned the request away."""
+    return isinstance(error, ApiError) and error.error_type == "http_error" and error.status < 500
+
+
+def is_too_large(status: int, sent_bytes: int) -> bool:
+    """Whether a status is about the size of the request, so that no repeat can pass."""
+    return status in (413, 414, 431) and sent_bytes > _LARGE_BYTES
+
+
+def is_outage(error: Error, sent_bytes: int = 0) -> bool:
+    """Whether a worker that has served repeats the request."""
+    if isinstance(error, ApiError) and is_too_large(error.status, sent_bytes):
+        return False
+    return is_retryable(error) or is_foreign(error)
+
+
+def recognized(node: Endpoint, method: str, path: str, response: Response, body: bytes) -> Any:
+    """Returns the JSON of a successful response. Raises `Unreachable` unless it has the form of Crane's."""
+    route = f"{method} {path.partition('?')[0]}"
+    member = next((name for name, routes in _MEMBERS.items() if routes.fullmatch(route)), None)
+    is_input = route.startswith("GET /work/")
+    if response.status == 204 and not member and method != "GET":
+        return None
+    with suppress(ValueError):
+        value = from_json(body)
+        if member:
+            fits = type(value) is dict and member in value
+        elif path.startswith("/work/"):
+            fits = is_input and len(body) > _FETCHED_BYTES
+        else:
+            # The result of a run has no form of its own. Each response of a node has this header.
+            fits = "x-content-type-options" in response.headers
+        if fits:
+            return cast(Any, value)
+    raise unrecognized(node, response.status)
+
+
+def unrecognized(node: Endpoint, status: int) -> Unreachable:
+    """The error for a success that is not Crane's."""
+    return Unreachable(node.route, ValueError(f"the response with status {status} is not Crane's"))
+
+
+class _Nodes(Protocol):
+    current: Endpoint
+
+    def is_for(self, url: str) -> bool: ...
+
+
+@dataclass(frozen=True, slots=True)
+class Caller:
+    """The code of a task. Its requests to the worker's server outlast an outage, until the task `is_over`."""
+
+    nodes: _Nodes
+    is_over: Callable[[], bool]
+    may_repeat: bool = False
+    """Whether a replay would repeat its request anyway."""
+
+    def outlasts(self, error: Error, sent_bytes: int = 0) -> bool:
+        """Whether it waits for the end of this failure. It does not for Crane's own refusals, such as a quota's."""
+        is_refusal = isinstance(error, ApiError) and error.error_type != "http_error" and error.status != 503
+        return is_outage(error, sent_bytes) and not (is_refusal or self.is_over())
+
+
+tool_caller = ContextVar[Caller | None]("crane_tool_caller", default=None)
+"""Set in a call of a tool."""
+
+
+def caller() -> Caller | None:
+    """The task that the calling code belongs to."""
+    if not (scope := current.get()):
+        return tool_caller.get()
+    form = scope.call.form if scope.call else None
+    may_repeat = form is not None and form.target in _KEYLESS_CALLS and not form.is_once
+    return Caller(scope.attempt.host.nodes, lambda: scope.is_closed, may_repeat)

@@ -1,0 +1,1 @@
+"""Finds what code has changed in mutable values, and makes those changes again. No network."""

@@ -1,0 +1,1 @@
+"""All that the SDK changes in its process. Begin with `table`."""

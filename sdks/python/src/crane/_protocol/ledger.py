@@ -1,0 +1,159 @@
+"""What a worker holds and still has to report, and the requests that follow from it. No threads, no network."""
+
+from collections.abc import Collection
+from dataclasses import dataclass
+from typing import Any
+
+from .._serialization.values import encode, encode_plain, present
+
+INLINE_BYTES = 512 * 1024
+"""A larger output gets a request of its own."""
+UNKNOWN = "outcome unknown: "
+"""How a message begins that tells the server that the call may have had its effect."""
+_INVALID_OUTPUT = f"{UNKNOWN}the tool has returned an invalid output: "
+_REQUEST_BYTES = 999_000
+_MESSAGE_CHARACTERS = 4_000
+
+
+def success(task: str, output: bytes) -> bytes:
+    """Encodes a result from an encoded output."""
+    return b'{"task":%b,"output":%b}' % (encode(task), output)
+
+
+def failure(task: str, kind: str, message: str, retry_after: str | None = None, **details: object) -> bytes:
+    """Encodes the result of a failed attempt. `details` are for a workflow that has called the tool."""
+    message = message[:_MESSAGE_CHARACTERS]
+    return encode({"task": task, "error": present(kind=kind, message=message, retry_after=retry_after, **details)})
+
+
+def invalid_output(task: str, reason: str) -> bytes:
+    """Encodes the result of a tool that has returned, and so has had its effect, but whose output cannot be used."""
+    return failure(task, "permanent", _INVALID_OUTPUT + reason)
+
+
+@dataclass(slots=True)
+class Batch:
+    """The body of a request, and the results that its response acknowledges."""
+
+    body: bytes
+    results: dict[str, bytes]
+    released: frozenset[str]
+
+
+class Ledger:
+    """The state of a session.
+
+    A task is *held* until its result is acknowledged or the server stops it. The server sends any task again
+    that a question does not name, so forgetting one too early would run it twice.
+    """
+
+    def __init__(
+        self, identity: dict[str, object], slots: int, workflow_slots: int | None = None, version: str | None = None
+    ) -> None:
+        self.identity = identity
+        self.headers = {"x-crane-code-version": version} if version else {}
+        """Those of each request. Older nodes ignore them, and would refuse a new member."""
+        self.slots = slots
+        self.workflow_slots = workflow_slots
+        """`None` in a worker without workflows, which older nodes accept only without that member."""
+        self.is_paused = False
+        """Whether it offers no slots for the time being."""
+        self.workflows: set[str] = set()
+        """The held tasks that are functions of workflows."""
+        self.released: set[str] = set()
+        self.held: set[str] = set()
+        self.running: set[str] = set()
+        self._overdue: set[str] = set()
+        """Stopped tasks whose functions still run. They keep their permits on the server while requests name them."""
+        self.working: Collection[str] = ()
+        """The same for the tasks of workflows whose steps still run. The host changes it."""
+        self.results: dict[str, bytes] = {}
+        self.progress: dict[str, bytes] = {}
+        self._suspects: set[str] = set()
+        self._most_results: int | None = None
+
+    @property
+    def free(self) -> int:
+        """How many more tasks the worker can take. A stopped task keeps its slot until its function returns."""
+        return 0 if self.is_paused else max(0, self.slots - len(self.running))
+
+    @property
+    def free_for_workflows(self) -> int:
+        """How many more functions the worker can take."""
+        return 0 if self.is_paused else max(0, (self.workflow_slots or 0) - len(self.workflows))
+
+    def batch(self, has_results: bool = True, /, **members: object) -> Batch:
+        """Builds the next request, with as many results and as much progress as fit."""
+        members = {**self.identity, "slots": self.free, **members}
+        if self.workflow_slots is not None:
+            members["workflow_slots"] = self.free_for_workflows
+        if self.released:
+            members.setdefault("release", self.released)
+        self._overdue &= self.running
+        overdue = self._overdue | (set(self.working) - self.released) if self.working else self._overdue
+        named = self.held | overdue if overdue and "closing" not in members else self.held
+        if not (has_results and (self.results or self.progress)):
+            members["holding"] = named
+            return Batch(encode_plain(members)[:-1] + b',"results":[],"progress":[]}', {}, frozenset(self.released))
+        room = _REQUEST_BYTES - len(encode(members)) - sum(map(len, named)) - 3 * len(named)
+        suspect = next((task for task in self._suspects if task in self.results), None)
+        if suspect:
+            results, progress = {suspect: self.results.pop(suspect)}, dict[str, bytes]()
+        else:
+            results, room = _take(self.results, room, self._most_results)
+            progress, _ = _take(self.progress, room)
+        members["holding"] = named.difference(results)
+        parts = (encode(members)[:-1], b",".join(results.values()), b",".join(progress.values()))
+        return Batch(b'%b,"results":[%b],"progress":[%b]}' % parts, results, frozenset(self.released))
+
+    def acknowledge(self, batch: Batch, response: dict[str, Any]) -> list[dict[str, Any]]:
+        """Applies a response, and returns its tasks that are new."""
+        tasks = [t for t in response.get("tasks", ()) if t["task"] not in self.held and t["task"] not in self.running]
+        for task in tasks:
+            self.held.add(task["task"])
+            (self.workflows if "workflow" in task else self.running).add(task["task"])
+        stopped = [stop["task"] for stop in response.get("stop", ())]
+        self.held.difference_update(batch.results, batch.released, stopped)
+        self.workflows.difference_update(stopped)
+        self._overdue.update(stopped)
+        self.released.difference_update(batch.released)
+        self._suspects.difference_update(batch.results)
+        if batch.results:
+            self._most_results = None
+        return tasks
+
+    def forget(self, task: str) -> None:
+        """Stops holding a task whose attempt has ended. Requests name it while its function still runs."""
+        self.held.discard(task)
+        self._overdue.add(task)
+
+    def restore(self, batch: Batch, halves: bool) -> None:
+        """Keeps the results of a failed request. If it `halves` them, the others pass one that a firewall dislikes."""
+        self.results |= batch.results
+        if halves and batch.results:
+            self._most_results = max(1, len(batch.results) // 2)
+
+    def isolate(self, batch: Batch, reason: str) -> None:
+        """Handles an invalid request: each result is sent alone, and fails its step if that is invalid, too."""
+        for task, result in batch.results.items():
+            self.results[task] = _replacement(task, result, reason) if task in self._suspects else result
+            self._suspects.add(task)
+
+
+def _replacement(task: str, result: bytes, reason: str) -> bytes:
+    """A result that says as much about the effect of the call as the one that the server has refused."""
+    if result.startswith(success(task, b"")[:-1]):
+        return invalid_output(task, f"cannot send it: {reason}")
+    prefix = UNKNOWN if b'"message":"%b' % UNKNOWN.encode() in result else ""
+    return failure(task, "permanent", f"{prefix}cannot send the result: {reason}")
+
+
+def _take(waiting: dict[str, bytes], room: int, most: int | None = None) -> tuple[dict[str, bytes], int]:
+    taken: dict[str, bytes] = {}
+    for task, item in waiting.items():
+        if len(item) < room and len(taken) != most:
+            taken[task] = item
+            room -= len(item) + 1
+    for task in taken:
+        del waiting[task]
+    return taken, room

@@ -1,0 +1,73 @@
+"""What a tool knows about the attempt that it executes."""
+
+import logging
+import threading
+import time
+from collections import deque
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
+
+from .traces import Keeper, new_lines
+
+# One for all contexts: cancellations are rare, and an event for each task costs more than a quick tool.
+_cancellations = threading.Condition()
+
+
+@dataclass(kw_only=True, slots=True)
+class Context:
+    """The current attempt. A tool gets it by a parameter of this type; the defaults are for tests."""
+
+    run_id: str = "test"
+    step: str = "test"
+    """The step's address."""
+    attempt: int = 1
+    key: str = "test/test/1"
+    """The same for all attempts of this step. Pass it to other services as an idempotency key."""
+    deadline: float = field(default_factory=lambda: time.time() + 30)
+    """When the attempt times out, on the clock of `time.time()`."""
+    trace_id: str | None = None
+    traceparent: str | None = None
+    """The span of the attempt, as W3C Trace Context, if the run has a trace."""
+    cancel_reason: str | None = None
+    """Why the tool should stop: "timeout", "shutdown", or a reason of the server such as "run_cancelled"."""
+    on_progress: Callable[[object], object] | None = None
+    labels: Mapping[str, str] = field(default_factory=dict[str, str])
+    """The labels of the run. Whoever has started it has set them, and no model can."""
+    on_text: Callable[[str], object] | None = None
+    tenant: str | None = None
+    """The value of the run's label that `[tenants]` names, if it has one."""
+    logged: deque[str] | None = field(default=None, init=False, repr=False, compare=False)
+    """The last lines of `logger`."""
+
+    @property
+    def cancelled(self) -> bool:
+        """Whether the tool should stop. Its result no longer counts."""
+        return self.cancel_reason is not None
+
+    @property
+    def logger(self) -> "logging.LoggerAdapter[logging.Logger]":
+        """A logger with the fields `run_id`, `step` and `attempt`. A failed attempt keeps its last lines."""
+        self.logged = new_lines() if self.logged is None else self.logged
+        fields = {"run_id": self.run_id, "step": self.step, "attempt": self.attempt}
+        return logging.LoggerAdapter(Keeper("crane.tool", self.logged), fields)
+
+    def progress(self, data: object) -> None:
+        """Shows up to 64 KiB to the run's followers. It drops values: only the newest is sent, ten times a second."""
+        if self.on_progress:
+            self.on_progress(data)
+
+    def text(self, piece: str) -> None:
+        """Streams text to the run's followers, as a model does. The pieces arrive in order, before the step ends."""
+        if self.on_text:
+            self.on_text(piece)
+
+    def wait_cancelled(self, timeout: float | None = None) -> bool:
+        """Blocks this thread until the attempt is cancelled (true) or `timeout` seconds are over (false)."""
+        with _cancellations:
+            return _cancellations.wait_for(lambda: self.cancelled, timeout)
+
+    def cancel(self, reason: str) -> None:
+        """Marks the attempt as cancelled; for the worker and for tests. The first reason is kept."""
+        with _cancellations:
+            self.cancel_reason = self.cancel_reason or reason
+            _cancellations.notify_all()

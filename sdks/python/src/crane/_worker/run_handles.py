@@ -1,0 +1,225 @@
+"""Handles of runs, with and without `await`. The coroutines behind them serve both kinds of connection."""
+
+import functools
+import uuid
+from collections.abc import AsyncGenerator, Awaitable, Generator, Sequence
+from contextlib import AbstractAsyncContextManager, AbstractContextManager, aclosing, nullcontext
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
+
+from pydantic_core import from_json
+
+import crane
+
+from .._client import recorded_requests
+from .._client.follow_links import follow_link
+from .._client.streams import stream
+from .._client.text import Delta
+from .._discovery.destination import Place
+from .._engine.identity import digest
+from .._engine.lenient_outputs import Lenient
+from .._engine.recorded_errors import hide_frames
+from .._engine.recorded_outputs import Returns
+from .._errors import ApiError
+from .._http.channel import finish, iterate
+from .._http.connection import path
+from .._http.transport import Transport
+from .._serialization.values import Duration, encode, present
+from .._workflow.flow_base import running_scope
+from .run_result import Outcome
+from .service import Service, service_of
+from .serving import serving, serving_async
+
+if TYPE_CHECKING:
+    from .runs import Launch
+
+R = TypeVar("R", covariant=True)
+
+
+class RunHandle(Generic[R]):
+    """A run of a workflow. Every method of `Client` takes it in place of the run's id."""
+
+    def __init__(self, launch: "Launch", run_id: str) -> None:
+        self.run_id = run_id
+        self._launch = launch
+
+    def __repr__(self) -> str:
+        return f"<run {self.run_id} of {self._launch.definition.name}>"
+
+    async def result(self, *, timeout: float | None = None) -> R:
+        """Waits for the end of the run, and returns its result or raises its error.
+
+        Raises `TimeoutError` after `timeout` seconds; the run continues.
+        """
+        launch = self._launch
+        launch.refuse_waiting()
+        if scope := recorded_requests.recording():
+            request = functools.partial(self.result, timeout=timeout)
+            return await recorded_requests.wait(
+                scope, "result_run", {"run": self.run_id}, request, _result_type(launch)
+            )
+        place = await launch.place_async()
+        try:
+            async with _served_async(launch, place) as service:
+                return await _result(launch, service, place, place.asynchronous, self.run_id, timeout)
+        except Exception as error:
+            hide_frames(error)
+            raise error
+
+    async def stream(self) -> "AsyncGenerator[crane.Event | Delta, None]":
+        """Yields the run's events from the first, and the text of models as they write it, until the run ends."""
+        launch = self._launch
+        launch.refuse_waiting()
+        place = await launch.place_async()
+        async with _served_async(launch, place), aclosing(stream(place.asynchronous, self.run_id)) as items:
+            async for item in items:
+                yield item
+
+    async def get(self) -> "crane.Run":
+        """Returns the run as it is now. In a workflow's own code, it has only the summary and the result."""
+        if scope := recorded_requests.recording():
+            return await recorded_requests.wait(scope, "get_run", {"run": self.run_id}, self.get, _SUMMARY)
+        return await _get((await self._launch.place_async()).asynchronous, self.run_id)
+
+    async def signal(self, name: str, data: object = None, *, key: str | None = None) -> None:
+        """Sends a signal, with `{}` unless `data` is given. Signals with the same `key` count once."""
+        if scope := recorded_requests.recording():
+            input, sent = present(run=self.run_id, name=name, data=data, key=key), from_json(encode(data))
+            return await recorded_requests.wait(
+                scope, "signal_run", input, lambda: self.signal(name, sent, key=key or _step_key())
+            )
+        await _signal((await self._launch.place_async()).asynchronous, self.run_id, name, data, key)
+
+    async def follow_link(
+        self, *, ttl: Duration | None = None, answer: bool = False, steps: Sequence[str] | None = None
+    ) -> "crane.FollowLink":
+        """Returns a link by which a browser follows the run without a token, as `Client.follow_link` does."""
+        return await follow_link((await self._launch.place_async()).asynchronous, self.run_id, ttl, answer, steps)
+
+    async def cancel(self) -> None:
+        """Cancels the run. Raises `ApiError` (409) if it has ended."""
+        if scope := recorded_requests.recording():
+            return await recorded_requests.wait(
+                scope, "cancel_run", {"run": self.run_id}, lambda: _once_more(self.cancel())
+            )
+        await (await self._launch.place_async()).asynchronous.request("DELETE", path("runs", self.run_id))
+
+
+class SyncRunHandle(Generic[R]):
+    """A run of a workflow, with the methods of `crane.RunHandle` without `await`."""
+
+    def __init__(self, launch: "Launch", run_id: str) -> None:
+        self.run_id = run_id
+        self._launch = launch
+
+    def __repr__(self) -> str:
+        return f"<run {self.run_id} of {self._launch.definition.name}>"
+
+    def result(self, *, timeout: float | None = None) -> R:
+        """Waits for the end of the run, and returns its result or raises its error."""
+        launch = self._launch
+        launch.refuse_waiting()
+        if scope := recorded_requests.recording():
+            request = functools.partial(self.result, timeout=timeout)
+            return recorded_requests.block(scope, "result_run", {"run": self.run_id}, request, _result_type(launch))
+        place = launch.place()
+        try:
+            with _served(launch, place) as service:
+                return finish(_result(launch, service, place, place.blocking, self.run_id, timeout))
+        except BaseException as error:
+            hide_frames(error)
+            raise error
+
+    def stream(self) -> "Generator[crane.Event | Delta, None, None]":
+        """Yields the run's events from the first, and the text of models as they write it, until the run ends."""
+        self._launch.refuse_waiting()
+        place = self._launch.place()
+        with _served(self._launch, place):
+            yield from iterate(stream(place.blocking, self.run_id))
+
+    def get(self) -> "crane.Run":
+        """Returns the run as it is now. In a workflow's own code, it has only the summary and the result."""
+        if scope := recorded_requests.recording():
+            return recorded_requests.block(scope, "get_run", {"run": self.run_id}, self.get, _SUMMARY)
+        return finish(_get(self._launch.place().blocking, self.run_id))
+
+    def signal(self, name: str, data: object = None, *, key: str | None = None) -> None:
+        """Sends a signal, with `{}` unless `data` is given. Signals with the same `key` count once."""
+        if scope := recorded_requests.recording():
+            input, sent = present(run=self.run_id, name=name, data=data, key=key), from_json(encode(data))
+            return recorded_requests.block(
+                scope, "signal_run", input, lambda: self.signal(name, sent, key=key or _step_key())
+            )
+        finish(_signal(self._launch.place().blocking, self.run_id, name, data, key))
+
+    def follow_link(
+        self, *, ttl: Duration | None = None, answer: bool = False, steps: Sequence[str] | None = None
+    ) -> "crane.FollowLink":
+        """Returns a link by which a browser follows the run without a token, as `Client.follow_link` does."""
+        return finish(follow_link(self._launch.place().blocking, self.run_id, ttl, answer, steps))
+
+    def cancel(self) -> None:
+        """Cancels the run. Raises `ApiError` (409) if it has ended."""
+        cancel = functools.partial(self._launch.place().blocking.request, "DELETE", path("runs", self.run_id))
+        if scope := recorded_requests.recording():
+            return recorded_requests.block(
+                scope, "cancel_run", {"run": self.run_id}, lambda: finish(_once_more(cancel()))
+            )
+        finish(cancel())
+
+
+class _Summary(Returns):
+    """A run without its steps, which may be many."""
+
+    def write(self, value: Any) -> bytes:
+        kept = {*crane.RunSummary.model_fields, "result"}
+        return encode(value.model_dump(mode="json", by_alias=True, exclude_unset=True, include=kept))
+
+    def read(self, data: bytes) -> "crane.Run":
+        return crane.Run.model_validate(_NO_DETAILS | from_json(data))
+
+
+def _result_type(launch: "Launch") -> Returns:
+    return Lenient(launch.definition.returns.what, launch.definition.output)
+
+
+_SUMMARY = _Summary("a run", None)
+_NO_DETAILS: dict[str, Any] = {"execution_log": [], "input": {}}
+
+
+def _step_key() -> str:
+    """The same in each attempt of the running step, in the characters of a header."""
+    return digest("", b"signal", running_scope("a signal").key.encode())
+
+
+async def _once_more(cancel: Awaitable[object]) -> None:
+    """If the worker was lost after it had cancelled the run, the step's next attempt finds that run ended."""
+    try:
+        await cancel
+    except ApiError as error:
+        if error.status != 409 or running_scope("a cancel").number == 1:
+            raise
+
+
+def _served(launch: "Launch", place: Place) -> AbstractContextManager[Service | None]:
+    """A server has workers of its own, but the embedded node may have only this process."""
+    return serving(launch.worker) if place.node or service_of(launch.worker) else nullcontext()
+
+
+def _served_async(launch: "Launch", place: Place) -> AbstractAsyncContextManager[Service | None]:
+    return serving_async(launch.worker) if place.node or service_of(launch.worker) else nullcontext()
+
+
+async def _result(
+    launch: "Launch", service: Service | None, place: Place, transport: Transport, run_id: str, timeout: float | None
+) -> Any:
+    with Outcome(launch.definition, service, place, transport, timeout) as outcome:
+        return await outcome.of(await outcome.summary(run_id))
+
+
+async def _get(transport: Transport, run_id: str) -> "crane.Run":
+    return crane.Run.model_validate_json((await transport.request("GET", path("runs", run_id)))[0])
+
+
+async def _signal(transport: Transport, run_id: str, name: str, data: object, key: str | None) -> None:
+    body = encode({} if data is None else data)
+    await transport.request("POST", path("runs", run_id, "signals", name), body, key=key or uuid.uuid4().hex)

@@ -1,0 +1,415 @@
+"""Executes a session's tasks: async tools on the event loop, others in threads."""
+
+import asyncio
+import functools
+import inspect
+import logging
+import math
+import time
+from collections.abc import AsyncIterator, Callable, Iterator, Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from types import TracebackType
+from typing import Any, cast
+
+from pydantic_core import from_json
+
+from .._client.starter import calling_tool
+from .._engine import around, recorded_errors
+from .._engine.around import Around
+from .._engine.host import Host, Hosting
+from .._errors import Error
+from .._http.connection import path
+from .._http.nodes import Nodes
+from .._http.outages import Caller, tool_caller
+from .._http.transfers import tool_task
+from .._patches.isolation import is_in_tool
+from .._protocol import replay_worker, verdicts
+from .._protocol.late_results import Completed, Late
+from .._protocol.ledger import INLINE_BYTES, Ledger, invalid_output, success
+from .._protocol.session import Session
+from .._protocol.text_sender import Text, Texts
+from .._protocol.tool_context import Context
+from .._protocol.traces import trace
+from .._serialization import losses
+from .._serialization.outputs import Unwritable
+from .._support import frames
+from .._support.thread_pool import Threads
+from .._workflow.tool import Tool
+
+log = logging.getLogger("crane")
+
+_CLEANUP_SECONDS = 1
+_SETTLING_SECONDS = 0.1
+
+
+@dataclass(slots=True)
+class _Job:
+    id: str
+    task: dict[str, Any]
+    context: Context
+    # Set only while an async tool runs. A thread cannot be interrupted, and keeps its slot until it returns.
+    interruptible: asyncio.Task[Any] | None = None
+    # Whether the function has returned. It has had its effect then, whatever becomes of its output.
+    has_succeeded: bool = False
+    text: Text | None = None
+    timer: asyncio.TimerHandle | None = None
+    # Both are on the monotonic clock. What follows the function's end, such as an outage, does not count.
+    deadline: float = math.inf
+    ended_at: float = math.inf
+
+
+@dataclass(slots=True)
+class _Written:
+    """An output as JSON."""
+
+    data: bytes
+
+
+class Runner:
+    """Runs the tasks of one session. The session calls `receive` and `fail` from any thread."""
+
+    def __init__(
+        self,
+        tools: Mapping[str, Tool[..., Any]],
+        nodes: Nodes,
+        ledger: Ledger,
+        threads: Threads,
+        hosting: Hosting | None,
+        around_step: Callable[[], Around | None],
+    ) -> None:
+        self.ledger = ledger
+        self._tools = tools
+        self._around = around_step
+        self._nodes = nodes
+        self._threads = threads
+        self._loop = asyncio.get_running_loop()
+        self._session = Session(nodes, ledger, self)
+        # Requests that cross each other can bring more tasks than there are slots.
+        self._slots = asyncio.Semaphore(ledger.slots)
+        self._jobs: dict[str, _Job] = {}
+        self._running: dict[str, asyncio.Task[None]] = {}
+        self._is_closing = False
+        self._failure: asyncio.Future[Exception] = self._loop.create_future()
+        self._retired: asyncio.Future[None] = self._loop.create_future()
+        session = str(ledger.identity["session"])
+        self._texts = Texts(nodes, session)
+        self.late = Late(nodes, self._session.forget)
+        self._host = Host(hosting, nodes, session, self, self._texts, threads) if hosting else None
+        if self._host:
+            ledger.working = self._host.overdue.tasks
+
+    async def serve(
+        self, stop: asyncio.Future[None], hurry: asyncio.Future[None], grace: float, is_quiet: bool
+    ) -> None:
+        """Runs tasks until `stop`. Running ones then get `grace` seconds, or the time until `hurry`."""
+        self._session.start()
+        deadline = 0.0
+        try:
+            await _first([stop, self._retired, self._failure], None)
+            self._session.drain()
+            functions = [asyncio.wrap_future(self._host.drain())] if self._host else []
+
+            def unfinished() -> list[asyncio.Future[None]]:
+                return [*self._running.values(), *(one for one in functions if not one.done())]
+
+            while unfinished() and not (stop.done() or self._failure.done()):
+                await _first([*unfinished(), stop, self._failure], None)
+            while not ((self._session.is_settled and self.late.is_settled) or stop.done() or self._failure.done()):
+                await _first([stop, self._failure], _SETTLING_SECONDS)
+            deadline = self._loop.time() + grace
+            if (
+                stop.done()
+                and not (is_quiet or self._failure.done())
+                and (self._running or (self._host and self._host.executions))
+            ):
+                log.info("waiting up to %gs for running tasks; press Ctrl-C again to stop now", grace)
+            while unfinished() and self._loop.time() < deadline and not (hurry.done() or self._failure.done()):
+                await _first([*unfinished(), hurry, self._failure], deadline - self._loop.time())
+        finally:
+            await self._close(0 if hurry.done() else deadline)
+        if self._failure.done():
+            raise self._failure.result()
+
+    def retire(self) -> None:
+        """Takes no more tasks, and ends after the running ones, however long those take."""
+        if not self._retired.done():
+            self._retired.set_result(None)
+
+    def receive(self, tasks: list[dict[str, Any]], stops: list[dict[str, str]], news: list[str]) -> None:
+        """Starts and stops tasks. Workflows get theirs without the event loop, which one of their steps may block."""
+        if tasks and replay_worker.is_active() and (error := replay_worker.stray_task(tasks)):
+            self.fail(error)
+            return
+        if self._host:
+            self._host.receive([task for task in tasks if "workflow" in task], stops, news)
+            tasks = [task for task in tasks if "workflow" not in task]
+        if tasks or stops:
+            self._loop.call_soon_threadsafe(self._apply, tasks, stops, time.monotonic())
+
+    def proceed(self) -> None:
+        """Starts the functions that `receive` has got on the event loop."""
+        if self._host:
+            self._host.proceed()
+
+    def dismiss(self, ended: list[str], released: list[str]) -> None:
+        """Frees the slots of functions."""
+        self._session.dismiss(ended, released)
+
+    def report(self) -> None:
+        """Tells the node now which tasks are held."""
+        self._session.report()
+
+    def is_at_rest(self) -> bool:
+        """Whether no tool runs, and all functions have returned. Any thread may ask."""
+        attempts = [execution.attempt for execution in list(self._host.executions.values())] if self._host else []
+        return not self.ledger.running and all(one.root.is_closed and not one.bodies for one in attempts)
+
+    def has_effect_under_way(self) -> bool:
+        """Whether a call runs that must not be repeated. Any thread may ask."""
+        is_calling = any(_is_once(self._tools.get(job.task["tool"])) for job in list(self._jobs.values()))
+        return is_calling or bool(self._host and self._host.has_effect_under_way())
+
+    def fail(self, error: Exception) -> None:
+        """Makes `serve` raise the error."""
+        with suppress(RuntimeError):
+            self._loop.call_soon_threadsafe(lambda: self._failure.done() or self._failure.set_result(error))
+
+    async def _close(self, deadline: float) -> None:
+        self._is_closing = True
+        self._session.drain()
+        self._texts.close()
+        if self._host:
+            self._host.close()
+        for job in self._jobs.values():
+            _cancel(job, "shutdown")
+        if self._running:
+            await asyncio.wait(self._running.values(), timeout=_CLEANUP_SECONDS)
+        timeout = max(deadline - self._loop.time(), _CLEANUP_SECONDS)
+        await self._threads.run(lambda: self._session.close(timeout))
+        # The node keeps a result only once its task is released.
+        await self._threads.run(lambda: self.late.close(max(deadline - self._loop.time(), _CLEANUP_SECONDS)))
+        self._nodes.close()
+
+    def _apply(self, tasks: list[dict[str, Any]], stops: list[dict[str, str]], received: float) -> None:
+        if self._is_closing:
+            return
+        delay = time.monotonic() - received
+        if delay > 1:
+            log.warning("the event loop was blocked for %.1fs; define tools that block without `async`", delay)
+        for task in tasks:
+            timeout = task["timeout_ms"] / 1000 - delay
+            context = Context(
+                run_id=task["run_id"],
+                step=task["step"],
+                attempt=task["attempt"],
+                key=task["key"],
+                deadline=time.time() + timeout,
+                trace_id=task.get("trace_id"),
+                traceparent=task.get("traceparent"),
+                on_progress=functools.partial(self._session.progress, task["task"]),
+                labels=task.get("labels") or {},
+                tenant=task.get("tenant"),
+                on_text=functools.partial(self._add_text, task["task"]),
+            )
+            job = self._jobs[task["task"]] = _Job(task["task"], task, context)
+            self._running[job.id] = self._loop.create_task(self._run(job, received))
+        for stop in stops:
+            if job := self._jobs.get(stop["task"]):
+                _cancel(job, stop["reason"])
+
+    async def _run(self, job: _Job, received: float) -> None:
+        result = None
+        is_in_tool.set(True)
+        tool_task.set((self._nodes, job.id))
+        calling_tool.set(job.task)
+        tool_caller.set(Caller(self._nodes, lambda: job.context.cancelled or job.ended_at < math.inf))
+        try:
+            if "input" not in job.task:
+                job.task["input"] = from_json(await self._transfer(job, "GET", "input"))
+                received, job.context.deadline = time.monotonic(), time.time() + job.task["timeout_ms"] / 1000
+            job.deadline = received + job.task["timeout_ms"] / 1000
+            self._watch(job)
+            async with self._slots:
+                result = await self._execute(job)
+        except (KeyboardInterrupt, GeneratorExit):
+            raise
+        except BaseException as error:
+            if not job.context.cancelled:
+                result = _failure(job, error, self._tools.get(job.task["tool"]))
+            elif isinstance(error, Exception) and job.ended_at < math.inf:
+                self._keep_late(job, verdicts.describe(error))
+        finally:
+            if job.timer:
+                job.timer.cancel()
+            del self._jobs[job.id], self._running[job.id]
+            self._session.finish(job.id, result, functools.partial(self._log_late, job))
+
+    async def _execute(self, job: _Job) -> bytes | None:
+        tool, context = self._tools[job.task["tool"]], job.context
+        if context.cancelled:
+            return None
+        try:
+            value = await self._call(job, tool, job.task["input"])
+        finally:
+            job.interruptible, job.ended_at = None, min(job.ended_at, time.monotonic())
+            self._watch(job)
+            if job.text and (sent := job.text.sent) and not context.cancelled:
+                await asyncio.wrap_future(sent)
+        output = value.data if isinstance(value, _Written) else _write(job, tool, value).data
+        # A cancelled tool may return half of its work, which must not count.
+        if context.cancelled:
+            return self._keep_late(job, output)
+        if len(output) <= INLINE_BYTES:
+            return success(job.id, output)
+        try:
+            response = from_json(await self._transfer(job, "PUT", "output", output))
+        except Error as error:
+            if context.cancelled:
+                return self._keep_late(job, output)
+            return invalid_output(job.id, f"cannot send its {len(output)} bytes: {error}")
+        for refused in response["refused"]:
+            self._log_late(job, refused["reason"])
+        self._session.forget(job.id)
+        return None
+
+    async def _call(self, job: _Job, tool: Tool[..., Any], input: object) -> object:
+        """Runs the function to its end. What can block stays off the event loop, such as a generator in an output."""
+
+        def finish(value: object) -> object:
+            if inspect.isawaitable(value) or isinstance(value, AsyncIterator):
+                return cast(object, value)
+            job.has_succeeded = not (tool.is_generator and isinstance(value, Iterator))
+            if isinstance(value, Iterator):
+                value = _collect(cast(Iterator[object], value), job.context)
+            job.has_succeeded = True
+            return _write(job, tool, value)
+
+        def call_in_thread() -> object:
+            try:
+                value = around.call(self._around(), lambda: finish(invoke()))
+            except BaseException:
+                job.ended_at = time.monotonic()
+                raise
+            # The loop may be blocked, and learn of the end only after the deadline.
+            if isinstance(value, _Written):
+                job.ended_at = time.monotonic()
+            return value
+
+        async def await_end(begin: Callable[[], object]) -> object:
+            value = begin()
+            job.interruptible = asyncio.current_task()
+            if inspect.isawaitable(value):
+                value = await value
+            if isinstance(value, AsyncIterator):
+                job.has_succeeded = not tool.is_generator
+                value = [item async for item in cast(AsyncIterator[object], value)]
+            job.interruptible = None
+            job.has_succeeded = True
+            return cast(object, value)
+
+        invoke = functools.partial(tool.invoke, input, job.context)
+        if tool.is_async:
+            value = await around.call_async(self._around(), lambda: await_end(invoke))
+        else:
+            returned = await self._threads.run(call_in_thread)
+            value = await await_end(lambda: returned)
+        if isinstance(value, Iterator):
+            return await self._threads.run(functools.partial(finish, cast(object, value)))
+        return value
+
+    def _add_text(self, task: str, piece: str) -> None:
+        """Any thread may call it."""
+        job = self._jobs.get(task)
+        if job and not job.context.cancelled and "text" in job.task.get("accepts", ()):
+            job.text = job.text or Text(task, None)
+            self._texts.add(job.text, piece)
+
+    async def _transfer(self, job: _Job, method: str, part: str, body: bytes = b"") -> bytes:
+        target = path("work", job.id, part)
+        return await self._threads.run(lambda: self._nodes.request(method, target, body, lambda: job.context.cancelled))
+
+    def _completed(self, job: _Job) -> Completed:
+        return Completed(job.id, job.context.run_id, job.context.step, _is_once(self._tools.get(job.task["tool"])))
+
+    def _keep_late(self, job: _Job, outcome: bytes | str) -> None:
+        self._log_late(job, job.context.cancel_reason)
+        self.late.keep(self._completed(job), outcome)
+
+    def _log_late(self, job: _Job, reason: str | None) -> None:
+        """Logs how a call has ended whose result the run does not record. Any thread may call it."""
+        if reason is None:
+            return self._completed(job).log_unkept("the worker has stopped before a node has acknowledged it")
+        tool = self._tools.get(job.task["tool"])
+        log.log(
+            logging.WARNING if _is_once(tool) else logging.INFO,
+            "the call of %s in step %s of run %s has %s, but its result no longer counts: %s",
+            job.task["tool"],
+            job.context.step,
+            job.context.run_id,
+            "succeeded" if job.has_succeeded else "failed",
+            "the attempt has timed out, or was cancelled or replaced" if reason == "stale" else reason,
+        )
+
+    def _watch(self, job: _Job) -> None:
+        """Times a call out if that is due, and otherwise looks again at its deadline."""
+        if job.context.cancelled or job.ended_at <= job.deadline:
+            return
+        if (left := job.deadline - time.monotonic()) > 0:
+            job.timer = self._loop.call_later(left, self._watch, job)
+            return
+        _cancel(job, "timeout")
+        # The server decides what a timeout means for the step, so the task is held until it has done so.
+        self.late.time_out(job.id)
+
+
+async def _first(futures: list[asyncio.Future[Any]], timeout: float | None) -> None:
+    await asyncio.wait(futures, timeout=timeout, return_when=asyncio.FIRST_COMPLETED)
+
+
+def _cancel(job: _Job, reason: str) -> None:
+    job.context.cancel(reason)
+    if job.interruptible:
+        job.interruptible.cancel()
+        job.interruptible = None
+
+
+def _collect(items: Iterator[object], context: Context) -> list[object]:
+    collected: list[object] = []
+    for item in items:
+        if context.cancelled:
+            raise asyncio.CancelledError
+        collected.append(item)
+    return collected
+
+
+def _write(job: _Job, tool: Tool[..., Any], value: object) -> _Written:
+    value = tool.output.fitted(value)
+    data = tool.output.write(value)
+    losses.remember(job.context.run_id, tool.output, value, data)
+    return _Written(data)
+
+
+def _is_once(tool: Tool[..., Any] | None) -> bool:
+    return tool is not None and tool.declaration.get("idempotent") is False
+
+
+def _failure(job: _Job, error: BaseException, tool: Tool[..., Any] | None) -> bytes:
+    if isinstance(error, Unwritable):
+        return invalid_output(job.id, str(error))
+    traced = trace(job.task, recorded_errors.formatted(error), job.context.logged)
+    if not verdicts.is_deliberate(error):
+        details = (type(error), error, _tool_traceback(error))
+        job.context.logger.warning("step %s of run %s failed", job.context.step, job.context.run_id, exc_info=details)
+    if job.has_succeeded:
+        return invalid_output(job.id, verdicts.describe(error))
+    recorded = recorded_errors.details(error) if "called_by" in job.task else {}
+    return verdicts.report(job.id, error, _is_once(tool), **recorded, **traced)
+
+
+def _tool_traceback(error: BaseException) -> TracebackType | None:
+    """Skips the SDK's frames that lead to the tool. An error of the SDK itself keeps all of them."""
+    entry = error.__traceback__
+    while entry and frames.is_sdk(entry.tb_frame):
+        entry = entry.tb_next
+    return entry or error.__traceback__

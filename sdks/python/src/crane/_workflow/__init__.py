@@ -1,0 +1,1 @@
+"""What the code of a workflow uses: steps, tools, `ctx` and files."""

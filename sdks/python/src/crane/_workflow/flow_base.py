@@ -1,0 +1,189 @@
+"""The part of `ctx` that is the same with and without `async`: facts about the run, its state, and recorded values."""
+
+import logging
+import random
+from collections.abc import Mapping
+from datetime import datetime, timezone
+from typing import Any, TypeVar, cast, overload
+from uuid import UUID, uuid4
+
+from pydantic import BaseModel
+
+from .._engine.attempt import Attempt
+from .._engine.identity import Unlisted, digest
+from .._engine.scope import Call, Scope, current
+from .._engine.turn import Interrupted, ThreadName, state_of
+from .._protocol.text_sender import Text
+from .._protocol.traces import Keeper, new_lines
+from .remote import named
+from .step import step_of
+
+T = TypeVar("T")
+
+_random = random.SystemRandom()
+
+
+class Basics(Unlisted):
+    """A view of the running workflow. Inside a step, it describes that step."""
+
+    __slots__ = ("_attempt",)
+
+    def __init__(self, attempt: Attempt) -> None:
+        self._attempt = attempt
+
+    @property
+    def run_id(self) -> str:
+        """The id of the run. In an evaluation, it is that of the run which is replayed."""
+        task = self._attempt.task
+        return task["workflow"].get("replay_of", task["run_id"])
+
+    @property
+    def labels(self) -> Mapping[str, str]:
+        """The labels of the run."""
+        return self._attempt.task["workflow"].get("labels", {})
+
+    @property
+    def tenant(self) -> str | None:
+        """The value of the run's label that `[tenants]` names, if it has one."""
+        return self._attempt.task.get("tenant")
+
+    @property
+    def key(self) -> str:
+        """The same in all attempts of the current step. Pass it to other services as an idempotency key."""
+        return self._scope.key.replace(self._attempt.task["run_id"], self.run_id)
+
+    @property
+    def step(self) -> str:
+        """The address of the current step."""
+        return self._scope.step
+
+    @property
+    def attempt(self) -> int:
+        """The attempt of the current step, from 1."""
+        return self._scope.number
+
+    @property
+    def cancelled(self) -> bool:
+        """Whether the current step should stop, because its result no longer counts."""
+        return self._scope.is_closed
+
+    @property
+    def replaying(self) -> bool:
+        """Whether a replay is repeating code that an earlier attempt has run. The body of a step never is."""
+        return not self._scope.call and self._attempt.is_replaying
+
+    @property
+    def traceparent(self) -> str | None:
+        """The span of the workflow's function, as W3C Trace Context, if the run has a trace."""
+        return self._attempt.task.get("traceparent")
+
+    @property
+    def logger(self) -> "logging.LoggerAdapter[logging.Logger]":
+        """A logger with the fields `run_id`, `step` and `attempt`. Outside of steps, it is silent in a replay."""
+        return _Logger(self._scope)
+
+    @property
+    def thread(self) -> ThreadName:
+        """The `name` and the `key` of the thread. As `continue_` of an agent, it keeps the conversation there."""
+        return state_of(self._attempt, "ctx.thread").thread
+
+    @property
+    def interrupted(self) -> list[Interrupted]:
+        """The messages since the thread's last completed turn, oldest first, with what their turns have done."""
+        return state_of(self._attempt, "ctx.interrupted").interrupted()
+
+    @overload
+    def state(self, default: None = None) -> Any: ...
+    @overload
+    def state(self, default: list[Any]) -> list[Any]: ...
+    @overload
+    def state(self, default: dict[str, Any]) -> dict[str, Any]: ...
+    @overload
+    def state(self, default: T) -> T: ...
+    @overload
+    def state(self, default: None, type: type[T]) -> T | None: ...
+    @overload
+    def state(self, default: T, type: type[T]) -> T: ...
+    @overload
+    def state(self, default: Any, type: Any) -> Any: ...
+    def state(self, default: Any = None, type: Any = None) -> Any:
+        """A copy of the thread's state as a value of `type`, or of `default` if there is none.
+
+        Without a `type` it is plain JSON, unless `default` is something else, such as a dataclass.
+        """
+        return state_of(self._attempt, "ctx.state").read(default, type)
+
+    def set_state(self, value: object, type: Any = None) -> None:
+        """Gives the next turn this state, if this one completes. By default its `type` is that of `ctx.state`."""
+        state_of(self._attempt, "ctx.set_state").write(self._scope, value, type)
+
+    def text(self, piece: str) -> None:
+        """Streams text to the run's followers, as a model does. The pieces arrive in order, before the step ends."""
+        scope, task = self._scope, self._attempt.task
+        if not scope.is_closed and "text" in task.get("accepts", ()):
+            scope.text = scope.text or Text(task["task"], scope.id or None)
+            self._attempt.host.texts.add(scope.text, piece)
+
+    def now(self) -> datetime:
+        """The time in UTC. A replay gets the same."""
+        return datetime.fromisoformat(self._value(b"now", datetime.now(timezone.utc).isoformat()))
+
+    def uuid(self) -> UUID:
+        """A random UUID. A replay gets the same."""
+        return UUID(self._value(b"uuid", str(uuid4())))
+
+    def random(self) -> float:
+        """A random number from 0 up to 1. A replay gets the same."""
+        return float(self._value(b"random", _random.random()))
+
+    @property
+    def _scope(self) -> Scope:
+        # A thread that was given `ctx` but not the context variables makes its calls at the top.
+        scope = current.get()
+        return scope if scope and scope.attempt is self._attempt else self._attempt.root
+
+    def _value(self, kind: bytes, drawn: object) -> Any:
+        scope = self._scope
+        return self._attempt.value(scope, digest(scope.id, kind, b""), drawn)
+
+    def _prepare(self, target: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Call:
+        if isinstance(target, str):
+            if len(args) > 1 or (args and not isinstance(args[0], Mapping | BaseModel)):
+                raise TypeError(f'the tool "{target}" takes its input by name: ctx.call("{target}", name=value)')
+            if not args:
+                return named(self._scope, "tool", target, kwargs, Any, {})
+            output = kwargs.pop("output", Any)
+            return named(self._scope, "tool", target, cast(object, args[0]), output, kwargs)
+        if callee := getattr(target, "remote", None) or step_of(target):
+            return callee.prepare(self._scope, args, kwargs)
+        name = getattr(target, "__name__", target)
+        raise TypeError(
+            f'cannot record a call of "{name}"; make @crane.step its outermost decorator, or pass crane.step({name})'
+        )
+
+
+class _Logger(logging.LoggerAdapter):  # pyright: ignore[reportMissingTypeArgument]
+    def __init__(self, scope: Scope) -> None:
+        fields = {"run_id": scope.attempt.task["run_id"], "step": scope.step, "attempt": scope.number}
+        scope.logged = new_lines() if scope.logged is None else scope.logged
+        super().__init__(Keeper("crane.workflow", scope.logged), fields)  # pyright: ignore[reportUnknownMemberType]
+        self._scope = scope
+
+    def isEnabledFor(self, level: int) -> bool:
+        is_repeated = not self._scope.call and self._scope.attempt.is_replaying
+        return not is_repeated and super().isEnabledFor(level)
+
+
+def running_attempt() -> Attempt:
+    """The attempt that the calling code belongs to."""
+    return running_scope("crane.current()").attempt
+
+
+def running_scope(caller: str) -> Scope:
+    """The scope of the calling code. `caller` names the function that needs one."""
+    if scope := current.get():
+        return scope
+    raise RuntimeError(
+        f"{caller} is called outside of a workflow; start one with its `run` or `start`. A thread gets the "
+        "workflow's context from asyncio.to_thread or contextvars.copy_context().run"
+    )

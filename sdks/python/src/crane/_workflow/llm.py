@@ -1,0 +1,119 @@
+"""`ctx.llm` and `ctx.agent` as calls of the built-in tools of those names."""
+
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING, Any, Literal, TypedDict, cast
+
+from pydantic_core import from_json
+
+from .._engine.options import RemoteOptions, check, with_durations
+from .._engine.recorded_outputs import Returns, output_of
+from .._engine.scope import Call, Scope
+from .._engine.turn import ThreadName, state_of
+from .._serialization.values import present
+from .remote import named, only_started
+from .tool import Tool
+
+if TYPE_CHECKING:
+    from .files import File
+
+AgentTool = Tool[..., Any] | str | Mapping[str, Any]
+"""A `@worker.tool`, the name of any tool, a pattern such as "orders.*", or an entry from `for_agent`."""
+
+
+class LlmInput(TypedDict, total=False):
+    """What a model is asked."""
+
+    prompt: object
+    """The question. A value that is not a string is sent as JSON."""
+    instructions: str
+    """The system prompt."""
+    messages: Sequence[str | Mapping[str, Any]]
+    """Messages before the prompt, or instead of it."""
+    model: str | Sequence[str]
+    """The name of a model in crane.toml, or several in the order of failover."""
+    max_output: int
+    """The longest answer, in tokens."""
+    files: "Sequence[File | Mapping[str, Any] | str]"
+    """Images and PDFs that go with the prompt: files, or binary outputs of `http`."""
+    temperature: float
+    """From 0 to 2. By default none is sent."""
+    reasoning: Literal["off", "low", "medium", "high"]
+    """How much the model thinks before it answers."""
+
+
+class LlmOptions(LlmInput, RemoteOptions, total=False):
+    """The input and the options of `ctx.llm`."""
+
+
+class AgentInput(LlmInput, total=False):
+    """What an agent is asked, and what it may use."""
+
+    tools: Sequence[AgentTool]
+    max_turns: int
+    continue_: ThreadName | Mapping[str, str] | str | None
+    """The conversation to continue: that in the state of `ctx.thread`, or `{"run": ID, "step": ADDRESS}`."""
+    steer: bool
+    """Whether it takes the thread's waiting messages before each further request to the model."""
+
+
+class AgentOptions(AgentInput, RemoteOptions, total=False):
+    """The input and the options of `ctx.agent`."""
+
+
+class _Text(Returns):
+    def read(self, data: bytes) -> Any:
+        return from_json(data)["text"]
+
+
+def model_call(scope: Scope, tool: str, name: str, output: Any, given: Mapping[str, Any]) -> Call:
+    """A call of `llm` or `agent`, whose answer has the type `output`."""
+    check(given, LlmOptions if tool == "llm" else AgentOptions, f"ctx.{tool}")
+    if given.get("prompt") is None and not given.get("messages"):
+        raise TypeError(f'ctx.{tool} has no prompt; its first argument names the call: ctx.{tool}("NAME", prompt=...)')
+    options = {key: value for key, value in given.items() if key not in AgentInput.__annotations__}
+    input = model_input(given, output)
+    if "steer" in input:
+        state_of(scope.attempt, "steer=True")
+    if input.get("continue") == "thread":
+        state_of(scope.attempt, "continue_=ctx.thread").leave_to_agent(scope)
+    call = named(scope, "tool", tool, input, output, options | {"name": name})
+    if output is str:
+        call.returns = _Text(call.form.what, None)
+    return call
+
+
+def model_input(given: Mapping[str, Any], output: Any) -> dict[str, object]:
+    """The input of `llm` or `agent`, from keywords that may also have options."""
+    input = present(**{key.rstrip("_"): value for key, value in given.items() if key in AgentInput.__annotations__})
+    if isinstance(input.get("continue"), ThreadName):
+        input["continue"] = "thread"
+    if not input.get("steer", True):
+        del input["steer"]
+    if "tools" in input:
+        input["tools"] = [_entry(one) for one in given["tools"]]
+    if output is not str:
+        input["schema"] = output_of(output).adapter.json_schema()
+    return input
+
+
+def _entry(tool: object) -> object:
+    if isinstance(tool, str):
+        return tool
+    if isinstance(tool, Mapping):
+        entry = with_durations(cast(Mapping[str, Any], tool), "timeout", "approve_timeout")
+        return entry | {"name": entry["name"].name} if isinstance(entry.get("name"), Tool) else entry
+    if not isinstance(tool, Tool):
+        if (remote := getattr(tool, "remote", None)) and remote.has_thread:
+            raise only_started(remote.form.target)
+        name = getattr(tool, "__name__", tool)
+        raise TypeError(
+            f'invalid tool "{name}" of an agent: the node calls it, so it cannot be a step or a workflow; '
+            "decorate it with @worker.tool or @crane.tool"
+        )
+    options = tool.remote.options
+    if unknown := options.keys() - {"approve", "approvers", "timeout", "delivery"}:
+        raise TypeError(f'an agent cannot call "{tool.name}" with "{min(unknown)}"; use {tool.name}.for_agent(...)')
+    entry = dict(tool.remote.form.written)
+    if "approve" in options or "approve" in entry:
+        entry["approve"] = "always" if "approve" in entry else "never"
+    return {"name": tool.name, **entry} if entry else tool.name

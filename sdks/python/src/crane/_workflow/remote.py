@@ -1,0 +1,73 @@
+"""Calls that the node carries out or hands to a worker: of declared tools and workflows, and of anything by name."""
+
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Any
+
+from pydantic_core import from_json
+
+from .._engine import calls
+from .._engine.identity import Unlisted, canonical, digest
+from .._engine.lenient_outputs import Lenient
+from .._engine.options import CallOptions, Form, Kind, check
+from .._engine.recorded_errors import without_retry
+from .._engine.recorded_outputs import typed
+from .._engine.scope import Call, Scope
+from .._engine.warnings import misused
+from .._protocol.tool_context import Context
+from .._serialization.values import encode
+
+if TYPE_CHECKING:
+    from .tool import Tool
+
+_ADVICE = "pass plain data, a model or a dataclass, since any worker may get the call"
+
+
+class Remote:
+    """A declared tool or workflow with the options of its calls."""
+
+    def __init__(self, kind: Kind, tool: "Tool[..., Any]", options: Mapping[str, Any]) -> None:
+        self.form = Form(kind, tool.name, options)
+        self.options = options
+        self.has_thread = kind == "workflow" and "thread" in tool.declaration["workflow"]
+        self._kind: Kind = kind
+        self._tool = tool
+        self._returns = Lenient(self.form.what, tool.output)
+
+    def with_options(self, options: Mapping[str, Any]) -> "Remote":
+        """The same target with more options."""
+        return Remote(self._kind, self._tool, {**self.options, **options})
+
+    def prepare(self, scope: Scope, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Call:
+        """A call with these arguments. The callee gets a context of its own, so one among them is dropped."""
+        if self.has_thread:
+            raise only_started(self._tool.name)
+        args = tuple(one for one in args if not isinstance(one, Unlisted | Context))
+        kwargs = {name: one for name, one in kwargs.items() if not isinstance(one, Unlisted | Context)}
+        parameters = self._tool.parameters
+        return calls.prepare(scope, self.form, parameters, parameters.bind(args, kwargs), self._returns, _ADVICE)
+
+    def call(self, scope: Scope, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
+        """Calls it as its own kind of function: one with `async` returns a coroutine."""
+        call = self.prepare(scope, args, kwargs)
+        return calls.wait(call) if self._tool.is_async else calls.block(call)
+
+
+def only_started(workflow: str) -> RuntimeError:
+    """The error for a run that would wait for a turn of a thread."""
+    problem = f'workflow "{workflow}" is a thread\'s, so a workflow can only start it'
+    advice = f"or two threads could wait for each other; use {workflow}.start(...)"
+    return misused(without_retry(RuntimeError(f"{problem}, {advice}")))
+
+
+def named(scope: Scope, kind: Kind, target: str, input: object, output: Any, options: Mapping[str, Any]) -> Call:
+    """A call of a tool, a workflow or a plan that this program knows only by its name."""
+    check(options, CallOptions, f'the call of {kind} "{target}"')
+    form = Form(kind, target, options)
+    input = {} if input is None else input
+    try:
+        hashed, written = canonical(input), encode(input)
+    except ValueError as error:
+        raise misused(TypeError(f"the input of {form.what} has no JSON form ({error}); {_ADVICE}")) from None
+    members = form.members(b"input", written, from_json(written) if form.undo else {})
+    call = Call(scope, form, digest(scope.id, form.stem, hashed), members, typed(form.what, output))
+    return calls.check_input(call, written)

@@ -1,0 +1,340 @@
+"""`@crane.step`: any function as a recorded call that runs in the process of its workflow."""
+
+import asyncio
+import functools
+import inspect
+import warnings
+import weakref
+from collections.abc import Callable, Collection, Mapping
+from types import MethodType
+from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Protocol, TypeVar, cast, overload
+
+from .._engine import calls, lenient_outputs, pool_jobs, unawaited
+from .._engine.changes import Watch
+from .._engine.identity import Parameters, digest
+from .._engine.options import Form, StepOptions, StepSettings, check
+from .._engine.origins import Origin
+from .._engine.recorded_outputs import Returns
+from .._engine.scope import Call, Scope, current, hosts
+from .._engine.warnings import is_misuse, misused
+from .._mutations.snapshots import LEAVES
+from .._protocol import replay_worker
+from .._support.callables import Described
+from .._support.reloads import Made
+from .stubs import stubbed
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+P = ParamSpec("P")
+Q = ParamSpec("Q")
+R = TypeVar("R", covariant=True)
+T = TypeVar("T")
+S = TypeVar("S")
+
+_ADVICE = 'pass plain data, a model or a dataclass, or leave it out of the record with @crane.step(ignore=["NAME"])'
+_RUNS_LOOP = frozenset({"run", "run_sync", "run_until_complete", "result", "async_to_sync"})
+
+_defined: "dict[object, list[tuple[Made, weakref.ref[_Source]]]]" = {}
+"""The steps of the latest execution of each module, by their name and their function's."""
+
+
+class StepFunction(Protocol[P, R]):
+    """A function that `@crane.step` has decorated. It is called like the original."""
+
+    __name__: str
+
+    @property
+    def function(self) -> Callable[P, R]:
+        """The plain function, which is never recorded."""
+        ...
+
+    def __call__(self, *args: P.args, **kwargs: P.kwargs) -> R: ...
+
+    def options(self, **options: "Unpack[StepOptions]") -> "StepFunction[P, R]":
+        """Returns the same step with other options. `name` labels its calls."""
+        ...
+
+    @overload
+    def __get__(self, instance: None, owner: type, /) -> "StepFunction[P, R]": ...
+
+    @overload
+    def __get__(
+        self: "StepFunction[Concatenate[S, Q], T]", instance: S, owner: type | None = None, /
+    ) -> "StepFunction[Q, T]": ...
+
+
+@overload
+def step(function: Callable[P, T], /, **settings: "Unpack[StepSettings]") -> StepFunction[P, T]: ...
+
+
+@overload
+def step(**settings: "Unpack[StepSettings]") -> Callable[[Callable[P, T]], StepFunction[P, T]]: ...
+
+
+def step(function: Callable[..., Any] | None = None, /, **settings: Any) -> Any:
+    """Makes a function a step. In a workflow its result is recorded, and a replay gets that result without a call.
+
+    Outside of workflows it is the plain function. By default a step that raises has three attempts.
+    """
+    if isinstance(function, str):
+        raise TypeError(f'invalid argument "{function}"; to name a step, use @crane.step(name="{function}")')
+    check(settings, StepSettings, "@crane.step")
+    _check_budget(settings)
+    name, ignore = settings.pop("name", None), _checked_paths(settings.pop("ignore", ()))
+
+    def decorate(function: Callable[..., Any]) -> Any:
+        if isinstance(cast(object, function), classmethod | staticmethod):
+            raise TypeError("@crane.step cannot decorate a classmethod or a staticmethod; put it below that decorator")
+        made = LocalStep(_Source(function, name, ignore), settings)
+        _replace_earlier(made)
+        return _Method(made) if made.source.is_method else made.as_function()
+
+    return decorate if function is None else decorate(function)
+
+
+def _replace_earlier(new: "LocalStep") -> None:
+    """Other modules may have imported a step of a module that is now executed again. Objects keep their classes."""
+    source = new.source
+    function: Any = source.function
+    if not inspect.isfunction(function) or not function.__qualname__.isidentifier():
+        return
+    if not (made := Made(function)).is_in_own_module:
+        return
+    key = (source.name, made.identity)
+    known = [(one, step) for one, step in _defined.get(key, ()) if step()]
+    # One function may be several steps with other settings. Each is replaced by the one in its position.
+    for index, (one, step) in enumerate(known):
+        if made.reloads(one) and (earlier := step()) and earlier.function is not function:
+            earlier.successor = new
+            del known[index]
+            break
+    _defined[key] = [*known, (made, weakref.ref(source))]
+
+
+def _check_budget(options: Mapping[str, Any]) -> None:
+    if options.get("budget"):
+        warnings.warn(
+            "the budget of a step does not limit the calls inside it, so it caps no spending; put the budget on a "
+            "workflow, or on ctx.llm or ctx.agent",
+            stacklevel=3,
+        )
+
+
+def _checked_paths(ignore: Any) -> list[str]:
+    paths: list[Any] = [ignore] if isinstance(ignore, str) or not hasattr(ignore, "__iter__") else [*ignore]
+    if not all(isinstance(path, str) and {"", "*"}.isdisjoint(path.split(".")[1:]) for path in paths):
+        raise TypeError(f'invalid ignore {ignore!r}; use names of parameters, or paths such as "ctx.deps.token"')
+    return paths
+
+
+class _Source:
+    """What all uses of one decorated function share."""
+
+    def __init__(self, function: Callable[..., Any], name: str | None, ignore: Collection[str]) -> None:
+        self.function = function
+        self.successor: LocalStep | None = None
+        """The step that a later execution of its module has defined."""
+        self._described = described = Described(function)
+        self.name = name or described.name
+        self.what = f'step "{self.name}"'
+        if described.is_generator:
+            raise TypeError(f"{self.what} is a generator, whose items cannot be recorded; return a list")
+        self.is_async: bool = described.is_async
+        self.parameters = Parameters(self.what, described.parameters, ignore=ignore, hint=self._hint)
+        self.parameters.is_decorated = hasattr(function, "__wrapped__")
+        self.passes_coroutine = not self.is_async and _passes_coroutine(function)
+        self.origin = Origin(self.name, function)
+        if replay_worker.is_active() and current.get() is None:
+            replay_worker.steps.add(self.name)
+        self.is_method = inspect.isfunction(function) and self.parameters.owner is not None
+        self.owner: object = function.__self__ if inspect.ismethod(function) else None
+        is_local = not inspect.isfunction(function) or "<locals>" in function.__qualname__
+        self.has_captured = is_local and self.owner is None
+
+    @functools.cached_property
+    def returns(self) -> Returns:
+        """Read at the first call, when the classes that it names exist."""
+        return lenient_outputs.of_step(self.what, self._described)
+
+    def _hint(self, name: str) -> Any:
+        try:
+            return self._described.hint(name)
+        except NameError:
+            return Any
+
+
+def _passes_coroutine(function: Any) -> bool:
+    """Whether it is a decorator's function without `async` that returns the coroutine of one with, and runs no loop."""
+    is_wrapper = inspect.isfunction(function) and inspect.iscoroutinefunction(inspect.unwrap(function))
+    return is_wrapper and _RUNS_LOOP.isdisjoint(function.__code__.co_names)
+
+
+class LocalStep:
+    """A step with its options, and with its object if it is a method."""
+
+    def __init__(
+        self,
+        source: _Source,
+        options: Mapping[str, Any],
+        bound: tuple[object, ...] = (),
+        form: Form | None = None,
+        changed: Mapping[str, Any] | None = None,
+    ) -> None:
+        self.source = source
+        self.form = form or Form("step", source.name, options)
+        self._options = options
+        self._bound = bound
+        self.is_bound = bool(bound)
+        self._changed = changed or {}
+        """The options that are not those of its definition."""
+
+    def latest(self) -> "LocalStep":
+        """Itself, or what has replaced it, with the same options for its calls."""
+        step = self
+        while step.source.successor:
+            step = step.source.successor
+        return step if step is self or not self._changed else step._with(self._changed)
+
+    def bind(self, instance: object) -> "LocalStep":
+        """The step of one object."""
+        return LocalStep(self.source, self._options, (instance,), self.form)
+
+    def options(self, **options: Any) -> Any:
+        """Returns the same step with other options. `name` labels its calls."""
+        check(options, StepOptions, self.source.what)
+        _check_budget(options)
+        return self._with(options).as_function()
+
+    def prepare(self, scope: Scope, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Call:
+        """A call with these arguments."""
+        source, form = self.source, self.form
+        if source.successor:
+            return self.latest().prepare(scope, args, kwargs)
+        parameters, args = source.parameters, self._bound + args
+        if form.input_head and not kwargs and (input := parameters.encode_scalars(args)):
+            call = Call(scope, form, digest(scope.id, form.stem, input[1]), form.input_head + input[0], source.returns)
+            call.body = functools.partial(stubbed(source), *args)
+            call.is_async, call.origin, call.owner = source.is_async, source.origin, source.owner
+        else:
+            call = self._prepare_any(scope, args, kwargs)
+        if source.has_captured:
+            call.function = source.function
+        return call
+
+    def as_function(self) -> Any:
+        """A real function, so that frameworks which inspect it see the original's signature and kind."""
+        plain: Any = MethodType(self.source.function, self._bound[0]) if self._bound else self.source.function
+
+        def unrecorded(*args: Any, **kwargs: Any) -> Any:
+            return stubbed(self.source)(*self._bound, *args, **kwargs)
+
+        def call(*args: Any, **kwargs: Any) -> Any:
+            if self.source.successor:
+                return self.latest().as_function()(*args, **kwargs)
+            if (scope := current.get()) is None:
+                self._check_unrecorded()
+                return unrecorded(*args, **kwargs)
+            if self.source.passes_coroutine and calls.is_async_code(scope):
+                return call_async(*args, **kwargs)
+            if not pool_jobs.carried.get():
+                return calls.block(self.prepare(scope, args, kwargs))
+            made = self._prepare_in_job(scope, args, kwargs)
+            return calls.block(made) if made else pool_jobs.outside(unrecorded, *args, **kwargs)
+
+        async def call_async(*args: Any, **kwargs: Any) -> Any:
+            if self.source.successor:
+                result = self.latest().as_function()(*args, **kwargs)
+                return await result if inspect.isawaitable(result) else result
+            if (scope := current.get()) is None:
+                self._check_unrecorded()
+                return await unrecorded(*args, **kwargs)
+            made = (
+                self._prepare_in_job(scope, args, kwargs)
+                if pool_jobs.carried.get()
+                else self.prepare(scope, args, kwargs)
+            )
+            if not made:
+                return await pool_jobs.outside(asyncio.ensure_future, unrecorded(*args, **kwargs))
+            made.is_async = True
+            return await calls.wait(made)
+
+        unawaited.watched.add(call_async.__code__)
+        function = call_async if self.source.is_async else call
+        functools.update_wrapper(function, plain, updated=())
+        members = vars(plain) if inspect.isfunction(plain) else {}
+        vars(function).update(members, __wrapped__=plain, function=plain, options=self.options)
+        # Other decorators copy attributes, so the mark says which function it belongs to.
+        vars(function)["__crane_step__"] = (self, function.__code__)
+        return function
+
+    def _with(self, options: Mapping[str, Any]) -> "LocalStep":
+        return LocalStep(self.source, {**self._options, **options}, self._bound, changed={**self._changed, **options})
+
+    def _prepare_any(self, scope: Scope, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Call:
+        source = self.source
+        given = source.parameters.bind(args, kwargs)
+        call = calls.prepare(scope, self.form, source.parameters, given, source.returns, _ADVICE)
+        call.body = functools.partial(stubbed(source), *args, **kwargs)
+        call.is_async, call.origin = source.is_async, source.origin
+        for value in given.values():
+            if type(value) not in LEAVES:
+                call.watch = Watch.of(call, given, source.parameters)
+                break
+        call.owner = given.get(source.parameters.owner) if source.parameters.owner else source.owner
+        return call
+
+    def _prepare_in_job(self, scope: Scope, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Call | None:
+        """`None` if the job of a thread pool has to call the plain function."""
+        if not pool_jobs.is_job(scope):
+            return self.prepare(scope, args, kwargs)
+        if pool_jobs.has_outlived(scope):
+            self._check_unrecorded(scope)
+            pool_jobs.run_plainly(scope, self.source.what, pool_jobs.OUTLIVED)
+            return None
+        try:
+            call = self.prepare(scope, args, kwargs)
+            calls.check_twins(call)
+        except TypeError as error:
+            if self.form.is_once or self.form.needs_approval or not is_misuse(error) or replay_worker.is_active():
+                raise
+            return None
+        return call
+
+    def _check_unrecorded(self, scope: Scope | None = None) -> None:
+        replay_worker.refuse_unrecorded(self.source.what)
+        if hosts and (self.form.is_once or self.form.needs_approval):
+            option = "approve=True" if self.form.needs_approval else "idempotent=False"
+            error = RuntimeError(
+                f"{self.source.what} has {option}, but is called outside of a workflow, where nothing would protect "
+                "it. A thread gets the workflow's context from asyncio.to_thread or contextvars.copy_context().run; "
+                f"to call it unrecorded, use {self.source.name}.function(...)"
+            )
+            raise misused(error, scope or pool_jobs.suspect())
+
+
+class _Method:
+    """A step in a class. Unlike a function, it passes the object on to `options` and `function`."""
+
+    def __init__(self, unbound: LocalStep) -> None:
+        self._step = unbound
+        self._function = function = unbound.as_function()
+        functools.update_wrapper(self, function)
+        # With these, `inspect` takes it for a function, and sees whether that is async.
+        for name in ("__code__", "__defaults__", "__kwdefaults__"):
+            setattr(self, name, getattr(function, name))
+        self.__signature__ = inspect.signature(function)
+
+    def __get__(self, instance: object, owner: type | None = None) -> Any:
+        return self._function if instance is None else self._step.bind(instance).as_function()
+
+    def __call__(self, *args: Any, **kwargs: Any) -> Any:
+        return self._function(*args, **kwargs)
+
+
+def step_of(function: Any) -> LocalStep | None:
+    """The step that a function is, unless another decorator is around it."""
+    if inspect.ismethod(function) and (unbound := step_of(function.__func__)):
+        return unbound.bind(function.__self__)
+    found, code = getattr(function, "__crane_step__", (None, None))
+    return found if code is getattr(function, "__code__", None) else None

@@ -1,0 +1,192 @@
+"""`ctx` as code without `async` sees it, and the handles with which such code makes calls side by side."""
+
+from collections.abc import Callable, Iterable
+from datetime import datetime
+from typing import TYPE_CHECKING, Any, Generic, ParamSpec, TypeVar, overload
+
+from .._engine import calls
+from .._engine.options import CallOptions
+from .._engine.scope import Call
+from .._serialization.values import Approvers, Duration
+from . import flow
+from .flow import Files, Input, Later
+from .flow_base import Basics, running_attempt
+from .llm import AgentOptions, LlmOptions
+from .waits import Approval
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+P = ParamSpec("P")
+T = TypeVar("T")
+D = TypeVar("D")
+R = TypeVar("R", covariant=True)
+H = TypeVar("H", bound="CallHandle[Any]")
+
+
+class CallHandle(Generic[R]):
+    """A call that `ctx.start` has made."""
+
+    def __init__(self, call: Call) -> None:
+        self.call = call
+
+    def result(self) -> R:
+        """Waits for the call, and returns its output or raises its error."""
+        call = calls.first([self.call])
+        if call.output is None and call.error is None and self.call.is_cancelled:
+            raise RuntimeError(f"the call of {call.form.what} was cancelled, and has no result")
+        return calls.result(call)
+
+    def cancel(self) -> None:
+        """Gives the call up. A wait ends, and takes no signal; a call that has started goes on to its end."""
+        attempt = self.call.scope.attempt
+        with attempt.host.lock:
+            self.call.is_cancelled = True
+            self.call.output = self.call.error = None
+            attempt.withdraw(self.call)
+            attempt.push()
+
+
+class Flow(Basics):
+    """The running workflow, with the methods of `crane.Flow` without `await`."""
+
+    __slots__ = ()
+
+    @overload
+    def start(self, target: Callable[P, Later[T]], /, *args: P.args, **kwargs: P.kwargs) -> CallHandle[T]: ...
+    @overload
+    def start(self, target: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> CallHandle[T]: ...
+    @overload
+    def start(self, target: str, input: Input, /, **options: "Unpack[CallOptions]") -> CallHandle[Any]: ...
+    @overload
+    def start(self, target: str, /, **input: object) -> CallHandle[Any]: ...
+    def start(self, target: Any, /, *args: Any, **kwargs: Any) -> CallHandle[Any]:
+        """Makes a call like `call`, but does not wait for it. It also takes the waits of `ctx`, and its other calls:
+
+        `ctx.start(ctx.signal, "paid")`.
+        """
+        if isinstance(getattr(target, "__self__", None), Basics):
+            return CallHandle(calls.start(calls.captured(lambda: target(*args, **kwargs))))
+        return CallHandle(calls.start(self._prepare(target, args, kwargs)))
+
+    def first(self, handles: Iterable[H]) -> H:
+        """Waits until one of the calls has ended, and returns its handle. A replay gets the same one."""
+        by_call = {handle.call: handle for handle in handles if not handle.call.is_cancelled}
+        if not by_call:
+            raise ValueError("ctx.first has no calls to wait for; pass handles from ctx.start that are not cancelled")
+        return by_call[calls.first(list(by_call))]
+
+    if not TYPE_CHECKING:
+        call, llm, agent = flow.Flow.call, flow.Flow.llm, flow.Flow.agent
+        plan, workflow, sleep = flow.Flow.plan, flow.Flow.workflow, flow.Flow.sleep
+        approve, ask, signal, inbox = flow.Flow.approve, flow.Flow.ask, flow.Flow.signal, flow.Flow.inbox
+    else:
+
+        @overload
+        def call(self, target: Callable[P, Later[T]], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
+        @overload
+        def call(self, target: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
+        @overload
+        def call(self, target: str, input: Input, /, *, output: type[T], **options: Unpack[CallOptions]) -> T: ...
+        @overload
+        def call(self, target: str, input: Input, /, **options: Unpack[CallOptions]) -> Any: ...
+        @overload
+        def call(self, target: str, /, **input: object) -> Any: ...
+        def call(self, target: Any, /, *args: Any, **kwargs: Any) -> Any:
+            """Calls a step, a tool or a workflow, with or without `async`. A string names any tool."""
+
+        @overload
+        def llm(self, name: str, /, **input: Unpack[LlmOptions]) -> str: ...
+        @overload
+        def llm(self, name: str, /, *, output: type[T], **input: Unpack[LlmOptions]) -> T: ...
+        def llm(self, name: str, /, **input: Any) -> Any:
+            """Asks a model once. Returns its text, or an answer of the type `output`. `name` labels the call."""
+
+        @overload
+        def agent(self, name: str, /, **input: Unpack[AgentOptions]) -> str: ...
+        @overload
+        def agent(self, name: str, /, *, output: type[T], **input: Unpack[AgentOptions]) -> T: ...
+        def agent(self, name: str, /, **input: Any) -> Any:
+            """Lets a model call `tools` until it has an answer."""
+
+        @overload
+        def plan(self, plan: str, /, input: Input | None = None, **options: Unpack[CallOptions]) -> Any: ...
+        @overload
+        def plan(
+            self, plan: str, /, input: Input | None = None, *, output: type[T], **options: Unpack[CallOptions]
+        ) -> T: ...
+        def plan(self, plan: str, /, input: Input | None = None, **options: Any) -> Any:
+            """Runs a stored plan, and returns its output."""
+
+        @overload
+        def workflow(self, flow: str, /, input: Input | None = None, **options: Unpack[CallOptions]) -> Any: ...
+        @overload
+        def workflow(
+            self, flow: str, /, input: Input | None = None, *, output: type[T], **options: Unpack[CallOptions]
+        ) -> T: ...
+        def workflow(self, flow: str, /, input: Input | None = None, **options: Any) -> Any:
+            """Calls a workflow of another program by its name."""
+
+        def sleep(self, time: Duration | datetime, *, name: str | None = None) -> None:
+            """Waits for a duration, or until a time. The timer survives restarts."""
+
+        def approve(
+            self,
+            text: str,
+            *,
+            timeout: Duration | None = None,
+            default: bool | None = None,
+            name: str | None = None,
+            files: Files = (),
+            approvers: Approvers | None = None,
+        ) -> Approval:
+            """Waits until a person approves. A no raises `Rejected`."""
+            ...
+
+        @overload
+        def ask(
+            self,
+            text: str,
+            type: type[T],
+            *,
+            timeout: Duration | None = None,
+            name: str | None = None,
+            files: Files = (),
+        ) -> T: ...
+        @overload
+        def ask(
+            self, text: str, type: type[T], *, timeout: Duration, default: D, name: str | None = None, files: Files = ()
+        ) -> T | D: ...
+        @overload
+        def ask(
+            self,
+            text: str,
+            type: Any = ...,
+            *,
+            timeout: Duration | None = None,
+            default: Any = ...,
+            name: str | None = None,
+            files: Files = (),
+        ) -> Any: ...
+        def ask(self, text: str, type: Any = ..., **options: Any) -> Any:
+            """Waits for a person's answer, which must fit `type`."""
+
+        @overload
+        def signal(self, name: str, type: type[T], *, timeout: Duration | None = None) -> T: ...
+        @overload
+        def signal(self, name: str, type: type[T], *, timeout: Duration, default: D) -> T | D: ...
+        @overload
+        def signal(self, name: str, type: Any = ..., *, timeout: Duration | None = None, default: Any = ...) -> Any: ...
+        def signal(self, name: str, type: Any = ..., **options: Any) -> Any:
+            """Waits for a signal, and returns its data. One that has arrived earlier counts."""
+
+        def inbox(
+            self, *, quiet: Duration | None = None, within: Duration | None = None, limit: int | None = None
+        ) -> list[dict[str, Any]]:
+            """Takes up to `limit` messages that wait for this thread, and returns their inputs."""
+            ...
+
+
+def current() -> Flow:
+    """Returns `ctx` of the running workflow, for code without `async`. Raises `RuntimeError` outside of one."""
+    return Flow(running_attempt())

@@ -1,0 +1,237 @@
+"""A function as a tool: its declaration, its arguments, and steps that call it. Nothing here uses the network."""
+
+import copy
+import functools
+import inspect
+import warnings
+from collections.abc import Callable, Mapping
+from types import MethodType
+from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Generic, Literal, ParamSpec, TypeVar, get_args
+
+from pydantic import BaseModel, ConfigDict, Field, ValidationError, create_model
+from pydantic_core import from_json
+
+from .._engine import pool_jobs
+from .._engine.identity import Parameters
+from .._engine.options import CallOptions, Kind, check
+from .._engine.scope import current
+from .._errors import Permanent
+from .._protocol import replay_worker
+from .._protocol.tool_context import Context
+from .._serialization import losses
+from .._serialization.inputs import InputSchema, Misnamed, masks, with_accepted_names
+from .._serialization.outputs import Output
+from .._serialization.shapes import Layout, dotted
+from .._serialization.values import Approvers, Duration, duration, encode, present
+from .._support.callables import Described
+from .._support.reloads import Made
+from .remote import Remote
+from .stubs import stubbed
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+P = ParamSpec("P")
+R = TypeVar("R", covariant=True)
+
+
+class _UnknownType(TypeError, NameError):
+    """A type hint has a name that does not exist when the program runs."""
+
+
+class Step(dict[str, Any]):
+    """A step of a plan: a dictionary with the same fields as in YAML."""
+
+    def options(self, **fields: Any) -> "Step":
+        """Returns a copy with more fields, such as `timeout`, `retry`, `for_each`, `child_runs` or `undo`."""
+        for name in fields.keys() & {"timeout", "start_within", "every"}:
+            fields[name] = duration(fields[name])
+        return Step(self, **fields)
+
+
+class Tool(Generic[P, R]):
+    """A function that plans can call. In a workflow, calling it makes a step; elsewhere that calls the function."""
+
+    kind: ClassVar[Kind] = "tool"
+
+    def __init__(self, function: Callable[P, R], name: str | None, settings: Mapping[str, object]) -> None:
+        functools.update_wrapper(self, function, updated=("__dict__",) if inspect.isroutine(function) else ())
+        # A step has these as attributes, which would hide the methods.
+        for taken in ("options", "__crane_step__"):
+            vars(self).pop(taken, None)
+        described = Described(function)
+        self.function = function
+        self.name = name or described.name
+        self.settings = settings
+        self.made = Made(function)
+        self.is_async: bool = described.is_async
+        self.is_generator: bool = described.is_generator
+        self.is_unbound_method: bool = described.is_unbound_method
+        self._contexts: list[str] = []
+        self._parameters: dict[str, str] = {}
+        self._input = self._input_model(described)
+        skipped = [*self._contexts, *(["self", "cls"] if self.is_unbound_method else [])]
+        inputs = [one for one in described.parameters if one.name not in skipped]
+        self.parameters: Parameters = Parameters(f'{self.kind} "{self.name}"', inputs)
+        self._layout = Layout(self._input.__pydantic_core_schema__, is_output=False)
+        try:
+            self.output = Output(described.hint("return"))
+        except NameError:
+            self.output = Output(Any)
+        self.declaration: dict[str, Any] = present(
+            description=described.description or self.name,
+            input_schema=self._input.model_json_schema(schema_generator=InputSchema),
+            output_schema=self.output.schema(),
+        ) | dict(settings)
+        self.remote: Remote = Remote(self.kind, self, {})
+        losses.expect(self._layout)
+        for problem in self._problems():
+            warnings.warn(problem, stacklevel=4)
+
+    def __get__(self, instance: object, owner: type | None = None) -> "Tool[P, R]":
+        if instance is None or not self.is_unbound_method:
+            return self
+        bound = copy.copy(self)
+        bound.function = MethodType(self.function, instance)
+        return bound
+
+    def __call__(self, *args: P.args, **kwargs: P.kwargs) -> R:
+        if (scope := current.get()) and not pool_jobs.keeps_tool_out(scope, self.remote.form):
+            return self.remote.call(scope, args, kwargs)
+        replay_worker.refuse_unrecorded(self.remote.form.what)
+        return stubbed(self)(*args, **kwargs)
+
+    def options(self, **options: "Unpack[CallOptions]") -> "Tool[P, R]":
+        """Returns the same tool with options for the calls that a workflow makes of it."""
+        check(options, CallOptions, f'the call of tool "{self.name}"')
+        changed = copy.copy(self)
+        changed.remote = self.remote.with_options(options)
+        return changed
+
+    def step(self, id: str, /, **input: object) -> Step:
+        """Returns a step that calls this tool. Values may be expressions such as "${input.email}"."""
+        return Step(id=id, tool=self.name, input=input)
+
+    def as_undo(self, /, **input: object) -> Step:
+        """Returns a call of this tool for `options(undo=...)`; "${output}" is the output of the step."""
+        return Step(tool=self.name, input=input)
+
+    def for_agent(
+        self,
+        *,
+        input: Mapping[str, object] | None = None,
+        approve: bool | Literal["always", "never", "destructive"] | None = None,
+        approve_timeout: Duration | None = None,
+        approvers: Approvers | None = None,
+        timeout: Duration | None = None,
+        delivery: Literal["at_least_once", "at_most_once"] | None = None,
+        description: str | None = None,
+    ) -> dict[str, Any]:
+        """Returns an entry for the `tools` of an agent.
+
+        The arguments in `input` are fixed: the model neither sees nor sets them. After `approve_timeout`, the model
+        reads that nobody has approved the call. With `approvers`, every call waits for one of them.
+        """
+        if not self.parameters.rest and (unknown := sorted(set(input or ()) - self.parameters.names)):
+            known = ", ".join(sorted(self.parameters.names)) or "none"
+            raise TypeError(f'cannot fix "{unknown[0]}" of tool "{self.name}"; its parameters are {known}')
+        return present(
+            name=self.name,
+            input=input,
+            approve=("always" if approve else "never") if isinstance(approve, bool) else approve,
+            approve_timeout=None if approve_timeout is None else duration(approve_timeout),
+            approvers=approvers,
+            timeout=None if timeout is None else duration(timeout),
+            delivery=delivery,
+            description=description,
+        )
+
+    def invoke(self, input: object, context: Context) -> R:
+        """Calls the function with a step's input, converted to its types. Raises `Permanent` for invalid input."""
+        parsed = self._parse(input, context.run_id)
+        arguments = dict(parsed.model_extra or {})
+        for field, name in self._parameters.items():
+            arguments[name] = getattr(parsed, field)
+        for name in self._contexts:
+            arguments[name] = context
+        return stubbed(self)(**arguments)
+
+    def _parse(self, input: object, run_id: str) -> BaseModel:
+        try:
+            # Strict models accept dates and the like as strings only when they come from JSON.
+            data = encode(input)
+            if self._layout.has_renamed:
+                data = encode(with_accepted_names(self._layout, from_json(data)))
+            parsed = self._input.model_validate_json(data)
+        except ValidationError as error:
+            problems = [f"{'.'.join(map(str, e['loc']))}: {e['msg']}" for e in error.errors()]
+        except Misnamed as error:
+            problems = [str(error)]
+        else:
+            if self.is_unbound_method and next(iter(self._parameters)) not in parsed.model_fields_set:
+                raise Permanent(self._method_problem())
+            masked = [
+                (name,) for field, name in self._parameters.items() if losses.is_mask(run_id, getattr(parsed, field))
+            ]
+            problems = [
+                f"{dotted(path)}: is the mask of a secret, whose value no output has; pass it as secret://NAME"
+                for path in (*masks(self._layout, parsed), *masked)
+            ] + [
+                f"{dotted(path)}: differs from what a tool has returned, because the field is excluded or changes "
+                "when it is written and read; pass it in a parameter of its own"
+                for path in losses.find(run_id, self._layout, parsed)
+            ]
+            if not problems:
+                return parsed
+        raise Permanent(f"invalid input: {'; '.join(problems)}") from None
+
+    def _input_model(self, described: Described) -> type[BaseModel]:
+        fields: dict[str, Any] = {}
+        config = ConfigDict(extra="forbid")
+        for parameter in described.parameters:
+            if parameter.kind in (parameter.POSITIONAL_ONLY, parameter.VAR_POSITIONAL):
+                raise TypeError(
+                    f'invalid parameter "{parameter}" of {self.kind} "{self.name}"; steps pass input by name'
+                )
+            if parameter.kind is parameter.VAR_KEYWORD:
+                config["extra"] = "allow"
+                continue
+            # A required `self` would have plans refused without a word about the cause.
+            is_self = self.is_unbound_method and parameter is described.parameters[0]
+            hint = Any if is_self else self._hint(described, parameter.name)
+            if self._is_context(parameter, hint):
+                self._contexts.append(parameter.name)
+                continue
+            # The prefix allows parameters with names that pydantic reserves, such as `json` and `schema`.
+            field = f"field_{parameter.name}"
+            default = None if is_self else ... if parameter.default is parameter.empty else parameter.default
+            fields[field] = (Annotated[hint, Field(alias=parameter.name)], default)
+            self._parameters[field] = parameter.name
+        return create_model(self.name, __config__=config, **fields)
+
+    def _is_context(self, parameter: inspect.Parameter, hint: Any) -> bool:
+        return hint is Context or Context in get_args(hint)
+
+    def _hint(self, described: Described, parameter: str) -> Any:
+        try:
+            return described.hint(parameter)
+        except NameError as error:
+            raise _UnknownType(
+                f'cannot read the type of parameter "{parameter}" of {self.kind} "{self.name}": {error}; '
+                "define or import it at the top level of the module, and not under TYPE_CHECKING"
+            ) from None
+
+    def _method_problem(self) -> str:
+        method = getattr(self.function, "__name__", self.name)
+        return f'tool "{self.name}" is a method without an object; declare it as worker.tool(shop.{method}) instead'
+
+    def _problems(self) -> list[str]:
+        """What makes some calls of this tool fail or go wrong."""
+        return ([self._method_problem()] if self.is_unbound_method else []) + [
+            f'tool "{self.name}" gets the default for the excluded field "{member.name}" of a '
+            f"{getattr(record.cls, '__name__', 'dictionary')} that comes from an output; "
+            "pass it in a parameter of its own"
+            for record in self._layout.records
+            for member in record.members
+            if member.is_excluded and not member.is_required
+        ]
