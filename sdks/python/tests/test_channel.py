@@ -10,7 +10,7 @@ import pytest
 
 from crane._errors import Unreachable
 from crane._http.channel import AsyncChannel
-from crane._http.connection import Endpoint
+from crane._http.endpoint import Endpoint
 from crane._http.response import Response
 
 pytestmark = pytest.mark.interpreter

@@ -7,7 +7,7 @@ from unittest.mock import patch
 import pytest
 
 from crane._errors import is_retryable
-from crane._http.connection import Endpoint
+from crane._http.endpoint import Endpoint
 
 URL = "http://127.0.0.1:1"
 
@@ -42,7 +42,7 @@ def test_each_request_has_the_last_token_that_the_file_has_held(file: Path) -> N
 def test_the_head_of_quick_requests_has_a_new_token_after_a_second(file: Path) -> None:
     file.write_text("first")
     head = Endpoint(URL, None).open_head("POST", "/work", {})
-    with patch("crane._http.connection.time") as time:
+    with patch("crane._http.endpoint.time") as time:
         time.monotonic.side_effect = [5.0, 5.9, 6.0]
         head()
         file.write_text("second")

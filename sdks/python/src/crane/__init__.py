@@ -18,7 +18,8 @@ from ._worker.default import configure, running, serve, tool, workflow
 from ._worker.run_handles import RunHandle
 from ._worker.running import Running
 from ._worker.worker import Worker
-from ._worker.workflow import Hook, Workflow
+from ._worker.workflow import Workflow
+from ._workflow.definition import Hook
 from ._workflow.files import File
 from ._workflow.flow import Flow, current
 from ._workflow.plan_steps import agent_step, llm_step

@@ -9,7 +9,7 @@ from urllib.parse import urlencode
 from pydantic import BaseModel
 
 from .._engine.options import form_of
-from .._http.connection import path
+from .._http.endpoint import path
 from .._http.transport import Repeat, Transport
 from .._serialization.values import Duration, duration, encode, present
 from ..models import Cap, HookResponse, RefusedHook, Run, Subscription, Tenant

@@ -17,10 +17,11 @@ from pydantic import BaseModel
 from .. import models
 from .._discovery.destination import Place
 from .._discovery.workers import declarations_for
+from .._engine.options import Names
 from .._errors import ApiError
 from .._http import transfers
 from .._http.channel import AsyncChannel, Channel
-from .._http.connection import Embedded, Endpoint, endpoints, path
+from .._http.endpoint import Embedded, Endpoint, endpoints, path
 from .._http.transport import Transport
 from .._model_proxy.unrecorded_io import report_io
 from .._serialization.values import Duration, Priority, duration, encode, present, start_time
@@ -29,7 +30,6 @@ from ..models import BulkPreview, ChatPass, Event, FollowLink, ForkPreview, Open
 from . import passes, starter
 from .administration import Administration
 from .follow_links import follow_link
-from .passes import Names
 from .plans import YAML, Plan, YamlPlan, document, read_yaml
 from .streams import Progress, stream
 from .text import Delta, Message

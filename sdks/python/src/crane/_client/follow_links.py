@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 import crane
 
-from .._http.connection import path
+from .._http.endpoint import path
 from .._http.transport import Transport
 from .._serialization.values import Duration, duration, encode, present
 

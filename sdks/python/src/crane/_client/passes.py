@@ -1,31 +1,14 @@
 """Chat passes, for clients and for workflows."""
 
-from collections.abc import Callable, Iterable, Mapping
-from typing import Any
+from collections.abc import Mapping
 
 import crane
 
-from .._engine.options import form_of
+from .._engine.options import Names, names
 from .._http.transport import Transport
 from .._model_proxy.unrecorded_io import outside_of_steps
 from .._serialization.values import Duration, duration, encode, present
 from . import starter
-
-Names = Iterable[str | Callable[..., Any]]
-"""Steps, tools and workflows, or their names."""
-
-
-def names(given: Any, what: str) -> list[str] | None:
-    """The names by which the node knows these calls. `what` says which option has them."""
-    if given is None:
-        return None
-    found: list[str] = []
-    for one in [given] if isinstance(given, str) or not hasattr(given, "__iter__") else given:
-        form = form_of(one)
-        if not form and not isinstance(one, str):
-            raise TypeError(f"invalid entry {one!r} in {what}; use a step, a tool or a workflow of Crane, or its name")
-        found.append((form.name or form.target) if form else one)
-    return found
 
 
 def request(

@@ -4,10 +4,11 @@ from collections.abc import Awaitable, Callable
 from typing import Any, Literal, get_args
 
 from .._engine import calls, pool_jobs
+from .._engine.call import Call
 from .._engine.identity import canonical, digest
 from .._engine.options import Form
 from .._engine.recorded_outputs import Returns
-from .._engine.scope import Call, Scope, current
+from .._engine.scope import Scope, current
 from .._serialization.values import encode
 
 _Read = Literal["get_run", "result_run", "get_thread", "list_turns"]

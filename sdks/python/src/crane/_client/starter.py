@@ -9,7 +9,7 @@ from pydantic_core import from_json
 
 from .._engine.scope import current
 from .._errors import ApiError
-from .._http.connection import path
+from .._http.endpoint import path
 from .._http.transport import Transport
 
 Labels = Mapping[str, str]

@@ -8,7 +8,7 @@ from pydantic import BaseModel
 
 import crane
 
-from .._http.connection import path
+from .._http.endpoint import path
 from .._http.transport import Transport
 from .text import Delta, fresh
 

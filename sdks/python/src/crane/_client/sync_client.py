@@ -4,7 +4,8 @@ import functools
 from collections.abc import Awaitable, Callable, Generator, Mapping
 from typing import Any, Concatenate, ParamSpec, TypeVar
 
-from .._http.channel import BlockingChannel, finish, iterate
+from .._http.channel import BlockingChannel
+from .._support.blocking import finish, iterate
 from .._workflow.files import File
 from ..models import Event
 from .client import Client as _AsyncClient

@@ -11,10 +11,10 @@ import crane
 
 from .._engine.identity import digest
 from .._engine.scope import current
-from .._http.channel import finish
-from .._http.connection import path
+from .._http.endpoint import path
 from .._http.transport import Repeat, Transport
 from .._serialization.values import encode, present
+from .._support.blocking import finish
 from . import recorded_requests, starter
 
 _PAGE = 100

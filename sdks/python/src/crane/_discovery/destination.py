@@ -6,7 +6,7 @@ import uuid
 from typing import TYPE_CHECKING
 
 from .._http.channel import AsyncChannel, BlockingChannel
-from .._http.connection import endpoints
+from .._http.endpoint import endpoints
 from .._http.token_file import Token, default_token
 from .._http.transport import Transport
 from .._protocol import replay_worker

@@ -14,7 +14,7 @@ from datetime import datetime, timezone
 from pathlib import Path
 
 from .._errors import Error, embedded_urls
-from .._http import connection
+from .._http.endpoint import Embedded
 from .binary import binary
 
 _CLOSING_SECONDS = 10
@@ -131,7 +131,7 @@ def attach(directory: Path | None) -> Attachment:
     with _lock:
         if directory not in _attachments:
             node = _attachments[directory] = Attachment(directory)
-            connection.Embedded.node = connection.Embedded.node or (node.server, node.token)
+            Embedded.node = Embedded.node or (node.server, node.token)
             embedded_urls.add(node.server)
             print(f"crane: the console is at {node.console}", file=sys.stderr, flush=True)
         return _attachments[directory]

@@ -11,7 +11,7 @@ from .outbox import Entry
 from .warnings import warn
 
 if TYPE_CHECKING:
-    from .host import Execution
+    from .execution import Execution
 
 
 def apply(execution: "Execution", entry: Entry, answer: dict[str, Any]) -> None:

@@ -3,8 +3,8 @@
 from typing import TYPE_CHECKING
 
 from .._serialization.values import encode
+from .call import Call
 from .order import Arrival, Order
-from .scope import Call
 
 if TYPE_CHECKING:
     from .attempt import Attempt

@@ -19,10 +19,11 @@ from pydantic_core import from_json, to_json
 from .._protocol.late_results import Completed
 from .._serialization.values import encode
 from . import arrivals, origins
+from .call import Call
 from .order import Arrival, Order, value_id
 from .outbox import Entry, Outbox, Result
 from .record import RULES, Item, Record
-from .scope import Abandoned, Call, Scope
+from .scope import Abandoned, Scope
 from .traffic import Traffic
 from .turn import State
 

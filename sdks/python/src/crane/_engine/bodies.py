@@ -10,10 +10,10 @@ from typing import Any, cast
 from pydantic_core import from_json
 
 from .._errors import Error, Transient
-from .._http.connection import path
-from .._patches.isolation import is_in_tool
+from .._http.endpoint import path
 from .._protocol import verdicts
 from .._protocol.ledger import UNKNOWN
+from .._protocol.tool_context import is_in_tool
 from .._protocol.traces import trace
 from .._serialization import frameworks, numbers
 from .._serialization.outputs import Unwritable
@@ -21,10 +21,11 @@ from .._serialization.shapes import dotted
 from .._serialization.values import encode, encode_plain
 from . import around, recorded_errors
 from .attempt import Attempt
+from .call import Call
 from .changes import check_variables
 from .identity import refuse_coroutine
 from .recorded_outputs import Unfit
-from .scope import Abandoned, Call, Scope, current, running_loop
+from .scope import Abandoned, Scope, current, running_loop
 from .warnings import warn
 
 log = logging.getLogger("crane")

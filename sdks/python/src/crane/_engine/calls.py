@@ -12,10 +12,11 @@ from .._serialization.frameworks import context_member, renew_interrupt
 from .._serialization.shapes import dotted
 from .._support import frames
 from . import bodies, recorded_errors, unawaited
+from .call import Call
 from .identity import Parameters, digest
 from .options import Form
 from .recorded_outputs import Returns
-from .scope import Abandoned, Call, Scope, running_loop
+from .scope import Abandoned, Scope, running_loop
 from .warnings import misused, warn
 
 _NO_ARGUMENTS: Mapping[str, Any] = {}

@@ -17,9 +17,10 @@ from .._serialization import frameworks
 from .._serialization.plain import Snapshot
 from .._serialization.values import encode_plain
 from .._support import frames
+from .call import Call
 from .given import Given
 from .identity import Parameters, Unlisted
-from .scope import Call, Scope
+from .scope import Scope
 from .warnings import warn
 
 _is_users: dict[contextvars.ContextVar[Any], bool] = {}

@@ -12,7 +12,8 @@ from typing import TYPE_CHECKING, Any
 from pydantic_core import from_json
 
 from .._errors import ApiError, Error, Unreachable
-from .._http.connection import Connection, Endpoint
+from .._http.connection import Connection
+from .._http.endpoint import Endpoint
 from .._http.nodes import Nodes
 from .._http.outages import is_foreign, is_outage
 from .._serialization.values import encode

@@ -14,8 +14,8 @@ from .._errors import Permanent
 from .._mutations.copies import Copies, Held
 from .._serialization import frameworks
 from .._serialization.plain import Snapshot
+from .call import Call
 from .identity import Parameters
-from .scope import Call
 from .warnings import warn
 
 

@@ -19,15 +19,17 @@ from .._support.thread_pool import Threads
 from . import bodies, pool_jobs, stays, timers, unawaited, upkeep
 from .around import Around
 from .attempt import Attempt
+from .call import Call
 from .entry_sender import Link
+from .execution import Execution
 from .idle import Turns
 from .overdue import Overdue
-from .scope import Call, Scope, hosts, running_loop
-from .stays import Limits, Stay
+from .scope import Scope, hosts, running_loop
+from .stays import Limits
 from .warnings import Shown
 
 if TYPE_CHECKING:
-    from .._worker.workflow import Definition
+    from .._workflow.definition import Definition
 
 log = logging.getLogger("crane")
 
@@ -68,42 +70,6 @@ class Hosting:
     """Returns the worker's present setting."""
     burst: Callable[[], Future[None] | None] = lambda: None
     """In tests, returns what the turns of threads have to wait for before they begin."""
-
-
-class Execution:
-    """The task of a workflow, with its current attempt and what the clock remembers about that."""
-
-    def __init__(self, host: "Host", task: dict[str, Any]) -> None:
-        self.attempt = Attempt(host, task)
-        self.has_begun = False
-        self.pages: list[dict[str, Any]] = []
-        """Answers that are held back until the record is complete."""
-        self.replayed_ends = 0
-        self.activity: object = None
-        self.quiet_since = self.doubted_since = 0.0
-        self.doubted: object = None
-        self.lingering = -1
-        self.stay: Stay | None = None
-        """Set once it has been decided how long the function stays for its present wait."""
-
-    def read(self) -> None:
-        """Asks for what is new in the record."""
-        self.attempt.outbox.wants_news = True
-        self.attempt.push()
-
-    def begin(self) -> None:
-        """Runs the function from the top."""
-        self.has_begun = True
-        self.attempt.open_record()
-        bodies.begin(self.attempt)
-
-    def restart(self) -> None:
-        """Abandons the attempt, and begins another when the whole record has been read."""
-        old = self.attempt
-        old.abandon()
-        self.attempt = Attempt(old.host, old.task, old.outbox.n)
-        self.has_begun, self.pages = False, []
-        self.read()
 
 
 class Host:

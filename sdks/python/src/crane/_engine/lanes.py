@@ -7,7 +7,8 @@ else happens closes it, and the link's threads repeat its entries. Callers hold 
 import select
 import socket
 
-from .._http.connection import PIECE_BYTES, Endpoint
+from .._http.connection import PIECE_BYTES
+from .._http.endpoint import Endpoint
 from .._http.response import Response, whole_body
 from .attempt import Attempt
 from .outbox import Entry

@@ -21,9 +21,9 @@ from .._serialization.plain import is_built_in, round_trip
 from .._serialization.shapes import Path, dotted
 from .._serialization.values import MASK, encode, encode_plain, parts
 from .._support.callables import Described
+from .call import Call
 from .identity import EXACT, canonical
 from .recorded_outputs import Returns, Unfit, not_plain, output_of
-from .scope import Call
 from .warnings import warn
 
 # An output that no annotation describes is packed.

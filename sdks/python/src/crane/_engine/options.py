@@ -1,7 +1,7 @@
 """The options of calls, and the `Form` that all calls of one target with the same options share."""
 
 import math
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import TYPE_CHECKING, Any, Literal, TypedDict, cast
 
 from .._protocol import replay_worker
@@ -12,6 +12,8 @@ if TYPE_CHECKING:
 
 Kind = Literal["step", "tool", "workflow", "plan", "wait"]
 IfChanged = Literal["hold", "repeat", "keep"]
+Names = Iterable[str | Callable[..., Any]]
+"""Steps, tools and workflows, or their names."""
 
 
 class Retry(TypedDict, total=False):
@@ -207,3 +209,16 @@ def _written(options: dict[str, Any], what: str) -> dict[str, Any]:
 def with_durations(members: Mapping[str, Any], *names: str) -> dict[str, Any]:
     """Copies a mapping, with these members in the form of the API."""
     return {name: duration(value) if name in names else value for name, value in members.items()}
+
+
+def names(given: Any, what: str) -> list[str] | None:
+    """The names by which the node knows these calls. `what` says which option has them."""
+    if given is None:
+        return None
+    found: list[str] = []
+    for one in [given] if isinstance(given, str) or not hasattr(given, "__iter__") else given:
+        form = form_of(one)
+        if not form and not isinstance(one, str):
+            raise TypeError(f"invalid entry {one!r} in {what}; use a step, a tool or a workflow of Crane, or its name")
+        found.append((form.name or form.target) if form else one)
+    return found

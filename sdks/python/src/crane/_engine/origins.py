@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 from .._serialization.values import encode
 from .._support.stored_names import stored_module
-from .scope import Call
+from .call import Call
 from .warnings import warn
 
 if TYPE_CHECKING:

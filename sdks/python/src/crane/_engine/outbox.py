@@ -6,10 +6,10 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import Any
 
-from .._http.connection import Endpoint
+from .._http.endpoint import Endpoint
 from .._serialization.values import encode, encode_plain
+from .call import Call
 from .record import Record
-from .scope import Call
 from .warnings import Unsent
 
 ENTRY_BYTES = 900_000

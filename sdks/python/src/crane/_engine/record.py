@@ -4,7 +4,7 @@ from collections import deque
 from collections.abc import Iterator
 from typing import Any
 
-from .scope import Call
+from .call import Call
 
 Item = dict[str, Any]
 _Place = tuple[str | None, str, str | None]

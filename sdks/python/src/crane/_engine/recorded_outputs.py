@@ -17,7 +17,7 @@ from .._serialization.values import encode, encode_plain
 from .identity import refuse_coroutine
 
 if TYPE_CHECKING:
-    from .scope import Call
+    from .call import Call
 
 _SCALARS = frozenset({str, bool, type(None)})
 _BY_SCHEMA: dict[str, tuple[type]] = {"str": (str,), "int": (int,), "bool": (bool,), "none": (type(None),)}

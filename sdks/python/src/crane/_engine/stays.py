@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from .attempt import Attempt
-    from .host import Execution
+    from .execution import Execution
 
 # What a replay takes, in seconds. Each request to a model repeats the conversation, which its client has to write.
 _CALL, _RESULT_BYTE, _REQUEST, _REQUEST_BYTE = 50e-6, 5e-9, 2e-3, 30e-9

@@ -11,7 +11,7 @@ from concurrent.futures import Future
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Literal
 
-from .._http.connection import path
+from .._http.endpoint import path
 from . import arrivals
 from .scope import Scope
 

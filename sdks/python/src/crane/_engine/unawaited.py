@@ -11,7 +11,8 @@ from types import CodeType, FrameType
 from typing import Any
 
 from .._support import frames
-from .scope import Call, Scope, current, running_loop
+from .call import Call
+from .scope import Scope, current, running_loop
 from .warnings import warn
 
 watched: set[CodeType] = set()

@@ -9,12 +9,13 @@ from typing import TYPE_CHECKING
 from .._protocol.traces import trace
 from . import arrivals, stays, timers
 from .attempt import Attempt
-from .scope import Call, Scope
+from .call import Call
+from .scope import Scope
 from .traffic import Traffic
 from .warnings import warn
 
 if TYPE_CHECKING:
-    from .host import Execution
+    from .execution import Execution
 
 GUARD_SECONDS = 1.0
 WAITS_SECONDS = 5.0

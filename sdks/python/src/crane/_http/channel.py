@@ -8,13 +8,14 @@ import asyncio
 import math
 import os
 import time
-from collections.abc import AsyncGenerator, Awaitable, Generator
+from collections.abc import Awaitable
 from contextlib import suppress
 from contextvars import Context
 from typing import Protocol, TypeVar
 
 from .._errors import Unreachable
-from .connection import CONNECT_SECONDS, PIECE_BYTES, Connection, Endpoint
+from .connection import CONNECT_SECONDS, PIECE_BYTES, Connection
+from .endpoint import Endpoint
 from .response import Response
 
 T = TypeVar("T")
@@ -70,26 +71,6 @@ class BlockingChannel(Channel):
     @staticmethod
     async def sleep(seconds: float) -> None:
         time.sleep(seconds)
-
-
-def finish(operation: Awaitable[T]) -> T:
-    """Runs a coroutine that uses only blocking channels."""
-    try:
-        next(operation.__await__())
-    except StopIteration as end:
-        return end.value
-    raise AssertionError("a blocking channel never suspends")
-
-
-def iterate(items: AsyncGenerator[T, None]) -> Generator[T, None, None]:
-    """Yields the items of a generator that uses only blocking channels."""
-    try:
-        while True:
-            yield finish(anext(items))
-    except StopAsyncIteration:
-        return
-    finally:
-        finish(items.aclose())
 
 
 class AsyncChannel(Channel):

@@ -12,7 +12,8 @@ from contextvars import Context
 from dataclasses import dataclass
 
 from .._protocol.ledger import Batch
-from .connection import PIECE_BYTES, Endpoint
+from .connection import PIECE_BYTES
+from .endpoint import Endpoint
 from .response import whole_body
 
 

@@ -8,9 +8,11 @@ from collections.abc import Callable, Mapping
 from contextlib import closing, suppress
 
 from .._errors import Error, is_retryable
+from .caller import Caller, caller
 from .channel import AsyncChannel, BlockingChannel, Channel
-from .connection import Connection, Endpoint, backoff
-from .outages import Caller, caller, is_outage, recognized
+from .connection import Connection, backoff
+from .endpoint import Endpoint
+from .outages import is_outage, recognized
 from .transport import Transport
 
 log = logging.getLogger("crane")

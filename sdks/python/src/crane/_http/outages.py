@@ -1,17 +1,13 @@
 """Tells Crane's answers from those of whatever stands in front of it. To a worker, the others are an outage."""
 
 import re
-from collections.abc import Callable
 from contextlib import suppress
-from contextvars import ContextVar
-from dataclasses import dataclass
-from typing import Any, Protocol, cast
+from typing import Any, cast
 
 from pydantic_core import from_json
 
-from .._engine.scope import current
 from .._errors import ApiError, Error, Unreachable, is_retryable
-from .connection import Endpoint
+from .endpoint import Endpoint
 from .response import Response
 
 # No usual proxy refuses a smaller request for its size.
@@ -27,7 +23,6 @@ _MEMBERS = {
     "run_id": re.compile(r"POST /runs(/.+/signals/.+)?|(GET|DELETE) /runs/[^/]+"),
 }
 """A member that all releases have in their answer to these requests."""
-_KEYLESS_CALLS = ("cancel_run", "stop_thread", "set_thread_state")
 
 
 def is_foreign(error: Error) -> bool:
@@ -71,37 +66,3 @@ def recognized(node: Endpoint, method: str, path: str, response: Response, body:
 def unrecognized(node: Endpoint, status: int) -> Unreachable:
     """The error for a success that is not Crane's."""
     return Unreachable(node.route, ValueError(f"the response with status {status} is not Crane's"))
-
-
-class _Nodes(Protocol):
-    current: Endpoint
-
-    def is_for(self, url: str) -> bool: ...
-
-
-@dataclass(frozen=True, slots=True)
-class Caller:
-    """The code of a task. Its requests to the worker's server outlast an outage, until the task `is_over`."""
-
-    nodes: _Nodes
-    is_over: Callable[[], bool]
-    may_repeat: bool = False
-    """Whether a replay would repeat its request anyway."""
-
-    def outlasts(self, error: Error, sent_bytes: int = 0) -> bool:
-        """Whether it waits for the end of this failure. It does not for Crane's own refusals, such as a quota's."""
-        is_refusal = isinstance(error, ApiError) and error.error_type != "http_error" and error.status != 503
-        return is_outage(error, sent_bytes) and not (is_refusal or self.is_over())
-
-
-tool_caller = ContextVar[Caller | None]("crane_tool_caller", default=None)
-"""Set in a call of a tool."""
-
-
-def caller() -> Caller | None:
-    """The task that the calling code belongs to."""
-    if not (scope := current.get()):
-        return tool_caller.get()
-    form = scope.call.form if scope.call else None
-    may_repeat = form is not None and form.target in _KEYLESS_CALLS and not form.is_once
-    return Caller(scope.attempt.host.nodes, lambda: scope.is_closed, may_repeat)

@@ -16,7 +16,8 @@ from urllib.parse import urlencode
 
 from .._errors import Error, is_retryable
 from .._serialization.values import present
-from .connection import Endpoint, backoff, path
+from .connection import backoff
+from .endpoint import Endpoint, path
 from .nodes import Nodes
 from .outages import recognized, unrecognized
 from .transport import Incoming, Transport

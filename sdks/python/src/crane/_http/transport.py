@@ -7,9 +7,11 @@ from contextlib import suppress
 from typing import Literal
 
 from .._errors import ApiError, Error, StaleToken, Unreachable, is_retryable
+from .caller import Caller, caller
 from .channel import Channel
-from .connection import Endpoint, backoff
-from .outages import Caller, caller, is_foreign, recognized
+from .connection import backoff
+from .endpoint import Endpoint
+from .outages import is_foreign, recognized
 from .response import Response
 
 # The server may take 60 s for a request, and 60 s more for its `wait`.

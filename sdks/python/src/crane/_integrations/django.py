@@ -13,7 +13,7 @@ from contextlib import contextmanager, suppress
 from typing import Any
 
 from .._engine.scope import current, running_loop
-from .._patches.isolation import is_in_tool
+from .._protocol.tool_context import is_in_tool
 
 _MOST_YOUNG = 12
 _YOUNG_SECONDS = 2.0

@@ -10,10 +10,11 @@ from typing import Any
 from pydantic_core import from_json
 
 from .._engine import calls, pool_jobs
+from .._engine.call import Call
 from .._engine.identity import canonical, digest
 from .._engine.options import Form
 from .._engine.recorded_outputs import Returns
-from .._engine.scope import Call, Scope, current
+from .._engine.scope import Scope, current
 from .._errors import OutcomeUnknown, Permanent
 from .._protocol import replay_worker
 from .._serialization.values import encode

@@ -16,12 +16,11 @@ import functools
 from typing import Literal
 
 from .._engine import pool_jobs
-from .._engine.scope import Abandoned
+from .._engine.scope import Abandoned, running_scope
 from .._engine.traffic import Traffic
 from .._integrations import aiohttp, dspy, langgraph, mcp, openai_agents
 from .._patches import imports
 from .._support.redaction import hide_in_logs
-from .._workflow.flow_base import running_scope
 from . import routes, routing, unrecorded_io
 
 _ROOTS = {"openai": "/openai/v1", "openai-responses": "/openai/v1", "anthropic": "/anthropic", "gemini": "/gemini"}

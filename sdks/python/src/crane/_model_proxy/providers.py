@@ -12,8 +12,8 @@ from pydantic_core import from_json
 from .._engine.host import Host
 from .._engine.scope import Scope
 from .._errors import Error
-from .._http.channel import finish
 from .._http.transport import Transport
+from .._support.blocking import finish
 
 Provider = dict[str, Any]
 

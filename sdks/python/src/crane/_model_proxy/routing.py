@@ -11,8 +11,8 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from .._engine.scope import Scope, current
-from .._http.channel import finish
 from .._patches.imports import replace
+from .._support.blocking import finish
 from . import routes, unrecorded_io
 from .relay import Relay
 

@@ -20,10 +20,8 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, cast
 
-from pydantic import BaseModel
-
 from .._serialization.frameworks import Keyed
-from .._serialization.packing import unpack
+from .._serialization.packing import put, unpack
 from .._serialization.values import encode_plain
 from .snapshots import Change, Comparison, Keys
 
@@ -103,20 +101,6 @@ def _get(holder: Any, key: Any) -> Any:
     if isinstance(holder, Keyed):
         return holder.get(key)
     return cast(Any, holder)[key] if isinstance(holder, dict | list | tuple | deque) else getattr(holder, key)
-
-
-def put(holder: Any, key: Any, value: object) -> None:
-    """Assigns an item or an attribute, without validation."""
-    if isinstance(holder, Keyed):
-        holder.put(key, value)
-    elif isinstance(holder, dict | list | deque):
-        cast(Any, holder)[key] = value
-    elif isinstance(holder, BaseModel):
-        is_extra = key not in type(holder).model_fields and holder.model_extra is not None
-        cast(dict[str, Any], holder.model_extra if is_extra else vars(holder))[key] = value
-        holder.model_fields_set.add(key)
-    else:
-        object.__setattr__(holder, key, value)
 
 
 def remove(holder: Any, key: Any) -> None:

@@ -8,10 +8,10 @@ from typing import Any, cast
 
 from pydantic import BaseModel
 
-from .._serialization.packing import fields
+from .._serialization.packing import fields, put
 from .._serialization.plain import Snapshot
 from .._serialization.values import parts
-from .assignments import put, remove
+from .assignments import remove
 from .snapshots import LEAVES
 
 _ABSENT: Any = object()

@@ -1,7 +1,6 @@
 """Keeps the child processes and the tasks of a tool from ending its worker."""
 
 import asyncio
-import contextvars
 import functools
 import os
 import signal
@@ -10,8 +9,7 @@ from collections.abc import Coroutine, Generator
 from contextlib import contextmanager
 from typing import Any
 
-is_in_tool = contextvars.ContextVar("is_in_tool", default=False)
-"""True in a call of a tool, and in all tasks that it starts."""
+from .._protocol.tool_context import is_in_tool
 
 _serving: set[object] = set()
 _forking = threading.local()

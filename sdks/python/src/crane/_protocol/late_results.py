@@ -10,7 +10,8 @@ from dataclasses import dataclass
 from pydantic_core import from_json
 
 from .._errors import ApiError, Error
-from .._http.connection import Endpoint, backoff, path
+from .._http.connection import backoff
+from .._http.endpoint import Endpoint, path
 from .._http.nodes import Nodes, send
 from .._http.outages import is_outage
 from .._serialization.values import encode, present

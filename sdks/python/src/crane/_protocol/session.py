@@ -19,8 +19,9 @@ from typing import Any, Protocol
 from pydantic_core import from_json
 
 from .._errors import ApiError, Error
-from .._http.connection import Connection, Endpoint
+from .._http.connection import Connection
 from .._http.direct import Loan, Question
+from .._http.endpoint import Endpoint
 from .._http.nodes import Nodes
 from .._http.outages import is_foreign, is_outage, recognized
 from .._serialization.values import encode

@@ -1,5 +1,6 @@
 """What a tool knows about the attempt that it executes."""
 
+import contextvars
 import logging
 import threading
 import time
@@ -8,6 +9,9 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
 from .traces import Keeper, new_lines
+
+is_in_tool = contextvars.ContextVar("is_in_tool", default=False)
+"""True in a call of a tool, and in all tasks that it starts."""
 
 # One for all contexts: cancellations are rare, and an event for each task costs more than a quick tool.
 _cancellations = threading.Condition()

@@ -8,7 +8,7 @@ from typing import Annotated, Any, cast, get_args, get_origin
 
 from pydantic import BaseModel
 
-from .._http.channel import finish
+from .._support.blocking import finish
 
 _PACKAGES = (
     "agents.",

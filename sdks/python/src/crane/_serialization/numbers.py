@@ -6,8 +6,7 @@ from typing import Any, cast
 
 from pydantic_core import from_json
 
-from .._mutations.assignments import put
-from .packing import INTEGERS, fields
+from .packing import INTEGERS, fields, put
 from .plain import may_have_long_integer
 from .shapes import Path
 from .values import encode_plain, parts

@@ -75,6 +75,20 @@ def fields(value: object) -> dict[str, Any] | None:
     return frameworks.attributes(value) if is_dataclass or frameworks.is_value_class(type(value)) else None
 
 
+def put(holder: Any, key: Any, value: object) -> None:
+    """Assigns an item or an attribute, without validation."""
+    if isinstance(holder, frameworks.Keyed):
+        holder.put(key, value)
+    elif isinstance(holder, dict | list | deque):
+        cast(Any, holder)[key] = value
+    elif isinstance(holder, BaseModel):
+        is_extra = key not in type(holder).model_fields and holder.model_extra is not None
+        cast(dict[str, Any], holder.model_extra if is_extra else vars(holder))[key] = value
+        holder.model_fields_set.add(key)
+    else:
+        object.__setattr__(holder, key, value)
+
+
 def _content(cls: Any, value: Any, path: Path, keeps: Keeps | None) -> Any:
     if cls in (int, float):
         return repr(value)

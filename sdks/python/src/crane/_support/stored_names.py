@@ -43,7 +43,7 @@ _STORED = {f"{PACKAGE}.{home}": f"{PACKAGE}.{stored}" for home, (stored, _) in _
 
 def stored_module(named: Any) -> str:
     """The module that a record names for a class or a function."""
-    return _STORED.get(named.__module__, named.__module__)
+    return _STORED.get(named.__module__) or named.__module__
 
 
 def register() -> None:

@@ -19,12 +19,12 @@ from .._engine.identity import digest
 from .._engine.lenient_outputs import Lenient
 from .._engine.recorded_errors import hide_frames
 from .._engine.recorded_outputs import Returns
+from .._engine.scope import running_scope
 from .._errors import ApiError
-from .._http.channel import finish, iterate
-from .._http.connection import path
+from .._http.endpoint import path
 from .._http.transport import Transport
 from .._serialization.values import Duration, encode, present
-from .._workflow.flow_base import running_scope
+from .._support.blocking import finish, iterate
 from .run_result import Outcome
 from .service import Service, service_of
 from .serving import serving, serving_async

@@ -11,14 +11,14 @@ from .._discovery.destination import Place
 from .._engine import recorded_errors
 from .._engine.recorded_outputs import Unfit
 from .._errors import CallFailed
-from .._http.connection import path
+from .._http.endpoint import path
 from .._http.transport import Transport
 from .._serialization.values import duration, encode
 from .service import Service
 from .terminal import Prompts, explain_failure
 
 if TYPE_CHECKING:
-    from .workflow import Definition
+    from .._workflow.definition import Definition
 
 _LAST_EVENTS = (b"run_completed", b"run_failed", b"run_cancelled")
 _ERROR_EVENTS = (b"step_started", b"error_raised", b"step_failed")

@@ -19,17 +19,16 @@ from .._engine import around, recorded_errors
 from .._engine.around import Around
 from .._engine.host import Host, Hosting
 from .._errors import Error
-from .._http.connection import path
+from .._http.caller import Caller, tool_caller
+from .._http.endpoint import path
 from .._http.nodes import Nodes
-from .._http.outages import Caller, tool_caller
 from .._http.transfers import tool_task
-from .._patches.isolation import is_in_tool
 from .._protocol import replay_worker, verdicts
 from .._protocol.late_results import Completed, Late
 from .._protocol.ledger import INLINE_BYTES, Ledger, invalid_output, success
 from .._protocol.session import Session
 from .._protocol.text_sender import Text, Texts
-from .._protocol.tool_context import Context
+from .._protocol.tool_context import Context, is_in_tool
 from .._protocol.traces import trace
 from .._serialization import losses
 from .._serialization.outputs import Unwritable

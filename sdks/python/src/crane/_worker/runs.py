@@ -22,12 +22,12 @@ from .._engine.identity import digest
 from .._engine.options import with_durations
 from .._engine.scope import Abandoned, current, running_loop
 from .._errors import ApiError, Error
-from .._http.channel import finish
-from .._http.connection import path
+from .._http.endpoint import path
 from .._http.transfers import by_content
 from .._http.transport import Transport
 from .._protocol import replay_worker
 from .._serialization.values import duration, encode, present, start_time
+from .._support.blocking import finish
 from .._workflow.remote import only_started
 from . import child, unserved
 from .run_handles import RunHandle, SyncRunHandle
@@ -37,8 +37,8 @@ from .serving import serving, serving_async
 from .terminal import mention_open_runs, say
 
 if TYPE_CHECKING:
+    from .._workflow.definition import Definition
     from .worker import Worker
-    from .workflow import Definition
 
 T = TypeVar("T")
 

@@ -26,14 +26,14 @@ from .._engine.host import Hosting
 from .._engine.stays import Limits
 from .._engine.warnings import ReplayWarning, Shown
 from .._errors import ApiError, Error
-from .._http.channel import finish
-from .._http.connection import endpoints, path
+from .._http.endpoint import endpoints, path
 from .._http.nodes import Nodes
 from .._model_proxy.addresses import watch
 from .._patches.isolation import isolated
 from .._protocol import replay_worker
 from .._protocol.ledger import Ledger
 from .._serialization.values import encode, present
+from .._support.blocking import finish
 from .._support.thread_pool import Threads
 from . import unserved
 from .runner import Runner

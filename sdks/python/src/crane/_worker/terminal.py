@@ -16,7 +16,7 @@ from pydantic_core import from_json
 
 from .._discovery.destination import Place
 from .._errors import ApiError, CallFailed, Error
-from .._http.connection import path
+from .._http.endpoint import path
 from .._http.transport import Transport
 from .._serialization.values import encode
 from .service import Service

@@ -15,7 +15,7 @@ from pydantic_core import from_json
 
 from .._discovery.destination import Place
 from .._errors import Error
-from .._http.channel import finish
+from .._support.blocking import finish
 
 if TYPE_CHECKING:
     from .worker import Worker

@@ -21,13 +21,14 @@ from .._engine.around import Around
 from .._engine.options import check
 from .._serialization.values import Duration, duration, encode, seconds
 from .._workflow import flow, sync_flow
+from .._workflow.definition import Definition, WorkflowSettings
 from .._workflow.tool import Tool
 from . import child
 from .code_version import CodeVersion
 from .processes import supervise
 from .service import Service, renew, request_stop, stop_at_signals
 from .serving import used_loop
-from .workflow import Decorator, Definition, Workflow, WorkflowSettings
+from .workflow import Decorator, Workflow
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack

@@ -15,10 +15,10 @@ from .._discovery.destination import Place, place_of
 from .._discovery.workers import workers
 from .._engine.scope import current
 from .._http import transfers
-from .._http.channel import finish, iterate
 from .._http.transfers import Source
 from .._http.transport import Transport
 from .._serialization.values import present
+from .._support.blocking import finish, iterate
 from .._worker.service import service_of
 from .step import step
 

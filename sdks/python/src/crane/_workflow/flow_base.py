@@ -10,8 +10,9 @@ from uuid import UUID, uuid4
 from pydantic import BaseModel
 
 from .._engine.attempt import Attempt
+from .._engine.call import Call
 from .._engine.identity import Unlisted, digest
-from .._engine.scope import Call, Scope, current
+from .._engine.scope import Scope, current, running_scope
 from .._engine.turn import Interrupted, ThreadName, state_of
 from .._protocol.text_sender import Text
 from .._protocol.traces import Keeper, new_lines
@@ -177,13 +178,3 @@ class _Logger(logging.LoggerAdapter):  # pyright: ignore[reportMissingTypeArgume
 def running_attempt() -> Attempt:
     """The attempt that the calling code belongs to."""
     return running_scope("crane.current()").attempt
-
-
-def running_scope(caller: str) -> Scope:
-    """The scope of the calling code. `caller` names the function that needs one."""
-    if scope := current.get():
-        return scope
-    raise RuntimeError(
-        f"{caller} is called outside of a workflow; start one with its `run` or `start`. A thread gets the "
-        "workflow's context from asyncio.to_thread or contextvars.copy_context().run"
-    )

@@ -5,9 +5,10 @@ from typing import TYPE_CHECKING, Any, Literal, TypedDict, cast
 
 from pydantic_core import from_json
 
+from .._engine.call import Call
 from .._engine.options import RemoteOptions, check, with_durations
 from .._engine.recorded_outputs import Returns, output_of
-from .._engine.scope import Call, Scope
+from .._engine.scope import Scope
 from .._engine.turn import ThreadName, state_of
 from .._serialization.values import present
 from .remote import named, only_started

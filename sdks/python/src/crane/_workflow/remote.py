@@ -6,12 +6,13 @@ from typing import TYPE_CHECKING, Any
 from pydantic_core import from_json
 
 from .._engine import calls
+from .._engine.call import Call
 from .._engine.identity import Unlisted, canonical, digest
 from .._engine.lenient_outputs import Lenient
 from .._engine.options import CallOptions, Form, Kind, check
 from .._engine.recorded_errors import without_retry
 from .._engine.recorded_outputs import typed
-from .._engine.scope import Call, Scope
+from .._engine.scope import Scope
 from .._engine.warnings import misused
 from .._protocol.tool_context import Context
 from .._serialization.values import encode

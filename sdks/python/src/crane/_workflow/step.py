@@ -10,12 +10,13 @@ from types import MethodType
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Protocol, TypeVar, cast, overload
 
 from .._engine import calls, lenient_outputs, pool_jobs, unawaited
+from .._engine.call import Call
 from .._engine.changes import Watch
 from .._engine.identity import Parameters, digest
 from .._engine.options import Form, StepOptions, StepSettings, check
 from .._engine.origins import Origin
 from .._engine.recorded_outputs import Returns
-from .._engine.scope import Call, Scope, current, hosts
+from .._engine.scope import Scope, current, hosts
 from .._engine.warnings import is_misuse, misused
 from .._mutations.snapshots import LEAVES
 from .._protocol import replay_worker

@@ -5,8 +5,8 @@ from datetime import datetime
 from typing import TYPE_CHECKING, Any, Generic, ParamSpec, TypeVar, overload
 
 from .._engine import calls
+from .._engine.call import Call
 from .._engine.options import CallOptions
-from .._engine.scope import Call
 from .._serialization.values import Approvers, Duration
 from . import flow
 from .flow import Files, Input, Later

@@ -7,10 +7,11 @@ from typing import Any, cast
 from pydantic import BaseModel
 from pydantic_core import from_json
 
+from .._engine.call import Call
 from .._engine.identity import canonical, digest
 from .._engine.options import Form, checked_approvers
 from .._engine.recorded_outputs import Returns, output_of, typed
-from .._engine.scope import Call, Scope
+from .._engine.scope import Scope
 from .._engine.turn import state_of
 from .._serialization.values import Approvers, Duration, duration, encode, present, seconds
 
