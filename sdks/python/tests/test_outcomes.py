@@ -84,7 +84,7 @@ def test_falls_back_for_a_node_that_refuses_the_parameters(monkeypatch: pytest.M
         return await request(self, method, path, *args, **options)
 
     monkeypatch.setattr(Transport, "request", older)
-    monkeypatch.setattr(flow._launch.place().blocking, "_refused", {})
+    monkeypatch.setattr(flow._launch.destination().blocking, "_refused", {})
     assert flow.run("small") == flow.start("small").result() == 1
     assert len(flow.start("large").result()) == 10
     failed = flow.start("error")

@@ -18,7 +18,7 @@ from crane._engine.recorded_outputs import not_plain
 from crane._mutations import snapshots
 from crane._mutations.copies import Copies, Held
 from crane._serialization import numbers
-from crane._serialization.plain import Snapshot, round_trip
+from crane._serialization.plain import PlainSnapshot, round_trip
 from crane._serialization.values import encode, encode_plain
 
 pytestmark = pytest.mark.interpreter
@@ -126,8 +126,8 @@ def disturb(dice: random.Random, containers: list[Any]) -> None:
         dice.choice(changes)()
 
 
-def changes_since(shot: Any, seen: dict[int, object]) -> Any:
-    comparison = snapshots.Comparison({("x",): shot}, seen, ())
+def changes_since(snapshot: Any, seen: dict[int, object]) -> Any:
+    comparison = snapshots.Comparison({("x",): snapshot}, seen, ())
     comparison.compare()
     return repr((comparison.changes, comparison.lost))
 
@@ -137,13 +137,13 @@ def test_snapshot_shows_the_same_changes_as_shots_and_held_arguments():
     for _ in range(1000):
         value = drawn(dice, 0)
         before, seen, later = repr(value), {}, {}
-        shot, snapshot = snapshots.shoot(value, seen), Snapshot.of([value])
+        snapshot, snapshot = snapshots.take_snapshot(value, seen), PlainSnapshot.of([value])
         short, long = Held({"x": value}, ()), Held({"x": value}, ["x.ignored"])
         assert snapshot and snapshot.is_current() and snapshot.containers.keys() == seen.keys()
         for _ in range(dice.randrange(3)):
             disturb(dice, [*snapshot.containers.values()])
-        changes = changes_since(shot, seen)
-        assert changes == changes_since(snapshots.shoot(value, later, snapshot.contents()), later)
+        changes = changes_since(snapshot, seen)
+        assert changes == changes_since(snapshots.take_snapshot(value, later, snapshot.contents()), later)
         assert changes == "([], [])" or not snapshot.is_current()
         assert short.has_changed() == long.has_changed() and repr(Copies(short).values["x"]) == before
         changed += short.has_changed()

@@ -285,7 +285,7 @@ def test_context_variable_that_stays_changed_gives_a_warning(way: Way, resets: b
 
 def snapshot(value: object) -> snapshots.Comparison:
     seen: dict[int, object] = {}
-    return snapshots.Comparison({("value",): snapshots.shoot(value, seen)}, seen, ())
+    return snapshots.Comparison({("value",): snapshots.take_snapshot(value, seen)}, seen, ())
 
 
 def make_twice(changes: list[dict[str, Any]], value: object) -> None:

@@ -18,7 +18,7 @@ from typing import Any, TypeVar, cast
 from . import sync
 from ._client.client import RunRef
 from ._discovery.binary import binary
-from ._discovery.destination import Place
+from ._discovery.destination import Destination
 from ._engine import pool_jobs
 from ._engine.scope import current
 from ._errors import ApiError, Error
@@ -269,7 +269,7 @@ def _set_variable(name: str, value: str | None) -> None:
 def _serving(
     worker: Worker, url: str, replays: bool, raised: set[tuple[str, str, str]]
 ) -> Generator[Service, None, None]:
-    service = Service(worker, Place(url, worker.token, ""))
+    service = Service(worker, Destination(url, worker.token, ""))
     service.is_for_tests, service.replays, service.raised_warnings = True, replays, raised
     with ThreadPoolExecutor(1) as thread:
         ended = thread.submit(lambda: asyncio.run(service.serve()))

@@ -15,7 +15,7 @@ from urllib.parse import urlencode
 from pydantic import BaseModel
 
 from .. import models
-from .._discovery.destination import Place
+from .._discovery.destination import Destination
 from .._discovery.workers import declarations_for
 from .._engine.options import Names
 from .._errors import ApiError
@@ -64,7 +64,7 @@ class Client(Administration):
     def __init__(
         self, server: str | None = None, token: str | None = None, *, retry_for: float = 15, proxy: str | None = None
     ) -> None:
-        self._place = Place(server or os.environ.get("CRANE_SERVER"), token, proxy)
+        self._place = Destination(server or os.environ.get("CRANE_SERVER"), token, proxy)
         self._nodes = endpoints(server, token, proxy)
         self._connections = Transport(self._channel, self._nodes, retry_for)
         self._awaits_embedded = not (self._place.server or Embedded.node)

@@ -27,7 +27,7 @@ _ANY = Returns("a request about a run", None)
 def recording() -> Scope | None:
     """The scope of the calling code, if its requests about runs are recorded."""
     scope = current.get()
-    if scope is None or scope.call or scope.attempt.record.is_on_old_ground or pool_jobs.has_outlived(scope):
+    if scope is None or scope.call or scope.attempt.record.follows_first_rules or pool_jobs.has_outlived(scope):
         return None
     return scope
 

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 _RETRY_SECONDS = 15
 
 
-class Place:
+class Destination:
     """A server with the way to it. Arguments that are `None` come from the environment."""
 
     def __init__(self, server: str | None, token: Token | None, proxy: str | None, node: Attachment | None = None):
@@ -48,7 +48,7 @@ def has_server(worker: "Worker") -> bool:
     return bool(worker.server or os.environ.get("CRANE_SERVER"))
 
 
-def place_of(worker: "Worker", embeds: bool) -> Place:
+def destination_of(worker: "Worker", embeds: bool) -> Destination:
     """The worker's server. Without one, `embeds` starts or joins the embedded node, which blocks for a moment."""
     if replay_worker.is_active():
         # The replays need not be on the server that the program names.
@@ -63,9 +63,9 @@ def place_of(worker: "Worker", embeds: bool) -> Place:
     return _named(worker.server or os.environ.get("CRANE_SERVER"), token, proxy)
 
 
-_named = functools.lru_cache(maxsize=16)(Place)
+_named = functools.lru_cache(maxsize=16)(Destination)
 
 
 @functools.lru_cache(maxsize=16)
-def _embedded(node: Attachment) -> Place:
-    return Place(node.server, node.token, "", node)
+def _embedded(node: Attachment) -> Destination:
+    return Destination(node.server, node.token, "", node)

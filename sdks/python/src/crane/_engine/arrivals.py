@@ -34,14 +34,14 @@ def close(attempt: "Attempt", order: Order) -> None:
     """Lets all that waits in a scope go, which has ended."""
     del attempt.orders[order]
     order.scope.order = None
-    for arrival in order.ripe():
+    for arrival in order.due():
         attempt.host.defer(arrival.deliver)
 
 
 def tend(attempt: "Attempt", now: float) -> None:
     """Gives up a note that holds a replay up, as after a change of the code."""
     # A function that has not become idle may only be waiting for a loop that other code blocks.
-    is_busy = attempt in attempt.host.turns.watched
+    is_busy = attempt in attempt.host.idle.watched
     progress = (attempt.record.claims, attempt.traffic and attempt.traffic.activity, is_busy and now)
     for order in attempt.orders:
         is_holding = bool(attempt.fresh) and order.holds_calls(_is_asking(attempt))

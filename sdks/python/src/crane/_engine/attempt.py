@@ -71,7 +71,7 @@ class Attempt:
         "root",
         "started_at",
         "state",
-        "stirred",
+        "scheduled_at",
         "task",
         "timers",
         "traffic",
@@ -116,8 +116,8 @@ class Attempt:
         """When to clear `timers` of those that have fired or were cancelled."""
         self.other_timers: list[tuple[TimerHandle, float]] = []
         """Those of installed packages, each with when it is due. They end with a suspension."""
-        self.stirred = 0
-        """The clock of `Turns` when a callback of the function was last scheduled."""
+        self.scheduled_at = 0
+        """The clock of `IdleWatcher` when a callback of the function was last scheduled."""
         self.ends = 0
         """How many calls of the function itself have ended."""
         self.result_bytes = 0
@@ -226,7 +226,7 @@ class Attempt:
                 due = self._next_due() if self.ended else None
             if not due:
                 return
-            self.host.turns.watched[self] = 0
+            self.host.idle.watched[self] = 0
             is_awaited = isinstance(due, Call) and not due.is_settled
             if is_awaited and isinstance(due, Call):
                 self._forget(due)
@@ -288,7 +288,7 @@ class Attempt:
         if self.entry:
             self.is_urgent = True
         elif (self.outbox.results or not self.outbox.is_empty) and not self.is_over:
-            self.host.link.push(self)
+            self.host.sender.push(self)
 
     def observe(self, item: Item) -> None:
         """Applies an item of an answer."""
@@ -522,7 +522,7 @@ class Attempt:
         if (self.traffic and self.traffic.is_exposed) or (scope.order and scope.order.is_replaying):
             return False
         # In a replay, it would get this output only when it is idle.
-        return len(self.open) == len(self.bodies) == 1 and not (call.is_ordered and self in host.turns.watched)
+        return len(self.open) == len(self.bodies) == 1 and not (call.is_ordered and self in host.idle.watched)
 
     def _run_ahead(self, call: Call, scope: Scope, output: bytes) -> None:
         """Gives the only open call its output. Its result waits for the next entry."""

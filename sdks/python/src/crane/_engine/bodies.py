@@ -60,7 +60,7 @@ def _fetch_input(attempt: Attempt) -> None:
 
 def _start_function(attempt: Attempt) -> None:
     if not attempt.is_over:
-        task = attempt.host.turns.at_once(True, _create_task, attempt)
+        task = attempt.host.idle.at_once(True, _create_task, attempt)
         # It may have ended in another thread before it had a task to cancel.
         if attempt.is_over:
             task.cancel()
@@ -135,7 +135,7 @@ def _conclude(attempt: Attempt, value: object, error: BaseException | None) -> N
         with attempt.host.lock:
             attempt.conclude(end)
     else:
-        attempt.host.link.carry(attempt, attempt.conclude, end)
+        attempt.host.sender.carry(attempt, attempt.conclude, end)
 
 
 def _output(attempt: Attempt, value: object) -> bytes:
@@ -179,7 +179,7 @@ def start_task(call: Call, scope: Scope) -> None:
     if sys.version_info >= (3, 12):
         task = asyncio.Task(_await_body(call, scope), loop=loop, context=call.context.copy(), eager_start=True)
     elif loop is host.loop:
-        task = cast(Any, host.turns.at_once(False, call.context.run, asyncio.Task, _await_body(call, scope)))
+        task = cast(Any, host.idle.at_once(False, call.context.run, asyncio.Task, _await_body(call, scope)))
     else:
         task = call.context.run(asyncio.Task, _await_body(call, scope))
     if not task.done():
@@ -187,7 +187,7 @@ def start_task(call: Call, scope: Scope) -> None:
         if scope.is_closed:
             task.cancel()
     elif call.is_ahead and call.future and not call.future.done():
-        host.turns.resume(scope.attempt, call.future)
+        host.idle.resume(scope.attempt, call.future)
 
 
 async def _await_body(call: Call, scope: Scope) -> None:
@@ -215,7 +215,7 @@ async def _await_body(call: Call, scope: Scope) -> None:
     # Otherwise `start_task` wakes the caller, which cannot run inside this task.
     if is_ahead and has_awaited and call.future and not call.future.done():
         call.future.set_result(None)
-        attempt.host.turns.watch(attempt)
+        attempt.host.idle.watch(attempt)
 
 
 def run_in_thread(call: Call, scope: Scope) -> None:

@@ -88,14 +88,14 @@ async def wait(call: Call) -> Any:
         raise _would_block(call)
     if call.owner is not None or call.function is not None:
         check_twins(call)
-    turns = host.turns
-    is_last = call.is_ordered and turns.last_task is not None and turns.last_task is asyncio.current_task(loop)
+    idle = host.idle
+    is_last = call.is_ordered and idle.last_task is not None and idle.last_task is asyncio.current_task(loop)
     with host.lock:
         is_sent = attempt.make(call, is_last)
     if is_sent:
-        turns.watched.pop(attempt, None)
+        idle.watched.pop(attempt, None)
     elif call.is_ordered:
-        turns.watch(attempt)
+        idle.watch(attempt)
     try:
         await future
     except asyncio.CancelledError:
@@ -106,7 +106,7 @@ async def wait(call: Call) -> Any:
             if not call.is_ordered:
                 attempt.push()
         if call.is_ordered:
-            host.turns.watch(attempt)
+            host.idle.watch(attempt)
         raise
     return result(call)
 
@@ -130,11 +130,11 @@ def block(call: Call) -> Any:
         check_twins(call)
     if not call.is_inline or call.form.needs_approval:
         django.rest()
-    attempt.host.link.carry(attempt, attempt.make, call)
+    attempt.host.sender.carry(attempt, attempt.make, call)
     if not call.is_settled:
         _block_on(call)
     if is_on_loop:
-        attempt.host.turns.watch(attempt)
+        attempt.host.idle.watch(attempt)
     return result(call)
 
 
@@ -209,7 +209,7 @@ def _block_on(call: Call) -> None:
             while not call.is_settled and not call.turn:
                 if call.holds_loop:
                     host.blocking = call
-                    host.link.hurry()
+                    host.sender.hurry()
                 attempt.block()
             if host.blocking is call:
                 host.blocking = None
@@ -296,7 +296,7 @@ def _check_waits(scope: Scope, is_on_loop: bool) -> None:
     """Fails the workflow if it has made a wait that no task can be about to await."""
     attempt = scope.attempt
     for note in list(attempt.unawaited.values()):
-        if note.is_dropped or (is_on_loop and note.stirred == attempt.stirred):
+        if note.is_dropped or (is_on_loop and note.scheduled_at == attempt.scheduled_at):
             with attempt.host.lock:
                 attempt.fail(note.error())
             raise Abandoned

@@ -14,7 +14,7 @@ from .._mutations.assignments import Assignments
 from .._mutations.copies import checksum, is_buffer
 from .._mutations.snapshots import LEAVES, Change, Comparison
 from .._serialization import frameworks
-from .._serialization.plain import Snapshot
+from .._serialization.plain import PlainSnapshot
 from .._serialization.values import encode_plain
 from .._support import frames
 from .call import Call
@@ -35,10 +35,10 @@ class Watch:
         self._arguments = arguments
         self._ignored = parameters.ignored_paths
         self._what = f"{call.form.what} at {call.place}"
-        self._shots: dict[tuple[str, ...], Any] | None = None
+        self._snapshots: dict[tuple[str, ...], Any] | None = None
         self._seen: dict[int, object] = {}
-        self._plain: tuple[dict[tuple[str, ...], object], Snapshot] | None = None
-        """Plain arguments with their snapshot, of which shots are made only after a change."""
+        self._plain: tuple[dict[tuple[str, ...], object], PlainSnapshot] | None = None
+        """Plain arguments with their snapshot, of which full snapshots are made only after a change."""
         self._buffers: list[tuple[Any, int]] = []
         """The arrays and buffers among them, each with a checksum."""
         self._beside: dict[Call, None] = {}
@@ -67,11 +67,11 @@ class Watch:
             problem = "runs again after a step has recorded changes of the same objects, which may include its own"
             self._warn(call, f"{problem}; give each its own object, or let it return what it adds")
         known = None
-        if self._shots is None:
+        if self._snapshots is None:
             # The steps that start with this one are checked under the lock, before it changes anything.
             with attempt.host.lock:
                 self._recorded = call.changes or []
-            self._shoot(call)
+            self._take_snapshots(call)
             known = self._plain[1] if self._plain and not call.changes else None
             self._make(call)
         is_shared = False
@@ -119,16 +119,16 @@ class Watch:
             problem = f"changes {changes[0]['path'] if changes else 'its arguments'} after its timeout"
             self._warn(call, f"{problem}, which is not recorded; let it check ctx.cancelled first")
 
-    def _shoot(self, call: Call) -> None:
+    def _take_snapshots(self, call: Call) -> None:
         seen: dict[int, object] = {}
-        self._shots, self._plain = {}, None
+        self._snapshots, self._plain = {}, None
         if all(type(value) in (dict, list) for value in self._arguments.values()):
             roots = dict(self._roots(seen))
             if plain := self.given.snapshot({at[0]: value for at, value in roots.items()}):
                 self._seen, self._plain = plain.containers, (roots, plain)
                 return
         try:
-            self._shots = {at: snapshots.shoot(value, seen) for at, value in self._roots(seen)}
+            self._snapshots = {at: snapshots.take_snapshot(value, seen) for at, value in self._roots(seen)}
             self._buffers = [(one, checksum(one)) for one in seen.values() if is_buffer(one)]
         except Exception as error:
             self._warn(call, f"has arguments whose changes cannot be seen ({type(error).__name__})")
@@ -136,10 +136,10 @@ class Watch:
 
     def _hand_back(self, call: Call) -> list[Change]:
         """Ends an attempt that had copies. Returns the earlier changes, which the new snapshots already contain."""
-        before = self._shots or {}
-        self._shoot(call)
+        before = self._snapshots or {}
+        self._take_snapshots(call)
         # A framework's context is not copied.
-        self._shots = (self._shots or {}) | {at: shot for at, shot in before.items() if len(at) > 1}
+        self._snapshots = (self._snapshots or {}) | {at: snapshot for at, snapshot in before.items() if len(at) > 1}
         try:
             if replaced := self.given.hand_back(call):
                 problem = f"changes {replaced[0]}, and so replaces what other code has put there since the call"
@@ -149,12 +149,12 @@ class Watch:
         return self._recorded
 
     def _compare(self) -> Comparison:
-        roots, seen = self._shots or {}, self._seen
+        roots, seen = self._snapshots or {}, self._seen
         if plain := self._plain:
             (values, snapshot), seen = plain, dict[int, object]()
             if not snapshot.is_current():
                 earlier = snapshot.contents()
-                roots = {at: snapshots.shoot(value, seen, earlier) for at, value in values.items()}
+                roots = {at: snapshots.take_snapshot(value, seen, earlier) for at, value in values.items()}
         comparison = Comparison(roots, seen, self._ignored)
         try:
             comparison.compare()
@@ -166,7 +166,7 @@ class Watch:
 
     def replay(self, call: Call) -> None:
         """Makes the recorded changes of a call, unless its body has made them here."""
-        if self._shots is None:
+        if self._snapshots is None:
             self._make(call)
 
     def _make(self, call: Call) -> None:
@@ -186,7 +186,9 @@ class Watch:
 
     def _present(self) -> Comparison:
         seen: dict[int, object] = {}
-        return Comparison({at: snapshots.shoot(value, seen) for at, value in self._roots(seen)}, seen, self._ignored)
+        return Comparison(
+            {at: snapshots.take_snapshot(value, seen) for at, value in self._roots(seen)}, seen, self._ignored
+        )
 
     def _roots(self, seen: dict[int, object]) -> Iterator[tuple[tuple[str, ...], object]]:
         for name, value in self._arguments.items():

@@ -40,7 +40,7 @@ _REQUEST_SECONDS = 15
 _BYTES_PER_SECOND = 100_000
 
 
-class Link:
+class EntrySender:
     """Carries entries and answers for one session. Callers hold the host's lock."""
 
     def __init__(self, host: "Host", nodes: Nodes, session: str) -> None:
@@ -71,7 +71,7 @@ class Link:
             self.hurry()
         elif not self._is_flushing:
             self._is_flushing = True
-            self._host.turns.after_turn(self._flush)
+            self._host.idle.after_turn(self._flush)
 
     def flush(self) -> None:
         """Sends what the loop has gathered. Takes the lock."""

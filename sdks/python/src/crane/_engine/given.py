@@ -13,7 +13,7 @@ from typing import Any, cast
 from .._errors import Permanent
 from .._mutations.copies import Copies, Held
 from .._serialization import frameworks
-from .._serialization.plain import Snapshot
+from .._serialization.plain import PlainSnapshot
 from .call import Call
 from .identity import Parameters
 from .warnings import warn
@@ -36,7 +36,7 @@ class Given:
         self._approved = self._written(own) if call.form.needs_approval else None
         self._changes = call.scope.attempt.changes
 
-    def restore(self, call: Call, is_shared: bool, present: Snapshot | None = None) -> None:
+    def restore(self, call: Call, is_shared: bool, present: PlainSnapshot | None = None) -> None:
         """Gives the call the body for its next attempt: one with the recorded arguments, or one that fails.
 
         `is_shared` tells whether a running step has some of the objects. `present` has them as they are now.
@@ -71,13 +71,13 @@ class Given:
             self._held = Held(copies.values, self._parameters.ignored_paths, dict(copies.originals))
         return copies.hand_back()
 
-    def snapshot(self, roots: Mapping[str, Any]) -> Snapshot | None:
+    def snapshot(self, roots: Mapping[str, Any]) -> PlainSnapshot | None:
         """That of these arguments as they are now, if they are plain. Mostly it is the one that is held already."""
         held = self._held
         is_held = [*map(id, held.values.values())] == [*map(id, roots.values())]
         if is_held and held.snapshot and held.snapshot.is_current():
             return held.snapshot
-        return Snapshot.of(roots.values())
+        return PlainSnapshot.of(roots.values())
 
     def note_failure(self) -> None:
         """The next attempt goes on from what this one has left."""

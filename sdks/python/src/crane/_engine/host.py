@@ -13,16 +13,16 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from .._http.nodes import Nodes
 from .._patches import abandoned_tasks
-from .._protocol.late_results import Late
-from .._protocol.text_sender import Texts
-from .._support.thread_pool import Threads
+from .._protocol.late_results import LateResults
+from .._protocol.text_sender import TextSender
+from .._support.thread_pool import ThreadPool
 from . import bodies, pool_jobs, stays, timers, unawaited, upkeep
 from .around import Around
 from .attempt import Attempt
 from .call import Call
-from .entry_sender import Link
+from .entry_sender import EntrySender
 from .execution import Execution
-from .idle import Turns
+from .idle import IdleWatcher
 from .overdue import Overdue
 from .scope import Scope, hosts, running_loop
 from .stays import Limits
@@ -42,7 +42,7 @@ _Deferred = list[tuple[Callable[..., object], tuple[Any, ...]]]
 class Owner(Protocol):
     """The session that holds the tasks. It is never called under the host's lock."""
 
-    late: Late
+    late: LateResults
 
     def dismiss(self, ended: list[str], released: list[str]) -> None:
         """Frees the slots of functions. The released ones are offered to other workers."""
@@ -75,7 +75,9 @@ class Hosting:
 class Host:
     """Made on the worker's loop. Methods that do not take the lock expect their caller to hold it."""
 
-    def __init__(self, hosting: Hosting, nodes: Nodes, session: str, owner: Owner, texts: Texts, pool: Threads) -> None:
+    def __init__(
+        self, hosting: Hosting, nodes: Nodes, session: str, owner: Owner, texts: TextSender, pool: ThreadPool
+    ) -> None:
         self.hosting = hosting
         self.replays = hosting.replays
         self.nodes = nodes
@@ -83,14 +85,14 @@ class Host:
         self.fail = owner.fail
         self.late = owner.late
         self.loop = asyncio.get_running_loop()
-        self.turns = Turns.of(self.loop)
+        self.idle = IdleWatcher.of(self.loop)
         # Both wrap `create_task`, and `timers` has to be the one that the user's code calls.
         abandoned_tasks.install(self.loop)
         timers.install(self.loop)
         unawaited.install()
         pool_jobs.watch()
         self.lock = threading.Lock()
-        self.link = Link(self, nodes, session)
+        self.sender = EntrySender(self, nodes, session)
         self.pool = pool
         self.executions: dict[str, Execution] = {}
         self.overdue = Overdue()
@@ -155,7 +157,7 @@ class Host:
             for execution in list(self.executions.values()):
                 self.dismiss(execution, "shutdown")
             self._ended.clear()
-            self.link.close()
+            self.sender.close()
             self._has_work.notify()
         hosts.discard(self)
 
@@ -226,7 +228,7 @@ class Host:
                     self._wake_loop()
             if proceeds:
                 deferred, self._deferred = self._deferred, deferred
-                self.link.gatherer = threading.get_ident() if deferred else None
+                self.sender.gatherer = threading.get_ident() if deferred else None
             ended, released, self._ended, self._released = self._ended, self._released, [], []
             has_let_go, self._has_let_go = self._has_let_go, False
         if ended or released:
@@ -243,7 +245,7 @@ class Host:
         """Calls what has been deferred, in a callback of the loop. Takes the lock."""
         with self.lock:
             deferred, self._deferred, self._is_scheduled = self._deferred, [], False
-            self.link.gatherer = threading.get_ident()
+            self.sender.gatherer = threading.get_ident()
         self._run(deferred)
 
     def defer(self, action: Callable[..., object], *args: Any) -> None:
@@ -254,7 +256,7 @@ class Host:
 
     def watch(self, attempt: Attempt) -> None:
         """Has `advance` called when the function is idle."""
-        self.defer(self.turns.watch, attempt)
+        self.defer(self.idle.watch, attempt)
 
     def resolve(self, future: "asyncio.Future[None]") -> None:
         """Wakes what awaits a settled call."""
@@ -293,12 +295,12 @@ class Host:
                 self.loop.call_soon_threadsafe(self.proceed, context=self._nowhere)
 
     def _run(self, deferred: _Deferred) -> None:
-        self.turns.check_loop()
+        self.idle.check_loop()
         try:
             for action, args in deferred:
                 action(*args)
         finally:
-            self.link.flush()
+            self.sender.flush()
 
     def _let_go(self, task: str) -> None:
         if self.overdue.forget(task):
@@ -323,7 +325,7 @@ class Host:
 
     def _tick(self) -> None:
         now = time.monotonic()
-        self.link.tick(now)
+        self.sender.tick(now)
         quiet = [execution for execution in list(self.executions.values()) if upkeep.tend(execution, now)]
         if self.is_draining:
             for execution in quiet:

@@ -160,7 +160,7 @@ class Parameters:
 
     def _forms(self, name: str, value: Any, advice: str) -> tuple[Any, Any] | None:
         """`None` for what a framework has supplied."""
-        if name in self.unhashed and not ((scope := current.get()) and scope.attempt.record.is_on_old_ground):
+        if name in self.unhashed and not ((scope := current.get()) and scope.attempt.record.follows_first_rules):
             return None
         refuse_coroutine(value, f'argument "{name}" of {self._what}', TypeError)
         value = _without_context(value)

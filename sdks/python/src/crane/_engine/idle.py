@@ -27,7 +27,7 @@ _MOST_TURNS = 1000
 _MAY_BE_EAGER = sys.version_info >= (3, 12)
 
 
-class Turns:
+class IdleWatcher:
     """Watches the functions on one loop. Only that loop's thread may use it."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
@@ -46,11 +46,11 @@ class Turns:
         self._nowhere = contextvars.Context()
 
     @staticmethod
-    def of(loop: asyncio.AbstractEventLoop) -> "Turns":
+    def of(loop: asyncio.AbstractEventLoop) -> "IdleWatcher":
         """The one instance for a loop. It stays, since it changes nothing for code outside of workflows."""
         turns = getattr(loop, "_crane_turns", None)
         if not turns:
-            turns = Turns(loop)
+            turns = IdleWatcher(loop)
             vars(loop).update(_crane_turns=turns, call_soon=turns._noting)
         return turns
 
@@ -92,7 +92,7 @@ class Turns:
     def resume(self, attempt: "Attempt", future: "asyncio.Future[None]") -> None:
         """Wakes a function, at once if it is idle, and watches it unless it goes on to send a call or to end."""
         self.watched.setdefault(attempt, 0)
-        if attempt.stirred > self._passed:
+        if attempt.scheduled_at > self._passed:
             future.set_result(None)
         else:
             self.at_once(True, future.set_result, None)
@@ -110,7 +110,7 @@ class Turns:
         scope = current.get() if context is None else context.get(current)
         # A task that outlives its step, such as that of a connection pool, is not the function's.
         if scope is not None and not scope.is_closed:
-            scope.attempt.stirred = self._clock = self._clock + 1
+            scope.attempt.scheduled_at = self._clock = self._clock + 1
         return self._call_soon(callback, *args, context=context)
 
     def _schedule(self) -> None:
@@ -123,7 +123,7 @@ class Turns:
         self.watched = {
             attempt: turns + 1
             for attempt, turns in watched.items()
-            if attempt.stirred > scheduled and turns < _MOST_TURNS
+            if attempt.scheduled_at > scheduled and turns < _MOST_TURNS
         }
         afterward: list[Callable[[], None]] = []
         self._afterward = afterward

@@ -36,7 +36,7 @@ class Arrival:
     deliver: Callable[[], None]
     """Is called on the loop, without the lock."""
     is_cancelled: Callable[[], bool]
-    is_ripe: bool = True
+    is_due: bool = True
     """A timer is not before its time, unless a note says so."""
 
 
@@ -121,13 +121,13 @@ class Order:
         return self._written <= _EAGER_NOTES and any(note.rival for note in self.unsent)
 
     @property
-    def has_ripe(self) -> bool:
+    def has_due(self) -> bool:
         """Whether an arrival is being held back."""
-        return bool(self._waiting and self.ripe())
+        return bool(self._waiting and self.due())
 
-    def ripe(self) -> list[Arrival]:
+    def due(self) -> list[Arrival]:
         """The arrivals that are being held back."""
-        return [one for one in self._waiting.values() if one.is_ripe and not one.is_cancelled()]
+        return [one for one in self._waiting.values() if one.is_due and not one.is_cancelled()]
 
     def expects(self, name: str, number: int) -> bool:
         """Whether a note may have a place for this arrival."""
@@ -143,14 +143,14 @@ class Order:
 
     def holds_calls(self, is_asking: bool) -> bool:
         """Whether new calls must wait, since the replay has not passed all arrivals that may come before them."""
-        return bool(self._noted) and (is_asking or self.has_ripe or self._is_due(self._noted[0]))
+        return bool(self._noted) and (is_asking or self.has_due or self._is_due(self._noted[0]))
 
     def take(self, is_overtaken: bool, is_asking: bool) -> Arrival | None:
         """The arrival whose turn it is. It `is_overtaken` if an end behind the next note waits."""
         for key in [key for key, one in self._waiting.items() if one.is_cancelled()]:
             del self._waiting[key]
         if not self._noted:
-            arrival = next((one for one in self._waiting.values() if one.is_ripe), None)
+            arrival = next((one for one in self._waiting.values() if one.is_due), None)
             if arrival:
                 self._note(self._remove(arrival))
             return arrival
@@ -163,7 +163,7 @@ class Order:
             return self._remove(arrival)
         for arrival in self._waiting.values():
             is_earlier = 0 < arrival.request < head.oldest and not self.expects(arrival.name, 0)
-            if arrival.is_ripe and (is_earlier or (arrival.number and self._has_no_place(arrival))):
+            if arrival.is_due and (is_earlier or (arrival.number and self._has_no_place(arrival))):
                 return self._remove(arrival)
         return None
 
@@ -172,12 +172,7 @@ class Order:
         head = self._noted[0] if self._noted else None
         is_present = head is not None and (head.name, head.number) in self._waiting
         progress = (progress, head and (head.name, head.number))
-        if (
-            not head
-            or not (is_holding or self.has_ripe)
-            or progress != self._progress
-            or (is_asking and not is_present)
-        ):
+        if not head or not (is_holding or self.has_due) or progress != self._progress or (is_asking and not is_present):
             self._progress, self._stalled_since = progress, now
             return False
         return now >= self._stalled_since + self._patience
@@ -205,7 +200,7 @@ class Order:
     def _has_others(self) -> bool:
         """A function that is watched may still be running on what it has got last."""
         attempt = self.scope.attempt
-        return bool(self.scope.open or self._noted or self._waiting) or attempt in attempt.host.turns.watched
+        return bool(self.scope.open or self._noted or self._waiting) or attempt in attempt.host.idle.watched
 
     def _races(self, arrival: Arrival) -> bool:
         """Timers alone race only in the function itself. The next attempt of a step is meant to wait anew."""

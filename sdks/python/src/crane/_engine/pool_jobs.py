@@ -32,7 +32,7 @@ def carry() -> None:
     @functools.wraps(submit)
     def submit_in_scope(pool: ThreadPoolExecutor, job: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         scope = current.get()
-        if scope is None or scope.attempt.record.is_on_old_ground:
+        if scope is None or scope.attempt.record.follows_first_rules:
             return submit(pool, job, *args, **kwargs)
         is_awaited = frames.caller(1).f_code.co_name == "run_in_executor"
         blocks_loop = scope.holds_loop or (running_loop() is scope.attempt.host.loop and not is_awaited)

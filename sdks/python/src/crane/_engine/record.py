@@ -35,12 +35,12 @@ class Record:
         self._substitutes: dict[_Place, deque[str]] | None = None
 
     @property
-    def is_on_old_ground(self) -> bool:
+    def follows_first_rules(self) -> bool:
         """Whether the function repeats what it has done under the first rules, and so must behave as it did then."""
         return self.made < self.older
 
     def read_rules(self) -> bool:
-        """Finds the old ground of a complete record. Returns whether the record has the value `rules`."""
+        """Counts the calls that a complete record has under the first rules. Returns whether it has the value `rules`."""
         if noted := self.values.get("rules"):
             self.older = noted["older"]
         elif self.unreached:

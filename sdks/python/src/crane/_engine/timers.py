@@ -58,12 +58,12 @@ class Timer:
                 return
             order = attempt.order_of(self.scope)
             deliver = functools.partial(context.run, self._deliver)
-            self._arrival = Arrival(self._name, 0, 0, deliver, handle.cancelled, is_ripe=False)
+            self._arrival = Arrival(self._name, 0, 0, deliver, handle.cancelled, is_due=False)
             order.count(self._arrival)
             if not order.expects(self._name, self._arrival.number):
                 return
             order.add(self._arrival)
-        attempt.host.turns.watch(attempt)
+        attempt.host.idle.watch(attempt)
 
     def expire(self) -> None:
         """Fires it, or has it wait for its turn."""
@@ -72,7 +72,7 @@ class Timer:
             order = None if scope.is_closed else scope.order
             if waits := bool(order and self._arrival and order.is_contended(self._arrival)):
                 assert order and self._arrival
-                self._arrival.is_ripe = True
+                self._arrival.is_due = True
                 order.add(self._arrival)
         if waits and order and order.is_full:
             warn(
@@ -82,7 +82,7 @@ class Timer:
             problem = "has fired beside an open call on an event loop of its own, where their order is not recorded"
             warn(scope, "local_timer", f"the timer at {self.place} {problem}; define the workflow with `async def`")
         if waits:
-            attempt.host.turns.watch(attempt)
+            attempt.host.idle.watch(attempt)
         else:
             self._deliver()
 

@@ -87,7 +87,7 @@ class Traffic:
         self._waiters.append(waiter := _waiter())
         attempt.push()
         if is_blocking:
-            attempt.host.link.hurry()
+            attempt.host.sender.hurry()
         return waiter
 
     def answered(self, attempt: "Attempt") -> None:

@@ -27,7 +27,7 @@ class Note:
 
     what: str
     place: str
-    stirred: int
+    scheduled_at: int
     is_dropped: bool = False
 
     def error(self) -> RuntimeError:
@@ -48,7 +48,7 @@ class Wait(Coroutine[Any, Any, Any]):
         attempt = call.scope.attempt
         self._coroutine = coroutine
         self._notes = attempt.unawaited
-        self._note = Note(call.form.what, frames.place(frame), attempt.stirred)
+        self._note = Note(call.form.what, frames.place(frame), attempt.scheduled_at)
         self._notes[id(self._note)] = self._note
 
     def send(self, value: Any, /) -> Any:
@@ -104,8 +104,8 @@ def _report(scope: Scope, coroutine: Any, frame: FrameType) -> None:
     call: Call | None = coroutine.cr_frame.f_locals.get("call") if coroutine.cr_frame else None
     what = call.form.what if isinstance(call, Call) else f'step "{coroutine.__name__}"'
     attempt = scope.attempt
-    if frames.owner_of(frame) == "user" and _drops_result(frame) and not attempt.record.is_on_old_ground:
-        note = Note(f"call of {what}", frames.place(frame), attempt.stirred, is_dropped=True)
+    if frames.owner_of(frame) == "user" and _drops_result(frame) and not attempt.record.follows_first_rules:
+        note = Note(f"call of {what}", frames.place(frame), attempt.scheduled_at, is_dropped=True)
         attempt.unawaited[id(note)] = note
     elif not _is_cancelled(frame):
         place = frames.users_place(f'the end of "{scope.call.form.target if scope.call else attempt.definition.name}"')

@@ -35,7 +35,7 @@ def tend(execution: "Execution", now: float) -> bool:
         _insist(execution, now)
     if traffic and traffic.parked and _leave(execution, traffic):
         return False
-    activity = (outbox.n, attempt.stirred, len(attempt.record.reached), traffic and traffic.activity)
+    activity = (outbox.n, attempt.scheduled_at, len(attempt.record.reached), traffic and traffic.activity)
     if activity != execution.activity or attempt.entry:
         execution.activity, execution.quiet_since, execution.stay = activity, now, None
         # Only an output that ran ahead and values are not sent at once. A busy function must not keep them.
@@ -64,7 +64,7 @@ def is_idle(attempt: Attempt) -> bool:
         return False
     if outbox.calls or not outbox.is_empty or not _is_waiting(attempt.root):
         return False
-    if any(order.has_ripe for order in attempt.orders) or _is_due_on_loop(attempt):
+    if any(order.has_due for order in attempt.orders) or _is_due_on_loop(attempt):
         return False
     return not (attempt.traffic and attempt.traffic.working) and can_leave(attempt)
 
@@ -72,7 +72,7 @@ def is_idle(attempt: Attempt) -> bool:
 def _is_due_on_loop(attempt: Attempt) -> bool:
     """Whether it was woken, and its loop has yet to run it. Nothing would wake it for that again."""
     blocking = attempt.host.blocking
-    return attempt in attempt.host.turns.watched and not (blocking and blocking.scope.attempt is attempt)
+    return attempt in attempt.host.idle.watched and not (blocking and blocking.scope.attempt is attempt)
 
 
 def can_leave(attempt: Attempt) -> bool:

@@ -78,7 +78,7 @@ def model_url(wire: Literal["openai", "openai-responses", "anthropic", "gemini"]
     address = _address("crane.model_url()")
     attempt = running_scope("crane.model_url()").attempt
     # The SDK may not see these answers, and so cannot know which ids a framework has invented.
-    if wire == "gemini" and attempt.traffic and not attempt.record.is_on_old_ground:
+    if wire == "gemini" and attempt.traffic and not attempt.record.follows_first_rules:
         attempt.traffic.lacks_ids = True
     return address + _ROOTS[wire]
 

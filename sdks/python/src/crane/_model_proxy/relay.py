@@ -88,7 +88,7 @@ class Relay:
             if order:
                 order.unrouted -= 1
         route = routes.own(url, listed) or routes.configured(url, listed)
-        if route and route.deployment is not None and self._scope.attempt.record.is_on_old_ground:
+        if route and route.deployment is not None and self._scope.attempt.record.follows_first_rules:
             route = None
         if not route and routes.looks_like_model_call(url, body):
             self._host.report_unrecorded(self._scope.attempt, routes.place(url))
@@ -190,7 +190,7 @@ class Relay:
                 if order.scope.is_closed or order.is_alone(self._number):
                     return
                 order.add(Arrival(name, 0, self._number, deliver, turn.done))
-            self._host.turns.watch(self._scope.attempt)
+            self._host.idle.watch(self._scope.attempt)
             await turn
         finally:
             order.requests.discard(self._number)

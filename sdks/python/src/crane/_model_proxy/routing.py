@@ -32,7 +32,7 @@ def start_routing() -> None:
 
 def is_routed(scope: Scope, method: object, path: str, is_new: bool = False) -> bool:
     """Whether a request is worth a `Relay`. `is_new` is for a client that the first rules have not recorded."""
-    if is_new and scope.attempt.record.is_on_old_ground:
+    if is_new and scope.attempt.record.follows_first_rules:
         return False
     return _is_routing and str(method).upper() == "POST" and routes.may_be_for_model(path)
 

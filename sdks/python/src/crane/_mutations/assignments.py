@@ -32,7 +32,7 @@ class Assignments:
     def __init__(self, changes: list[Change], roots: dict[str, Any], before: Callable[[], Comparison]) -> None:
         self._roots = roots
         self._before = before() if any("same" in one or "if" in one for one in changes) else None
-        self._shots = {at: shot for shot, at in self._before.places.items()} if self._before else {}
+        self._snapshots = {at: snapshot for snapshot, at in self._before.places.items()} if self._before else {}
 
     def make(self, change: Change) -> None:
         """Makes the next of them. Raises if the values have no such place."""
@@ -54,8 +54,8 @@ class Assignments:
         at = tuple(unpack(keys))
         if mark is None:
             return self._find(at)
-        shot = self._shots.get(at)
-        return shot.value if shot and self._before and self._before.mark(shot, at) == mark else None
+        snapshot = self._snapshots.get(at)
+        return snapshot.value if snapshot and self._before and self._before.mark(snapshot, at) == mark else None
 
     def _is_made(self, change: Change, at: Keys) -> bool:
         assert self._before

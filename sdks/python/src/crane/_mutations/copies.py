@@ -9,7 +9,7 @@ from typing import Any, cast
 from pydantic import BaseModel
 
 from .._serialization.packing import fields, put
-from .._serialization.plain import Snapshot
+from .._serialization.plain import PlainSnapshot
 from .._serialization.values import parts
 from .assignments import remove
 from .snapshots import LEAVES
@@ -30,7 +30,7 @@ class Held:
         """By the id of a model, the fields that were set."""
         self._buffers: list[tuple[Any, int, str]] = []
         self._ignored = ignored
-        self.snapshot = None if ignored else Snapshot.of(values.values())
+        self.snapshot = None if ignored else PlainSnapshot.of(values.values())
         """That of plain arguments, whose `containers` are listed only once something has changed."""
         if not self.snapshot:
             self._hold_all()

@@ -26,7 +26,7 @@ _CREDENTIAL = re.compile(
 _ABSENT: Any = object()
 
 
-class Shot:
+class Snapshot:
     """A container with what it held at one moment. Any other value stands for itself in a snapshot."""
 
     __slots__ = ("inside", "value")
@@ -36,7 +36,7 @@ class Shot:
         self.inside = inside
 
 
-def shoot(value: Any, seen: dict[int, object], earlier: Mapping[int, Any] | None = None) -> Any:
+def take_snapshot(value: Any, seen: dict[int, object], earlier: Mapping[int, Any] | None = None) -> Any:
     """The snapshot of a value. `seen` has those of the containers so far, each of which is looked into only once.
 
     With `earlier`, which has a copy of each container by its id, it shows the moment of those copies.
@@ -45,23 +45,23 @@ def shoot(value: Any, seen: dict[int, object], earlier: Mapping[int, Any] | None
         return value
     if id(value) in seen:
         return seen[id(value)]
-    seen[id(value)] = shot = value
+    seen[id(value)] = snapshot = value
     content = earlier[id(value)] if earlier else value
     if isinstance(value, list | tuple | deque):
-        shot = Shot(value, [shoot(item, seen, earlier) for item in list(content)])
+        snapshot = Snapshot(value, [take_snapshot(item, seen, earlier) for item in list(content)])
     elif isinstance(value, set):
-        shot = Shot(value, set(cast(set[Any], value)))
+        snapshot = Snapshot(value, set(cast(set[Any], value)))
     elif (members := _members(content)) is not None:
-        shot = Shot(value, {key: shoot(item, seen, earlier) for key, item in members.items()})
-    seen[id(cast(object, value))] = shot
-    return shot
+        snapshot = Snapshot(value, {key: take_snapshot(item, seen, earlier) for key, item in members.items()})
+    seen[id(cast(object, value))] = snapshot
+    return snapshot
 
 
-def is_constant(shot: object) -> bool:
+def is_constant(snapshot: object) -> bool:
     """Whether a part of a snapshot cannot change itself: a tuple, or a value that is hashed by its content."""
-    if isinstance(shot, Shot):
-        return isinstance(shot.value, tuple)
-    return type(shot).__hash__ not in (None, object.__hash__)
+    if isinstance(snapshot, Snapshot):
+        return isinstance(snapshot.value, tuple)
+    return type(snapshot).__hash__ not in (None, object.__hash__)
 
 
 class Comparison:
@@ -84,53 +84,55 @@ class Comparison:
 
     def compare(self) -> None:
         """Collects them."""
-        for at, shot in self._roots.items():
-            self._look(shot, at)
+        for at, snapshot in self._roots.items():
+            self._look(snapshot, at)
         # What has left its place is changed there first, the innermost before the others.
-        for shot, at in list(self.places.items()) if self._has_displaced else ():
+        for snapshot, at in list(self.places.items()) if self._has_displaced else ():
             later, self.changes, self._new = self.changes, [], {}
-            self._look(shot, at)
+            self._look(snapshot, at)
             if self.changes:
-                later[:0] = [change | {"if": self._origin(shot)} for change in self.changes]
+                later[:0] = [change | {"if": self._origin(snapshot)} for change in self.changes]
             self.changes = later
 
     @functools.cached_property
-    def places(self) -> dict[Shot, Keys]:
+    def places(self) -> dict[Snapshot, Keys]:
         """Where each container of the snapshots was, unless it is never stored."""
-        places: dict[Shot, Keys] = {}
+        places: dict[Snapshot, Keys] = {}
         pending = list(self._roots.items())[::-1]
         while pending:
-            at, shot = pending.pop()
-            if isinstance(shot, Shot) and shot not in places:
-                places[shot] = at
-                pending += [((*at, key), item) for key, item in self._stored(shot, at) if isinstance(item, Shot)][::-1]
+            at, snapshot = pending.pop()
+            if isinstance(snapshot, Snapshot) and snapshot not in places:
+                places[snapshot] = at
+                pending += [
+                    ((*at, key), item) for key, item in self._stored(snapshot, at) if isinstance(item, Snapshot)
+                ][::-1]
         return places
 
-    def mark(self, shot: Any, at: Keys) -> int:
+    def mark(self, snapshot: Any, at: Keys) -> int:
         """A checksum of what a snapshot holds, by which a replay recognizes the object."""
-        if not isinstance(shot, Shot):
-            return zlib.crc32(ascii(shot if type(shot) in LEAVES else type(shot).__name__).encode())
-        if id(shot) not in self._marks:
-            inside = [(str(key), self.mark(item, (*at, key))) for key, item in self._stored(shot, at)]
-            self._marks[id(shot)] = zlib.crc32(ascii((type(shot.value).__name__, inside)).encode())
-        return self._marks[id(shot)]
+        if not isinstance(snapshot, Snapshot):
+            return zlib.crc32(ascii(snapshot if type(snapshot) in LEAVES else type(snapshot).__name__).encode())
+        if id(snapshot) not in self._marks:
+            inside = [(str(key), self.mark(item, (*at, key))) for key, item in self._stored(snapshot, at)]
+            self._marks[id(snapshot)] = zlib.crc32(ascii((type(snapshot.value).__name__, inside)).encode())
+        return self._marks[id(snapshot)]
 
     def pack(self, value: object, at: Keys) -> Any:
         """The form in which a value at this place is stored."""
         return pack(value, _path(at), self._keeps)
 
-    def _look(self, shot: Any, at: Keys) -> None:
-        if not isinstance(shot, Shot) or id(shot) in self._looked:
+    def _look(self, snapshot: Any, at: Keys) -> None:
+        if not isinstance(snapshot, Snapshot) or id(snapshot) in self._looked:
             return
-        self._looked.add(id(shot))
-        outer, self._holder = self._holder, _identity(shot.value)
+        self._looked.add(id(snapshot))
+        outer, self._holder = self._holder, _identity(snapshot.value)
         try:
-            if isinstance(shot.inside, dict):
-                self._look_at_members(shot.value, shot.inside, at)
-            elif isinstance(shot.inside, list):
-                self._look_at_items(shot.inside, list(shot.value), at)
-            elif shot.inside != shot.value:
-                gained, dropped = [*shot.value - shot.inside], [*shot.inside - shot.value]
+            if isinstance(snapshot.inside, dict):
+                self._look_at_members(snapshot.value, snapshot.inside, at)
+            elif isinstance(snapshot.inside, list):
+                self._look_at_items(snapshot.inside, list(snapshot.value), at)
+            elif snapshot.inside != snapshot.value:
+                gained, dropped = [*snapshot.value - snapshot.inside], [*snapshot.inside - snapshot.value]
                 self._add(at, {"add": self.pack(gained, at), "discard": self.pack(dropped, at)})
         except Unpackable as error:
             self.lost.append(f"{error}, which cannot be stored")
@@ -139,19 +141,19 @@ class Comparison:
     def _look_at_members(self, holder: object, before: dict[Any, Any], at: Keys) -> None:
         now = _members(holder) or {}
         for key in before.keys() - now.keys():
-            self._has_displaced |= isinstance(before[key], Shot)
+            self._has_displaced |= isinstance(before[key], Snapshot)
             if self._keeps(holder, _path((*at, key)), None):
                 self._add((*at, key), {"remove": True})
         for key, value in now.items():
             old = before.get(key, _ABSENT)
             is_kept = _is_itself(old, value)
-            if is_kept and not isinstance(old, Shot):
+            if is_kept and not isinstance(old, Snapshot):
                 continue
             place = (*at, key)
             if is_kept and self._hides(holder, _path(place), value) is None:
                 self._look(old, place)
                 continue
-            self._has_displaced |= isinstance(old, Shot) and not is_kept
+            self._has_displaced |= isinstance(old, Snapshot) and not is_kept
             if not self._is_equal(old, value) and self._keeps(holder, _path(place), value):
                 self._assign(old, value, place)
         if isinstance(holder, dict) and (keys := list(now)) != list(before):
@@ -161,7 +163,7 @@ class Comparison:
 
     def _assign(self, old: Any, value: Any, at: Keys) -> None:
         try:
-            before: list[Any] = old.inside if isinstance(old, Shot) and type(old.value) is list else []  # pyright: ignore[reportAssignmentType]
+            before: list[Any] = old.inside if isinstance(old, Snapshot) and type(old.value) is list else []  # pyright: ignore[reportAssignmentType]
             is_new_list = type(value) is list and id(cast(object, value)) not in self._seen
             if before and is_new_list and self._is_equal(old, cast(list[Any], value)[: len(before)]):
                 self._new[id(cast(object, value))] = at
@@ -202,25 +204,27 @@ class Comparison:
         """The containers in a new value that exist elsewhere too, with their origins."""
         if type(value) in LEAVES or isinstance(value, tuple):
             return
-        if isinstance(old := self._seen.get(id(value)), Shot) and old in self.places:
+        if isinstance(old := self._seen.get(id(value)), Snapshot) and old in self.places:
             yield at, self._origin(old)
         elif id(value) in self._new:
             yield at, [pack(list(self._new[id(value)]), ())]
         elif isinstance(value, list | deque | set) or _members(value) is not None:
             self._new[id(cast(object, value))] = at
             inside = _members(value) or (list(cast(Any, value)) if isinstance(value, list | deque) else [])
-            for key, item in self._stored(Shot(value, inside), at):
+            for key, item in self._stored(Snapshot(value, inside), at):
                 yield from self._same((*at, key), item)
 
-    def _origin(self, shot: Shot) -> list[Any]:
-        at = self.places[shot]
-        return [pack(list(at), _path(at)), self.mark(shot, at)]
+    def _origin(self, snapshot: Snapshot) -> list[Any]:
+        at = self.places[snapshot]
+        return [pack(list(at), _path(at)), self.mark(snapshot, at)]
 
-    def _stored(self, shot: Shot, at: Keys) -> Iterable[tuple[Any, Any]]:
-        if not isinstance(shot.inside, dict):
-            return enumerate(shot.inside) if isinstance(shot.inside, list) else ()
+    def _stored(self, snapshot: Snapshot, at: Keys) -> Iterable[tuple[Any, Any]]:
+        if not isinstance(snapshot.inside, dict):
+            return enumerate(snapshot.inside) if isinstance(snapshot.inside, list) else ()
         return [
-            (key, one) for key, one in shot.inside.items() if self._hides(shot.value, _path((*at, key)), one) is None
+            (key, one)
+            for key, one in snapshot.inside.items()
+            if self._hides(snapshot.value, _path((*at, key)), one) is None
         ]
 
     def _keeps(self, holder: object, path: Path, value: object) -> bool:
@@ -243,7 +247,7 @@ class Comparison:
 
     def _is_equal(self, old: Any, value: Any) -> bool:
         """Whether a value has the content of a snapshot, and nothing in it that has come from another place."""
-        if not isinstance(old, Shot):
+        if not isinstance(old, Snapshot):
             return _is_itself(old, value)
         if type(old.value) is not type(value) or self._seen.get(id(value), old) is not old:
             return False
@@ -271,7 +275,7 @@ def _path(at: Keys) -> Path:
 
 def _is_itself(old: Any, value: Any) -> bool:
     """Whether a place still holds the same object, or an equal text or number."""
-    held = old.value if isinstance(old, Shot) else old
+    held = old.value if isinstance(old, Snapshot) else old
     return held is value or (type(held) in LEAVES and type(held) is type(value) and held == value)
 
 

@@ -52,7 +52,7 @@ class _Report:
     failed_at: Endpoint | None = None
 
 
-class Late:
+class LateResults:
     """The reports of one session. They take turns, so that none holds the others up. Any thread may add one."""
 
     def __init__(self, nodes: Nodes, forget: Callable[[str], None]) -> None:

@@ -33,7 +33,7 @@ class Text:
     """Done when the node has all pieces so far. It is `None` if the node has them already."""
 
 
-class Texts:
+class TextSender:
     """The texts of one session. Any thread may call its methods. What arrives during a request joins the next one."""
 
     def __init__(self, nodes: Nodes, session: str) -> None:

@@ -101,7 +101,7 @@ class _Level:
         return list(chain(map(len, chain(dicts, lists)), chain.from_iterable(chain(dicts, values, lists))))
 
 
-class Snapshot:
+class PlainSnapshot:
     """What all containers in some plain values held at one moment. Their keys may be anything."""
 
     def __init__(self) -> None:
@@ -110,9 +110,9 @@ class Snapshot:
         self._levels: list[_Level] = []
 
     @staticmethod
-    def of(roots: Iterable[object]) -> "Snapshot | None":
+    def of(roots: Iterable[object]) -> "PlainSnapshot | None":
         """`None` unless the values are plain."""
-        snapshot, values = Snapshot(), list(roots)
+        snapshot, values = PlainSnapshot(), list(roots)
         for _ in range(_DEEPEST):
             kinds = [*map(type, values)]
             if not (present := set(kinds)) <= _KINDS:

@@ -14,7 +14,7 @@ _Outcome = tuple[Any, BaseException | None]
 _IDLE_SECONDS = 30
 
 
-class Threads:
+class ThreadPool:
     """Grows to the number of simultaneous jobs, and shrinks again. Unlike in `ThreadPoolExecutor`, one that hangs
     lets the process exit.
     """

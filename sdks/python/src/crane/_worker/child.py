@@ -17,7 +17,7 @@ from contextlib import suppress
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, NoReturn
 
-from .._discovery.destination import Place
+from .._discovery.destination import Destination
 from .service import Service
 
 if TYPE_CHECKING:
@@ -27,7 +27,7 @@ VARIABLE = "CRANE_PROCESS"
 _PR_SET_PDEATHSIG = 1
 
 
-class _Lent(Place):
+class _Lent(Destination):
     """The embedded node of the parent, which names the session so that its next start can end it."""
 
     def __init__(self, group: str, session: str) -> None:

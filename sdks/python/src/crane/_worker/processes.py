@@ -13,7 +13,7 @@ import time
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from .._discovery.destination import Place, place_of
+from .._discovery.destination import Destination, destination_of
 from .._errors import Error
 from .child import VARIABLE
 from .service import Stops, request_stop, stop_at_signals
@@ -51,7 +51,7 @@ async def supervise(worker: "Worker", count: int, stops: Stops) -> None:
     if sys.argv[0] in ("", "-") or hasattr(sys, "ps1"):
         raise RuntimeError("processes= starts the program again, which is not possible at a prompt; put it in a file")
     stop_at_signals(worker)
-    place = await asyncio.to_thread(place_of, worker, bool(worker.workflows))
+    place = await asyncio.to_thread(destination_of, worker, bool(worker.workflows))
     family = _Family(worker, place, stops)
     await asyncio.gather(*(family.keep() for _ in range(count)))
     if family.error:
@@ -61,7 +61,7 @@ async def supervise(worker: "Worker", count: int, stops: Stops) -> None:
 class _Family:
     """The processes of one worker."""
 
-    def __init__(self, worker: "Worker", place: Place, stops: Stops) -> None:
+    def __init__(self, worker: "Worker", place: Destination, stops: Stops) -> None:
         self.worker = worker
         self.place = place
         self.error: Exception | None = None

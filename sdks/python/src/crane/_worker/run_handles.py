@@ -14,7 +14,7 @@ from .._client import recorded_requests
 from .._client.follow_links import follow_link
 from .._client.streams import stream
 from .._client.text import Delta
-from .._discovery.destination import Place
+from .._discovery.destination import Destination
 from .._engine.identity import digest
 from .._engine.lenient_outputs import Lenient
 from .._engine.recorded_errors import hide_frames
@@ -57,10 +57,10 @@ class RunHandle(Generic[R]):
             return await recorded_requests.wait(
                 scope, "result_run", {"run": self.run_id}, request, _result_type(launch)
             )
-        place = await launch.place_async()
+        destination = await launch.destination_async()
         try:
-            async with _served_async(launch, place) as service:
-                return await _result(launch, service, place, place.asynchronous, self.run_id, timeout)
+            async with _served_async(launch, destination) as service:
+                return await _result(launch, service, destination, destination.asynchronous, self.run_id, timeout)
         except Exception as error:
             hide_frames(error)
             raise error
@@ -69,8 +69,8 @@ class RunHandle(Generic[R]):
         """Yields the run's events from the first, and the text of models as they write it, until the run ends."""
         launch = self._launch
         launch.refuse_waiting()
-        place = await launch.place_async()
-        async with _served_async(launch, place), aclosing(stream(place.asynchronous, self.run_id)) as items:
+        destination = await launch.destination_async()
+        async with _served_async(launch, destination), aclosing(stream(destination.asynchronous, self.run_id)) as items:
             async for item in items:
                 yield item
 
@@ -78,7 +78,7 @@ class RunHandle(Generic[R]):
         """Returns the run as it is now. In a workflow's own code, it has only the summary and the result."""
         if scope := recorded_requests.recording():
             return await recorded_requests.wait(scope, "get_run", {"run": self.run_id}, self.get, _SUMMARY)
-        return await _get((await self._launch.place_async()).asynchronous, self.run_id)
+        return await _get((await self._launch.destination_async()).asynchronous, self.run_id)
 
     async def signal(self, name: str, data: object = None, *, key: str | None = None) -> None:
         """Sends a signal, with `{}` unless `data` is given. Signals with the same `key` count once."""
@@ -87,13 +87,13 @@ class RunHandle(Generic[R]):
             return await recorded_requests.wait(
                 scope, "signal_run", input, lambda: self.signal(name, sent, key=key or _step_key())
             )
-        await _signal((await self._launch.place_async()).asynchronous, self.run_id, name, data, key)
+        await _signal((await self._launch.destination_async()).asynchronous, self.run_id, name, data, key)
 
     async def follow_link(
         self, *, ttl: Duration | None = None, answer: bool = False, steps: Sequence[str] | None = None
     ) -> "crane.FollowLink":
         """Returns a link by which a browser follows the run without a token, as `Client.follow_link` does."""
-        return await follow_link((await self._launch.place_async()).asynchronous, self.run_id, ttl, answer, steps)
+        return await follow_link((await self._launch.destination_async()).asynchronous, self.run_id, ttl, answer, steps)
 
     async def cancel(self) -> None:
         """Cancels the run. Raises `ApiError` (409) if it has ended."""
@@ -101,7 +101,7 @@ class RunHandle(Generic[R]):
             return await recorded_requests.wait(
                 scope, "cancel_run", {"run": self.run_id}, lambda: _once_more(self.cancel())
             )
-        await (await self._launch.place_async()).asynchronous.request("DELETE", path("runs", self.run_id))
+        await (await self._launch.destination_async()).asynchronous.request("DELETE", path("runs", self.run_id))
 
 
 class SyncRunHandle(Generic[R]):
@@ -121,10 +121,10 @@ class SyncRunHandle(Generic[R]):
         if scope := recorded_requests.recording():
             request = functools.partial(self.result, timeout=timeout)
             return recorded_requests.block(scope, "result_run", {"run": self.run_id}, request, _result_type(launch))
-        place = launch.place()
+        destination = launch.destination()
         try:
-            with _served(launch, place) as service:
-                return finish(_result(launch, service, place, place.blocking, self.run_id, timeout))
+            with _served(launch, destination) as service:
+                return finish(_result(launch, service, destination, destination.blocking, self.run_id, timeout))
         except BaseException as error:
             hide_frames(error)
             raise error
@@ -132,15 +132,15 @@ class SyncRunHandle(Generic[R]):
     def stream(self) -> "Generator[crane.Event | Delta, None, None]":
         """Yields the run's events from the first, and the text of models as they write it, until the run ends."""
         self._launch.refuse_waiting()
-        place = self._launch.place()
-        with _served(self._launch, place):
-            yield from iterate(stream(place.blocking, self.run_id))
+        destination = self._launch.destination()
+        with _served(self._launch, destination):
+            yield from iterate(stream(destination.blocking, self.run_id))
 
     def get(self) -> "crane.Run":
         """Returns the run as it is now. In a workflow's own code, it has only the summary and the result."""
         if scope := recorded_requests.recording():
             return recorded_requests.block(scope, "get_run", {"run": self.run_id}, self.get, _SUMMARY)
-        return finish(_get(self._launch.place().blocking, self.run_id))
+        return finish(_get(self._launch.destination().blocking, self.run_id))
 
     def signal(self, name: str, data: object = None, *, key: str | None = None) -> None:
         """Sends a signal, with `{}` unless `data` is given. Signals with the same `key` count once."""
@@ -149,17 +149,17 @@ class SyncRunHandle(Generic[R]):
             return recorded_requests.block(
                 scope, "signal_run", input, lambda: self.signal(name, sent, key=key or _step_key())
             )
-        finish(_signal(self._launch.place().blocking, self.run_id, name, data, key))
+        finish(_signal(self._launch.destination().blocking, self.run_id, name, data, key))
 
     def follow_link(
         self, *, ttl: Duration | None = None, answer: bool = False, steps: Sequence[str] | None = None
     ) -> "crane.FollowLink":
         """Returns a link by which a browser follows the run without a token, as `Client.follow_link` does."""
-        return finish(follow_link(self._launch.place().blocking, self.run_id, ttl, answer, steps))
+        return finish(follow_link(self._launch.destination().blocking, self.run_id, ttl, answer, steps))
 
     def cancel(self) -> None:
         """Cancels the run. Raises `ApiError` (409) if it has ended."""
-        cancel = functools.partial(self._launch.place().blocking.request, "DELETE", path("runs", self.run_id))
+        cancel = functools.partial(self._launch.destination().blocking.request, "DELETE", path("runs", self.run_id))
         if scope := recorded_requests.recording():
             return recorded_requests.block(
                 scope, "cancel_run", {"run": self.run_id}, lambda: finish(_once_more(cancel()))
@@ -200,19 +200,24 @@ async def _once_more(cancel: Awaitable[object]) -> None:
             raise
 
 
-def _served(launch: "Launch", place: Place) -> AbstractContextManager[Service | None]:
+def _served(launch: "Launch", destination: Destination) -> AbstractContextManager[Service | None]:
     """A server has workers of its own, but the embedded node may have only this process."""
-    return serving(launch.worker) if place.node or service_of(launch.worker) else nullcontext()
+    return serving(launch.worker) if destination.node or service_of(launch.worker) else nullcontext()
 
 
-def _served_async(launch: "Launch", place: Place) -> AbstractAsyncContextManager[Service | None]:
-    return serving_async(launch.worker) if place.node or service_of(launch.worker) else nullcontext()
+def _served_async(launch: "Launch", destination: Destination) -> AbstractAsyncContextManager[Service | None]:
+    return serving_async(launch.worker) if destination.node or service_of(launch.worker) else nullcontext()
 
 
 async def _result(
-    launch: "Launch", service: Service | None, place: Place, transport: Transport, run_id: str, timeout: float | None
+    launch: "Launch",
+    service: Service | None,
+    destination: Destination,
+    transport: Transport,
+    run_id: str,
+    timeout: float | None,
 ) -> Any:
-    with Outcome(launch.definition, service, place, transport, timeout) as outcome:
+    with Outcome(launch.definition, service, destination, transport, timeout) as outcome:
         return await outcome.of(await outcome.summary(run_id))
 
 

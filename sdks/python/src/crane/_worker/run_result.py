@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 from pydantic_core import from_json
 
-from .._discovery.destination import Place
+from .._discovery.destination import Destination
 from .._engine import recorded_errors
 from .._engine.recorded_outputs import Unfit
 from .._errors import CallFailed
@@ -36,19 +36,19 @@ class Outcome:
         self,
         definition: "Definition",
         service: Service | None,
-        place: Place,
+        destination: Destination,
         transport: Transport,
         timeout: float | None = None,
     ) -> None:
         self._definition = definition
         self._service = service
-        self._place = place
+        self._destination = destination
         self._transport = transport
         self._deadline = math.inf if timeout is None else time.monotonic() + timeout
         self._prompts: Prompts | None = None
         self.is_noted = False
         """Whether the next start of this script would join the run."""
-        self.is_attended = bool(service and (service.is_implicit or service.replays or place.node))
+        self.is_attended = bool(service and (service.is_implicit or service.replays or destination.node))
         """Whether a person at this program, or a test, has to learn what the run waits for."""
 
     def __enter__(self) -> "Outcome":
@@ -61,7 +61,7 @@ class Outcome:
             self._prompts.close()
         if self._service:
             self._service.awaited.discard(self)
-            if self._service.is_implicit and (node := self._place.node):
+            if self._service.is_implicit and (node := self._destination.node):
                 node.is_interrupted = isinstance(error, KeyboardInterrupt | SystemExit)
 
     async def summary(self, run_id: str) -> dict[str, Any]:
@@ -86,10 +86,10 @@ class Outcome:
         if run["status"] == "failed" and self._service and self._service.is_implicit:
             # A summary has their number, and the whole run, which an older node sends, has their list.
             if run.get("unknown_outcome_count") or run.get("unknown_outcomes"):
-                if self._place.node and self.is_noted:
-                    self._place.node.has_unknown_outcome = True
+                if self._destination.node and self.is_noted:
+                    self._destination.node.has_unknown_outcome = True
                 run = from_json((await self._transport.request("GET", path("runs", run["run_id"])))[0])
-            explain_failure(run, self._service, self._place, self.is_noted)
+            explain_failure(run, self._service, self._destination, self.is_noted)
         if run["status"] != "completed":
             raise await self._error(run, failure)
         result: object = run.get("result")
@@ -105,7 +105,7 @@ class Outcome:
     async def _follow(self, run: dict[str, Any]) -> dict[str, Any]:
         """Waits in short turns, between which it looks at the worker, the waits and the terminal."""
         run_id, service = run["run_id"], self._service
-        prompts = Prompts(run, service, self._place, self._transport) if service and self.is_attended else None
+        prompts = Prompts(run, service, self._destination, self._transport) if service and self.is_attended else None
         self._prompts = prompts
         after: int = 0 if prompts else run["seq"]
         pause = _FIRST_LOOK_SECONDS if prompts else _UNATTENDED_SECONDS
@@ -130,8 +130,8 @@ class Outcome:
                 return run
             if service and service.error:
                 raise service.error
-            if self._place.node and self._place.node.error:
-                raise self._place.node.error
+            if self._destination.node and self._destination.node.error:
+                raise self._destination.node.error
             if time.monotonic() >= self._deadline:
                 raise TimeoutError(f"run {run_id} has not ended in time; it continues, so wait again or cancel it")
             if prompts:

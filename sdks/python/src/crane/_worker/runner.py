@@ -24,16 +24,16 @@ from .._http.endpoint import path
 from .._http.nodes import Nodes
 from .._http.transfers import tool_task
 from .._protocol import replay_worker, verdicts
-from .._protocol.late_results import Completed, Late
+from .._protocol.late_results import Completed, LateResults
 from .._protocol.ledger import INLINE_BYTES, Ledger, invalid_output, success
 from .._protocol.session import Session
-from .._protocol.text_sender import Text, Texts
+from .._protocol.text_sender import Text, TextSender
 from .._protocol.tool_context import Context, is_in_tool
 from .._protocol.traces import trace
 from .._serialization import losses
 from .._serialization.outputs import Unwritable
 from .._support import frames
-from .._support.thread_pool import Threads
+from .._support.thread_pool import ThreadPool
 from .._workflow.tool import Tool
 
 log = logging.getLogger("crane")
@@ -73,7 +73,7 @@ class Runner:
         tools: Mapping[str, Tool[..., Any]],
         nodes: Nodes,
         ledger: Ledger,
-        threads: Threads,
+        threads: ThreadPool,
         hosting: Hosting | None,
         around_step: Callable[[], Around | None],
     ) -> None:
@@ -92,8 +92,8 @@ class Runner:
         self._failure: asyncio.Future[Exception] = self._loop.create_future()
         self._retired: asyncio.Future[None] = self._loop.create_future()
         session = str(ledger.identity["session"])
-        self._texts = Texts(nodes, session)
-        self.late = Late(nodes, self._session.forget)
+        self._texts = TextSender(nodes, session)
+        self.late = LateResults(nodes, self._session.forget)
         self._host = Host(hosting, nodes, session, self, self._texts, threads) if hosting else None
         if self._host:
             ledger.working = self._host.overdue.tasks

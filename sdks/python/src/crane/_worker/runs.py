@@ -17,7 +17,7 @@ from pydantic_core import from_json
 import crane
 
 from .._client import passes, recorded_requests, starter
-from .._discovery.destination import Place, place_of
+from .._discovery.destination import Destination, destination_of
 from .._engine.identity import digest
 from .._engine.options import with_durations
 from .._engine.scope import Abandoned, current, running_loop
@@ -69,8 +69,8 @@ class Launch:
             self._serve_and_exit()
         asked = datetime.now(timezone.utc)
         with serving(self.worker) as service:
-            place = service.ready.result()
-            return finish(self._run(service, place, place.blocking, *input, asked))
+            destination = service.ready.result()
+            return finish(self._run(service, destination, destination.blocking, *input, asked))
 
     async def run_async(self, args: _Arguments, kwargs: dict[str, Any]) -> Any:
         """Like `run`."""
@@ -79,20 +79,20 @@ class Launch:
             await self._serve_and_exit_async()
         asked = datetime.now(timezone.utc)
         async with serving_async(self.worker) as service:
-            place = await _ready(service)
-            return await self._run(service, place, place.asynchronous, *input, asked)
+            destination = await _ready(service)
+            return await self._run(service, destination, destination.asynchronous, *input, asked)
 
     def start(self, args: _Arguments, kwargs: dict[str, Any]) -> SyncRunHandle[Any]:
         """Returns the handle of a new run."""
         input = self._input(args, kwargs, waits=False)
         if self._only_serves() and not current.get():
             self._serve_and_exit()
-        place, key = self.place(), self._key(input[1])
+        destination, key = self.destination(), self._key(input[1])
         if not (scope := recorded_requests.recording()):
-            return SyncRunHandle(self, finish(self._start(place, place.blocking, input[0], key)))
+            return SyncRunHandle(self, finish(self._start(destination, destination.blocking, input[0], key)))
         shown = self._shown(input[0])
         run_id = recorded_requests.block(
-            scope, "start_run", shown, lambda: finish(self._start(place, place.blocking, input[0], key))
+            scope, "start_run", shown, lambda: finish(self._start(destination, destination.blocking, input[0], key))
         )
         return SyncRunHandle(self, run_id)
 
@@ -101,13 +101,13 @@ class Launch:
         input = self._input(args, kwargs, waits=False)
         if self._only_serves() and not current.get():
             await self._serve_and_exit_async()
-        place = await self.place_async()
+        destination = await self.destination_async()
         key = self._key(input[1])
         if not (scope := recorded_requests.recording()):
-            return RunHandle(self, await self._start(place, place.asynchronous, input[0], key))
+            return RunHandle(self, await self._start(destination, destination.asynchronous, input[0], key))
         shown = self._shown(input[0])
         run_id = await recorded_requests.wait(
-            scope, "start_run", shown, lambda: self._start(place, place.asynchronous, input[0], key)
+            scope, "start_run", shown, lambda: self._start(destination, destination.asynchronous, input[0], key)
         )
         return RunHandle(self, run_id)
 
@@ -122,19 +122,19 @@ class Launch:
         labels = {**(self.options.get("labels") or {}), **(labels or {})}
         return passes.request(self.definition.name, from_json(fixed), labels, *rest)
 
-    async def chat_pass(self, place: Place, transport: Transport, body: bytes) -> "crane.ChatPass":
+    async def chat_pass(self, destination: Destination, transport: Transport, body: bytes) -> "crane.ChatPass":
         """Returns a new pass."""
-        return await self._once_declared(place, transport, lambda: passes.send(transport, body))
+        return await self._once_declared(destination, transport, lambda: passes.send(transport, body))
 
-    def place(self) -> Place:
+    def destination(self) -> Destination:
         """Where the worker is served, or would be."""
         service = service_of(self.worker)
-        return (service and service.place) or place_of(self.worker, embeds=True)
+        return (service and service.destination) or destination_of(self.worker, embeds=True)
 
-    async def place_async(self) -> Place:
+    async def destination_async(self) -> Destination:
         """Like `place`."""
         service = service_of(self.worker)
-        return await _ready(service) if service else await asyncio.to_thread(self.place)
+        return await _ready(service) if service else await asyncio.to_thread(self.destination)
 
     def refuse_waiting(self) -> None:
         """Raises if a run is about to wait for a turn of a thread."""
@@ -186,18 +186,20 @@ class Launch:
             return scope.next_id(digest(scope.key, b"run", content.encode()))
         return uuid.uuid4().hex
 
-    async def _start(self, place: Place, transport: Transport, input: bytes, key: str) -> str:
-        run = await self._once_declared(place, transport, lambda: self._submit(transport, "", input, None, key))
+    async def _start(self, destination: Destination, transport: Transport, input: bytes, key: str) -> str:
+        run = await self._once_declared(destination, transport, lambda: self._submit(transport, "", input, None, key))
         return run["run_id"]
 
-    async def _once_declared(self, place: Place, transport: Transport, send: Callable[[], Awaitable[T]]) -> T:
+    async def _once_declared(
+        self, destination: Destination, transport: Transport, send: Callable[[], Awaitable[T]]
+    ) -> T:
         """Sends a request that names the workflow, which the server may not know yet."""
         service = service_of(self.worker)
         is_declared = service is not None and service.ready.done()
-        if not is_declared and (place.node or (service and service.is_renewing)):
+        if not is_declared and (destination.node or (service and service.is_renewing)):
             # An earlier definition that is still on its way would replace this one.
             if earlier := declarations_under_way(self.worker):
-                if transport is place.blocking:
+                if transport is destination.blocking:
                     concurrent.futures.wait(earlier, _DECLARING_SECONDS)
                 else:
                     await asyncio.wait([asyncio.wrap_future(one) for one in earlier], timeout=_DECLARING_SECONDS)
@@ -209,8 +211,8 @@ class Launch:
             if is_declared or error.status not in (400, 404, 422) or not await self._ensure_declared(transport):
                 raise
             response = await send()
-        if place.node and not service and not current.get():
-            unserved.doubt(self.worker, self.definition.name, place)
+        if destination.node and not service and not current.get():
+            unserved.doubt(self.worker, self.definition.name, destination)
         return response
 
     async def _submit(
@@ -253,33 +255,39 @@ class Launch:
         return True
 
     async def _run(
-        self, service: Service, place: Place, transport: Transport, input: bytes, content: str, asked: datetime
+        self,
+        service: Service,
+        destination: Destination,
+        transport: Transport,
+        input: bytes,
+        content: str,
+        asked: datetime,
     ) -> Any:
         name = self.definition.name
         if name not in service.workflows:
             raise RuntimeError(f'"{name}" is no longer a workflow, since its module or cell has been executed again')
         # A web application must not answer a request with the run of one that it had before a restart.
-        node = place.node if service.is_implicit and not self.options.get("key") and not current.get() else None
+        node = destination.node if service.is_implicit and not self.options.get("key") and not current.get() else None
         # A key belongs to one request, so other labels or another budget make another note.
         noted = digest(content, self._body(b"{}", None), b"")
         key = node.note(name, noted) if node else self._key(content)
-        with Outcome(self.definition, service, place, transport) as outcome:
+        with Outcome(self.definition, service, destination, transport) as outcome:
             # A run that is joined says so before its steps write anything.
             may_join = node is not None and node.is_resumed
             outcome.is_noted = node is not None and not self.definition.has_thread
             query = "" if may_join else "?wait=200ms" if outcome.is_attended else "?wait=10s"
             try:
-                run = await self._submit(transport, query, input, place.group, key, is_noted=node is not None)
+                run = await self._submit(transport, query, input, destination.group, key, is_noted=node is not None)
                 while node and may_join and await self._is_past(transport, run, asked):
                     run = await self._submit(
-                        transport, query, input, place.group, node.note(name, noted), is_noted=True
+                        transport, query, input, destination.group, node.note(name, noted), is_noted=True
                     )
                 if node and may_join and _time(run["created_at"]) < node.since:
                     state = "has ended" if run["status"] in Outcome.ENDS else "continues"
                     say(f"crane: joining run {run['run_id']} of {name} from an interrupted start; it {state}\n")
                     node.mentioned.add(run["run_id"])
                 elif may_join:
-                    await mention_open_runs(name, service, place, transport)
+                    await mention_open_runs(name, service, destination, transport)
                 return await outcome.of(run)
             except KeyboardInterrupt:
                 advice = "; start the program again to continue it" if node else ""
@@ -336,5 +344,5 @@ def _exit(error: Exception | None) -> NoReturn:
     raise SystemExit(0)
 
 
-async def _ready(service: Service) -> Place:
+async def _ready(service: Service) -> Destination:
     return service.ready.result() if service.ready.done() else await asyncio.wrap_future(service.ready)

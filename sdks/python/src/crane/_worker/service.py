@@ -19,7 +19,7 @@ from concurrent.futures import Future, InvalidStateError
 from contextlib import asynccontextmanager, closing, suppress
 from typing import TYPE_CHECKING, Any
 
-from .._discovery.destination import Place, place_of
+from .._discovery.destination import Destination, destination_of
 from .._discovery.workers import workers
 from .._engine.around import Around
 from .._engine.host import Hosting
@@ -34,7 +34,7 @@ from .._protocol import replay_worker
 from .._protocol.ledger import Ledger
 from .._serialization.values import encode, present
 from .._support.blocking import finish
-from .._support.thread_pool import Threads
+from .._support.thread_pool import ThreadPool
 from . import unserved
 from .runner import Runner
 
@@ -100,7 +100,7 @@ class Service:
     def __init__(
         self,
         worker: "Worker",
-        place: Place | None = None,
+        destination: Destination | None = None,
         *,
         stops: Stops | None = None,
         is_implicit: bool = False,
@@ -127,7 +127,7 @@ class Service:
         self._shown = Shown()
         self.is_implicit = is_implicit
         self.stops = stops or (Future[None](), Future[None]())
-        self.ready: Future[Place] = _uncancellable()
+        self.ready: Future[Destination] = _uncancellable()
         """Done when runs can name the workflows, or with the error that has prevented that. A change replaces it."""
         self.is_renewing = False
         """Whether the node may still have declarations that the program has replaced."""
@@ -143,7 +143,7 @@ class Service:
         """What functions have raised here lately, by run and address."""
         self.version: str | None = None
         """The code version, once it is ready. Only workflows have one."""
-        self._place = place
+        self._destination = destination
         self._runners: dict[Runner, asyncio.Task[None]] = {}
         """The last one takes new tasks."""
         self._lock = threading.Lock()
@@ -156,9 +156,9 @@ class Service:
         return 0 if self.is_for_tests else self.worker.grace
 
     @property
-    def place(self) -> Place | None:
+    def destination(self) -> Destination | None:
         """Where it serves, if that is known by now."""
-        return ready.result() if (ready := self.ready).done() else self._place
+        return ready.result() if (ready := self.ready).done() else self._destination
 
     def announce(self) -> None:
         """Makes it a service of its worker. `serve` does so, if that has not happened before."""
@@ -171,7 +171,7 @@ class Service:
         stop, hurry = map(asyncio.wrap_future, self.stops)
         self.announce()
         try:
-            with isolated(), closing(Threads()) as threads:
+            with isolated(), closing(ThreadPool()) as threads:
                 await self._serve(threads, stop, hurry, on_ready)
         except Exception as error:
             self.error, self._was_stopped = error, stop.done()
@@ -238,7 +238,7 @@ class Service:
         worker, runner = self.worker, self._runner
         if not runner or self.ended.done() or (self._tools, self.workflows) != (worker.tools, worker.workflows):
             return False
-        if self.stops[0].done() or place_of(worker, embeds=True) is not self.ready.result():
+        if self.stops[0].done() or destination_of(worker, embeds=True) is not self.ready.result():
             return False
         unserved.settle(worker)
         runner.ledger.is_paused = False
@@ -270,7 +270,7 @@ class Service:
 
     async def _serve(
         self,
-        threads: Threads,
+        threads: ThreadPool,
         stop: "asyncio.Future[None]",
         hurry: "asyncio.Future[None]",
         on_ready: Callable[[], object] | None,
@@ -301,7 +301,7 @@ class Service:
                 task.cancel()
             await asyncio.gather(*tasks, return_exceptions=True)
 
-    def _conclude(self, outcome: Place | Exception) -> None:
+    def _conclude(self, outcome: Destination | Exception) -> None:
         with self._lock:
             if not self._changed.done():
                 self.is_renewing = False
@@ -318,11 +318,11 @@ class Service:
 
     async def _begin(
         self,
-        threads: Threads,
+        threads: ThreadPool,
         stop: "asyncio.Future[None]",
         hurry: "asyncio.Future[None]",
         on_ready: Callable[[], object] | None,
-    ) -> Place | None:
+    ) -> Destination | None:
         """Starts a session in the place of the earlier ones. Returns `None` if the worker is stopped before that."""
         worker = self.worker
         takes_new_runs = bool(self._replay_group) or worker.code_version.takes_new_runs()
@@ -330,8 +330,10 @@ class Service:
         if self.workflows:
             functions = [one.function for one in self.workflows.values()]
             self.version = await threads.run(lambda: worker.code_version.of(functions))
-        place = self._place or await threads.run(lambda: place_of(worker, self._embeds or bool(self.workflows)))
-        nodes = Nodes(endpoints(place.server, place.token, place.proxy))
+        destination = self._destination or await threads.run(
+            lambda: destination_of(worker, self._embeds or bool(self.workflows))
+        )
+        nodes = Nodes(endpoints(destination.server, destination.token, destination.proxy))
         nodes.has_served = bool(self._runners)
         tools = await threads.run(lambda: self._declare(nodes, takes_new_runs, stop.done))
         if stop.done():
@@ -350,14 +352,16 @@ class Service:
             earlier.retire()
         if not tools:
             # Another worker of this program has the workflows, or they are still to be defined.
-            return place
+            return destination
         # A worker that Crane has started for a run of the embedded node stands in for the script of that run.
-        group = place.group or (os.environ.get("CRANE_WORKER_GROUP") if os.environ.get("CRANE_WORK") == "1" else None)
+        group = destination.group or (
+            os.environ.get("CRANE_WORKER_GROUP") if os.environ.get("CRANE_WORK") == "1" else None
+        )
         group = self._replay_group or group
         nodes.has_served = True
         # The prefix tells the node that the runner times the calls of tools.
         identity = present(
-            worker=worker.label, session=f"timed-{place.new_session()}", tools=tools, group=group or None
+            worker=worker.label, session=f"timed-{destination.new_session()}", tools=tools, group=group or None
         )
         if not takes_new_runs:
             # Only then, since a node of an earlier release refuses the member.
@@ -379,7 +383,7 @@ class Service:
         await asyncio.sleep(0)
         if not self.is_implicit:
             self._stop_superseded()
-        return place
+        return destination
 
     def _around_step(self) -> Around | None:
         return self.worker.around_step

@@ -14,7 +14,7 @@ from urllib.parse import urlencode
 
 from pydantic_core import from_json
 
-from .._discovery.destination import Place
+from .._discovery.destination import Destination
 from .._errors import ApiError, CallFailed, Error
 from .._http.endpoint import path
 from .._http.transport import Transport
@@ -36,10 +36,10 @@ class Prompts:
     _asking: "Prompts | None" = None
     """The terminal has one question at a time."""
 
-    def __init__(self, run: dict[str, Any], service: Service, place: Place, transport: Transport) -> None:
+    def __init__(self, run: dict[str, Any], service: Service, destination: Destination, transport: Transport) -> None:
         self._labels: dict[str, str] = run["labels"]
         self._service = service
-        self._place = place
+        self._destination = destination
         self._transport = transport
         self._may_wait = self._has_children = False
         self._family: dict[str, bool] = {run["run_id"]: True}
@@ -143,7 +143,7 @@ class Prompts:
         return self._family.get(run_id, False)
 
     def _command(self, wait: _Wait) -> str:
-        program, where = _program(self._service, self._place)
+        program, where = _program(self._service, self._destination)
         target = f"{wait['run_id']} {shlex.quote(wait['step'])}{where}"
         if wait["kind"] == "signal":
             return f"to continue: {program} runs signal {wait['run_id']} {shlex.quote(wait['text'])}{where} --data JSON"
@@ -157,13 +157,13 @@ class Prompts:
         return f"to answer: {program} runs approve {target}   # or reject, in place of approve"
 
 
-def explain_failure(run: dict[str, Any], service: Service, place: Place, is_noted: bool) -> None:
+def explain_failure(run: dict[str, Any], service: Service, destination: Destination, is_noted: bool) -> None:
     """Prints how to continue a failed run. If it `is_noted`, an unknown outcome keeps the script from a new one."""
     run_id: str = run["run_id"]
     unknown: list[str] = run.get("unknown_outcomes") or []
-    program, where = _program(service, place)
+    program, where = _program(service, destination)
     work = shlex.quote(shlex.join([Path(sys.executable).name, *sys.orig_argv[1:]]))
-    retry = f"{program} runs retry {run_id}{where}" + (f" --work {work}" if place.node else "")
+    retry = f"{program} runs retry {run_id}{where}" + (f" --work {work}" if destination.node else "")
     if run.get("reason") == "budget_exhausted":
         retry += " --budget NAME=AMOUNT"
     if not unknown:
@@ -184,11 +184,11 @@ def explain_failure(run: dict[str, Any], service: Service, place: Place, is_note
     )
 
 
-async def mention_open_runs(name: str, service: Service, place: Place, transport: Transport) -> None:
+async def mention_open_runs(name: str, service: Service, destination: Destination, transport: Transport) -> None:
     """Prints the runs of a workflow that an interrupted script has left open, when its next process starts another."""
-    if not (node := place.node):
+    if not (node := destination.node):
         return
-    program, where = _program(service, place)
+    program, where = _program(service, destination)
     until = f"{node.since:%Y-%m-%dT%H:%M:%S.%fZ}"
     query = urlencode({"plan": name, "status": "pending,running,waiting", "until": until, "limit": _MENTIONED_RUNS})
     # The new run has begun, and must not be left for the sake of a hint.
@@ -203,9 +203,9 @@ async def mention_open_runs(name: str, service: Service, place: Place, transport
                 )
 
 
-def _program(service: Service, place: Place) -> tuple[str, str]:
+def _program(service: Service, destination: Destination) -> tuple[str, str]:
     """How a command begins, and the option that leads it to the run."""
-    node, server = place.node, service.worker.server
+    node, server = destination.node, service.worker.server
     if not node:
         return "crane", f" --server {shlex.quote(server)}" if server else ""
     found = shutil.which("crane")

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 from pydantic_core import from_json
 
-from .._discovery.destination import Place
+from .._discovery.destination import Destination
 from .._errors import Error
 from .._support.blocking import finish
 
@@ -24,13 +24,13 @@ log = logging.getLogger("crane")
 
 _PATIENCE_SECONDS = 2
 
-_doubted: "dict[str, tuple[Worker, Place]]" = {}
+_doubted: "dict[str, tuple[Worker, Destination]]" = {}
 _warned: set[str] = set()
 
 
-def doubt(worker: "Worker", workflow: str, place: Place) -> None:
+def doubt(worker: "Worker", workflow: str, destination: Destination) -> None:
     """Notes a start of a workflow that this process does not serve."""
-    entry = (worker, place)
+    entry = (worker, destination)
     if workflow not in _warned and _doubted.setdefault(workflow, entry) is entry:
         timer = threading.Timer(_PATIENCE_SECONDS, _check, [workflow])
         timer.daemon = True

@@ -14,7 +14,7 @@ from datetime import timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypedDict, TypeVar, cast, overload
 
-from .._discovery.destination import place_of
+from .._discovery.destination import destination_of
 from .._discovery.workers import register, workers
 from .._engine import around
 from .._engine.around import Around
@@ -249,7 +249,7 @@ class Worker:
 
         Without a server it uses the embedded node. Runs can be started as soon as the block begins.
         """
-        place = await asyncio.to_thread(place_of, self, embeds=True)
+        place = await asyncio.to_thread(destination_of, self, embeds=True)
         try:
             async with Service(self, place, stops=self._stops).running():
                 yield

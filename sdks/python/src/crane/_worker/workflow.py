@@ -148,7 +148,7 @@ class Workflow(Generic[P, R]):
         """Returns the handle of this workflow's thread with a key."""
 
         async def connect() -> "Transport":
-            return self._launch.place().blocking
+            return self._launch.destination().blocking
 
         return SyncThreadHandle(ThreadHandle(connect, self._thread_name(), key, tenant, blocks=True))
 
@@ -156,7 +156,7 @@ class Workflow(Generic[P, R]):
         """Like `thread`, with methods to await."""
 
         async def connect() -> "Transport":
-            return (await self._launch.place_async()).asynchronous
+            return (await self._launch.destination_async()).asynchronous
 
         return ThreadHandle(connect, self._thread_name(), key, tenant, blocks=False)
 
@@ -179,8 +179,8 @@ class Workflow(Generic[P, R]):
         `regenerate`, it may replace the latest turn.
         """
         body = self._launch.pass_request(input, labels, ttl, steps, tools, confirm, regenerate)
-        place = await self._launch.place_async()
-        return await self._launch.chat_pass(place, place.asynchronous, body)
+        destination = await self._launch.destination_async()
+        return await self._launch.chat_pass(destination, destination.asynchronous, body)
 
     def chat_pass_sync(
         self,
@@ -195,8 +195,8 @@ class Workflow(Generic[P, R]):
     ) -> "crane.ChatPass":
         """Like `chat_pass`, for code without asyncio."""
         body = self._launch.pass_request(input, labels, ttl, steps, tools, confirm, regenerate)
-        place = self._launch.place()
-        return finish(self._launch.chat_pass(place, place.blocking, body))
+        destination = self._launch.destination()
+        return finish(self._launch.chat_pass(destination, destination.blocking, body))
 
     def _thread_name(self) -> str:
         if not (definition := self._launch.definition).has_thread:

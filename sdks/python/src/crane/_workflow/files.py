@@ -11,7 +11,7 @@ from typing import Any, cast
 
 from pydantic_core import PydanticSerializationUnexpectedValue, core_schema
 
-from .._discovery.destination import Place, place_of
+from .._discovery.destination import Destination, destination_of
 from .._discovery.workers import workers
 from .._engine.scope import current
 from .._http import transfers
@@ -36,7 +36,7 @@ class File:
 
     __slots__ = ("_place", "bytes", "id", "name", "type")
 
-    def __init__(self, value: "Mapping[str, Any] | File", /, _place: Place | None = None) -> None:
+    def __init__(self, value: "Mapping[str, Any] | File", /, _place: Destination | None = None) -> None:
         members = _members(value.to_json() if isinstance(value, File) else value)
         self.id: str = members["id"]
         self.name: str = members["name"]
@@ -176,7 +176,7 @@ def _recorded(source: Source, content: str, name: str | None, type: str | None, 
     return _upload(source, name, type, tenant)
 
 
-def _way(place: Place | None, is_blocking: bool) -> tuple[Transport, str | None]:
+def _way(place: Destination | None, is_blocking: bool) -> tuple[Transport, str | None]:
     """The connections to the node that has the files of the calling code, and its task."""
     scope = current.get()
     serving = (scope.attempt.host.nodes, scope.attempt.task["task"]) if scope else transfers.tool_task.get()
@@ -184,16 +184,16 @@ def _way(place: Place | None, is_blocking: bool) -> tuple[Transport, str | None]
     return home.blocking if is_blocking else home.asynchronous, task
 
 
-def _home() -> Place:
+def _home() -> Destination:
     """Where the newest worker that serves is, or else the newest one that could."""
     made = workers()
     for service in map(service_of, made):
         if service and service.ready.done() and not service.ready.exception():
             return service.ready.result()
     worker = next((worker for worker in made if worker.workflows), made[0] if made else None)
-    return place_of(worker, embeds=bool(worker.workflows)) if worker else _default(os.environ.get("CRANE_SERVER"))
+    return destination_of(worker, embeds=bool(worker.workflows)) if worker else _default(os.environ.get("CRANE_SERVER"))
 
 
 @functools.lru_cache(maxsize=1)
-def _default(server: str | None) -> Place:
-    return Place(server, None, None)
+def _default(server: str | None) -> Destination:
+    return Destination(server, None, None)

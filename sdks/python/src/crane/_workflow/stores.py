@@ -70,7 +70,7 @@ def _as_step(store: object, name: str, method: Any, is_pure: bool) -> Any:
         """A method that another one calls is part of that one's step."""
         scope = current.get()
         is_inner = scope and scope.call and scope.call.form.target.startswith("store_")
-        return method if scope is None or is_inner or scope.attempt.record.is_on_old_ground else made
+        return method if scope is None or is_inner or scope.attempt.record.follows_first_rules else made
 
     def outer(*args: Any, **kwargs: Any) -> Any:
         return chosen()(*args, **kwargs)

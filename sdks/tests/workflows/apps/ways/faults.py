@@ -53,5 +53,5 @@ _FAULTS: dict[str, Callable[[], Any]] = {
     "origins": lambda: patch.object(origins, "_is_other", _nothing),
     "other_runs": lambda: patch.object(recorded_requests, "recording", _nothing),
     # The jobs of a pool stay outside while a function repeats what an earlier release has recorded.
-    "threads": lambda: patch.object(Record, "is_on_old_ground", True),
+    "threads": lambda: patch.object(Record, "follows_first_rules", True),
 }
