@@ -42,7 +42,7 @@ async def wait(
 ) -> Any:
     """Like `block`, for a request that is awaited."""
     call = _call(scope, name, input, request, returns)
-    call.is_async = True
+    call.body.is_async = True
     return await calls.wait(call)
 
 
@@ -55,5 +55,5 @@ def _call(scope: Scope, name: Name, input: dict[str, Any], request: Callable[[],
     form = FORMS[name] if _may_repeat(name, input) else _AT_MOST_ONCE[name]
     members = form.members(b"input", encode(input), {})
     call = Call(scope, form, digest(scope.id, b"run/" + form.stem, canonical(input)), members, returns)
-    call.body = request
+    call.body.function = request
     return call

@@ -18,7 +18,7 @@ def apply(execution: "Execution", entry: Entry, answer: dict[str, Any]) -> None:
     """Applies an answer with any status but `later`."""
     attempt, status = execution.attempt, answer["status"]
     outbox = attempt.outbox
-    attempt.entry = None
+    attempt.exchange.entry = None
     if "unrecorded_tools" in answer:
         attempt.host.log_unrecorded(attempt, answer["unrecorded_tools"])
     if "warnings" in answer:
@@ -47,10 +47,10 @@ def apply(execution: "Execution", entry: Entry, answer: dict[str, Any]) -> None:
         for call in entry.calls:
             if call.scope.id:
                 attempt.record.add(call)
-    if ("more" in answer and answer["more"]) or attempt.is_reading:
+    if ("more" in answer and answer["more"]) or attempt.exchange.is_reading:
         execution.pages.append(answer)
-        attempt.is_reading = outbox.wants_news = bool(answer.get("more"))
-        if attempt.is_reading:
+        attempt.exchange.is_reading = outbox.wants_news = bool(answer.get("more"))
+        if attempt.exchange.is_reading:
             attempt.push()
             return
         pages, execution.pages = execution.pages, []
@@ -76,18 +76,18 @@ def _read(execution: "Execution", answer: dict[str, Any]) -> None:
         for item in items:
             attempt.observe(item)
     for start in answer.get("start", ()):
-        if (call := attempt.calls.get(start["id"])) and call.body and call not in attempt.bodies:
+        if (call := attempt.calls.by_id.get(start["id"])) and call.body.function and call not in attempt.calls.bodies:
             attempt.start(call, start)
     for id in answer.get("ready", ()):
-        call = attempt.calls.get(id)
+        call = attempt.calls.by_id.get(id)
         # The node has not seen the result that is in the outbox.
         if call and not any(result.call is call for result in attempt.outbox.results):
             attempt.resend(call)
-    if attempt.ended:
+    if attempt.calls.ended:
         attempt.host.watch(attempt)
     outbox = attempt.outbox
-    if attempt.is_urgent or outbox.calls or outbox.end or outbox.results or outbox.wants_news or outbox.notes:
-        attempt.is_urgent = False
+    if attempt.exchange.is_urgent or outbox.calls or outbox.end or outbox.results or outbox.wants_news or outbox.notes:
+        attempt.exchange.is_urgent = False
         attempt.push()
     if attempt.traffic:
         attempt.traffic.answered(attempt)
@@ -96,16 +96,16 @@ def _read(execution: "Execution", answer: dict[str, Any]) -> None:
 def _starts_over(execution: "Execution", answer: dict[str, Any], wants_replay: bool) -> bool:
     """Whether the function has an output that does not count, or a replay is wanted and loses nothing."""
     attempt = execution.attempt
-    ends = attempt.ends
+    ends = attempt.progress.ends
     for item in answer.get("record", ()):
-        if "seq" in item and (call := attempt.calls.get(item["id"])):
+        if "seq" in item and (call := attempt.calls.by_id.get(item["id"])):
             if call.is_ahead and "error" in item:
                 return True
             ends += not call.scope.id
     # Counting keeps a function whose pure calls differ in each attempt from being replayed for ever.
-    if not wants_replay or ends <= max(attempt.ends, execution.replayed_ends) or attempt.root.is_closed:
+    if not wants_replay or ends <= max(attempt.progress.ends, execution.replayed_ends) or attempt.root.is_closed:
         return False
-    if attempt.bodies or attempt.outbox.results or attempt.outbox.values or answer.get("start"):
+    if attempt.calls.bodies or attempt.outbox.results or attempt.outbox.values or answer.get("start"):
         return False
     execution.replayed_ends = ends
     return True
@@ -114,7 +114,7 @@ def _starts_over(execution: "Execution", answer: dict[str, Any], wants_replay: b
 def refused(attempt: Attempt, entry: Entry, reason: str) -> bool:
     """Finds and replaces the part of an entry that the node cannot take. Returns false if it has no such part."""
     outbox = attempt.outbox
-    attempt.entry = None
+    attempt.exchange.entry = None
     if len(entry.results) + len(entry.values) + len(entry.calls) + entry.ends + bool(entry.notes) > 1:
         outbox.is_careful = True
         outbox.restore(entry)
@@ -127,7 +127,7 @@ def refused(attempt: Attempt, entry: Entry, reason: str) -> bool:
         form = result.call.form
         prefix = UNKNOWN if form.is_once else ""
         result.outcome = {"kind": "permanent", "message": f"{prefix}cannot send the result of {form.what}: {reason}"}
-        result.is_replaced, result.call.written = True, None
+        result.is_replaced, result.call.body.written = True, None
         outbox.restore(entry)
     elif entry.notes:
         attempt.fail(Error(f"cannot use the model proxy of the node, which may need an upgrade: {reason}"))

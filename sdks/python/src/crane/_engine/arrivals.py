@@ -44,8 +44,8 @@ def tend(attempt: "Attempt", now: float) -> None:
     is_busy = attempt in attempt.host.idle.watched
     progress = (attempt.record.claims, attempt.traffic and attempt.traffic.activity, is_busy and now)
     for order in attempt.orders:
-        is_holding = bool(attempt.fresh) and order.holds_calls(_is_asking(attempt))
-        is_holding = is_holding or bool(attempt.ended and attempt.ended[0][-1].scope is order.scope)
+        is_holding = bool(attempt.calls.fresh) and order.holds_calls(_is_asking(attempt))
+        is_holding = is_holding or bool(attempt.calls.ended and attempt.calls.ended[0][-1].scope is order.scope)
         if not order.is_stalled(is_holding, _is_asking(attempt), progress, now):
             continue
         passed = order.give_up()

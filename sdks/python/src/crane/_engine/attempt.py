@@ -19,20 +19,17 @@ from pydantic_core import from_json, to_json
 from .._protocol.late_results import Completed
 from .._serialization.values import encode
 from . import arrivals, origins
+from .attempt_parts import Calls, Exchange, Progress, Timers
 from .call import Call
 from .order import Arrival, Order, value_id
-from .outbox import Entry, Outbox, Result
+from .outbox import Outbox, Result
 from .record import RULES, Item, Record
 from .scope import Abandoned, Scope
 from .traffic import Traffic
 from .turn import State
 
 if TYPE_CHECKING:
-    from asyncio import TimerHandle
-
     from .host import Host
-    from .timers import Timer
-    from .unawaited import Note
 
 # A larger output is more likely to be stored in another form, which would start the function over.
 _AHEAD_BYTES = 256 * 1024
@@ -45,39 +42,21 @@ class Attempt:
         "__weakref__",
         "_end",
         "_woken",
-        "bodies",
         "calls",
-        "changes",
         "definition",
-        "ended",
-        "ends",
-        "entry",
-        "fresh",
+        "exchange",
         "has_rules",
-        "has_withheld",
         "host",
-        "is_live",
         "is_over",
-        "is_reading",
-        "is_urgent",
-        "most_timers",
-        "open",
         "orders",
-        "other_timers",
         "outbox",
+        "progress",
         "record",
-        "remembered",
-        "result_bytes",
         "root",
-        "started_at",
         "state",
-        "scheduled_at",
         "task",
         "timers",
         "traffic",
-        "unawaited",
-        "unread",
-        "unrecorded",
     )
 
     def __init__(self, host: "Host", task: dict[str, Any], n: int = 0) -> None:
@@ -87,56 +66,23 @@ class Attempt:
         self.has_rules: bool = "rules" in task["workflow"]
         """Whether the node takes warnings and changes."""
         self.state = State(thread) if (thread := task["workflow"].get("thread")) else None
-        self.unread: dict[Call, None] = {}
-        """The calls of the inbox whose messages the function has not got."""
-        self.started_at = time.time()
-        self.traffic: Traffic | None = None
-        self.unrecorded: set[str] = set()
-        """The providers that it has called past the node."""
         self.record = Record()
         self.outbox = Outbox(task["task"], self.record, n)
+        self.exchange = Exchange()
         self.root = Scope(self, None, task)
-        self.entry: Entry | None = None
-        """The entry that is on its way."""
-        self.is_urgent = False
-        """Whether the next entry should follow as soon as that one is answered."""
-        self.is_reading = False
-        self.is_over = False
-        self.calls: dict[str, Call] = {}
-        """The calls that have not ended at the node, even if nothing awaits them any more."""
-        self.open: dict[Call, None] = {}
-        """The calls that are not settled."""
-        self.fresh: list[Call] = []
-        self.ended: list[tuple[float, str, int, Call]] = []
-        self.bodies: dict[Call, Scope] = {}
-        self.unawaited: dict[int, Note] = {}
+        self.calls = Calls()
+        self.progress = Progress()
+        self.timers = Timers()
         self.orders: dict[Order, None] = {}
-        self.timers: list[Timer] = []
-        self.most_timers = 16
-        """When to clear `timers` of those that have fired or were cancelled."""
-        self.other_timers: list[tuple[TimerHandle, float]] = []
-        """Those of installed packages, each with when it is due. They end with a suspension."""
-        self.scheduled_at = 0
-        """The clock of `IdleWatcher` when a callback of the function was last scheduled."""
-        self.ends = 0
-        """How many calls of the function itself have ended."""
-        self.result_bytes = 0
-        """The size of the outputs of all calls."""
-        self.changes = 0
-        """How often steps have changed their arguments."""
-        self.is_live = False
-        """Whether it has gone beyond its record."""
-        self.has_withheld = False
-        """Whether a worker that stops has kept a call from being sent."""
-        self.remembered: list[bytes] = []
-        """Values of the SDK's own, which are stored with the next call."""
+        self.traffic: Traffic | None = None
+        self.is_over = False
         self._end: bytes | None = None
         self._woken: threading.Condition | None = None
 
     @property
     def is_replaying(self) -> bool:
         """Whether the function is passing code that an earlier attempt has passed."""
-        return not self.is_live and bool(self.record.unreached or self.ended)
+        return not self.progress.is_live and bool(self.record.unreached or self.calls.ended)
 
     @property
     def is_outdated(self) -> bool:
@@ -151,7 +97,9 @@ class Attempt:
     def open_record(self) -> None:
         """Takes note of a record that is complete, before the function runs."""
         if not self.record.read_rules():
-            self.remembered.append(b'{"id":"rules","value":{"version":%d,"older":%d}}' % (RULES, self.record.older))
+            self.outbox.remembered.append(
+                b'{"id":"rules","value":{"version":%d,"older":%d}}' % (RULES, self.record.older)
+            )
         if self.record.has_notes:
             self.order_of(self.root)
 
@@ -185,14 +133,21 @@ class Attempt:
                 origins.note(self, call, origin)
         if record.older and not scope.id:
             record.made += 1
-        self.open[call] = scope.open[call] = None
+        self.calls.open[call] = scope.open[call] = None
         if record.unreached:
             if not self._claim(call, id):
                 self._send_later(call)
             return False
-        call.id, self.calls[id] = id, call
+        call.id, self.calls.by_id[id] = id, call
         record.reached.add(id)
-        if not is_last or self.fresh or self.ended or self.orders or self.unawaited or scope.is_closed:
+        if (
+            not is_last
+            or self.calls.fresh
+            or self.calls.ended
+            or self.orders
+            or self.calls.unawaited
+            or scope.is_closed
+        ):
             self._send_later(call)
             return False
         self._send(call)
@@ -220,10 +175,10 @@ class Attempt:
     def advance(self) -> None:
         """Moves an idle function on, on the loop's thread, and has it watched if it has work again. Takes the lock."""
         with self.host.lock:
-            due = self._next_due() if self.ended or self.orders else None
+            due = self._next_due() if self.calls.ended or self.orders else None
             if not due:
                 self.release()
-                due = self._next_due() if self.ended else None
+                due = self._next_due() if self.calls.ended else None
             if not due:
                 return
             self.host.idle.watched[self] = 0
@@ -233,25 +188,27 @@ class Attempt:
                 due.scope.last = due
         if isinstance(due, Arrival):
             due.deliver()
-        elif is_awaited and due.future and not due.future.done():
-            due.future.set_result(None)
+        elif is_awaited and due.waiter.future and not due.waiter.future.done():
+            due.waiter.future.set_result(None)
         elif due.watch:
             due.watch.replay(due)
 
     def release(self) -> None:
         """Sends the fresh calls, unless one of them can keep a recorded result that the function has to see first."""
-        fresh, self.fresh = self.fresh, []
+        fresh, self.calls.fresh = self.calls.fresh, []
         if self.record.unreached:
             fresh = [call for call in fresh if not call.is_settled and not self._keep(call)]
-        if self.ended or (self.orders and arrivals.hold_calls(self)):
-            self.fresh = fresh
+        if self.calls.ended or (self.orders and arrivals.hold_calls(self)):
+            self.calls.fresh = fresh
             return
         if self.orders:
             arrivals.flush(self, is_needed=False)
-        if self.unawaited and fresh:
+        if self.calls.unawaited and fresh:
             # Waits may be made first and then awaited one after the other.
             has_effect = any(not call.form.is_wait and not call.is_settled for call in fresh)
-            if note := next((note for note in list(self.unawaited.values()) if has_effect or note.is_dropped), None):
+            if note := next(
+                (note for note in list(self.calls.unawaited.values()) if has_effect or note.is_dropped), None
+            ):
                 self.fail(note.error())
         for call in fresh:
             self._send(call)
@@ -259,7 +216,7 @@ class Attempt:
 
     def release_started(self) -> None:
         """Sends what `ctx.start` has made in a replay. That waits until its thread blocks, or a moment has passed."""
-        if self.fresh and not any(call.is_ordered for call in self.fresh):
+        if self.calls.fresh and not any(call.waiter.is_ordered for call in self.calls.fresh):
             self.release()
 
     def block(self) -> None:
@@ -269,8 +226,8 @@ class Attempt:
 
     def withdraw(self, call: Call) -> None:
         """Ends a call that nothing awaits any more, unless it has started. The inbox gets its messages back."""
-        if call in self.unread:
-            del self.unread[call]
+        if call in self.calls.unread:
+            del self.calls.unread[call]
             if call.seq is not None:
                 self.outbox.cancels[call.id] = None
         if call.is_settled:
@@ -280,31 +237,34 @@ class Attempt:
         if call in self.outbox.calls:
             del self.outbox.calls[call]
             self.outbox.doubted = None
-        if call.is_sent and call.seq is None and call not in self.bodies:
+        if call.is_sent and call.seq is None and call not in self.calls.bodies:
             self.outbox.cancels[call.id] = None
 
     def push(self) -> None:
         """Has the next entry sent, if there is anything to send."""
-        if self.entry:
-            self.is_urgent = True
+        if self.exchange.entry:
+            self.exchange.is_urgent = True
         elif (self.outbox.results or not self.outbox.is_empty) and not self.is_over:
             self.host.sender.push(self)
 
     def observe(self, item: Item) -> None:
         """Applies an item of an answer."""
-        call = self.calls.get(item["id"])
+        call = self.calls.by_id.get(item["id"])
         if not item.get("same"):
             self.record.update(item)
         elif call and call.is_ahead and "seq" in item and not (call.watch or self.record.inside):
             # The function has gone on with it, and has left nothing to clear up.
-            del self.calls[call.id]
+            del self.calls.by_id[call.id]
             call.seq = item["seq"]
-            self.ends += 1
-            self.result_bytes += len(call.written or b"")
+            self.progress.ends += 1
+            self.progress.result_bytes += len(call.body.written or b"")
             return
         elif call and call.scope.id:
             self.record.add(
-                call, seq=item["seq"], written=call.written, changes=call.changed and from_json(call.changed)
+                call,
+                seq=item["seq"],
+                written=call.body.written,
+                changes=call.body.changed and from_json(call.body.changed),
             )
         if not call:
             return
@@ -315,14 +275,14 @@ class Attempt:
 
     def resend(self, call: Call) -> None:
         """Sends a call again that the node does not work on, if it is still awaited."""
-        if not call.is_settled and call not in self.bodies and call not in self.outbox.calls:
+        if not call.is_settled and call not in self.calls.bodies and call not in self.outbox.calls:
             self._send_later(call)
-            if call.is_ordered:
+            if call.waiter.is_ordered:
                 self.host.watch(self)
 
     def start(self, call: Call, start: dict[str, Any]) -> None:
         """Has the body of a step run, whose start the node has recorded."""
-        scope = self.bodies[call] = Scope(self, call, start)
+        scope = self.calls.bodies[call] = Scope(self, call, start)
         call.step = scope.step
         call.scope.running += 1
         outbox, record = self.outbox, self.record
@@ -336,8 +296,8 @@ class Attempt:
             self.order_of(scope)
         if call.form.timeout is not None:
             scope.deadline = time.monotonic() + call.form.timeout
-        if call.is_inline and not call.is_settled:
-            call.turn = scope
+        if call.waiter.is_inline and not call.is_settled:
+            call.waiter.due_body = scope
             self._wake_threads()
         else:
             self.host.run_body(call, scope)
@@ -351,14 +311,14 @@ class Attempt:
             self.host.returned(scope)
             return False
         scope.outcome = outcome
-        call.changed = scope.changes
+        call.body.changed = scope.changes
         if isinstance(outcome, bytes):
-            call.written = outcome
+            call.body.written = outcome
             if is_with_caller and len(outcome) < _AHEAD_BYTES and self._may_run_ahead(call):
                 self._run_ahead(call, scope, outcome)
                 return True
         else:
-            call.written = None
+            call.body.written = None
             if call.watch:
                 call.watch.given.note_failure()
         self._close(scope)
@@ -394,15 +354,17 @@ class Attempt:
     def abandon(self) -> None:
         """Unwinds the function and its bodies. Nothing that they do from here on counts."""
         self.is_over = True
-        for result in self.entry.results if self.entry else ():
+        for result in self.exchange.entry.results if self.exchange.entry else ():
             self.keep_late(result, may_be_recorded=True)
-        ended = [Result(call, scope.number, scope.outcome) for call, scope in self.bodies.items() if scope.outcome]
+        ended = [
+            Result(call, scope.number, scope.outcome) for call, scope in self.calls.bodies.items() if scope.outcome
+        ]
         for result in self.outbox.results + ended:
             self.keep_late(result)
-        for call in list(self.open):
+        for call in list(self.calls.open):
             call.output = call.error = None
             self._settle(call)
-        for scope in (*self.bodies.values(), self.root):
+        for scope in (*self.calls.bodies.values(), self.root):
             if not scope.is_closed:
                 scope.is_closed = True
                 self.host.interrupt(scope)
@@ -412,11 +374,8 @@ class Attempt:
             arrivals.close(self, order)
         # These would keep the attempt alive until the collector looks for cycles.
         self.calls.clear()
-        self.unread.clear()
-        self.fresh.clear()
-        self.ended.clear()
-        self.timers.clear()
-        self.other_timers.clear()
+        self.timers.of_user.clear()
+        self.timers.of_packages.clear()
         self.root.twins.clear()
         self.root.task = self.root.last = None
         self.root = Scope(weakref.proxy(self), None, self.task)
@@ -425,7 +384,7 @@ class Attempt:
     def _claim(self, call: Call, id: str) -> bool:
         """Gives the call this id. Returns whether the node has its end or works on it."""
         call.id = id
-        self.calls[id] = call
+        self.calls.by_id[id] = call
         item = self.record.claim(id)
         if not item:
             return False
@@ -440,7 +399,7 @@ class Attempt:
                 self.withdraw(call)
             elif item.get("again"):
                 return False
-        if self.outbox.doubted is not None and not call.is_ordered:
+        if self.outbox.doubted is not None and not call.waiter.is_ordered:
             self.push()
         return True
 
@@ -448,40 +407,40 @@ class Attempt:
         id = None if call.is_sent else self.record.substitute(call)
         if not id:
             return False
-        del self.calls[call.id]
+        del self.calls.by_id[call.id]
         return self._claim(call, id)
 
     def _send_later(self, call: Call) -> None:
         if call.scope.is_closed:
             self.withdraw(call)
-        elif call.is_ordered or (not call.is_watched and self.record.unreached):
-            self.fresh.append(call)
+        elif call.waiter.is_ordered or (not call.waiter.is_watched and self.record.unreached):
+            self.calls.fresh.append(call)
         elif not (self.record.unreached and self._keep(call)):
             self._send(call)
             self.push()
 
     def _send(self, call: Call) -> None:
-        if call.is_settled or call.seq is not None or call in self.bodies:
+        if call.is_settled or call.seq is not None or call in self.calls.bodies:
             return
         # A worker needs its loop to stop.
-        if self.host.is_draining and not call.scope.id and not call.holds_loop:
-            self.has_withheld = True
+        if self.host.is_draining and not call.scope.id and not call.waiter.holds_loop:
+            self.exchange.has_withheld = True
         else:
-            self.is_live = self.is_live or not call.is_sent
+            self.progress.is_live = self.progress.is_live or not call.is_sent
             self.outbox.calls[call] = None
-            if self.remembered:
-                self.outbox.values += self.remembered
-                self.remembered.clear()
+            if self.outbox.remembered:
+                self.outbox.values += self.outbox.remembered
+                self.outbox.remembered.clear()
             if self.orders:
                 arrivals.flush(self)
 
     def _ended(self, call: Call, item: Item) -> None:
-        del self.calls[call.id]
+        del self.calls.by_id[call.id]
         self.outbox.calls.pop(call, None)
-        self.ends += not call.scope.id
+        self.progress.ends += not call.scope.id
         call.seq = seq = item["seq"]
         call.step = item.get("step") or call.step
-        if scope := self.bodies.get(call):
+        if scope := self.calls.bodies.get(call):
             # The node has ended it, as when the budget of a step around it is used up.
             self.host.interrupt(scope)
             scope.outcome = None
@@ -490,26 +449,26 @@ class Attempt:
         if call.watch:
             call.changes = item.get("changes")
         if call.is_settled:
-            self.result_bytes += len(call.written or b"")
+            self.progress.result_bytes += len(call.body.written or b"")
             return
         if "error" in item:
             call.error = item["error"]
         else:
-            call.output = call.written if item.get("same") else item.get("written") or to_json(item.get("output"))
-            self.result_bytes += len(call.output or b"")
-        if call.is_ordered:
-            heapq.heappush(self.ended, (seq, call.id, id(call), call))
+            call.output = call.body.written if item.get("same") else item.get("written") or to_json(item.get("output"))
+            self.progress.result_bytes += len(call.output or b"")
+        if call.waiter.is_ordered:
+            heapq.heappush(self.calls.ended, (seq, call.id, id(call), call))
         else:
             self._settle(call)
 
     def _next_due(self) -> Call | Arrival | None:
         """A call that nothing awaits any more still has its changes made."""
-        while self.ended:
-            seq, _, _, call = self.ended[0]
+        while self.calls.ended:
+            seq, _, _, call = self.calls.ended[0]
             if call.is_settled and not (call.changes and call.watch):
-                heapq.heappop(self.ended)
+                heapq.heappop(self.calls.ended)
             elif not call.scope.order or call.scope.order.lets_pass(seq):
-                return heapq.heappop(self.ended)[-1]
+                return heapq.heappop(self.calls.ended)[-1]
             else:
                 return arrivals.take(self, call)
         return arrivals.take(self, None) if self.orders else None
@@ -522,15 +481,17 @@ class Attempt:
         if (self.traffic and self.traffic.is_exposed) or (scope.order and scope.order.is_replaying):
             return False
         # In a replay, it would get this output only when it is idle.
-        return len(self.open) == len(self.bodies) == 1 and not (call.is_ordered and self in host.idle.watched)
+        return len(self.calls.open) == len(self.calls.bodies) == 1 and not (
+            call.waiter.is_ordered and self in host.idle.watched
+        )
 
     def _run_ahead(self, call: Call, scope: Scope, output: bytes) -> None:
         """Gives the only open call its output. Its result waits for the next entry."""
         call.is_ahead = call.is_settled = scope.is_closed = True
         call.output, around = output, call.scope
-        del self.open[call], around.open[call], self.bodies[call]
+        del self.calls.open[call], around.open[call], self.calls.bodies[call]
         around.running -= 1
-        if call.is_ordered:
+        if call.waiter.is_ordered:
             around.last = call
         if scope.order:
             arrivals.close(self, scope.order)
@@ -542,31 +503,31 @@ class Attempt:
         scope.is_closed = True
         if scope.order:
             arrivals.close(self, scope.order)
-        for call in list(self.unread) if self.unread else ():
+        for call in list(self.calls.unread) if self.calls.unread else ():
             if call.scope is scope and call.seq is not None:
                 self.withdraw(call)
         for call in list(scope.open) if scope.open else ():
             if call.seq is None or scope.call:
                 self.withdraw(call)
-        while (call := scope.call) and scope.is_closed and not scope.running and self.bodies.get(call) is scope:
-            del self.bodies[call]
+        while (call := scope.call) and scope.is_closed and not scope.running and self.calls.bodies.get(call) is scope:
+            del self.calls.bodies[call]
             if scope.outcome is not None:
                 self.outbox.results.append(Result(call, scope.number, scope.outcome, scope.changes))
-                if call.is_settled and call.written is None:
+                if call.is_settled and call.body.written is None:
                     self.outbox.cancels[call.id] = None
             scope = call.scope
             scope.running -= 1
-        if not self.bodies:
+        if not self.calls.bodies:
             self.outbox.end = self._end
 
     def _forget(self, call: Call) -> None:
         call.is_settled = True
-        del self.open[call], call.scope.open[call]
+        del self.calls.open[call], call.scope.open[call]
 
     def _settle(self, call: Call) -> None:
         self._forget(call)
-        if call.future:
-            self.host.resolve(call.future)
+        if call.waiter.future:
+            self.host.resolve(call.waiter.future)
         else:
             self._wake_threads()
 

@@ -119,8 +119,8 @@ def _conclude(attempt: Attempt, value: object, error: BaseException | None) -> N
     if attempt.is_over or attempt.root.is_closed:
         return
     end = b""
-    if error is None and attempt.unawaited:
-        error = next(iter(attempt.unawaited.values())).error()
+    if error is None and attempt.calls.unawaited:
+        error = next(iter(attempt.calls.unawaited.values())).error()
     if error is None:
         definition = attempt.definition
         try:
@@ -171,23 +171,23 @@ def function_failure(attempt: Attempt, error: BaseException) -> dict[str, Any]:
 
 def start_task(call: Call, scope: Scope) -> None:
     """Starts an async body on the running loop. It has a task of its own, so that it outlives a cancelled caller."""
-    if scope.is_closed or call.context is None:
+    if scope.is_closed or call.body.context is None:
         return
     host = scope.attempt.host
-    loop = host.loop if call.is_ordered else asyncio.get_running_loop()
+    loop = host.loop if call.waiter.is_ordered else asyncio.get_running_loop()
     task: asyncio.Task[None]
     if sys.version_info >= (3, 12):
-        task = asyncio.Task(_await_body(call, scope), loop=loop, context=call.context.copy(), eager_start=True)
+        task = asyncio.Task(_await_body(call, scope), loop=loop, context=call.body.context.copy(), eager_start=True)
     elif loop is host.loop:
-        task = cast(Any, host.idle.at_once(False, call.context.run, asyncio.Task, _await_body(call, scope)))
+        task = cast(Any, host.idle.at_once(False, call.body.context.run, asyncio.Task, _await_body(call, scope)))
     else:
-        task = call.context.run(asyncio.Task, _await_body(call, scope))
+        task = call.body.context.run(asyncio.Task, _await_body(call, scope))
     if not task.done():
         scope.task = task
         if scope.is_closed:
             task.cancel()
-    elif call.is_ahead and call.future and not call.future.done():
-        host.idle.resume(scope.attempt, call.future)
+    elif call.is_ahead and call.waiter.future and not call.waiter.future.done():
+        host.idle.resume(scope.attempt, call.waiter.future)
 
 
 async def _await_body(call: Call, scope: Scope) -> None:
@@ -197,9 +197,9 @@ async def _await_body(call: Call, scope: Scope) -> None:
     if call.watch:
         call.watch.begin(call)
     try:
-        assert call.body
+        assert call.body.function
         try:
-            value = await around.call_async(attempt.host.hosting.around_step(), call.body)
+            value = await around.call_async(attempt.host.hosting.around_step(), call.body.function)
         finally:
             if scope.text and (sent := _unsent_text(scope)):
                 await asyncio.wrap_future(sent)
@@ -211,16 +211,16 @@ async def _await_body(call: Call, scope: Scope) -> None:
     has_awaited, scope.task, scope.is_working = scope.task is not None, None, False
     _look_back(call, scope, variables)
     with attempt.host.lock:
-        is_ahead = attempt.finish(scope, outcome, call.is_ordered)
+        is_ahead = attempt.finish(scope, outcome, call.waiter.is_ordered)
     # Otherwise `start_task` wakes the caller, which cannot run inside this task.
-    if is_ahead and has_awaited and call.future and not call.future.done():
-        call.future.set_result(None)
+    if is_ahead and has_awaited and call.waiter.future and not call.waiter.future.done():
+        call.waiter.future.set_result(None)
         attempt.host.idle.watch(attempt)
 
 
 def run_in_thread(call: Call, scope: Scope) -> None:
     """Runs a body without `async` in a thread of the pool."""
-    (call.context or contextvars.Context()).copy().run(run, call, scope, False)
+    (call.body.context or contextvars.Context()).copy().run(run, call, scope, False)
 
 
 def run(call: Call, scope: Scope, is_with_caller: bool) -> None:
@@ -232,9 +232,9 @@ def run(call: Call, scope: Scope, is_with_caller: bool) -> None:
     if call.watch:
         call.watch.begin(call)
     try:
-        assert call.body
+        assert call.body.function
         try:
-            value = around.call(scope.attempt.host.hosting.around_step(), call.body)
+            value = around.call(scope.attempt.host.hosting.around_step(), call.body.function)
         finally:
             if scope.text and (sent := _unsent_text(scope)):
                 sent.result()
@@ -255,7 +255,7 @@ def _look_back(call: Call, scope: Scope, variables: contextvars.Context) -> None
     """Finds what a body has changed."""
     if call.watch and not scope.is_closed:
         call.watch.end(scope)
-    elif call.watch and scope.outcome is not None and not call.is_async:
+    elif call.watch and scope.outcome is not None and not call.body.is_async:
         call.watch.outlive(call)
     try:
         # Contexts that nothing has touched are equal without a look at their values.
@@ -271,7 +271,7 @@ def _written(call: Call, value: object) -> _Outcome:
         return call.returns.keep(call, value)
     except Exception as problem:
         reason = str(problem) if isinstance(problem, Unwritable) else verdicts.describe(problem)
-    call.raised = error = TypeError(f"cannot record the output of {call.form.what}: {reason}")
+    call.body.raised = error = TypeError(f"cannot record the output of {call.form.what}: {reason}")
     if call.form.is_once:
         return {"kind": "permanent", "message": f"{UNKNOWN}{call.form.what} has run, but its output is lost: {reason}"}
     return recorded_errors.recorded(error, "permanent", str(error))
@@ -282,7 +282,7 @@ def _failure(call: Call, scope: Scope, error: BaseException) -> _Outcome:
         return {"kind": "permanent", "message": verdicts.describe(error)} if isinstance(error, Exception) else {}
     if isinstance(error, Abandoned) and scope.attempt.root.is_closed and not call.form.is_once:
         return {"kind": "permanent", "message": "the workflow has ended"}
-    call.raised = error
+    call.body.raised = error
     kind, message, pause = verdicts.judge(error, call.form.is_once)
     if is_signal := frameworks.is_signal(error):
         kind = "permanent"

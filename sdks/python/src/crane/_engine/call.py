@@ -3,6 +3,7 @@
 import asyncio
 import contextvars
 from collections.abc import Callable
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from .scope import Scope
@@ -14,45 +15,78 @@ if TYPE_CHECKING:
     from .recorded_outputs import Returns
 
 
+class Waiter:
+    """How the caller waits for a call. The defaults belong to the class, so that making one costs little."""
+
+    future: "asyncio.Future[None] | None" = None
+    """What the caller awaits, unless it blocks."""
+    is_ordered = False
+    """Whether the caller awaits the call on the worker's loop, and so gets its end in the recorded order."""
+    is_inline = False
+    """Whether the caller's own thread runs the body."""
+    due_body: Scope | None = None
+    """The attempt of the body that the caller's thread has to run next."""
+    holds_loop = False
+    """Whether the worker's event loop stands still until the call has ended."""
+    is_watched = False
+    """Whether the caller waits for the call, which it need not do after `ctx.start`."""
+    is_cancelled = False
+
+
+class Body:
+    """The code of a step, and how its latest attempt in this process has ended. Other calls leave it empty."""
+
+    function: Callable[[], Any] | None = None
+    """The step's function with its arguments."""
+    is_async = False
+    context: contextvars.Context | None = None
+    """The caller's variables, for a body that runs in another task or thread."""
+    written: bytes | None = None
+    """The encoded output."""
+    read_back: tuple[bytes, Any] | None = None
+    """An output with the value that it gives, if that is known already."""
+    raised: BaseException | None = None
+    changed: bytes | None = None
+    """The encoded changes of the arguments."""
+
+
+@dataclass(slots=True)
+class Hidden:
+    """What the record cannot see of a call, and what may still tell it from a call with equal arguments."""
+
+    owner: object
+    """The object of a method."""
+    function: object
+    """A function that may have captured variables."""
+    remedy: str | None = None
+    """What to do if the two calls cannot be told apart, unless a label would help."""
+    is_checked: bool = False
+
+
 class Call:
-    """One call that a scope makes."""
+    """One call that a scope makes: what identifies it, and how far the node has got with it."""
 
     __slots__ = (
         "body",
-        "changed",
         "changes",
-        "context",
         "digest",
         "error",
         "form",
-        "function",
-        "future",
-        "holds_loop",
+        "hidden",
         "id",
         "is_ahead",
-        "is_async",
-        "is_cancelled",
-        "is_checked",
-        "is_inline",
-        "is_ordered",
         "is_sent",
         "is_settled",
-        "is_watched",
         "long_integer",
         "members",
         "origin",
         "output",
-        "owner",
-        "raised",
-        "read_back",
-        "remedy",
         "returns",
         "scope",
         "seq",
         "step",
-        "turn",
+        "waiter",
         "watch",
-        "written",
     )
 
     def __init__(self, scope: Scope, form: "Form", digest: str, members: bytes, returns: "Returns") -> None:
@@ -60,53 +94,24 @@ class Call:
         self.form = form
         self.digest = digest
         self.members = members
-        """Its JSON without the braces, the id and the parent."""
+        """The call's JSON without the braces, the id and the parent."""
         self.returns = returns
         self.id = ""
-        self.body: Callable[[], Any] | None = None
-        """For a step: its function with the arguments."""
-        self.owner: object = None
-        """The object of a method."""
-        self.function: object = None
-        """The function of a step that may have captured variables."""
+        self.waiter = Waiter()
+        self.body = Body()
+        self.hidden: Hidden | None = None
         self.origin: Origin | None = None
         self.watch: Watch | None = None
         self.changes: list[dict[str, Any]] | None = None
-        """What the record says that it has changed, until that has been done again."""
-        self.changed: bytes | None = None
-        """What its body has changed last."""
-        self.read_back: tuple[bytes, Any] | None = None
-        """An output with the value that it gives, if that is known already."""
-        self.remedy: str | None = None
-        """What to do if it cannot be told from an equal call, unless a label would help."""
-        self.is_async = False
-        self.context: contextvars.Context | None = None
-        """The caller's variables, for a body that runs in another task or thread."""
-        self.future: asyncio.Future[None] | None = None
-        """What the caller awaits, unless it blocks."""
-        self.is_ordered = False
-        """Whether the caller awaits it on the worker's loop, and so gets it in the recorded order."""
-        self.is_inline = False
-        """Whether the caller's own thread runs the body."""
-        self.holds_loop = False
-        self.is_watched = False
-        """Whether the caller waits for it, which it need not do after `ctx.start`."""
-        self.is_checked = False
-        """Whether it has been compared with equal calls."""
-        self.is_cancelled = False
-        self.is_sent = False
+        """The recorded changes of the arguments, until they have been made again."""
         self.long_integer: str | None = None
-        """What to say if the node refuses its input, in which it has made a string of an integer."""
+        """What to say if the node refuses the input, in which it has made a string of an integer."""
+        self.is_sent = False
         self.is_ahead = False
+        """Whether the caller has gone on with the output before the node has stored it."""
         self.is_settled = False
         """Whether the caller can go on: with `output`, with `error`, or else because the call is abandoned."""
-        self.turn: Scope | None = None
-        """The body that the caller's thread has to run next."""
         self.seq: float | None = None
-        self.written: bytes | None = None
-        """What its body has returned."""
-        self.raised: BaseException | None = None
-        """What its body has raised last."""
         self.output: bytes | None = None
         self.error: dict[str, Any] | None = None
         self.step: str | None = None

@@ -12,7 +12,7 @@ from .._serialization.frameworks import context_member, renew_interrupt
 from .._serialization.shapes import dotted
 from .._support import frames
 from . import bodies, recorded_errors, unawaited
-from .call import Call
+from .call import Call, Hidden
 from .identity import Parameters, digest
 from .options import Form
 from .recorded_outputs import Returns
@@ -79,33 +79,33 @@ async def wait(call: Call) -> Any:
     attempt = call.scope.attempt
     host = attempt.host
     loop = asyncio.get_running_loop()
-    call.future = future = loop.create_future()
-    call.is_watched = True
-    call.is_ordered = loop is host.loop
-    if call.body:
-        call.context = contextvars.copy_context()
+    call.waiter.future = future = loop.create_future()
+    call.waiter.is_watched = True
+    call.waiter.is_ordered = loop is host.loop
+    if call.body.function:
+        call.body.context = contextvars.copy_context()
     elif call.scope.holds_loop:
         raise _would_block(call)
-    if call.owner is not None or call.function is not None:
+    if call.hidden:
         check_twins(call)
     idle = host.idle
-    is_last = call.is_ordered and idle.last_task is not None and idle.last_task is asyncio.current_task(loop)
+    is_last = call.waiter.is_ordered and idle.last_task is not None and idle.last_task is asyncio.current_task(loop)
     with host.lock:
         is_sent = attempt.make(call, is_last)
     if is_sent:
         idle.watched.pop(attempt, None)
-    elif call.is_ordered:
+    elif call.waiter.is_ordered:
         idle.watch(attempt)
     try:
         await future
     except asyncio.CancelledError:
-        if call.watch and call in attempt.bodies and not call.scope.is_closed:
+        if call.watch and call in attempt.calls.bodies and not call.scope.is_closed:
             call.watch.leave(call)
         with host.lock:
             attempt.withdraw(call)
-            if not call.is_ordered:
+            if not call.waiter.is_ordered:
                 attempt.push()
-        if call.is_ordered:
+        if call.waiter.is_ordered:
             host.idle.watch(attempt)
         raise
     return result(call)
@@ -116,19 +116,19 @@ def block(call: Call) -> Any:
     scope = call.scope
     attempt = scope.attempt
     is_on_loop = running_loop() is attempt.host.loop
-    call.is_watched = True
-    call.holds_loop = is_on_loop or scope.holds_loop
-    if call.holds_loop and (not call.body or call.is_async):
+    call.waiter.is_watched = True
+    call.waiter.holds_loop = is_on_loop or scope.holds_loop
+    if call.waiter.holds_loop and (not call.body.function or call.body.is_async):
         raise _would_block(call)
-    if call.body:
+    if call.body.function:
         # A thread cannot be interrupted, so a body with a timeout gets one that its caller can leave behind.
-        call.is_inline = not call.is_async and call.form.timeout is None
-        call.context = None if call.is_inline else contextvars.copy_context()
-    if attempt.unawaited:
+        call.waiter.is_inline = not call.body.is_async and call.form.timeout is None
+        call.body.context = None if call.waiter.is_inline else contextvars.copy_context()
+    if attempt.calls.unawaited:
         _check_waits(scope, is_on_loop)
-    if call.owner is not None or call.function is not None:
+    if call.hidden:
         check_twins(call)
-    if not call.is_inline or call.form.needs_approval:
+    if not call.waiter.is_inline or call.form.needs_approval:
         django.rest()
     attempt.host.sender.carry(attempt, attempt.make, call)
     if not call.is_settled:
@@ -142,8 +142,8 @@ def start(call: Call) -> Call:
     """Makes a call without waiting for it."""
     if call.scope.holds_loop or running_loop() is call.scope.attempt.host.loop:
         raise _would_block(call)
-    call.context = contextvars.copy_context()
-    if call.owner is not None or call.function is not None:
+    call.body.context = contextvars.copy_context()
+    if call.hidden:
         check_twins(call)
     with call.scope.attempt.host.lock:
         call.scope.attempt.make(call)
@@ -158,12 +158,12 @@ def first(calls: Sequence[Call]) -> Call:
         if not any(call.is_settled for call in calls):
             attempt.release_started()
         for call in calls:
-            call.is_watched = True
+            call.waiter.is_watched = True
         while not (settled := [call for call in calls if call.is_settled]):
             attempt.push()
             attempt.block()
         for call in calls:
-            call.is_watched = False
+            call.waiter.is_watched = False
     if attempt.is_over:
         raise Abandoned
     call = min(settled, key=lambda call: call.seq or 0)
@@ -176,8 +176,8 @@ def result(call: Call) -> Any:
     """What a settled call returns or raises."""
     if call.changes and call.watch:
         call.watch.replay(call)
-    if kept := call.read_back:
-        call.read_back = None
+    if kept := call.body.read_back:
+        call.body.read_back = None
         if kept[0] is call.output:
             return kept[1]
     if call.output is not None:
@@ -186,8 +186,8 @@ def result(call: Call) -> Any:
         raise Abandoned
     if call.long_integer and call.error.get("kind") == "invalid_input":
         call.error = call.error | {"message": call.long_integer}
-    error = recorded_errors.rebuilt(call.error, call.step, call.raised)
-    if call.raised is None:
+    error = recorded_errors.rebuilt(call.error, call.step, call.body.raised)
+    if call.body.raised is None:
         renew_interrupt(error)
     if call.origin and (lost := recorded_errors.lost_class(error)):
         problem = (
@@ -206,14 +206,14 @@ def _block_on(call: Call) -> None:
     while True:
         with host.lock:
             attempt.release_started()
-            while not call.is_settled and not call.turn:
-                if call.holds_loop:
+            while not call.is_settled and not call.waiter.due_body:
+                if call.waiter.holds_loop:
                     host.blocking = call
                     host.sender.hurry()
                 attempt.block()
             if host.blocking is call:
                 host.blocking = None
-            scope, call.turn = call.turn, None
+            scope, call.waiter.due_body = call.waiter.due_body, None
         if scope:
             bodies.run(call, scope, True)
         if call.is_settled:
@@ -225,29 +225,31 @@ def _block_on(call: Call) -> None:
 
 def check_awaited(scope: Scope) -> None:
     """Fails the workflow if it is about to ask a model, and has gone on without awaiting a wait."""
-    if scope.attempt.unawaited:
+    if scope.attempt.calls.unawaited:
         _check_waits(scope, running_loop() is scope.attempt.host.loop)
 
 
 def check_twins(call: Call) -> None:
     """Refuses equal calls that differ in what the record cannot see: a replay could swap their results."""
-    if call.form.name is not None or call.is_checked:
+    hidden = call.hidden = call.hidden or Hidden(None, None)
+    if call.form.name is not None or hidden.is_checked:
         return
-    call.is_checked = True
-    earlier, overlapping = call.scope.twins.setdefault(call.digest, (call.owner, []))
+    hidden.is_checked = True
+    earlier, overlapping = call.scope.twins.setdefault(call.digest, (hidden.owner, []))
     while overlapping and overlapping[-1].is_settled:
         overlapping.pop()
-    if earlier is not call.owner and not _is_equal(earlier, call.owner):
+    beside = overlapping[-1].hidden if overlapping else None
+    if earlier is not hidden.owner and not _is_equal(earlier, hidden.owner):
         difference = "on different objects"
-    elif overlapping and not _is_equal(_captured(overlapping[-1].function), _captured(call.function)):
+    elif beside and not _is_equal(_captured(beside.function), _captured(hidden.function)):
         difference = "at the same time, in closures with different variables"
     else:
-        if call.function is not None:
+        if hidden.function is not None:
             overlapping.append(call)
         return
     remedy = f"pass what differs as an argument, or label each call: {call.form.target}.options(name=...)(...)"
     problem = f"is called with equal arguments {difference}, so a replay could not tell the calls apart"
-    raise misused(TypeError(f"{call.form.what} {problem}; {call.remedy or remedy}"), call.scope)
+    raise misused(TypeError(f"{call.form.what} {problem}; {hidden.remedy or remedy}"), call.scope)
 
 
 def _captured(function: Any) -> list[object]:
@@ -295,8 +297,8 @@ def _blocking_error(call: Call) -> RuntimeError:
 def _check_waits(scope: Scope, is_on_loop: bool) -> None:
     """Fails the workflow if it has made a wait that no task can be about to await."""
     attempt = scope.attempt
-    for note in list(attempt.unawaited.values()):
-        if note.is_dropped or (is_on_loop and note.scheduled_at == attempt.scheduled_at):
+    for note in list(attempt.calls.unawaited.values()):
+        if note.is_dropped or (is_on_loop and note.scheduled_at == attempt.progress.scheduled_at):
             with attempt.host.lock:
                 attempt.fail(note.error())
             raise Abandoned

@@ -76,7 +76,7 @@ class Watch:
             self._make(call)
         is_shared = False
         with attempt.host.lock:
-            for other in attempt.bodies:
+            for other in attempt.calls.bodies:
                 watch = other.watch
                 if watch and len(self._beside) < _MOST_BESIDE and self._shares(watch, call, other):
                     self._beside[other] = watch._beside[call] = None
@@ -97,12 +97,12 @@ class Watch:
         own = [one for one in changes if one["at"][1:2] != ["usage"]] if self._beside else ()
         self._last = {(comparison.holders[one["path"]], _place(one)): one for one in own}
         changes = self._recorded = earlier + changes
-        scope.attempt.changes += bool(changes or comparison.lost)
+        scope.attempt.progress.changes += bool(changes or comparison.lost)
         if changes and not scope.attempt.has_rules:
             self._warn(call, f"changes {changes[0]['path']}, which this node cannot record; upgrade the node")
         elif changes:
             self._check_overlaps(call)
-            running = [other.id for other in self._beside if other in scope.attempt.bodies]
+            running = [other.id for other in self._beside if other in scope.attempt.calls.bodies]
             scope.changes = encode_plain([changes[0] | {"beside": running}, *changes[1:]] if running else changes)
 
     def leave(self, call: Call) -> None:
@@ -171,7 +171,7 @@ class Watch:
 
     def _make(self, call: Call) -> None:
         changes, call.changes = call.changes, None
-        call.scope.attempt.changes += bool(changes)
+        call.scope.attempt.progress.changes += bool(changes)
         assignments = None
         for change in changes or ():
             try:

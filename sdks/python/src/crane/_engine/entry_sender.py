@@ -277,12 +277,12 @@ class EntrySender:
         most = min(_MOST_ENTRIES, max(_FEW_ENTRIES, len(self._host.executions) // _LANES))
         waiting, self._waiting, self._was_left = iter(self._waiting), {}, False
         for attempt in waiting:
-            outbox, entry = attempt.outbox, attempt.entry
+            outbox, entry = attempt.outbox, attempt.exchange.entry
             if attempt.is_over or (not (entry or outbox.results) and outbox.is_empty):
                 continue
             if not entry:
                 ids = overdue.ids(attempt.task["task"]) if overdue.tasks and attempt.takes_overdue else None
-                entry = attempt.entry = outbox.take(attempt.is_reading, ids)
+                entry = attempt.exchange.entry = outbox.take(attempt.exchange.is_reading, ids)
             room -= len(entry.body) + 1
             if batch and (room < 0 or len(batch) == most):
                 self._waiting = dict.fromkeys((attempt, *waiting))

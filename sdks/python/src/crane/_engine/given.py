@@ -24,7 +24,7 @@ class Given:
 
     def __init__(self, call: Call, arguments: Mapping[str, Any], parameters: Parameters) -> None:
         self._parameters = parameters
-        self._body = cast("functools.partial[Any]", call.body)
+        self._body = cast("functools.partial[Any]", call.body.function)
         own = {
             name: value
             for name, value in arguments.items()
@@ -34,21 +34,24 @@ class Given:
         self.copies: Copies | None = None
         """What the running attempt has got in their place."""
         self._approved = self._written(own) if call.form.needs_approval else None
-        self._changes = call.scope.attempt.changes
+        self._changes = call.scope.attempt.progress.changes
 
     def restore(self, call: Call, is_shared: bool, present: PlainSnapshot | None = None) -> None:
         """Gives the call the body for its next attempt: one with the recorded arguments, or one that fails.
 
         `is_shared` tells whether a running step has some of the objects. `present` has them as they are now.
         """
-        body = call.body = self._body
-        may_stay = not self._approved and (is_shared or call.scope.attempt.changes != self._changes)
+        body = call.body.function = self._body
+        may_stay = not self._approved and (is_shared or call.scope.attempt.progress.changes != self._changes)
         is_current = present is not None and present is self._held.snapshot
         try:
             if self._held.originals or (not may_stay and not is_current and self._has_changed()):
                 copies = Copies(self._held)
                 named = {name: copies.of(value) for name, value in body.keywords.items()}
-                self.copies, call.body = copies, functools.partial(body.func, *map(copies.of, body.args), **named)
+                self.copies, call.body.function = (
+                    copies,
+                    functools.partial(body.func, *map(copies.of, body.args), **named),
+                )
             lost = self._held.lost() if self.copies else None
             if self._approved and self._approved != self._written((self.copies or self._held).values):
                 lost = lost or "an argument"
@@ -60,14 +63,14 @@ class Given:
                 "recorded, and cannot be restored; pass a copy, or change it only after the step has ended"
             )
             warn(call.scope, "unrecorded_change", message, call.step)
-            self.copies, call.body = None, functools.partial(_refuse, message)
+            self.copies, call.body.function = None, functools.partial(_refuse, message)
 
     def hand_back(self, call: Call) -> list[str]:
         """Ends an attempt that had copies. Returns the paths at which its changes replace those of other code."""
         copies, self.copies = self.copies, None
         assert copies
         if not self._approved:
-            self._body = cast("functools.partial[Any]", call.body)
+            self._body = cast("functools.partial[Any]", call.body.function)
             self._held = Held(copies.values, self._parameters.ignored_paths, dict(copies.originals))
         return copies.hand_back()
 

@@ -145,8 +145,8 @@ class Host:
         with self.lock:
             for execution in self.executions.values():
                 attempt = execution.attempt
-                results = attempt.outbox.results + (attempt.entry.results if attempt.entry else [])
-                if any(call.form.is_once for call in (*attempt.bodies, *(result.call for result in results))):
+                results = attempt.outbox.results + (attempt.exchange.entry.results if attempt.exchange.entry else [])
+                if any(call.form.is_once for call in (*attempt.calls.bodies, *(result.call for result in results))):
                     return True
             return False
 
@@ -164,7 +164,7 @@ class Host:
     def dismiss(self, execution: Execution, reason: str) -> None:
         """Ends a task."""
         attempt = execution.attempt
-        for call, scope in attempt.bodies.items():
+        for call, scope in attempt.calls.bodies.items():
             if call.form.is_once and not scope.is_closed:
                 message = "step %s of run %s is still running, but its result no longer counts: %s"
                 log.warning(message, scope.step, attempt.task["run_id"], reason)
@@ -192,8 +192,8 @@ class Host:
     def report_unrecorded(self, attempt: Attempt, place: str) -> None:
         """Tells the node of a model call that does not go through it. Takes the lock."""
         with self.lock:
-            if place not in attempt.unrecorded and len(attempt.unrecorded) < _MOST_UNRECORDED:
-                attempt.unrecorded.add(place)
+            if place not in attempt.outbox.unrecorded and len(attempt.outbox.unrecorded) < _MOST_UNRECORDED:
+                attempt.outbox.unrecorded.add(place)
                 attempt.outbox.notes.setdefault("unrecorded", []).append(place)
                 attempt.push()
             self.log_unrecorded(attempt, [place])
@@ -271,11 +271,11 @@ class Host:
 
     def run_body(self, call: Call, scope: Scope) -> None:
         """Starts a body that the thread of its caller does not run."""
-        if not call.is_async:
+        if not call.body.is_async:
             self.pool.submit(bodies.run_in_thread, call, scope)
-        elif call.is_ordered:
+        elif call.waiter.is_ordered:
             self.defer(bodies.start_task, call, scope)
-        elif not (call.future and self._on_loop(call.future.get_loop(), bodies.start_task, call, scope)):
+        elif not (call.waiter.future and self._on_loop(call.waiter.future.get_loop(), bodies.start_task, call, scope)):
             self.defer(bodies.start_task, call, scope)
 
     def _on_loop(self, loop: asyncio.AbstractEventLoop, action: Callable[..., object], *args: Any) -> bool:
@@ -342,7 +342,7 @@ class Host:
         if is_idle and not timers.keeping(attempt):
             upkeep.suspend(attempt)
         # Another worker sets its timers again.
-        elif is_idle or (attempt.has_withheld and upkeep.can_leave(attempt)):
+        elif is_idle or (attempt.exchange.has_withheld and upkeep.can_leave(attempt)):
             self.dismiss(execution, "released")
 
 

@@ -92,7 +92,7 @@ class IdleWatcher:
     def resume(self, attempt: "Attempt", future: "asyncio.Future[None]") -> None:
         """Wakes a function, at once if it is idle, and watches it unless it goes on to send a call or to end."""
         self.watched.setdefault(attempt, 0)
-        if attempt.scheduled_at > self._passed:
+        if attempt.progress.scheduled_at > self._passed:
             future.set_result(None)
         else:
             self.at_once(True, future.set_result, None)
@@ -110,7 +110,7 @@ class IdleWatcher:
         scope = current.get() if context is None else context.get(current)
         # A task that outlives its step, such as that of a connection pool, is not the function's.
         if scope is not None and not scope.is_closed:
-            scope.attempt.scheduled_at = self._clock = self._clock + 1
+            scope.attempt.progress.scheduled_at = self._clock = self._clock + 1
         return self._call_soon(callback, *args, context=context)
 
     def _schedule(self) -> None:
@@ -123,7 +123,7 @@ class IdleWatcher:
         self.watched = {
             attempt: turns + 1
             for attempt, turns in watched.items()
-            if attempt.scheduled_at > scheduled and turns < _MOST_TURNS
+            if attempt.progress.scheduled_at > scheduled and turns < _MOST_TURNS
         }
         afterward: list[Callable[[], None]] = []
         self._afterward = afterward

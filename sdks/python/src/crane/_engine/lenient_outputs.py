@@ -77,7 +77,7 @@ class OfStep(Lenient):
             data = encode_plain(value)
             # Other text may have had surrogates.
             if kind is not str or data.isascii():
-                call.read_back = (data, value)
+                call.body.read_back = (data, value)
             return data
         if self._output is None:
             return self._keep_untyped(call, value)
@@ -94,7 +94,7 @@ class OfStep(Lenient):
             # The caller meets it again.
             return _framework_form(call, value) or data
         if _is_same_plain(value, back) or (place := _difference(value, back, _ROOT)) is None:
-            call.read_back = (stored, back)
+            call.body.read_back = (stored, back)
             return data
         is_narrowed = fields(back) is not None and not frameworks.is_theirs(back)
         if not is_narrowed and (packed := _framework_form(call, value)):
@@ -114,7 +114,7 @@ class OfStep(Lenient):
 
     def _keep_untyped(self, call: Call, value: object) -> bytes:
         if (both := round_trip(value)) and not both[0].startswith(_PACKED):
-            call.read_back = both
+            call.body.read_back = both
             return both[0]
         found = not_plain(value, _ROOT)
         if not found and not (data := encode_plain(value)).startswith(_PACKED):

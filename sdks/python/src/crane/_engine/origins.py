@@ -71,10 +71,10 @@ def note(attempt: "Attempt", call: Call, origin: Origin) -> None:
     # A value for the name would also speak for the calls of an earlier release.
     if origin.key not in record.values and not record.older:
         record.values[origin.key] = origin.text
-        attempt.remembered.append(origin.value)
+        attempt.outbox.remembered.append(origin.value)
     elif _recorded(attempt, call.id, origin) != origin.text:
         record.values[id := f"origin:{call.id}"] = origin.text
-        attempt.remembered.append(encode({"id": id, "value": origin.text}))
+        attempt.outbox.remembered.append(encode({"id": id, "value": origin.text}))
 
 
 def without_namesakes(attempt: "Attempt", calls: list[Call], unreached: list[str]) -> list[str]:

@@ -62,10 +62,14 @@ class Outbox:
         self.after = 0
         self.results: list[Result] = []
         self.values: list[bytes] = []
+        self.remembered: list[bytes] = []
+        """Values of the SDK's own, which are stored with the next call."""
         self.cancels: dict[str, None] = {}
         self.calls: dict[Call, None] = {}
         self.notes: dict[str, Any] = {}
         """The members `proxy` and `unrecorded`."""
+        self.unrecorded: set[str] = set()
+        """The providers that the function has called past the node, each of which is reported once."""
         self.warnings: Unsent | None = None
         self.missed: bytes | None = None
         """Set when a replay has not met a timer that the record notes."""

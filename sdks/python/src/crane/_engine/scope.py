@@ -93,7 +93,7 @@ class Scope:
         self.logged: deque[str] | None = None
         """The last lines of `ctx.logger`."""
         self.deadline: float | None = None
-        self.holds_loop = call.holds_loop if call else False
+        self.holds_loop = call.waiter.holds_loop if call else False
         """Whether the worker's event loop stands still until this body returns."""
         self.outer_loop: asyncio.AbstractEventLoop | None = None
         """The loop whose thread a body without `async` runs on."""

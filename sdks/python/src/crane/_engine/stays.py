@@ -45,7 +45,7 @@ def begin(execution: "Execution", now: float) -> bool:
     limits = attempt.host.hosting.stays
     until = execution.quiet_since + min(_SECONDS_PER_COST * cost, limits.seconds)
     # A framework's own timeout ends with a suspension, and must not end the wait because the function has stayed.
-    for timer, due in attempt.other_timers:
+    for timer, due in attempt.timers.of_packages:
         if due > execution.quiet_since and not timer.cancelled():
             until = min(until, due - _TIMER_MARGIN_SECONDS)
     execution.stay = stay = Stay(until, cost, _memory(attempt))
@@ -73,14 +73,14 @@ def _worth(attempt: "Attempt") -> float:
     if "stay" not in task.get("accepts", ()) or "replay_of" in task["workflow"]:
         return 0
     # Lost attempts without a new call poison a run. A step's timeout and its place under caps would go on.
-    if not attempt.is_live or attempt.bodies or not attempt.host.hosting.stays.seconds:
+    if not attempt.progress.is_live or attempt.calls.bodies or not attempt.host.hosting.stays.seconds:
         return 0
-    cost = _CALL * attempt.ends + _RESULT_BYTE * attempt.result_bytes
+    cost = _CALL * attempt.progress.ends + _RESULT_BYTE * attempt.progress.result_bytes
     if traffic:
         cost += _REQUEST * traffic.requests + _REQUEST_BYTE * traffic.request_bytes
     return cost if cost >= LEAST_COST else 0
 
 
 def _memory(attempt: "Attempt") -> int:
-    data = attempt.result_bytes + (attempt.traffic.largest_request if attempt.traffic else 0)
-    return _FUNCTION_BYTES + _CALL_BYTES * attempt.ends + _BYTES_PER_BYTE * data
+    data = attempt.progress.result_bytes + (attempt.traffic.largest_request if attempt.traffic else 0)
+    return _FUNCTION_BYTES + _CALL_BYTES * attempt.progress.ends + _BYTES_PER_BYTE * data

@@ -50,10 +50,10 @@ class Timer:
         """Makes it known to its attempt."""
         self.handle, attempt = handle, self.scope.attempt
         with attempt.host.lock:
-            attempt.timers.append(self)
-            if len(attempt.timers) > attempt.most_timers:
-                attempt.timers = [timer for timer in attempt.timers if timer.is_pending]
-                attempt.most_timers = 16 + 2 * len(attempt.timers)
+            attempt.timers.of_user.append(self)
+            if len(attempt.timers.of_user) > attempt.timers.prune_at:
+                attempt.timers.of_user = [timer for timer in attempt.timers.of_user if timer.is_pending]
+                attempt.timers.prune_at = 16 + 2 * len(attempt.timers.of_user)
             if self._loop is not attempt.host.loop:
                 return
             order = attempt.order_of(self.scope)
@@ -101,12 +101,12 @@ class Timer:
 def keeping(attempt: "Attempt") -> bool:
     """Whether a timer keeps the function in memory. The caller holds the lock."""
     latest = time.monotonic() + LONGEST_SECONDS
-    return any(timer.is_pending and timer.due <= latest for timer in attempt.timers)
+    return any(timer.is_pending and timer.due <= latest for timer in attempt.timers.of_user)
 
 
 def drop(attempt: "Attempt") -> None:
     """Warns of the timers that a suspension ends. The caller holds the lock."""
-    for timer in attempt.timers:
+    for timer in attempt.timers.of_user:
         if timer.is_pending:
             is_far = timer.due > time.monotonic() + LONGEST_SECONDS
             why = "it is more than an hour away" if is_far else "the worker could not keep it, as for lack of slots"
@@ -155,7 +155,7 @@ def _patch(cls: Any, name: str) -> None:
 
 def _note_other(attempt: "Attempt", handle: asyncio.TimerHandle, delay: float) -> None:
     """Needs no lock: the SDK's own timers come this way, too, and its clock only reads the list."""
-    now, others = time.monotonic(), attempt.other_timers
+    now, others = time.monotonic(), attempt.timers.of_packages
     others.append((handle, now + delay))
     if (count := len(others)) >= 16 and not count & (count - 1):
         others[:count] = [(one, due) for one, due in others[:count] if due > now and not one.cancelled()]

@@ -56,7 +56,7 @@ class Traffic:
         """Of the requests that a replay would send again."""
         attempt.outbox.notes["proxy"] = {
             "key_sha256": hashlib.sha256(key.encode()).hexdigest(),
-            "started_ms": int(attempt.started_at * 1000),
+            "started_ms": int(attempt.progress.started_at * 1000),
             "utc_offset_s": time.localtime().tm_gmtoff,
             "exact": attempt.definition.match == "exact",
             **({"conversation": True} if attempt.has_rules and attempt.definition.match == "conversation" else {}),
@@ -130,7 +130,7 @@ def _is_ahead(attempt: "Attempt") -> bool:
     """Whether the function has a key, a value or an output that the node may not have stored."""
     return any(
         part and (part.notes or part.values or any(result.call.is_ahead for result in part.results))
-        for part in (attempt.outbox, attempt.entry)
+        for part in (attempt.outbox, attempt.exchange.entry)
     )
 
 

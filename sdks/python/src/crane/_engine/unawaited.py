@@ -47,8 +47,8 @@ class Wait(Coroutine[Any, Any, Any]):
             frame = frame.f_back
         attempt = call.scope.attempt
         self._coroutine = coroutine
-        self._notes = attempt.unawaited
-        self._note = Note(call.form.what, frames.place(frame), attempt.scheduled_at)
+        self._notes = attempt.calls.unawaited
+        self._note = Note(call.form.what, frames.place(frame), attempt.progress.scheduled_at)
         self._notes[id(self._note)] = self._note
 
     def send(self, value: Any, /) -> Any:
@@ -105,8 +105,8 @@ def _report(scope: Scope, coroutine: Any, frame: FrameType) -> None:
     what = call.form.what if isinstance(call, Call) else f'step "{coroutine.__name__}"'
     attempt = scope.attempt
     if frames.owner_of(frame) == "user" and _drops_result(frame) and not attempt.record.follows_first_rules:
-        note = Note(f"call of {what}", frames.place(frame), attempt.scheduled_at, is_dropped=True)
-        attempt.unawaited[id(note)] = note
+        note = Note(f"call of {what}", frames.place(frame), attempt.progress.scheduled_at, is_dropped=True)
+        attempt.calls.unawaited[id(note)] = note
     elif not _is_cancelled(frame):
         place = frames.users_place(f'the end of "{scope.call.form.target if scope.call else attempt.definition.name}"')
         message = f"a call of {what} near {place} was never awaited, and so has not run; await it"

@@ -26,7 +26,7 @@ def tend(execution: "Execution", now: float) -> bool:
     """Does what is due for a function. Returns whether it has done nothing since the last time."""
     attempt = execution.attempt
     outbox = attempt.outbox
-    if attempt.bodies:
+    if attempt.calls.bodies:
         _time_out(attempt, now)
     if attempt.orders:
         arrivals.tend(attempt, now)
@@ -35,8 +35,8 @@ def tend(execution: "Execution", now: float) -> bool:
         _insist(execution, now)
     if traffic and traffic.parked and _leave(execution, traffic):
         return False
-    activity = (outbox.n, attempt.scheduled_at, len(attempt.record.reached), traffic and traffic.activity)
-    if activity != execution.activity or attempt.entry:
+    activity = (outbox.n, attempt.progress.scheduled_at, len(attempt.record.reached), traffic and traffic.activity)
+    if activity != execution.activity or attempt.exchange.entry:
         execution.activity, execution.quiet_since, execution.stay = activity, now, None
         # Only an output that ran ahead and values are not sent at once. A busy function must not keep them.
         if outbox.n == execution.lingering:
@@ -52,7 +52,7 @@ def tend(execution: "Execution", now: float) -> bool:
         outbox.is_idle = is_idle(attempt) and not timers.keeping(attempt)
         execution.read()
         return False
-    if attempt.open and not (execution.stay and now < execution.stay.until):
+    if attempt.calls.open and not (execution.stay and now < execution.stay.until):
         _suspend_if_due(execution, now)
     return True
 
@@ -60,7 +60,13 @@ def tend(execution: "Execution", now: float) -> bool:
 def is_idle(attempt: Attempt) -> bool:
     """Whether the function only awaits calls that the node has, so that it loses nothing if it is suspended."""
     outbox = attempt.outbox
-    if attempt.entry or attempt.fresh or attempt.ended or attempt.has_withheld or attempt.root.is_closed:
+    if (
+        attempt.exchange.entry
+        or attempt.calls.fresh
+        or attempt.calls.ended
+        or attempt.exchange.has_withheld
+        or attempt.root.is_closed
+    ):
         return False
     if outbox.calls or not outbox.is_empty or not _is_waiting(attempt.root):
         return False
@@ -77,12 +83,12 @@ def _is_due_on_loop(attempt: Attempt) -> bool:
 
 def can_leave(attempt: Attempt) -> bool:
     """Whether no body is working, and none would be left with an unknown outcome."""
-    return all(_is_waiting(scope) and not call.form.is_once for call, scope in attempt.bodies.items())
+    return all(_is_waiting(scope) and not call.form.is_once for call, scope in attempt.calls.bodies.items())
 
 
 def only_waits(attempt: Attempt) -> bool:
     """Whether an idle function awaits only times, people and child runs. Its steps do not run, or wait, too."""
-    forms = (call.form for call in attempt.open)
+    forms = (call.form for call in attempt.calls.open)
     return all(form.is_wait or form.is_local or form.needs_approval or form.is_child for form in forms)
 
 
@@ -104,10 +110,10 @@ def _leave(execution: "Execution", traffic: Traffic) -> bool:
     stuck = {around for parked in traffic.parked for around in _enclosing(parked.scope)}
     is_loop_held = any(parked.holds_loop for parked in traffic.parked)
     # Steps that are not idempotent end first, if they can, and their results reach the node.
-    for call, scope in attempt.bodies.items():
-        if call.form.is_once and scope not in stuck and not (call.is_async and is_loop_held):
+    for call, scope in attempt.calls.bodies.items():
+        if call.form.is_once and scope not in stuck and not (call.body.is_async and is_loop_held):
             return True
-    if attempt.entry or attempt.outbox.results or attempt.outbox.values:
+    if attempt.exchange.entry or attempt.outbox.results or attempt.outbox.values:
         attempt.push()
     elif "suspend" in exits:
         suspend(attempt)
@@ -123,7 +129,7 @@ def _enclosing(scope: Scope) -> Iterator[Scope]:
 
 
 def _is_waiting(scope: Scope) -> bool:
-    return any(call.is_watched for call in scope.open)
+    return any(call.waiter.is_watched for call in scope.open)
 
 
 def _suspend_if_due(execution: "Execution", now: float) -> None:
@@ -143,7 +149,11 @@ def _leaves_early(attempt: Attempt) -> bool:
 
 
 def _awaits_approval(attempt: Attempt, call: Call) -> bool:
-    return call.form.needs_approval and call.is_sent and not (call.is_settled or call.raised or call in attempt.bodies)
+    return (
+        call.form.needs_approval
+        and call.is_sent
+        and not (call.is_settled or call.body.raised or call in attempt.calls.bodies)
+    )
 
 
 def _free_loop(attempt: Attempt, call: Call) -> None:
@@ -161,9 +171,9 @@ def _free_loop(attempt: Attempt, call: Call) -> None:
 
 
 def _time_out(attempt: Attempt, now: float) -> None:
-    for call, scope in list(attempt.bodies.items()):
+    for call, scope in list(attempt.calls.bodies.items()):
         if scope.deadline is not None and now >= scope.deadline and not scope.is_closed:
-            call.raised = None
+            call.body.raised = None
             if call.watch:
                 call.watch.end(scope)
             message = f"{call.form.what} has not ended within its timeout of {call.form.timeout:g}s"
@@ -180,9 +190,9 @@ def _insist(execution: "Execution", now: float) -> None:
     if not attempt.outbox.is_doubted or execution.doubted != state or (traffic and traffic.working):
         execution.doubted, execution.doubted_since = state, now
     elif now >= execution.doubted_since + GUARD_SECONDS:
-        working = [call for call, scope in attempt.bodies.items() if call.form.is_once and not _is_waiting(scope)]
+        working = [call for call, scope in attempt.calls.bodies.items() if call.form.is_once and not _is_waiting(scope)]
         # An async body cannot end while the doubted call blocks its loop.
         is_blocking = attempt.host.blocking in attempt.outbox.calls
-        if all(call.is_async and is_blocking for call in working):
+        if all(call.body.is_async and is_blocking for call in working):
             attempt.outbox.insists = True
             attempt.push()

@@ -10,7 +10,7 @@ from typing import Any
 from pydantic_core import from_json
 
 from .._engine import calls, pool_jobs
-from .._engine.call import Call
+from .._engine.call import Call, Hidden
 from .._engine.identity import canonical, digest
 from .._engine.options import Form
 from .._engine.recorded_outputs import Returns
@@ -49,7 +49,7 @@ def patch(module: Any) -> None:
         hints = {} if replay_worker.is_active() else await _hints(session, given["name"])
         form = Form("step", given["name"], _options(hints))
         call = _prepare(scope, form, session, given)
-        call.body = functools.partial(_body, form, functools.partial(plain, session, *args, **kwargs))
+        call.body.function = functools.partial(_body, form, functools.partial(plain, session, *args, **kwargs))
         try:
             return await calls.wait(call)
         except (McpRefusal, McpFailure) as failure:
@@ -65,8 +65,8 @@ def _prepare(scope: Scope, form: Form, session: Any, given: dict[str, Any]) -> C
     identity = canonical([arguments, server, given.get("input_responses"), given.get("request_state")])
     members = form.members(b"input", encode(arguments), {})
     call = Call(scope, form, digest(scope.id, form.stem, identity), members, _Result(form.what, None))
-    call.is_async, call.function = True, session
-    call.remedy = "use one session of the MCP server for both, or put each agent into a step of its own"
+    remedy = "use one session of the MCP server for both, or put each agent into a step of its own"
+    call.body.is_async, call.hidden = True, Hidden(None, session, remedy)
     return call
 
 

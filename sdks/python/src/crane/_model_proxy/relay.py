@@ -202,7 +202,7 @@ class Relay:
         with self._host.lock:
             # A worker that stops begins nothing new, but lets its steps end.
             is_withheld = self._host.is_draining and not scope.id and not self._holds_loop
-            attempt.has_withheld |= is_withheld
+            attempt.exchange.has_withheld |= is_withheld
             durable = self._traffic.durable(attempt, self._is_blocking)
         if is_withheld:
             await self._park(None)

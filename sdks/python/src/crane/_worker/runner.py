@@ -162,7 +162,7 @@ class Runner:
     def is_at_rest(self) -> bool:
         """Whether no tool runs, and all functions have returned. Any thread may ask."""
         attempts = [execution.attempt for execution in list(self._host.executions.values())] if self._host else []
-        return not self.ledger.running and all(one.root.is_closed and not one.bodies for one in attempts)
+        return not self.ledger.running and all(one.root.is_closed and not one.calls.bodies for one in attempts)
 
     def has_effect_under_way(self) -> bool:
         """Whether a call runs that must not be repeated. Any thread may ask."""

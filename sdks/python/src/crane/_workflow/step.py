@@ -10,7 +10,7 @@ from types import MethodType
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Protocol, TypeVar, cast, overload
 
 from .._engine import calls, lenient_outputs, pool_jobs, unawaited
-from .._engine.call import Call
+from .._engine.call import Call, Hidden
 from .._engine.changes import Watch
 from .._engine.identity import Parameters, digest
 from .._engine.options import Form, StepOptions, StepSettings, check
@@ -215,12 +215,14 @@ class LocalStep:
         parameters, args = source.parameters, self._bound + args
         if form.input_head and not kwargs and (input := parameters.encode_scalars(args)):
             call = Call(scope, form, digest(scope.id, form.stem, input[1]), form.input_head + input[0], source.returns)
-            call.body = functools.partial(stubbed(source), *args)
-            call.is_async, call.origin, call.owner = source.is_async, source.origin, source.owner
+            call.body.function = functools.partial(stubbed(source), *args)
+            call.body.is_async, call.origin, owner = source.is_async, source.origin, source.owner
         else:
-            call = self._prepare_any(scope, args, kwargs)
-        if source.has_captured:
-            call.function = source.function
+            given = parameters.bind(args, kwargs)
+            call = self._prepare_any(scope, given, functools.partial(stubbed(source), *args, **kwargs))
+            owner = given.get(parameters.owner) if parameters.owner else source.owner
+        if owner is not None or source.has_captured:
+            call.hidden = Hidden(owner, source.function if source.has_captured else None)
         return call
 
     def as_function(self) -> Any:
@@ -257,7 +259,7 @@ class LocalStep:
             )
             if not made:
                 return await pool_jobs.outside(asyncio.ensure_future, unrecorded(*args, **kwargs))
-            made.is_async = True
+            made.body.is_async = True
             return await calls.wait(made)
 
         unawaited.watched.add(call_async.__code__)
@@ -272,17 +274,15 @@ class LocalStep:
     def _with(self, options: Mapping[str, Any]) -> "LocalStep":
         return LocalStep(self.source, {**self._options, **options}, self._bound, changed={**self._changed, **options})
 
-    def _prepare_any(self, scope: Scope, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Call:
+    def _prepare_any(self, scope: Scope, given: dict[str, Any], function: Callable[[], Any]) -> Call:
         source = self.source
-        given = source.parameters.bind(args, kwargs)
         call = calls.prepare(scope, self.form, source.parameters, given, source.returns, _ADVICE)
-        call.body = functools.partial(stubbed(source), *args, **kwargs)
-        call.is_async, call.origin = source.is_async, source.origin
+        call.body.function = function
+        call.body.is_async, call.origin = source.is_async, source.origin
         for value in given.values():
             if type(value) not in LEAVES:
                 call.watch = Watch.of(call, given, source.parameters)
                 break
-        call.owner = given.get(source.parameters.owner) if source.parameters.owner else source.owner
         return call
 
     def _prepare_in_job(self, scope: Scope, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Call | None:

@@ -33,7 +33,7 @@ class CallHandle(Generic[R]):
     def result(self) -> R:
         """Waits for the call, and returns its output or raises its error."""
         call = calls.first([self.call])
-        if call.output is None and call.error is None and self.call.is_cancelled:
+        if call.output is None and call.error is None and self.call.waiter.is_cancelled:
             raise RuntimeError(f"the call of {call.form.what} was cancelled, and has no result")
         return calls.result(call)
 
@@ -41,7 +41,7 @@ class CallHandle(Generic[R]):
         """Gives the call up. A wait ends, and takes no signal; a call that has started goes on to its end."""
         attempt = self.call.scope.attempt
         with attempt.host.lock:
-            self.call.is_cancelled = True
+            self.call.waiter.is_cancelled = True
             self.call.output = self.call.error = None
             attempt.withdraw(self.call)
             attempt.push()
@@ -71,7 +71,7 @@ class Flow(Basics):
 
     def first(self, handles: Iterable[H]) -> H:
         """Waits until one of the calls has ended, and returns its handle. A replay gets the same one."""
-        by_call = {handle.call: handle for handle in handles if not handle.call.is_cancelled}
+        by_call = {handle.call: handle for handle in handles if not handle.call.waiter.is_cancelled}
         if not by_call:
             raise ValueError("ctx.first has no calls to wait for; pass handles from ctx.start that are not cancelled")
         return by_call[calls.first(list(by_call))]

@@ -45,7 +45,7 @@ class _WithDefault(Returns):
 class _Messages(Returns):
     def take(self, call: Call, data: bytes) -> Any:
         with call.scope.attempt.host.lock:
-            call.scope.attempt.unread.pop(call, None)
+            call.scope.attempt.calls.unread.pop(call, None)
         return [message["input"] for message in from_json(data)]
 
 
@@ -101,7 +101,7 @@ def inbox(scope: Scope, quiet: Duration | None, within: Duration | None, limit: 
     times = {name: duration(time) for name, time in {"quiet": quiet, "within": within}.items() if time is not None}
     call = _call(scope, "inbox", {"inbox": present(**times, limit=limit)}, None, _Messages("the inbox", None), {})
     with scope.attempt.host.lock:
-        scope.attempt.unread[call] = None
+        scope.attempt.calls.unread[call] = None
     return call
 
 
