@@ -9,7 +9,8 @@ from ._client.thread_handles import ThreadHandle
 from ._engine.turn import Interrupted
 from ._engine.warnings import ReplayWarning
 from ._errors import ApiError, CallFailed, Error, OutcomeUnknown, Permanent, Rejected, Transient, Unreachable
-from ._model_proxy.addresses import instrument, model_env, model_url
+from ._model_proxy.addresses import model_env, model_url
+from ._patches.install import instrument
 from ._protocol.tool_context import Context
 from ._serialization.values import Approvers, Priority
 from ._support import lazy as _lazy

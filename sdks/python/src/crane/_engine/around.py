@@ -3,10 +3,9 @@
 import inspect
 from collections.abc import Awaitable, Callable
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, nullcontext
-from typing import Any, TypeVar
+from typing import Any, Protocol, TypeVar, cast
 
 from .._errors import Permanent
-from .._integrations import django
 
 T = TypeVar("T")
 
@@ -14,6 +13,29 @@ _Manager = AbstractContextManager[object] | AbstractAsyncContextManager[object]
 Around = Callable[[], _Manager] | _Manager
 
 _ADVICE = "use a function without arguments that returns a context manager, such as one with @contextmanager"
+
+
+class Resources(Protocol):
+    """What a web framework keeps for each thread until a request ends, such as Django's database connections."""
+
+    def is_loaded(self) -> bool:
+        """Whether the program uses the framework."""
+        ...
+
+    def request(self) -> AbstractContextManager[None]:
+        """Releases what a block without `async` has acquired."""
+        ...
+
+    def async_request(self) -> AbstractContextManager[None]:
+        """Releases what an async block has acquired."""
+        ...
+
+    def rest(self) -> None:
+        """Releases what this thread does not need while it waits."""
+
+
+resources: Resources = cast(Any, None)
+"""Set by `_patches.install` when the SDK is imported."""
 
 
 class _Raised:
@@ -45,9 +67,9 @@ def check(around: Any) -> None:
 
 def call(around: Around | None, body: Callable[[], T]) -> T:
     """Runs a body without `async`."""
-    if around is None and not django.is_loaded():
+    if around is None and not resources.is_loaded():
         return body()
-    with django.request():
+    with resources.request():
         manager, raised = _manager(around), _Raised()
         if not hasattr(manager, "__enter__"):
             raise Permanent("around_step is async, so it cannot wrap a function without `async`; use @contextmanager")
@@ -58,11 +80,11 @@ def call(around: Around | None, body: Callable[[], T]) -> T:
 
 def call_async(around: Around | None, body: Callable[[], Awaitable[T]]) -> Awaitable[T]:
     """Runs an async body."""
-    return body() if around is None and not django.is_loaded() else _awaited(around, body)
+    return body() if around is None and not resources.is_loaded() else _awaited(around, body)
 
 
 async def _awaited(around: Around | None, body: Callable[[], Awaitable[T]]) -> T:
-    with django.async_request():
+    with resources.async_request():
         manager, raised = _manager(around), _Raised()
         if hasattr(manager, "__aenter__"):
             async with manager:

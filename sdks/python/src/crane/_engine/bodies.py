@@ -26,7 +26,7 @@ from .changes import check_variables
 from .identity import refuse_coroutine
 from .recorded_outputs import Unfit
 from .scope import Abandoned, Scope, current, running_loop
-from .warnings import warn
+from .warnings import standing, warn
 
 log = logging.getLogger("crane")
 
@@ -76,6 +76,8 @@ def _invoke(attempt: Attempt) -> Any:
         raise Abandoned
     current.set(attempt.root)
     is_in_tool.set(True)
+    for message in standing:
+        warn(attempt.root, "unrecorded_io", message)
     return attempt.definition.enter(attempt)
 
 

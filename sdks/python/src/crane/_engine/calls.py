@@ -6,12 +6,11 @@ import functools
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, cast
 
-from .._integrations import django
 from .._serialization import numbers
 from .._serialization.frameworks import context_member, renew_interrupt
 from .._serialization.shapes import dotted
 from .._support import frames
-from . import bodies, recorded_errors, unawaited
+from . import around, bodies, recorded_errors, unawaited
 from .call import Call, Hidden
 from .identity import Parameters, digest
 from .options import Form
@@ -129,7 +128,7 @@ def block(call: Call) -> Any:
     if call.hidden:
         check_twins(call)
     if not call.waiter.is_inline or call.form.needs_approval:
-        django.rest()
+        around.resources.rest()
     attempt.host.sender.carry(attempt, attempt.make, call)
     if not call.is_settled:
         _block_on(call)
@@ -153,7 +152,7 @@ def start(call: Call) -> Call:
 def first(calls: Sequence[Call]) -> Call:
     """Blocks until one of some started calls has ended, and returns the one that the record has first."""
     attempt = calls[0].scope.attempt
-    django.rest()
+    around.resources.rest()
     with attempt.host.lock:
         if not any(call.is_settled for call in calls):
             attempt.release_started()
@@ -220,7 +219,7 @@ def _block_on(call: Call) -> None:
             return
         if scope and not isinstance(scope.outcome, bytes):
             # The next attempt may be far away.
-            django.rest()
+            around.resources.rest()
 
 
 def check_awaited(scope: Scope) -> None:
@@ -279,16 +278,16 @@ def _would_block(call: Call) -> RuntimeError:
 
 
 def _blocking_error(call: Call) -> RuntimeError:
-    around = call.scope.call
-    if not around or not call.scope.holds_loop:
+    outer = call.scope.call
+    if not outer or not call.scope.holds_loop:
         name = call.form.target
         return RuntimeError(
             f"waiting for {call.form.what} would block the event loop; use `await ctx.call({name}, ...)`"
         )
     return recorded_errors.without_retry(
         RuntimeError(
-            f"waiting for {call.form.what} would block the event loop, because {around.form.what} has no `async` and "
-            f"is called from async code; call it as `await ctx.call({around.form.target}, ...)`, which gives it a "
+            f"waiting for {call.form.what} would block the event loop, because {outer.form.what} has no `async` and "
+            f"is called from async code; call it as `await ctx.call({outer.form.target}, ...)`, which gives it a "
             "thread, or define it with `async def`"
         )
     )

@@ -12,17 +12,16 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Protocol
 
 from .._http.nodes import Nodes
-from .._patches import abandoned_tasks
 from .._protocol.late_results import LateResults
 from .._protocol.text_sender import TextSender
 from .._support.thread_pool import ThreadPool
-from . import bodies, pool_jobs, stays, timers, unawaited, upkeep
+from . import bodies, stays, timers, upkeep
 from .around import Around
 from .attempt import Attempt
 from .call import Call
 from .entry_sender import EntrySender
 from .execution import Execution
-from .idle import IdleWatcher
+from .idle import watchers
 from .overdue import Overdue
 from .scope import Scope, hosts, running_loop
 from .stays import Limits
@@ -85,12 +84,7 @@ class Host:
         self.fail = owner.fail
         self.late = owner.late
         self.loop = asyncio.get_running_loop()
-        self.idle = IdleWatcher.of(self.loop)
-        # Both wrap `create_task`, and `timers` has to be the one that the user's code calls.
-        abandoned_tasks.install(self.loop)
-        timers.install(self.loop)
-        unawaited.install()
-        pool_jobs.watch()
+        self.idle = watchers[self.loop]
         self.lock = threading.Lock()
         self.sender = EntrySender(self, nodes, session)
         self.pool = pool

@@ -45,15 +45,6 @@ class IdleWatcher:
         self._afterward: list[Callable[[], None]] | None = None
         self._nowhere = contextvars.Context()
 
-    @staticmethod
-    def of(loop: asyncio.AbstractEventLoop) -> "IdleWatcher":
-        """The one instance for a loop. It stays, since it changes nothing for code outside of workflows."""
-        turns = getattr(loop, "_crane_turns", None)
-        if not turns:
-            turns = IdleWatcher(loop)
-            vars(loop).update(_crane_turns=turns, call_soon=turns._noting)
-        return turns
-
     def watch(self, attempt: "Attempt") -> None:
         """Calls `advance` of the attempt when it is idle."""
         self.watched.setdefault(attempt, 0)
@@ -102,7 +93,8 @@ class IdleWatcher:
             else:
                 self._schedule()
 
-    def _noting(self, callback: Callable[..., object], *args: Any, context: Any = None) -> asyncio.Handle | None:
+    def call_soon(self, callback: Callable[..., object], *args: Any, context: Any = None) -> asyncio.Handle | None:
+        """Takes the place of the loop's method."""
         # Only tasks and futures name a context, and they have no use for the handle.
         if self._caught is not None and context is not None and not (_MAY_BE_EAGER and asyncio.current_task()):
             return self._caught.append((callback, args, context))
@@ -111,7 +103,12 @@ class IdleWatcher:
         # A task that outlives its step, such as that of a connection pool, is not the function's.
         if scope is not None and not scope.is_closed:
             scope.attempt.progress.scheduled_at = self._clock = self._clock + 1
-        return self._call_soon(callback, *args, context=context)
+            return self._call_soon(callback, *args, context=context)
+        handle = self._call_soon(callback, *args, context=context)
+        # In debug mode, asyncio names the last of these frames as the origin of a slow callback.
+        if stack := getattr(handle, "_source_traceback", None):
+            del stack[-1]
+        return handle
 
     def _schedule(self) -> None:
         self._is_probing = True
@@ -137,3 +134,22 @@ class IdleWatcher:
                 self._schedule()
             for action in afterward:
                 action()
+
+
+watchers: dict[asyncio.AbstractEventLoop, IdleWatcher] = {}
+"""One for each loop on which workers serve workflows."""
+
+
+def install(loop: asyncio.AbstractEventLoop) -> Callable[[], None]:
+    """Gives a loop its watcher. Returns what takes that away again."""
+    watcher = watchers[loop] = IdleWatcher(loop)
+    members = vars(loop)
+    earlier, members["call_soon"] = members.get("call_soon"), watcher.call_soon
+
+    def remove() -> None:
+        del watchers[loop]
+        if members.get("call_soon") == watcher.call_soon:
+            del members["call_soon"]
+            members.update({"call_soon": earlier} if earlier else {})
+
+    return remove

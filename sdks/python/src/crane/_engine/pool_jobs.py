@@ -8,7 +8,6 @@ import functools
 import threading
 import weakref
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from .._support import frames
@@ -24,21 +23,14 @@ OUTLIVED = "the code that has submitted the job has ended; wait for it"
 _starters: "weakref.WeakKeyDictionary[threading.Thread, weakref.ref[Any]]" = weakref.WeakKeyDictionary()
 
 
-@functools.cache
-def carry() -> None:
-    """Has the jobs of a workflow run in its scope."""
-    submit: Any = ThreadPoolExecutor.submit
-
-    @functools.wraps(submit)
-    def submit_in_scope(pool: ThreadPoolExecutor, job: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
-        scope = current.get()
-        if scope is None or scope.attempt.record.follows_first_rules:
-            return submit(pool, job, *args, **kwargs)
-        is_awaited = frames.caller(1).f_code.co_name == "run_in_executor"
-        blocks_loop = scope.holds_loop or (running_loop() is scope.attempt.host.loop and not is_awaited)
-        return submit(pool, _run, scope, blocks_loop, functools.partial(job, *args, **kwargs))
-
-    ThreadPoolExecutor.submit = submit_in_scope  # pyright: ignore[reportAttributeAccessIssue]
+def submit(original: Any, pool: object, fn: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+    """The hook in `ThreadPoolExecutor`, which has the jobs of a workflow run in its scope."""
+    scope = current.get()
+    if scope is None or scope.attempt.record.follows_first_rules:
+        return original(pool, fn, *args, **kwargs)
+    is_awaited = frames.caller(2).f_code.co_name == "run_in_executor"
+    blocks_loop = scope.holds_loop or (running_loop() is scope.attempt.host.loop and not is_awaited)
+    return original(pool, _run, scope, blocks_loop, functools.partial(fn, *args, **kwargs))
 
 
 def _run(scope: Scope, blocks_loop: bool, job: Callable[[], Any]) -> Any:
@@ -87,18 +79,10 @@ def run_plainly(scope: Scope, what: str, problem: object) -> None:
     warn(scope, "misuse", f"{what} runs unrecorded in a thread pool at {frames.users_place()}: {problem}")
 
 
-@functools.cache
-def watch() -> None:
+def note_starter(thread: threading.Thread, /) -> None:
     """Notes which workflow starts a thread, so that an error of use in that thread finds its run."""
-    start = threading.Thread.start
-
-    @functools.wraps(start)
-    def start_for_scope(self: threading.Thread) -> None:
-        if scope := current.get():
-            _starters[self] = weakref.ref(scope.attempt)
-        start(self)
-
-    threading.Thread.start = start_for_scope
+    if scope := current.get():
+        _starters[thread] = weakref.ref(scope.attempt)
 
 
 def suspect() -> Scope | None:

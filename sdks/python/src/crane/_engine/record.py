@@ -40,7 +40,7 @@ class Record:
         return self.made < self.older
 
     def read_rules(self) -> bool:
-        """Counts the calls that a complete record has under the first rules. Returns whether it has the value `rules`."""
+        """Counts the calls of a complete record under the first rules. Returns whether it has the value `rules`."""
         if noted := self.values.get("rules"):
             self.older = noted["older"]
         elif self.unreached:

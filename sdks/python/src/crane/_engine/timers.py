@@ -114,43 +114,38 @@ def drop(attempt: "Attempt") -> None:
             warn(timer.scope, "local_timer", f"the timer at {timer.place} {problem}; {_ADVICE}")
 
 
-def install(loop: asyncio.AbstractEventLoop) -> None:
-    """Sees the timers of this loop, and of all loops of asyncio itself, which a workflow may run in its thread."""
-    _patch(asyncio.BaseEventLoop, "call_at")
-    if not isinstance(loop, asyncio.BaseEventLoop):
-        # In uvloop, it is `call_at` that calls the other.
-        _patch(type(loop), "call_later")
+def call_at(original: Any, loop: Any, when: float, callback: Any, /, *args: Any, **options: Any) -> Any:
+    """The hook in asyncio's loops, whose `call_later` leads here."""
+    return _set(functools.partial(original, loop, when), loop, when - loop.time(), callback, args, options)
 
 
-@functools.cache
-def _patch(cls: Any, name: str) -> None:
-    schedule, create = getattr(cls, name), cls.create_task
+def call_later(original: Any, loop: Any, delay: float, callback: Any, /, *args: Any, **options: Any) -> Any:
+    """The hook in other loops. In uvloop, it is `call_at` that calls this method."""
+    return _set(functools.partial(original, loop, delay), loop, delay, callback, args, options)
 
-    @functools.wraps(schedule)
-    def call(loop: Any, when: float, callback: Callable[..., object], *args: Any, context: Any = None) -> Any:
-        scope = current.get()
-        if scope is None or scope.is_closed:
-            return schedule(loop, when, callback, *args, context=context)
-        delay = when - loop.time() if name == "call_at" else when
-        if not (setter := _setter(frames.caller(1), loop)):
-            _note_other(scope.attempt, handle := schedule(loop, when, callback, *args, context=context), delay)
-            return handle
-        context = context or contextvars.copy_context()
-        fire = functools.partial(callback, *args)
-        timer = Timer(scope, loop, setter, delay, fire)
-        timer.set(handle := schedule(loop, when, timer.expire, context=context), context)
+
+def is_timed(coroutine: object) -> bool:
+    """Whether it is one of asyncio's own coroutines that set a timer."""
+    return type(coroutine) is CoroutineType and coroutine.cr_code.co_filename in _TIMED
+
+
+def note_maker(loop: asyncio.AbstractEventLoop, task: object, frame: FrameType) -> None:
+    """Has the timer of such a coroutine's task count as one of the code that has made the task."""
+    if maker := _setter(frame, loop):
+        _makers[task] = maker
+
+
+def _set(schedule: Any, loop: Any, delay: float, callback: Any, args: tuple[Any, ...], options: dict[str, Any]) -> Any:
+    scope = current.get()
+    if scope is None or scope.is_closed:
+        return schedule(callback, *args, **options)
+    if not (setter := _setter(frames.caller(3), loop)):
+        _note_other(scope.attempt, handle := schedule(callback, *args, **options), delay)
         return handle
-
-    @functools.wraps(create)
-    def create_task(loop: Any, coroutine: Any, **options: Any) -> Any:
-        task = create(loop, coroutine, **options)
-        if type(coroutine) is CoroutineType and coroutine.cr_code.co_filename in _TIMED and current.get():
-            if maker := _setter(frames.caller(1), loop):
-                _makers[task] = maker
-        return task
-
-    setattr(cls, name, call)
-    cls.create_task = create_task
+    context = options["context"] = options.get("context") or contextvars.copy_context()
+    timer = Timer(scope, loop, setter, delay, functools.partial(callback, *args))
+    timer.set(handle := schedule(timer.expire, **options), context)
+    return handle
 
 
 def _note_other(attempt: "Attempt", handle: asyncio.TimerHandle, delay: float) -> None:

@@ -2,9 +2,6 @@
 
 import asyncio
 import dis
-import functools
-import gc
-import warnings
 from collections.abc import Coroutine, Generator
 from dataclasses import dataclass
 from types import CodeType, FrameType
@@ -12,7 +9,7 @@ from typing import Any
 
 from .._support import frames
 from .call import Call
-from .scope import Scope, current, running_loop
+from .scope import Scope, running_loop
 from .warnings import warn
 
 watched: set[CodeType] = set()
@@ -80,27 +77,8 @@ class Wait(Coroutine[Any, Any, Any]):
         return self._coroutine
 
 
-@functools.cache
-def install() -> None:
-    """Hears of each coroutine that is freed without having started, before Python warns of it."""
-    module: Any = warnings
-    tell_python = module._warn_unawaited_coroutine
-    # The collector frees what any run has left behind, in the midst of whichever runs then.
-    phases = ["stop"]
-    gc.callbacks.append(lambda phase, _: phases.__setitem__(0, phase))
-
-    def dropped(coroutine: Any) -> None:
-        scope, frame = current.get(), frames.caller(0).f_back
-        if scope and frame and not scope.is_closed and phases[0] == "stop" and coroutine.cr_code in watched:
-            _report(scope, coroutine, frame)
-        else:
-            tell_python(coroutine)
-
-    module._warn_unawaited_coroutine = dropped
-
-
-def _report(scope: Scope, coroutine: Any, frame: FrameType) -> None:
-    """A finalizer calls this, perhaps under the host's lock."""
+def report(scope: Scope, coroutine: Any, frame: FrameType) -> None:
+    """Notes a call whose coroutine `frame` has dropped. A finalizer calls this, perhaps under the host's lock."""
     call: Call | None = coroutine.cr_frame.f_locals.get("call") if coroutine.cr_frame else None
     what = call.form.what if isinstance(call, Call) else f'step "{coroutine.__name__}"'
     attempt = scope.attempt

@@ -30,6 +30,9 @@ Kind = Literal[
     "unmatched_calls",
 ]
 
+standing: list[str] = []
+"""The warnings that each run gets."""
+
 _MISUSE = "__crane_misuse__"
 _MESSAGE_CHARACTERS = 1000
 _MOST_PER_ATTEMPT = 1000
@@ -97,6 +100,14 @@ def warn(scope: Scope, kind: Kind, message: str, step: str | None = None) -> Non
         if attempt.has_rules and not attempt.is_over:
             attempt.outbox.warnings = unsent = attempt.outbox.warnings or Unsent()
             unsent.add(kind, message, step or scope.step)
+
+
+def warn_every_run(message: str) -> None:
+    """Says of the calling run, and of all that this process works on from now on, that it may not be recorded whole."""
+    if message not in standing:
+        standing.append(message)
+        if scope := current.get():
+            warn(scope, "unrecorded_io", message)
 
 
 def misused(error: E, scope: Scope | None = None) -> E:

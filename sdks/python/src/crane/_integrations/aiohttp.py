@@ -8,43 +8,36 @@ from contextlib import suppress
 from types import SimpleNamespace
 from typing import Any
 
-from .._engine.scope import Scope, current
+from .._engine.scope import current
 from .._model_proxy import routing
 from .._model_proxy.relay import Relay
-from .._patches.imports import replace
 
 _BUFFER_BYTES = 2**26
 
 
-def patch(aiohttp: Any) -> None:
-    """Routes and watches the requests of every session."""
-
-    async def request(send: Any, session: Any, method: str, target: Any, options: dict[str, Any], scope: Scope) -> Any:
-        url = session._build_url(target)
-        url = url.update_query(options["params"]) if options.get("params") else url
-        body = _body(session, options)
-        if body is not None and routing.is_routed(scope, method, url.path, is_new=True):
-            headers = session._prepare_headers(options.get("headers"))
-            if relay := await routing.relayed(Relay(scope, False), str(url), headers.items(), body):
-                response = _response_class(aiohttp)(relay, aiohttp.RequestInfo(url, "POST", headers, url))
-                check = options.get("raise_for_status")
-                check = session._raise_for_status if check is None else check
-                if callable(check):
-                    await check(response)  # pyright: ignore[reportGeneralTypeIssues]
-                elif check:
-                    response.raise_for_status()
-                return response
-        else:
-            routing.report(scope, method, str(url), body)
-        return await send(session, method, target, **options)
-
-    def hook(send: Any, session: Any, method: str, str_or_url: Any, **options: Any) -> Any:
-        # A client that has aiohttp as the transport of httpx has passed that hook already.
-        if (scope := current.get()) is None or routing.is_passing.get():
-            return send(session, method, str_or_url, **options)
-        return request(send, session, method, str_or_url, options, scope)
-
-    replace(aiohttp.ClientSession, "_request", hook)
+async def request(original: Any, session: Any, method: str, str_or_url: Any, /, *args: Any, **options: Any) -> Any:
+    """Routes and watches the requests of a session."""
+    # A client that has aiohttp as the transport of httpx has passed that hook already.
+    if (scope := current.get()) is None or routing.is_passing.get():
+        return await original(session, method, str_or_url, *args, **options)
+    aiohttp: Any = sys.modules["aiohttp"]
+    url = session._build_url(str_or_url)
+    url = url.update_query(options["params"]) if options.get("params") else url
+    body = _body(session, options)
+    if body is not None and routing.is_routed(scope, method, url.path, is_new=True):
+        headers = session._prepare_headers(options.get("headers"))
+        if relay := await routing.relayed(Relay(scope, False), str(url), headers.items(), body):
+            response = _response_class(aiohttp)(relay, aiohttp.RequestInfo(url, "POST", headers, url))
+            check = options.get("raise_for_status")
+            check = session._raise_for_status if check is None else check
+            if callable(check):
+                await check(response)  # pyright: ignore[reportGeneralTypeIssues]
+            elif check:
+                response.raise_for_status()
+            return response
+    else:
+        routing.report(scope, method, str(url), body)
+    return await original(session, method, str_or_url, *args, **options)
 
 
 def _body(session: Any, options: dict[str, Any]) -> bytes | None:

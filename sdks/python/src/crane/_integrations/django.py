@@ -2,7 +2,6 @@
 but no requests, so the connections that they open are closed here. Without Django, nothing happens.
 """
 
-import functools
 import importlib
 import os
 import sys
@@ -63,8 +62,6 @@ def is_loaded() -> bool:
 @contextmanager
 def request() -> Generator[None, None, None]:
     """Closes the connections that a block opens in this thread, and those that it leaves broken."""
-    if is_loaded():
-        _watch()
     earlier = {one for one in _opened.connections if one.connection is not None}
     try:
         yield
@@ -75,8 +72,6 @@ def request() -> Generator[None, None, None]:
 @contextmanager
 def async_request() -> Generator[None, None, None]:
     """The same for async code. All of its queries share one thread, and so one connection."""
-    if is_loaded():
-        _watch()
     try:
         yield
     finally:
@@ -90,6 +85,19 @@ def rest() -> None:
     """Closes the connections of this thread before it waits, except for those that its code may be in the middle of."""
     if _opened.connections:
         _release([one for one in _opened.connections if one.vendor == "sqlite" or _is_busy(one)])
+
+
+def is_in_task() -> bool:
+    """Whether the calling code is that of a tool, a step or a workflow."""
+    return is_in_tool.get() or current.get() is not None
+
+
+def on_connect(connection: Any, /) -> None:
+    """Notes a connection that is about to be opened, and delays it in a burst."""
+    _opened.connections.add(connection)
+    has_own_limit = connection.vendor == "sqlite" or connection.settings_dict["OPTIONS"].get("pool")
+    if current.get() and not has_own_limit and not running_loop():
+        _burst.enter(connection)
 
 
 def _is_busy(connection: Any) -> bool:
@@ -116,27 +124,6 @@ def _release(kept: Collection[Any]) -> None:
 def _is_broken(connection: Any) -> bool:
     is_doubted = connection.errors_occurred and connection.connection is not None
     return is_doubted and not _is_in_transaction(connection) and not connection.is_usable()
-
-
-@functools.cache
-def _watch() -> None:
-    # Django's signal comes only after the server has accepted a connection.
-    wrapper = importlib.import_module("django.db.backends.base.base").BaseDatabaseWrapper
-    connect = wrapper.connect
-    if getattr(connect, "is_watched", False):
-        return
-
-    @functools.wraps(connect)
-    def connect_for_worker(self: Any) -> None:
-        if is_in_tool.get() or current.get():
-            _opened.connections.add(self)
-            has_own_limit = self.vendor == "sqlite" or self.settings_dict["OPTIONS"].get("pool")
-            if current.get() and not has_own_limit and not running_loop():
-                _burst.enter(self)
-        connect(self)
-
-    vars(connect_for_worker)["is_watched"] = True
-    wrapper.connect = connect_for_worker
 
 
 def _forget() -> None:

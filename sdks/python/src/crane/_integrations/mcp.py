@@ -34,28 +34,26 @@ class McpFailure(Exception):
     """The call has got no answer. The attribute `error` has the client's reason."""
 
 
-def patch(module: Any) -> None:
-    """Patches `mcp.client.session`. The other clients of that package, and those of frameworks, call its session."""
-    plain = module.ClientSession.call_tool
-    signature = inspect.signature(plain)
+def applies() -> bool:
+    """Whether a call has to be recorded or refused."""
+    return current.get() is not None or replay_worker.is_active()
 
-    @functools.wraps(plain)
-    async def call_tool(session: Any, /, *args: Any, **kwargs: Any) -> Any:
-        if (scope := current.get()) is None or pool_jobs.has_outlived(scope):
-            replay_worker.refuse_unrecorded("a tool of an MCP server")
-            return await plain(session, *args, **kwargs)
-        given = signature.bind(session, *args, **kwargs).arguments
-        # A replay gets every result from the record, so it need not ask the server for hints.
-        hints = {} if replay_worker.is_active() else await _hints(session, given["name"])
-        form = Form("step", given["name"], _options(hints))
-        call = _prepare(scope, form, session, given)
-        call.body.function = functools.partial(_body, form, functools.partial(plain, session, *args, **kwargs))
-        try:
-            return await calls.wait(call)
-        except (McpRefusal, McpFailure) as failure:
-            raise _as_mcp_error(failure) from None
 
-    module.ClientSession.call_tool = call_tool
+async def call_tool(original: Any, session: Any, name: str, /, *args: Any, **kwargs: Any) -> Any:
+    """The hook in a session. The other clients of that package, and those of frameworks, call it."""
+    if (scope := current.get()) is None or pool_jobs.has_outlived(scope):
+        replay_worker.refuse_unrecorded("a tool of an MCP server")
+        return await original(session, name, *args, **kwargs)
+    given = inspect.signature(original).bind(session, name, *args, **kwargs).arguments
+    # A replay gets every result from the record, so it need not ask the server for hints.
+    hints = {} if replay_worker.is_active() else await _hints(session, name)
+    form = Form("step", name, _options(hints))
+    call = _prepare(scope, form, session, given)
+    call.body.function = functools.partial(_body, form, functools.partial(original, session, name, *args, **kwargs))
+    try:
+        return await calls.wait(call)
+    except (McpRefusal, McpFailure) as failure:
+        raise _as_mcp_error(failure) from None
 
 
 def _prepare(scope: Scope, form: Form, session: Any, given: dict[str, Any]) -> Call:

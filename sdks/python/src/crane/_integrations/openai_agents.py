@@ -11,7 +11,6 @@ from collections import OrderedDict
 from typing import Any
 
 from .._engine.scope import Scope, current
-from .._patches.imports import replace
 
 _MOST_REMEMBERED = 50_000
 
@@ -20,25 +19,23 @@ _told = OrderedDict[str, bool]()
 _lock = threading.Lock()
 
 
-def patch_agents(module: Any) -> None:
-    """Patches `agents.tracing.provider`."""
-    provider = getattr(module, "DefaultTraceProvider", None)
-    processors = getattr(module, "SynchronousMultiTracingProcessor", None)
-    if provider and processors:
-        replace(provider, "create_trace", _create_trace)
-        replace(provider, "create_span", _create_span)
-        for event in ("on_trace_start", "on_trace_end", "on_span_start", "on_span_end"):
-            replace(processors, event, functools.partial(_tell_once, event))
-
-
-def _create_trace(create: Any, provider: Any, name: str, trace_id: str | None = None, *args: Any, **more: Any) -> Any:
+def _create_trace(
+    create: Any, provider: Any, name: str, trace_id: str | None = None, /, *args: Any, **more: Any
+) -> Any:
     if not trace_id and (scope := current.get()):
         trace_id = f"trace_{_stable_id(scope, name)}"
     return create(provider, name, trace_id, *args, **more)
 
 
 def _create_span(
-    create: Any, provider: Any, span_data: Any, span_id: str | None = None, parent: Any = None, *args: Any, **more: Any
+    create: Any,
+    provider: Any,
+    span_data: Any,
+    span_id: str | None = None,
+    parent: Any = None,
+    /,
+    *args: Any,
+    **more: Any,
 ) -> Any:
     if not span_id and (scope := current.get()):
         above: Any = parent or provider.get_current_span() or provider.get_current_trace()
@@ -59,9 +56,9 @@ def _id_of(item: Any) -> str:
     return getattr(item, "span_id", None) or getattr(item, "trace_id", "")
 
 
-def _tell_once(event: str, tell: Any, processors: Any, item: Any) -> None:
+def _tell_once(event: str, tell: Any, processors: Any, item: Any, /, *args: Any, **more: Any) -> None:
     if (scope := current.get()) is None or _is_news(scope, event, item):
-        tell(processors, item)
+        tell(processors, item, *args, **more)
 
 
 def _is_news(scope: Scope, event: str, item: Any) -> bool:
@@ -80,3 +77,14 @@ def _is_news(scope: Scope, event: str, item: Any) -> bool:
         while len(_told) > _MOST_REMEMBERED:
             _told.popitem(last=False)
     return True
+
+
+HOOKS = {
+    "DefaultTraceProvider.create_trace": _create_trace,
+    "DefaultTraceProvider.create_span": _create_span,
+    **{
+        f"SynchronousMultiTracingProcessor.{event}": functools.partial(_tell_once, event)
+        for event in ("on_trace_start", "on_trace_end", "on_span_start", "on_span_end")
+    },
+}
+"""The hooks around the methods of `agents.tracing.provider`."""

@@ -1,70 +1,14 @@
-"""Makes the agents of other frameworks durable: their requests to models go through the node's model proxy.
+"""The addresses of the model proxy, for clients and child processes that `instrument` does not reach."""
 
-    imports     patches a library when it is imported, or at once if it has been
-    clients     the hooks in HTTP clients, with `aiohttp_client`; `routes` and `providers` tell what is for a model
-    escapes     warns of requests that nothing records
-    relay       carries one request to the node and its answer back, across failures of the node
-    mcp         each `call_tool` of the MCP client as a step
-    memories    warns of LangGraph's stores that a replay finds in another state
-    caches      keeps DSPy's cache from answering in place of the record
-    traces      keeps replays out of a framework's traces
-
-`_workflows.traffic` has the state that the requests of one attempt share.
-"""
-
-import functools
 from typing import Literal
 
-from .._engine import pool_jobs
 from .._engine.scope import Abandoned, running_scope
 from .._engine.traffic import Traffic
-from .._integrations import aiohttp, dspy, langgraph, mcp, openai_agents
-from .._patches import imports
 from .._support.redaction import hide_in_logs
-from . import routes, routing, unrecorded_io
+from . import routes
 
 _ROOTS = {"openai": "/openai/v1", "openai-responses": "/openai/v1", "anthropic": "/anthropic", "gemini": "/gemini"}
 _PLACEHOLDER = "crane-adds-the-key"
-
-
-@functools.cache
-def instrument() -> None:
-    """Records the model calls and the MCP calls that any library makes inside a workflow.
-
-    Requests that httpx, httpx2, aiohttp, requests or DSPy would send to a configured provider go to Crane, which pays
-    them from the run's budget and answers them from the record in a replay. The jobs that a workflow gives to a
-    `ThreadPoolExecutor` stay inside it. Outside of workflows nothing changes. Call it once, before or after those
-    libraries are imported.
-    """
-    watch()
-    routing.start_routing()
-    pool_jobs.carry()
-    imports.when_imported(
-        {
-            "mcp.client.session": mcp.patch,
-            "agents.tracing.provider": openai_agents.patch_agents,
-            "dspy.clients.cache": dspy.patch_dspy,
-        }
-    )
-
-
-@functools.cache
-def watch() -> None:
-    """Sets the hooks in HTTP clients, which until `instrument` only warn of requests outside of steps."""
-    unrecorded_io.watch_python()
-    imports.when_imported(
-        {
-            "httpx": routing.patch_httpx,
-            "httpx2": routing.patch_httpx,
-            "aiohttp": aiohttp.patch,
-            "langgraph.store.memory": langgraph.patch_store,
-            "langgraph.checkpoint.memory": langgraph.patch_saver,
-            "langgraph.pregel": langgraph.patch_graph,
-            "requests": routing.patch_requests,
-            "dspy._vendor.lm15.transports._sync": routing.patch_dspy,
-            "dspy._vendor.lm15.transports._async": routing.patch_dspy,
-        }
-    )
 
 
 def model_url(wire: Literal["openai", "openai-responses", "anthropic", "gemini"]) -> str:

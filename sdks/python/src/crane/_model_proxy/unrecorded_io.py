@@ -1,15 +1,10 @@
 """Notices requests that a workflow's own code makes outside of every step, and that a replay therefore repeats."""
 
-import asyncio
-import functools
-import http.client
-import socket
 from typing import Any
 from urllib.parse import urlsplit
 
 from .._engine.scope import Scope, current
 from .._engine.warnings import warn
-from .._patches.imports import replace
 from .._support import frames
 from . import providers, routes
 
@@ -59,32 +54,22 @@ def report_request(url: str) -> None:
             report_io(f"an HTTP client to {host}")
 
 
-@functools.cache
-def watch_python() -> None:
-    """Watches `http.client`, on which urllib, urllib3 and requests build, and connections that bypass all of them."""
+def on_putrequest(connection: Any, method: str, url: str, /) -> None:
+    """The hook in `http.client`, on which urllib, urllib3 and requests build."""
+    if outside_of_steps() and not _is_within(("requests.",)):
+        host = connection.host if connection.port == connection.default_port else f"{connection.host}:{connection.port}"
+        scheme = "https" if connection.default_port == 443 else "http"
+        report_request(url if "://" in url else f"{scheme}://{host}{url}")
 
-    def put_request(send: Any, connection: Any, method: str, url: str, *args: Any, **kwargs: Any) -> Any:
-        if outside_of_steps() and not _is_within(("requests.",)):
-            host = (
-                connection.host
-                if connection.port == connection.default_port
-                else f"{connection.host}:{connection.port}"
-            )
-            scheme = "https" if connection.default_port == 443 else "http"
-            report_request(url if "://" in url else f"{scheme}://{host}{url}")
-        return send(connection, method, url, *args, **kwargs)
 
-    def connect(create: Any, address: Any, *args: Any, **kwargs: Any) -> Any:
-        _report_connection(*address[:2])
-        return create(address, *args, **kwargs)
+def on_connection(address: Any, /) -> None:
+    """The hook in `socket`, for connections that bypass the known clients."""
+    _report_connection(*address[:2])
 
-    def connect_async(create: Any, loop: Any, factory: Any, host: Any = None, port: Any = None, **kwargs: Any) -> Any:
-        _report_connection(host, port)
-        return create(loop, factory, host, port, **kwargs)
 
-    replace(http.client.HTTPConnection, "putrequest", put_request)
-    replace(socket, "create_connection", connect)
-    replace(asyncio.BaseEventLoop, "create_connection", connect_async)
+def on_async_connection(loop: object, protocol_factory: object, host: object = None, port: object = None, /) -> None:
+    """The hook in asyncio, for connections that bypass the known clients."""
+    _report_connection(host, port)
 
 
 def _report_connection(host: object, port: object) -> None:

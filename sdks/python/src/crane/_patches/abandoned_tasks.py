@@ -12,7 +12,8 @@ import sys
 import threading
 from typing import Any
 
-from .._engine.scope import Abandoned, current
+from .._engine.attempt import Attempt
+from .._engine.scope import Abandoned
 from .._protocol.verdicts import members
 
 _ATTEMPT = "_crane_attempt"
@@ -25,32 +26,57 @@ class _Collection:
     """
 
     def __init__(self) -> None:
-        self.has_remnant = False
-        self._thread: int | None = None
+        self.has_abandoned_task = False
+        self.thread: int | None = None
         self._errors: list[Any] = []
         self._report = sys.unraisablehook
         sys.unraisablehook = self._on_unraisable
         gc.callbacks.append(self._on_phase)
 
     def _on_unraisable(self, error: Any) -> None:
-        if self._thread == threading.get_ident() and _is_from_closing(error):
+        if self.thread == threading.get_ident() and _is_from_closing(error):
             self._errors.append(error)
         else:
             self._report(error)
 
     def _on_phase(self, phase: str, _: object) -> None:
-        self._thread = threading.get_ident() if phase == "start" else None
+        self.thread = threading.get_ident() if phase == "start" else None
         errors, self._errors = self._errors, []
-        for error in () if self.has_remnant else errors:
+        for error in () if self.has_abandoned_task else errors:
             self._report(error)
-        self.has_remnant = False
+        self.has_abandoned_task = False
+
+
+class _Handler:
+    """The exception handler of a loop, in front of the one that it had."""
+
+    def __init__(self, earlier: Any) -> None:
+        self._earlier = earlier
+
+    def __call__(self, loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
+        attempt = getattr(context.get("task"), _ATTEMPT, None)
+        if attempt and attempt.is_over and "exception" not in context:
+            _hook_process().has_abandoned_task = True
+        elif not _is_abandonment(context.get("exception")):
+            self._earlier(loop, context) if self._earlier else loop.default_exception_handler(context)
 
 
 def install(loop: asyncio.AbstractEventLoop) -> None:
-    """Sees the reports of this loop, of all loops of asyncio itself, and of threads."""
-    _patch(asyncio.BaseEventLoop)
-    if not isinstance(loop, asyncio.BaseEventLoop):
-        _patch(type(loop))
+    """Sees the reports of a loop and of all threads. That lasts, since tasks may be collected after their worker."""
+    if type(handler := loop.get_exception_handler()) is not _Handler:
+        _hook_process()
+        loop.set_exception_handler(_Handler(handler))
+
+
+def adopt(loop: asyncio.AbstractEventLoop, task: object, attempt: Attempt) -> None:
+    """Notes the attempt of a task. Its loop may be one that the workflow runs itself, or have got another handler."""
+    setattr(task, _ATTEMPT, attempt)
+    install(loop)
+
+
+def is_collecting() -> bool:
+    """Whether the garbage collector has called the running code."""
+    return _hook_process().thread == threading.get_ident()
 
 
 def _is_abandonment(error: BaseException | None) -> bool:
@@ -79,25 +105,3 @@ def _hook_process() -> _Collection:
 
     threading.excepthook = on_thread_error
     return _Collection()
-
-
-@functools.cache
-def _patch(cls: Any) -> None:
-    create, report, collection = cls.create_task, cls.call_exception_handler, _hook_process()
-
-    @functools.wraps(create)
-    def create_task(loop: Any, coroutine: Any, **options: Any) -> Any:
-        task = create(loop, coroutine, **options)
-        if scope := current.get():
-            setattr(task, _ATTEMPT, scope.attempt)
-        return task
-
-    @functools.wraps(report)
-    def call_exception_handler(loop: Any, context: dict[str, Any]) -> None:
-        attempt = getattr(context.get("task"), _ATTEMPT, None)
-        if attempt and attempt.is_over and "exception" not in context:
-            collection.has_remnant = True
-        elif not _is_abandonment(context.get("exception")):
-            report(loop, context)
-
-    cls.create_task, cls.call_exception_handler = create_task, call_exception_handler

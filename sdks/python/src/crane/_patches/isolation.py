@@ -5,8 +5,7 @@ import functools
 import os
 import signal
 import threading
-from collections.abc import Coroutine, Generator
-from contextlib import contextmanager
+from collections.abc import Callable, Coroutine, Generator
 from typing import Any
 
 from .._protocol.tool_context import is_in_tool
@@ -19,19 +18,19 @@ class Exited(Exception):
     """Takes the place of `SystemExit` in a task of a tool, where asyncio would end the whole event loop."""
 
 
-@contextmanager
-def isolated() -> Generator[None, None, None]:
-    """Protects a worker on the running event loop for the time of the block."""
-    loop = asyncio.get_running_loop()
-    # It stays after the block, because it changes only the tasks of tools, and other workers may share the loop.
-    if not isinstance(loop.get_task_factory(), _TaskFactory):
-        loop.set_task_factory(_TaskFactory(loop.get_task_factory()))
+def install(loop: asyncio.AbstractEventLoop) -> Callable[[], None]:
+    """Protects the workers on an event loop. Returns what ends that."""
+    earlier = loop.get_task_factory()
+    loop.set_task_factory(factory := _TaskFactory(earlier))
     _watch_forks()
-    _serving.add(mark := object())
-    try:
-        yield
-    finally:
-        _serving.discard(mark)
+    _serving.add(loop)
+
+    def remove() -> None:
+        _serving.discard(loop)
+        if loop.get_task_factory() is factory:
+            loop.set_task_factory(earlier)
+
+    return remove
 
 
 class _TaskFactory:

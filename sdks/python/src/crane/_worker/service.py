@@ -16,7 +16,7 @@ import weakref
 from collections import ChainMap, OrderedDict
 from collections.abc import AsyncGenerator, Callable
 from concurrent.futures import Future, InvalidStateError
-from contextlib import asynccontextmanager, closing, suppress
+from contextlib import ExitStack, asynccontextmanager, closing, suppress
 from typing import TYPE_CHECKING, Any
 
 from .._discovery.destination import Destination, destination_of
@@ -28,8 +28,8 @@ from .._engine.warnings import ReplayWarning, Shown
 from .._errors import ApiError, Error
 from .._http.endpoint import endpoints, path
 from .._http.nodes import Nodes
-from .._model_proxy.addresses import watch
-from .._patches.isolation import isolated
+from .._patches.install import applied
+from .._patches.table import When
 from .._protocol import replay_worker
 from .._protocol.ledger import Ledger
 from .._serialization.values import encode, present
@@ -149,6 +149,7 @@ class Service:
         self._lock = threading.Lock()
         self._changed = Future[None]()
         self._was_stopped = False
+        self._patches = ExitStack()
 
     @property
     def grace(self) -> float:
@@ -171,7 +172,7 @@ class Service:
         stop, hurry = map(asyncio.wrap_future, self.stops)
         self.announce()
         try:
-            with isolated(), closing(ThreadPool()) as threads:
+            with applied(When.WORKER), self._patches, closing(ThreadPool()) as threads:
                 await self._serve(threads, stop, hurry, on_ready)
         except Exception as error:
             self.error, self._was_stopped = error, stop.done()
@@ -374,7 +375,7 @@ class Service:
             workflows = ChainMap(worker.workflows, self.workflows)
             settings = (self.replays, self._note, self._shown, stays, self._around_step, lambda: self.burst)
             hosting = Hosting(workflows, worker.workflow_slots, *settings)
-            watch()
+            self._patches.enter_context(applied(When.WORKFLOWS))
         slots = 0 if self._replay_group else worker.slots
         ledger = Ledger(identity, slots, worker.workflow_slots if hosting else None, self.version)
         runner = Runner(ChainMap(worker.tools, self._tools), nodes, ledger, threads, hosting, self._around_step)
