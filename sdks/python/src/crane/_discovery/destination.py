@@ -3,7 +3,8 @@
 import functools
 import os
 import uuid
-from typing import TYPE_CHECKING
+from pathlib import Path
+from typing import Protocol
 
 from .._http.channel import AsyncChannel, BlockingChannel
 from .._http.endpoint import endpoints
@@ -12,10 +13,16 @@ from .._http.transport import Transport
 from .._protocol import replay_worker
 from .embedded import Attachment, attach
 
-if TYPE_CHECKING:
-    from .._worker.worker import Worker
-
 _RETRY_SECONDS = 15
+
+
+class Settings(Protocol):
+    """The settings of a worker that say where it goes."""
+
+    server: str | None
+    token: str | None
+    proxy: str | None
+    data_dir: Path | None
 
 
 class Destination:
@@ -43,12 +50,12 @@ class Destination:
         return self.node.new_session() if self.node else uuid.uuid4().hex
 
 
-def has_server(worker: "Worker") -> bool:
+def has_server(worker: Settings) -> bool:
     """Whether the program or its environment names a server."""
     return bool(worker.server or os.environ.get("CRANE_SERVER"))
 
 
-def destination_of(worker: "Worker", embeds: bool) -> Destination:
+def destination_of(worker: Settings, embeds: bool) -> Destination:
     """The worker's server. Without one, `embeds` starts or joins the embedded node, which blocks for a moment."""
     if replay_worker.is_active():
         # The replays need not be on the server that the program names.

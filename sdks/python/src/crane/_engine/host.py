@@ -5,15 +5,16 @@ import contextvars
 import logging
 import threading
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Future
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
 from .._http.nodes import Nodes
 from .._protocol.late_results import LateResults
 from .._protocol.text_sender import TextSender
+from .._serialization.outputs import Output
 from .._support.thread_pool import ThreadPool
 from . import bodies, stays, timers, upkeep
 from .around import Around
@@ -23,12 +24,10 @@ from .entry_sender import EntrySender
 from .execution import Execution
 from .idle import watchers
 from .overdue import Overdue
+from .recorded_outputs import Returns
 from .scope import Scope, hosts, running_loop
 from .stays import Limits
 from .warnings import Shown
-
-if TYPE_CHECKING:
-    from .._workflow.definition import Definition
 
 log = logging.getLogger("crane")
 
@@ -53,11 +52,28 @@ class Owner(Protocol):
         """Ends the worker."""
 
 
+class Definition(Protocol):
+    """A workflow, as far as the engine knows it."""
+
+    name: str
+    declaration: dict[str, Any]
+    is_async: bool
+    is_strict: bool
+    has_thread: bool
+    match: str
+    quiet: Sequence[str]
+    output: Output
+    returns: Returns
+
+    def enter(self, attempt: Attempt) -> Any:
+        """Calls the function with the input of the attempt's task."""
+
+
 @dataclass(frozen=True)
 class Hosting:
     """How a session serves workflows."""
 
-    workflows: "Mapping[str, Definition]"
+    workflows: Mapping[str, Definition]
     slots: int
     replays: bool = False
     """Whether each function starts over after each of its calls, for tests."""

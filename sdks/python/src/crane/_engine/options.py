@@ -2,18 +2,27 @@
 
 import math
 from collections.abc import Callable, Collection, Iterable, Mapping
-from typing import TYPE_CHECKING, Any, Literal, TypedDict, cast
+from typing import TYPE_CHECKING, Any, Literal, Protocol, TypedDict, cast
 
 from .._protocol import replay_worker
 from .._serialization.values import Approvers, Duration, duration, encode, present, seconds
 
 if TYPE_CHECKING:
-    from .._workflow.tool import Tool
+    from .identity import Parameters
 
 Kind = Literal["step", "tool", "workflow", "plan", "wait"]
 IfChanged = Literal["hold", "repeat", "keep"]
 Names = Iterable[str | Callable[..., Any]]
 """Steps, tools and workflows, or their names."""
+
+
+class Undo(Protocol):
+    """A function with `@crane.tool`."""
+
+    name: str
+    parameters: "Parameters"
+
+    def as_undo(self, /, **input: object) -> dict[str, Any]: ...
 
 
 class Retry(TypedDict, total=False):
@@ -42,7 +51,7 @@ class SharedOptions(TypedDict, total=False):
     """The number of attempts, or a whole policy."""
     timeout: Duration
     """How long an attempt may take."""
-    undo: "Tool[..., Any]"
+    undo: Undo
     """The tool that takes the call back if the run fails or is cancelled. It gets the call's arguments of the same
     names, and `output` and `key` if it has such parameters."""
     budget: Mapping[str, float | str]
@@ -103,7 +112,7 @@ class Form:
         self.what = f'{kind} "{target}"'
         self.target = target
         self.name: str | None = given.pop("name", None)
-        self.undo: Tool[..., Any] | None = _checked_undo(given.pop("undo", None), self.what)
+        self.undo: Undo | None = _checked_undo(given.pop("undo", None), self.what)
         self.is_local = kind == "step"
         self.is_wait = kind == "wait"
         self.is_child = bool(given.get("child"))
@@ -145,7 +154,7 @@ class Form:
             head = encode(self._head | {"options": self.written | more})[1:-1]
         return b'%b,"%b":%b' % (head, field, content) if head else b'"%b":%b' % (field, content)
 
-    def _undo(self, tool: "Tool[..., Any]", arguments: Mapping[str, Any]) -> dict[str, object]:
+    def _undo(self, tool: Undo, arguments: Mapping[str, Any]) -> dict[str, object]:
         wanted = tool.parameters
         input = {name: value for name, value in arguments.items() if name in wanted.names}
         added = [name for name in ("output", "key") if name in wanted.names and name not in input]

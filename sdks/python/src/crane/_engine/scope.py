@@ -7,6 +7,8 @@ from collections import deque
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
+from .._http import caller
+
 if TYPE_CHECKING:
     from .._protocol.text_sender import Text
     from .attempt import Attempt
@@ -21,6 +23,20 @@ hosts: "set[Host]" = set()
 """Not empty while this process serves workflows."""
 
 running_loop: Callable[[], asyncio.AbstractEventLoop | None] = asyncio._get_running_loop  # pyright: ignore[reportPrivateUsage]
+
+_KEYLESS_CALLS = ("cancel_run", "stop_thread", "set_thread_state")
+
+
+def _as_caller() -> caller.Caller | None:
+    """Lets the requests of a workflow's code outlast an outage for as long as its scope is open."""
+    if not (scope := current.get()):
+        return None
+    form = scope.call.form if scope.call else None
+    may_repeat = form is not None and form.target in _KEYLESS_CALLS and not form.is_once
+    return caller.Caller(scope.attempt.host.nodes, lambda: scope.is_closed, may_repeat)
+
+
+caller.lookups.insert(0, _as_caller)
 
 
 def _leave_workflows() -> None:

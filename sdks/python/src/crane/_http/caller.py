@@ -5,12 +5,9 @@ from contextvars import ContextVar
 from dataclasses import dataclass
 from typing import Protocol
 
-from .._engine.scope import current
 from .._errors import ApiError, Error
 from .endpoint import Endpoint
 from .outages import is_outage
-
-_KEYLESS_CALLS = ("cancel_run", "stop_thread", "set_thread_state")
 
 
 class _Nodes(Protocol):
@@ -38,10 +35,13 @@ tool_caller = ContextVar[Caller | None]("crane_tool_caller", default=None)
 """Set in a call of a tool."""
 
 
+lookups: list[Callable[[], Caller | None]] = [tool_caller.get]
+"""The ways to find the task of the calling code. The engine puts that for workflows first."""
+
+
 def caller() -> Caller | None:
     """The task that the calling code belongs to."""
-    if not (scope := current.get()):
-        return tool_caller.get()
-    form = scope.call.form if scope.call else None
-    may_repeat = form is not None and form.target in _KEYLESS_CALLS and not form.is_once
-    return Caller(scope.attempt.host.nodes, lambda: scope.is_closed, may_repeat)
+    for lookup in lookups:
+        if found := lookup():
+            return found
+    return None

@@ -17,7 +17,7 @@ from collections import ChainMap, OrderedDict
 from collections.abc import AsyncGenerator, Callable
 from concurrent.futures import Future, InvalidStateError
 from contextlib import ExitStack, asynccontextmanager, closing, suppress
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 from .._discovery.destination import Destination, destination_of
 from .._discovery.workers import workers
@@ -392,7 +392,9 @@ class Service:
     def _stop_superseded(self) -> None:
         """Stops the workers of a module's earlier executions. Only those have the very same definitions as this one."""
         own = [*self._tools.values(), *self.workflows.values()]
-        for worker in itertools.takewhile(lambda one: one is not self.worker, reversed(workers())):
+        for worker in itertools.takewhile(
+            lambda one: one is not self.worker, reversed(cast("list[Worker]", workers()))
+        ):
             theirs = [*worker.tools.values(), *worker.workflows.values()]
             if theirs and all(one in own for one in theirs):
                 for service in _services.get(worker, [])[:]:

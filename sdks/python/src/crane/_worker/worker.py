@@ -14,7 +14,7 @@ from datetime import timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypedDict, TypeVar, cast, overload
 
-from .._discovery.destination import destination_of
+from .._discovery.destination import Destination, destination_of
 from .._discovery.workers import register, workers
 from .._engine import around
 from .._engine.around import Around
@@ -26,7 +26,7 @@ from .._workflow.tool import Tool
 from . import child
 from .code_version import CodeVersion
 from .processes import supervise
-from .service import Service, renew, request_stop, stop_at_signals
+from .service import Service, renew, request_stop, service_of, stop_at_signals
 from .serving import used_loop
 from .workflow import Decorator, Workflow
 
@@ -274,8 +274,14 @@ class Worker:
         else:
             await self.serve()
 
+    def _served_at(self) -> Destination | None:
+        ready = service.ready if (service := service_of(self)) else None
+        return ready.result() if ready and ready.done() and not ready.exception() else None
+
     def _add(self, new: Tool[..., Any]) -> None:
-        others = [one for one in reversed(workers()) if one is not self and one.server == self.server]
+        others = [
+            one for one in reversed(cast(list[Worker], workers())) if one is not self and one.server == self.server
+        ]
         earlier = self._find(new)
         # The method of an object takes the place of the one that was decorated in its class.
         is_bound = earlier and earlier.kind == new.kind == "tool" and earlier.function is _unbound(new.function)

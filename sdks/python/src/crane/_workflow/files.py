@@ -2,7 +2,6 @@
 
 import asyncio
 import builtins
-import functools
 import hashlib
 import os
 from collections.abc import AsyncGenerator, Generator, Mapping
@@ -11,15 +10,14 @@ from typing import Any, cast
 
 from pydantic_core import PydanticSerializationUnexpectedValue, core_schema
 
-from .._discovery.destination import Destination, destination_of
-from .._discovery.workers import workers
+from .._discovery.destination import Destination
+from .._discovery.workers import default_destination
 from .._engine.scope import current
 from .._http import transfers
 from .._http.transfers import Source
 from .._http.transport import Transport
 from .._serialization.values import present
 from .._support.blocking import finish, iterate
-from .._worker.service import service_of
 from .step import step
 
 _MEMBERS = {"id": str, "name": str, "type": str, "bytes": int}
@@ -180,20 +178,5 @@ def _way(place: Destination | None, is_blocking: bool) -> tuple[Transport, str |
     """The connections to the node that has the files of the calling code, and its task."""
     scope = current.get()
     serving = (scope.attempt.host.nodes, scope.attempt.task["task"]) if scope else transfers.tool_task.get()
-    home, task = serving if serving and not place else (place or _home(), None)
+    home, task = serving if serving and not place else (place or default_destination(), None)
     return home.blocking if is_blocking else home.asynchronous, task
-
-
-def _home() -> Destination:
-    """Where the newest worker that serves is, or else the newest one that could."""
-    made = workers()
-    for service in map(service_of, made):
-        if service and service.ready.done() and not service.ready.exception():
-            return service.ready.result()
-    worker = next((worker for worker in made if worker.workflows), made[0] if made else None)
-    return destination_of(worker, embeds=bool(worker.workflows)) if worker else _default(os.environ.get("CRANE_SERVER"))
-
-
-@functools.lru_cache(maxsize=1)
-def _default(server: str | None) -> Destination:
-    return Destination(server, None, None)
