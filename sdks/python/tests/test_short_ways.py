@@ -11,7 +11,7 @@ import pytest
 
 import crane
 from crane._engine import entry_sender
-from crane._engine.lanes import Lane
+from crane._http.direct import DirectConnection
 from crane._protocol import session
 from crane._worker.runner import Runner
 
@@ -155,16 +155,16 @@ def test_thread_polls_again_when_the_loop_is_blocked(monkeypatch: pytest.MonkeyP
 
 @pytest.mark.usefixtures("server")
 def test_function_without_async_sends_its_entries_and_survives_lost_answers(monkeypatch: pytest.MonkeyPatch):
-    receive, numbers, lost = Lane.receive, itertools.count(1), list[str]()
+    receive, numbers, lost = DirectConnection[Any].receive, itertools.count(1), list[str]()
 
-    def lose_some(lane: Lane) -> bytes | None:
-        data = receive(lane)
+    def lose_some(connection: DirectConnection[Any]) -> bytes | None:
+        data = receive(connection)
         if data and next(numbers) % 4 == 0:
             lost.append(threading.current_thread().name)
             raise ConnectionResetError
         return data
 
-    monkeypatch.setattr(Lane, "receive", lose_some)
+    monkeypatch.setattr(DirectConnection, "receive", lose_some)
     monkeypatch.setattr(entry_sender, "_LOOK_SECONDS", 1)
     assert serve(lambda: count.run(40)) == 40
     assert seen == list(range(40))

@@ -1,7 +1,7 @@
 """The requests to `POST /work/calls`, each with the entries of all functions that wait.
 
-A few threads send them, with all repeats and failover. Entries that arise on the event loop take a `Lane` if they can,
-and so does that of a thread which has nothing to do but wait for the answer, while the worker is quiet.
+A few threads send them, with all repeats and failover. Entries that arise on the event loop take a `DirectConnection`
+if they can, and so does that of a thread which has nothing to do but wait for the answer, while the worker is quiet.
 """
 
 import threading
@@ -13,23 +13,28 @@ from pydantic_core import from_json
 
 from .._errors import ApiError, Error, Unreachable
 from .._http.connection import Connection
+from .._http.direct import DirectConnection
 from .._http.endpoint import Endpoint
 from .._http.nodes import Nodes
 from .._http.outages import is_foreign, is_outage
 from .._serialization.values import encode
 from . import answers
 from .attempt import Attempt
-from .lanes import LANE_BYTES, Batch, Lane
-from .outbox import ENTRY_BYTES
+from .outbox import ENTRY_BYTES, Entry
 from .scope import running_loop
 
 if TYPE_CHECKING:
     from .host import Host
 
+Batch = list[tuple[Attempt, Entry]]
+_Direct = DirectConnection[Batch]
+
+# A larger request may not fit the socket's buffer.
+_DIRECT_BYTES = 64 * 1024
 # With two, the node works on one batch while this process works on the other. More would only make them smaller.
 _SENDERS = 2
-_LANES = 2
-_LANE_TICKS = 40
+_DIRECT_CONNECTIONS = 2
+_DIRECT_TICKS = 40
 _LOOK_SECONDS = 0.025
 _MOST_SENDERS = 16
 _MOST_ENTRIES = 500
@@ -53,9 +58,9 @@ class EntrySender:
         self._senders = self._idle = 0
         self._taken_at = 0.0
         self._is_closed = self._is_called = self._is_flushing = self._was_left = False
-        self._lanes: list[Lane] = []
-        self._spare: Lane | None = None
-        """The lane for the threads of functions. The loop does not watch it."""
+        self._watched: list[_Direct] = []
+        self._spare: _Direct | None = None
+        """The connection for the threads of functions. The loop does not watch it."""
         self._wants_spare = False
         self._is_quiet = True
         """Whether the last request had a single entry."""
@@ -67,7 +72,7 @@ class EntrySender:
         self._waiting[attempt] = None
         if self.gatherer == threading.get_ident():
             return
-        if not self._lanes or running_loop() is not self._host.loop:
+        if not self._watched or running_loop() is not self._host.loop:
             self.hurry()
         elif not self._is_flushing:
             self._is_flushing = True
@@ -77,15 +82,15 @@ class EntrySender:
         """Sends what the loop has gathered. Takes the lock."""
         with self._host.lock:
             self.gatherer = None
-            self._use_lane()
+            self._use_direct()
 
     def carry(self, attempt: Attempt, action: Callable[[Any], object], argument: object) -> None:
         """Calls an action under the lock, which it takes. If the worker is quiet, this thread then sends the entry of
         the attempt, and waits for the answer.
         """
         with self._host.lock:
-            lane = self._quiet_lane()
-            if not lane:
+            direct = self._quiet_direct()
+            if not direct:
                 action(argument)
                 return
             gatherer, self.gatherer = self.gatherer, threading.get_ident()
@@ -93,21 +98,21 @@ class EntrySender:
                 action(argument)
             finally:
                 self.gatherer = gatherer
-            self._send_on(lane)
-            if not (batch := lane.batch):
+            self._send_on(direct)
+            if not (batch := direct.batch):
                 return
         try:
-            for _ in range(_LANE_TICKS):
-                if lane.wait(_LOOK_SECONDS):
-                    self._host.batch(self._receive, lane)
-                if lane.batch is not batch or attempt.is_over:
+            for _ in range(_DIRECT_TICKS):
+                if direct.wait(_LOOK_SECONDS):
+                    self._host.batch(self._receive, direct)
+                if direct.batch is not batch or attempt.is_over:
                     break
         except Exception as error:
             self._host.fail(error)
         finally:
-            if lane.batch is batch:
+            if direct.batch is batch:
                 with self._host.lock:
-                    self._drop(lane)
+                    self._drop(direct)
 
     def hurry(self) -> None:
         """Has a thread send what waits, without the loop."""
@@ -124,12 +129,12 @@ class EntrySender:
             del self._later[attempt]
             self.push(attempt)
         # The loop may be blocked.
-        for lane in [lane for lane in self._lanes if lane.batch]:
-            lane.ticks += 1
-            if lane.ticks > _LANE_TICKS:
-                self._drop(lane)
-            elif lane.ticks > 1:
-                self._receive(lane)
+        for direct in [direct for direct in self._watched if direct.batch]:
+            direct.ticks += 1
+            if direct.ticks > _DIRECT_TICKS:
+                self._drop(direct)
+            elif direct.ticks > 1:
+                self._receive(direct)
         if self._was_left:
             self.hurry()
         self._was_left = bool(self._waiting)
@@ -145,8 +150,8 @@ class EntrySender:
         """Lets each sender end after its request."""
         self._is_closed = True
         self._wake.notify_all()
-        for lane in list(self._lanes):
-            self._drop(lane)
+        for direct in list(self._watched):
+            self._drop(direct)
         # One that is in use is dropped by its thread.
         if self._spare and not self._spare.batch:
             self._drop(self._spare)
@@ -155,70 +160,66 @@ class EntrySender:
         """Takes the lock."""
         with self._host.lock:
             self._is_flushing = False
-            self._use_lane()
+            self._use_direct()
 
-    def _quiet_lane(self) -> Lane | None:
+    def _quiet_direct(self) -> _Direct | None:
         if self._waiting or not self._is_quiet or self._idle < self._senders:
             return None
         self._wants_spare = not self._spare
         return self._spare if self._spare and not self._spare.batch else None
 
-    def _use_lane(self) -> None:
-        for lane in self._lanes[:]:
-            if self._waiting and not lane.batch:
-                self._send_on(lane)
-        # A thread that succeeds leaves its connection as another lane.
-        if self._waiting and len(self._lanes) < _LANES:
+    def _use_direct(self) -> None:
+        for direct in self._watched[:]:
+            if self._waiting and not direct.batch:
+                self._send_on(direct)
+        # A thread that succeeds leaves its connection as another direct one.
+        if self._waiting and len(self._watched) < _DIRECT_CONNECTIONS:
             self.hurry()
 
-    def _send_on(self, lane: Lane) -> None:
-        if lane.endpoint is not self._nodes.current:
-            self._drop(lane)
+    def _send_on(self, direct: _Direct) -> None:
+        if direct.endpoint is not self._nodes.current:
+            self._drop(direct)
         elif batch := self._take():
             body = self._body(batch)
-            if len(body) > LANE_BYTES or _put_off_by(batch):
+            if len(body) > _DIRECT_BYTES or _put_off_by(batch):
                 self._repeat(batch)
-                return
-            try:
-                lane.send(batch, body)
-            except OSError:
-                self._drop(lane)
+            elif not direct.send(batch, body):
+                self._drop(direct)
 
-    def _on_readable(self, lane: Lane) -> None:
+    def _on_readable(self, direct: _Direct) -> None:
         """Takes the lock."""
         try:
-            self._host.batch(self._read_lane, lane, proceeds=True)
+            self._host.batch(self._read_direct, direct, proceeds=True)
         except Exception as error:
             self._host.fail(error)
 
-    def _read_lane(self, lane: Lane) -> None:
-        if lane in self._lanes:
-            self._receive(lane)
+    def _read_direct(self, direct: _Direct) -> None:
+        if direct in self._watched:
+            self._receive(direct)
             if self._waiting:
-                self._use_lane()
+                self._use_direct()
 
-    def _receive(self, lane: Lane) -> None:
+    def _receive(self, direct: _Direct) -> None:
+        batch = direct.batch or []
         try:
-            if (data := lane.receive()) is None:
+            if (data := direct.receive()) is None:
                 return
-            replies = _replies(data, len(lane.batch))
+            replies = _replies(data, len(batch))
         except (OSError, ValueError):
-            self._drop(lane)
+            self._drop(direct)
         else:
-            batch, lane.batch = lane.batch, []
-            self._apply(lane.endpoint, batch, replies)
-            if self._is_closed and lane is self._spare:
-                self._drop(lane)
+            direct.batch = None
+            self._apply(direct.endpoint, batch, replies)
+            if self._is_closed and direct is self._spare:
+                self._drop(direct)
 
-    def _drop(self, lane: Lane) -> None:
-        batch, lane.batch = lane.batch, []
-        if lane is self._spare:
+    def _drop(self, direct: _Direct) -> None:
+        batch, direct.batch = direct.batch or [], None
+        if direct is self._spare:
             self._spare = None
-            lane.socket.close()
         else:
-            self._lanes.remove(lane)
-            self._host.defer(self._host.loop.remove_reader, lane.socket)
-            self._host.defer(lane.socket.close)
+            self._watched.remove(direct)
+        direct.close()
         self._repeat(batch)
 
     def _repeat(self, batch: Batch) -> None:
@@ -226,16 +227,17 @@ class EntrySender:
             self._waiting.update((attempt, None) for attempt, _ in batch)
             self.hurry()
 
-    def _offer_lane(self, connection: Connection) -> None:
+    def _offer_direct(self, connection: Connection) -> None:
         to = connection.endpoint
-        is_wanted = self._wants_spare or len(self._lanes) < _LANES
+        is_wanted = self._wants_spare or len(self._watched) < _DIRECT_CONNECTIONS
         if not (is_wanted and to.is_plain and not self._is_closed and (opened := connection.detach())):
             return
+        direct = _Direct(to, opened, "/work/calls", {})
         if self._wants_spare:
-            self._spare, self._wants_spare = Lane(to, opened), False
+            self._spare, self._wants_spare = direct, False
         else:
-            self._lanes.append(lane := Lane(to, opened))
-            self._host.defer(self._host.loop.add_reader, opened, self._on_readable, lane)
+            self._watched.append(direct)
+            direct.watch(self._host.loop, self._on_readable)
 
     def _body(self, batch: Batch) -> bytes:
         return b"%b%b]}" % (self._head, b",".join([entry.body for _, entry in batch]))
@@ -274,7 +276,7 @@ class EntrySender:
         batch: Batch = []
         room, overdue = ENTRY_BYTES, self._host.overdue
         # If one batch had nearly all functions, this process and the node would wait for each other in turn.
-        most = min(_MOST_ENTRIES, max(_FEW_ENTRIES, len(self._host.executions) // _LANES))
+        most = min(_MOST_ENTRIES, max(_FEW_ENTRIES, len(self._host.executions) // _DIRECT_CONNECTIONS))
         waiting, self._waiting, self._was_left = iter(self._waiting), {}, False
         for attempt in waiting:
             outbox, entry = attempt.outbox, attempt.exchange.entry
@@ -321,7 +323,7 @@ class EntrySender:
     def _accept(self, connection: Connection, batch: Batch, replies: list[dict[str, Any]]) -> None:
         self._apply(connection.endpoint, batch, replies)
         if connection.endpoint is self._nodes.current:
-            self._offer_lane(connection)
+            self._offer_direct(connection)
 
     def _isolate(self, connection: Connection, batch: Batch, error: ApiError) -> Connection:
         """One function's invalid entry must not fail those of the others."""

@@ -5,8 +5,8 @@
 
 Once results have failed, the reporter alone offers them, to each node in turn, and sends a heartbeat between its tries.
 
-No tool runs in these threads. While functions of workflows arrive in quick succession, the asker makes a `Loan` of
-its connection to the event loop, and takes it back as soon as one question has been open for a moment.
+No tool runs in these threads. While functions of workflows arrive in quick succession, the asker lends its connection
+to the event loop as a `DirectConnection`, and takes it back as soon as one question has been open for a moment.
 """
 
 import asyncio
@@ -14,13 +14,14 @@ import logging
 import threading
 import time
 from collections.abc import Callable
+from dataclasses import dataclass
 from typing import Any, Protocol
 
 from pydantic_core import from_json
 
 from .._errors import ApiError, Error
 from .._http.connection import Connection
-from .._http.direct import Loan, Question
+from .._http.direct import DirectConnection
 from .._http.endpoint import Endpoint
 from .._http.nodes import Nodes
 from .._http.outages import is_foreign, is_outage, recognized
@@ -44,6 +45,15 @@ _RESPONSES_BEFORE_LOAN = 3
 _STOPPING = "x-crane-stopping"
 
 
+@dataclass(slots=True)
+class Question:
+    """A request, and how far it has got."""
+
+    batch: Batch
+    unsent: bytes
+    received: bytes = b""
+
+
 class Listener(Protocol):
     """Receives what the server sends, in the session's threads or on its event loop. It must not block."""
 
@@ -65,7 +75,7 @@ class Session:
         self._ledger = ledger
         self._listener = listener
         self._loop = asyncio.get_running_loop()
-        self._loan: Loan | None = None
+        self._loan: DirectConnection[Batch] | None = None
         self._lock = threading.Lock()
         self._wake_asker = threading.Condition(self._lock)
         self._wake_reporter = threading.Condition(self._lock)
@@ -232,36 +242,37 @@ class Session:
                 return None
             if not (copy := self._questions.share()):
                 return None
-            loan = self._loan = Loan(self._loop, to, copy, self._ledger.headers, self._on_readable)
+            loan = self._loan = DirectConnection(to, copy, "/work", self._ledger.headers)
+            loan.watch(self._loop, self._on_readable)
             self._ask_again(loan)
-            while not loan.has_ended and (left := self._asked_at + _LOAN_SECONDS - time.monotonic()) > 0:
+            while not loan.is_closing and (left := self._asked_at + _LOAN_SECONDS - time.monotonic()) > 0:
                 self._wake_asker.wait(left)
-            loan.end()
-            return loan.question
+            loan.close()
+            return loan.batch and Question(loan.batch, loan.unsent, b"".join(loan.received))
 
-    def _ask_again(self, loan: Loan) -> None:
+    def _ask_again(self, loan: DirectConnection[Batch]) -> None:
         is_same = self._questions.endpoint is self._nodes.current and loan.headers is self._ledger.headers
-        if self._is_closed or not is_same or not loan.ask(self._question()):
+        if self._is_closed or not is_same or not loan.send(batch := self._question(), batch.body):
             self._give_back(loan)
 
-    def _give_back(self, loan: Loan) -> None:
-        loan.end()
+    def _give_back(self, loan: DirectConnection[Batch]) -> None:
+        loan.close()
         self._wake_asker.notify()
 
-    def _on_readable(self, loan: Loan) -> None:
+    def _on_readable(self, loan: DirectConnection[Batch]) -> None:
         try:
             with self._lock:
-                if loan.has_ended:
+                if loan.is_closing:
                     return
-                question, response = loan.question, _parsed(loan.receive())
-                if not (question and _is_for_workflows(response)) or response.get("refused"):
+                batch, response = loan.batch, _received(loan)
+                if not (batch and _is_for_workflows(response)) or response.get("refused"):
                     return self._give_back(loan)
-                loan.question = None
-                self._accept(self._questions, question.batch, response)
+                loan.batch = None
+                self._accept(self._questions, batch, response)
             # The first entries of new functions are more urgent than the next question.
             self._listener.proceed()
             with self._lock:
-                if not loan.has_ended:
+                if not loan.is_closing:
                     self._ask_again(loan)
         except Exception as error:
             self._fail(error)
@@ -365,10 +376,11 @@ class Session:
                 self._detour = node
 
 
-def _parsed(body: bytes | None) -> dict[str, Any]:
+def _received(loan: DirectConnection[Batch]) -> dict[str, Any]:
     try:
+        body = loan.receive()
         return from_json(body) if body and body.startswith(b'{"') and b'"heartbeat_ms"' in body else {}
-    except ValueError:
+    except (OSError, ValueError):
         return {}
 
 
