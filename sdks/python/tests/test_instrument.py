@@ -116,7 +116,7 @@ def test_finds_the_route_of_a_url(url: str, path: str | None):
 def test_patches_a_library_that_is_imported_later():
     program = (
         "import crane, sys; crane.instrument(); assert 'httpx' not in sys.modules; import httpx; "
-        "assert httpx.Client._transport_for_url.__crane_patched__; assert 'crane' not in repr(httpx.__loader__)"
+        "assert httpx.Client._transport_for_url.is_active; assert 'crane' not in repr(httpx.__loader__)"
     )
     subprocess.run([sys.executable, "-c", program], check=True)
 

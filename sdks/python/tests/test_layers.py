@@ -4,7 +4,7 @@ import ast
 import pickle
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 import pytest
@@ -16,9 +16,11 @@ from crane._serialization.packing import pack, unpack
 
 ROOT = Path(crane.__file__).parent
 SOURCES = {path.relative_to(ROOT): path.read_text() for path in ROOT.rglob("*.py")}
-LAYERS = """models _support _serialization _mutations _errors _http _protocol _discovery _engine _model_proxy
+LAYERS: Sequence[
+    str
+] = """models _support _serialization _mutations _errors _http _protocol _discovery _engine _model_proxy
     _integrations _patches _workflow _client _worker sync testing __init__""".split()
-MOST_ATTRIBUTES = 25
+MOST_ATTRIBUTES = 27
 
 
 def imported_layers(file: Path, source: str) -> Iterator[str]:

@@ -132,17 +132,17 @@ def changes_since(snapshot: Any, seen: dict[int, object]) -> Any:
     return repr((comparison.changes, comparison.lost))
 
 
-def test_snapshot_shows_the_same_changes_as_shots_and_held_arguments():
+def test_plain_snapshot_shows_the_same_changes_as_full_ones_and_held_arguments():
     dice, changed = random.Random(0), 0
     for _ in range(1000):
         value = drawn(dice, 0)
         before, seen, later = repr(value), {}, {}
-        snapshot, snapshot = snapshots.take_snapshot(value, seen), PlainSnapshot.of([value])
+        full, snapshot = snapshots.take_snapshot(value, seen), PlainSnapshot.of([value])
         short, long = Held({"x": value}, ()), Held({"x": value}, ["x.ignored"])
         assert snapshot and snapshot.is_current() and snapshot.containers.keys() == seen.keys()
         for _ in range(dice.randrange(3)):
             disturb(dice, [*snapshot.containers.values()])
-        changes = changes_since(snapshot, seen)
+        changes = changes_since(full, seen)
         assert changes == changes_since(snapshots.take_snapshot(value, later, snapshot.contents()), later)
         assert changes == "([], [])" or not snapshot.is_current()
         assert short.has_changed() == long.has_changed() and repr(Copies(short).values["x"]) == before

@@ -68,3 +68,9 @@ def test_a_refusal_may_pass_only_for_a_file_whose_token_was_accepted(file: Path)
     fixed.accepted()
     refusals = [renewed.refusal(401, b""), renewed.refusal(403, b""), fixed.refusal(401, b"")]
     assert list(map(is_retryable, refusals)) == [True, False, False]
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16-le", "utf-16-be"])
+def test_reads_the_file_as_windows_saves_it(file: Path, encoding: str) -> None:
+    file.write_bytes("\ufefffirst \r\n".encode(encoding))
+    assert sent(Endpoint(URL, None)) == "first"

@@ -1,5 +1,6 @@
 """The token that the environment gives: CRANE_TOKEN, or the file CRANE_TOKEN_FILE, which another program renews."""
 
+import codecs
 import functools
 import os
 import re
@@ -36,7 +37,9 @@ class TokenFile:
 
     @staticmethod
     def _parse(content: bytes) -> tuple[bytes, str]:
-        token = content.decode("utf-8-sig", errors="replace").strip()
+        # Windows PowerShell writes UTF-16.
+        is_wide = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+        token = content.decode("utf-16" if is_wide else "utf-8-sig", errors="replace").strip()
         if not re.fullmatch("[!-~]+", token):
             raise ValueError("it must hold one word of visible ASCII" if token else "it is empty")
         return content, token

@@ -26,7 +26,7 @@ class Described:
         self.is_async = inspect.iscoroutinefunction(self._target) or inspect.isasyncgenfunction(self._target)
         inner = inspect.unwrap(self._target)
         self.is_generator = inspect.isgeneratorfunction(inner) or inspect.isasyncgenfunction(inner)
-        self._signature = _signature(function)
+        self._signature = signature(function)
         self.parameters = [one for one in self._signature.parameters.values() if one.name not in bound]
         scope = getattr(function, "__qualname__", "").split(".")[-2:-1]
         is_in_class = inspect.isfunction(function) and scope not in ([], ["<locals>"])
@@ -53,10 +53,20 @@ def _name(function: object) -> str:
     return getattr(function, "__name__", "")
 
 
-def _signature(function: Callable[..., Any]) -> inspect.Signature:
+def signature(function: Callable[..., Any]) -> inspect.Signature:
+    """The signature of a function, also if its annotations name classes that do not exist yet."""
     if sys.version_info >= (3, 14):
         from annotationlib import Format
 
         # Otherwise a name that exists only for type checkers raises `NameError`.
         return inspect.signature(function, annotation_format=Format.FORWARDREF)
     return inspect.signature(function)
+
+
+def marks(function: Any) -> dict[str, Any]:
+    """The attributes that decorators have given a function or a method, and by which frameworks find it."""
+    if not inspect.ismethod(function):
+        return dict(vars(function)) if inspect.isfunction(function) else {}
+    found = marks(function.__func__)
+    # The function's own signature has `self`.
+    return found | {"__signature__": signature(function)} if "__signature__" in found else found

@@ -9,7 +9,7 @@ import sys
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 
 _DIGITS = 12
 # A folder with more scripts than this is no program, and reading it would delay the start.
@@ -64,8 +64,11 @@ def _checked(version: object, name: str) -> str:
 def _home(function: Any) -> tuple[str, str] | None:
     """Where a function is defined: the kind of place, and its path or the name of the package."""
     inner = inspect.unwrap(function)
+    # Since Python 3.14, a partial counts as a routine.
+    if isinstance(inner, functools.partial):
+        return _home(cast("functools.partial[Any]", inner).func)
     if not (inspect.isroutine(inner) or inspect.isclass(inner)):
-        return _home(inner.func if isinstance(inner, functools.partial) else inner.__call__)
+        return _home(inner.__call__)
     module: dict[str, Any] = getattr(inner, "__globals__", {})
     if getattr(sys, "frozen", False):
         return "file", sys.executable

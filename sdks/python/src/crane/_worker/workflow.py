@@ -22,6 +22,7 @@ from .._engine.recorded_errors import hide_frames
 from .._engine.scope import current
 from .._serialization.values import Duration, Priority, start_time
 from .._support.blocking import finish
+from .._support.callables import marks
 from .._workflow import flow, sync_flow
 from .._workflow.definition import Definition
 from .._workflow.remote import Remote
@@ -60,6 +61,8 @@ class Workflow(Generic[P, R]):
     """A durable function. `run` and `start` make a run of it, and other workflows call it like a function."""
 
     def __init__(self, worker: "Worker", remote: Remote, definition: Definition, options: Mapping[str, Any]) -> None:
+        kept = marks(definition.function).items()
+        vars(self).update((name, mark) for name, mark in kept if name != "__crane_step__" and not hasattr(self, name))
         functools.update_wrapper(self, definition.function, updated=())
         self.name = definition.name
         self.function = definition.function

@@ -20,7 +20,7 @@ from .._engine.scope import Scope, current, hosts
 from .._engine.warnings import is_misuse, misused
 from .._mutations.snapshots import LEAVES
 from .._protocol import replay_worker
-from .._support.callables import Described
+from .._support.callables import Described, marks, signature
 from .._support.reloads import Made
 from .stubs import stubbed
 
@@ -265,7 +265,7 @@ class LocalStep:
         unawaited.watched.add(call_async.__code__)
         function = call_async if self.source.is_async else call
         functools.update_wrapper(function, plain, updated=())
-        members = vars(plain) if inspect.isfunction(plain) else {}
+        members = marks(plain)
         vars(function).update(members, __wrapped__=plain, function=plain, options=self.options)
         # Other decorators copy attributes, so the mark says which function it belongs to.
         vars(function)["__crane_step__"] = (self, function.__code__)
@@ -317,17 +317,33 @@ class LocalStep:
 class _Method:
     """A step in a class. Unlike a function, it passes the object on to `options` and `function`."""
 
+    _function: Any
+
     def __init__(self, unbound: LocalStep) -> None:
         self._step = unbound
-        self._function = function = unbound.as_function()
+        function = unbound.as_function()
         functools.update_wrapper(self, function)
         # With these, `inspect` takes it for a function, and sees whether that is async.
         for name in ("__code__", "__defaults__", "__kwdefaults__"):
             setattr(self, name, getattr(function, name))
-        self.__signature__ = inspect.signature(function)
+        self.__signature__ = signature(function)
+        vars(self)["_function"] = function
 
     def __get__(self, instance: object, owner: type | None = None) -> Any:
-        return self._function if instance is None else self._step.bind(instance).as_function()
+        if instance is None:
+            return self._function
+        bound = self._step.bind(instance).as_function()
+        for name in ("__name__", "__doc__"):
+            setattr(bound, name, getattr(self._function, name))
+        own = {name: getattr(bound, name) for name in ("__wrapped__", "__crane_step__", "function", "options")}
+        bound.__dict__.update(marks(MethodType(self._function, instance)) | own)
+        return bound
+
+    def __setattr__(self, name: str, value: object) -> None:
+        """A decorator above the step marks this object, and looks for its mark on the method."""
+        vars(self)[name] = value
+        if "_function" in vars(self):
+            setattr(self._function, name, value)
 
     def __call__(self, *args: Any, **kwargs: Any) -> Any:
         return self._function(*args, **kwargs)
