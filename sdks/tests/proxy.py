@@ -37,8 +37,11 @@ class Proxy(ThreadingHTTPServer):
         """Decides whether the connection is closed in place of a response."""
         self.refuses: Callable[[dict[str, Any]], bool] = lambda _: False
         """Decides whether the connection is closed before a request is forwarded."""
-        self.answers: Callable[[str, bytes], Response | None] = lambda _, __: None
-        """Gets method with path, and body, of any request, and may answer it in the server's place."""
+        self.answers: Callable[[str, bytes], Response | bytes | None] = lambda _, __: None
+        """Gets method with path, and body, of any request, and may answer it in the server's place, also in bytes."""
+        self.rewrites: Callable[[int, Mapping[str, str], bytes], list[bytes]] | None = None
+        """Turns status, headers and body of a response into the pieces that are sent for it."""
+        self.request_headers: set[tuple[str, str]] = set()
         self.before_entries: Callable[[list[dict[str, Any]]], None] = lambda _: None
         """Sees the entries of a `POST /work/calls` before they are forwarded."""
         self.after_entries: Callable[[list[dict[str, Any]], list[dict[str, Any]]], None] = lambda _, __: None
@@ -80,7 +83,11 @@ class _Handler(BaseHTTPRequestHandler):
         proxy = self.server
         assert isinstance(proxy, Proxy)
         body = self.rfile.read(int(self.headers.get("content-length", 0)))
-        if page := proxy.answers(f"{self.command} {self.path.removeprefix('/api/v1')}", body):
+        proxy.request_headers.update((name.lower(), value) for name, value in self.headers.items())
+        page = proxy.answers(f"{self.command} {self.path.removeprefix('/api/v1')}", body)
+        if isinstance(page, bytes):
+            return self.write_and_close([page])
+        if page:
             assert isinstance(page.body, bytes)
             return self.respond(page.status, page.body, page.headers)
         is_work = self.path.endswith("/work")
@@ -102,7 +109,13 @@ class _Handler(BaseHTTPRequestHandler):
                 if proxy.drops(exchange):
                     raise ConnectionAbortedError
             data = json.dumps({**exchange.response, "nodes": proxy.nodes}).encode()
+        if proxy.rewrites:
+            return self.write_and_close(proxy.rewrites(status, headers, data))
         self.respond(status, data, headers)
+
+    def write_and_close(self, pieces: list[bytes]) -> None:
+        self.wfile.writelines(pieces)
+        self.close_connection = True
 
     def respond(self, status: int, data: bytes, headers: Mapping[str, str]) -> None:
         self.send_response(status)

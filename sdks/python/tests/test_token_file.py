@@ -63,10 +63,10 @@ def test_the_file_must_hold_a_token_unless_one_is_given(file: Path, monkeypatch:
 def test_a_refusal_may_pass_only_for_a_file_whose_token_was_accepted(file: Path) -> None:
     file.write_text("first")
     renewed, fixed = Endpoint(URL, None), Endpoint(URL, "fixed")
-    assert not is_retryable(renewed.refusal(401, b""))
+    assert not is_retryable(renewed.refusal(401, b"", {}))
     renewed.accepted()
     fixed.accepted()
-    refusals = [renewed.refusal(401, b""), renewed.refusal(403, b""), fixed.refusal(401, b"")]
+    refusals = [renewed.refusal(401, b"", {}), renewed.refusal(403, b"", {}), fixed.refusal(401, b"", {})]
     assert list(map(is_retryable, refusals)) == [True, False, False]
 
 

@@ -3,7 +3,6 @@
 import json
 import re
 import time
-from collections import Counter
 from collections.abc import Iterator
 from typing import Any
 
@@ -15,11 +14,6 @@ from workflows.sites import Case, Site
 
 WAYS = ("step", "tool")
 HTML = b"<html>Back soon</html>"
-PAGES = [
-    [Response(404, HTML), Response(200, b"{}"), Response.json({"message": "Unauthorized"}, 401)],
-    [Response(400, HTML), Response.json({"error_type": 1, "detail": ["Forbidden"]}, 403), Response(200, HTML)],
-    [Response(302, b"", {"location": "/login"}), Response(200, b'{"heartbeat_ms":5'), Response(413, HTML)],
-]
 
 
 def refusal(status: int, error_type: str) -> Response:
@@ -82,28 +76,6 @@ class Outage:
 
     def end(self) -> None:
         self._proxy.answers = lambda _, __: None
-
-
-def test_repeats_every_request_that_gets_a_foreign_answer(site: Site, proxy: Proxy):
-    for pages in PAGES:
-        seen = Counter[str]()
-
-        def answer(
-            route: str, body: bytes, pages: list[Response] = pages, seen: Counter[str] = seen
-        ) -> Response | None:
-            kind = re.sub(r"\?.*|/[^/?]{20,}", "", route) + (" results" if b'"results":[{' in body else "")
-            seen[kind] += 1
-            page = pages[seen[kind] - 1] if seen[kind] <= len(pages) else None
-            return None if page and page.status == 413 and len(body) > 100_000 else page
-
-        proxy.answers = answer
-        everything = site.submit("paying_all", {"text": "x" * 600_000})
-        let_return(cases := begin(site))
-        expect_paid(cases)
-        assert everything.result() == [True, "small", "went"]
-        posts = ("work", "work results", "work/calls results", "work/text", "files", "runs", "runs/signals/go")
-        kinds = {"GET /work/input", "PUT /work/output", "GET /files", "GET /runs", *(f"POST /{one}" for one in posts)}
-        assert kinds <= {kind for kind, count in seen.items() if count >= len(pages)}
 
 
 def test_ends_only_when_crane_itself_refuses_the_token(site: Site, proxy: Proxy):

@@ -5,6 +5,7 @@ import re
 from typing import Any
 
 from ._serialization.values import Duration, duration
+from ._support.redaction import printable
 
 _EMBEDDED_ADVICE = "the embedded node is started again, and attach/node.log in its data folder says why it has ended"
 
@@ -84,7 +85,7 @@ class ApiError(Error):
     def __init__(self, status: int, body: bytes, retry_after: str = "") -> None:
         super().__init__(status, body, retry_after)
         self.status = status
-        self.retry_after = int(retry_after) if retry_after.isdigit() else 0
+        self.retry_after = int(retry_after) if retry_after.isdecimal() else 0
         self.details: dict[str, Any] = {}
         try:
             error = json.loads(body)
@@ -96,7 +97,7 @@ class ApiError(Error):
         except (ValueError, KeyError, TypeError):
             # Proxies respond with pages of their own.
             self.error_type, self.details = "http_error", {}
-            self.detail = " ".join(body[:200].decode(errors="replace").split())
+            self.detail = printable(" ".join(body[:200].decode(errors="replace").split()))
 
     def __str__(self) -> str:
         more = [error for error in self.details.get("errors", []) if error["message"] not in self.detail]

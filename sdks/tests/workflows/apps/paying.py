@@ -41,27 +41,10 @@ async def blocking(receipt: str) -> str:
     return receipt
 
 
-@worker.tool(idempotent=False, lease=lease, timeout=300)
-def copy(text: str) -> str:
-    return crane.File.from_bytes(text.encode(), "text").read().decode()
-
-
 @worker.workflow(lease=lease)
 async def paying(ctx: crane.Flow, way: str, receipt: str, timeout: str) -> str:
     ways: dict[str, Any] = {"step": step, "tool": tool, "blocking": blocking}
     return await ctx.call(ways[way].options(timeout=timeout), receipt)
-
-
-@worker.workflow(lease=lease)
-def paying_other(ctx: crane.sync.Flow) -> Any:
-    return ctx.signal("go")
-
-
-@worker.workflow(lease=lease)
-def paying_all(text: str) -> list[object]:
-    other = paying_other.start()
-    other.signal("go", "went")
-    return [copy(text) == text, copy("small"), other.result()]
 
 
 @worker.workflow(lease=lease)

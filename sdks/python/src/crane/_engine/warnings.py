@@ -7,7 +7,7 @@ from typing import Any, Literal, TypeVar
 
 from .._serialization.values import encode
 from .._support import frames
-from .._support.redaction import hidden
+from .._support.redaction import hidden, printable
 from .scope import Scope, current
 
 log = logging.getLogger("crane")
@@ -59,8 +59,7 @@ class Shown:
         # The host has its own words for these, also with nodes that know no warnings.
         if kind != "unrecorded_tools" and (kind, message) not in self._seen and len(self._seen) < _MOST_SHOWN:
             self._seen.add((kind, message))
-            text = "".join(one if one.isprintable() else "\ufffd" for one in message)
-            log.warning("run %s has the warning %s: %s", run_id, kind, text)
+            log.warning("run %s has the warning %s: %s", run_id, kind, printable(message))
 
 
 class Unsent:

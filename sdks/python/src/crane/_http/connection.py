@@ -59,7 +59,7 @@ class Connection:
             self.close()
         self.last = response
         if response.status >= 300:
-            raise self.endpoint.refusal(response.status, response.take())
+            raise self.endpoint.refusal(response.status, response.take(), response.headers)
         self.endpoint.accepted()
         return response.take()
 

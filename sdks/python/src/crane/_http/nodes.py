@@ -92,7 +92,7 @@ class Nodes:
             if at is not self.current:
                 return
             if self._is_logged_away:
-                log.info("connected to %s", self.current.url)
+                log.info("connected to %s", self.current.shown)
             self._failures, self._is_logged_away = 0, False
             if not named or named == self._named:
                 return

@@ -7,6 +7,7 @@ from typing import Any, cast
 from pydantic_core import from_json
 
 from .._errors import ApiError, Error, Unreachable, is_retryable
+from .._support.redaction import printable
 from .endpoint import Endpoint
 from .response import Response
 
@@ -23,6 +24,7 @@ _MEMBERS = {
     "run_id": re.compile(r"POST /runs(/.+/signals/.+)?|(GET|DELETE) /runs/[^/]+"),
 }
 """A member that all releases have in their answer to these requests."""
+_LISTS = re.compile(r"GET /(caps|runs|schedules|subscriptions|tenants|waits|workers)")
 
 
 def is_foreign(error: Error) -> bool:
@@ -42,8 +44,13 @@ def is_outage(error: Error, sent_bytes: int = 0) -> bool:
     return is_retryable(error) or is_foreign(error)
 
 
-def recognized(node: Endpoint, method: str, path: str, response: Response, body: bytes) -> Any:
-    """Returns the JSON of a successful response. Raises `Unreachable` unless it has the form of Crane's."""
+def recognized(
+    node: Endpoint, method: str, path: str, response: Response, body: bytes, needs_header: bool = True
+) -> Any:
+    """Returns the JSON of a successful response. Raises `Unreachable` unless it has the form of Crane's.
+
+    A task `needs_header` where the form tells nothing. A client may be behind a gateway that removes headers.
+    """
     route = f"{method} {path.partition('?')[0]}"
     member = next((name for name, routes in _MEMBERS.items() if routes.fullmatch(route)), None)
     is_input = route.startswith("GET /work/")
@@ -55,14 +62,18 @@ def recognized(node: Endpoint, method: str, path: str, response: Response, body:
             fits = type(value) is dict and member in value
         elif path.startswith("/work/"):
             fits = is_input and len(body) > _FETCHED_BYTES
+        elif _LISTS.fullmatch(route):
+            fits = type(value) is list
         else:
             # The result of a run has no form of its own. Each response of a node has this header.
-            fits = "x-content-type-options" in response.headers
+            fits = "x-content-type-options" in response.headers or not needs_header
         if fits:
             return cast(Any, value)
-    raise unrecognized(node, response.status)
+    raise unrecognized(node, response)
 
 
-def unrecognized(node: Endpoint, status: int) -> Unreachable:
+def unrecognized(node: Endpoint, response: Response) -> Unreachable:
     """The error for a success that is not Crane's."""
-    return Unreachable(node.route, ValueError(f"the response with status {status} is not Crane's"))
+    kind = f"Content-Encoding {response.encoding}" if response.encoding else response.headers.get("content-type")
+    problem = f"the response with status {response.status} is not Crane's" + (f" ({printable(kind)})" if kind else "")
+    return Unreachable(node.route, ValueError(problem))

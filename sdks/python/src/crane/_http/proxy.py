@@ -2,10 +2,10 @@
 
 import base64
 import os
-import re
-from urllib.parse import unquote_to_bytes, urlsplit
+from urllib.parse import SplitResult, unquote_to_bytes, urlsplit
 
 from .._errors import ApiError
+from .._support.redaction import without_password
 from .response import Response
 
 
@@ -22,16 +22,12 @@ class Proxy:
         except ValueError:
             parts, is_valid = None, False
         if not (parts and is_valid):
-            shown = re.sub(r"(?s)^(\w+://)?.*@", r"\1***@", url)
             raise ValueError(
-                f'invalid proxy "{shown}"; set proxy= or CRANE_PROXY to a URL such as '
+                f'invalid proxy "{without_password(url)}"; set proxy= or CRANE_PROXY to a URL such as '
                 "http://user:password@proxy:3128, with special characters of the password percent-encoded"
             )
         self.address = parts.netloc.rpartition("@")[2]
-        self.header_lines = ""
-        if parts.username is not None:
-            credentials = base64.b64encode(unquote_to_bytes(f"{parts.username}:{parts.password or ''}"))
-            self.header_lines = f"Proxy-Authorization: Basic {credentials.decode()}\r\n"
+        self.header_lines = basic_credentials("Proxy-Authorization", parts)
 
     def tunnel_request(self, host: str, port: int) -> bytes:
         """Returns the request for a tunnel to a node."""
@@ -55,3 +51,11 @@ def configured(url: str | None) -> Proxy | None:
     """Returns the proxy at `url`. CRANE_PROXY is the default, and an empty string means none."""
     url = (os.environ.get("CRANE_PROXY", "") if url is None else url).strip()
     return Proxy(url) if url else None
+
+
+def basic_credentials(header: str, address: SplitResult) -> str:
+    """The header line for the user and the password in an address, or "" if it has none."""
+    if address.username is None:
+        return ""
+    credentials = base64.b64encode(unquote_to_bytes(f"{address.username}:{address.password or ''}"))
+    return f"{header}: Basic {credentials.decode()}\r\n"

@@ -35,6 +35,17 @@ class Response:
         # Without a length or chunks, the body ends with the connection.
         self._remaining: int | None = None
 
+    @property
+    def encoding(self) -> str:
+        """How a gateway has compressed the body although nobody has asked for that, if it has."""
+        return self.headers.get("content-encoding", "").removeprefix("identity")
+
+    @property
+    def is_of_node(self) -> bool:
+        """Whether the head is that of a node's JSON."""
+        is_json = self.headers.get("content-type") == "application/json" and not self.encoding
+        return is_json and "x-request-id" in self.headers and "x-content-type-options" in self.headers
+
     def feed(self, data: bytes) -> None:
         """Adds bytes; empty ones mean that the connection has ended. Raises `ValueError` for an invalid response."""
         if not data:
@@ -69,6 +80,8 @@ class Response:
         return at
 
     def _parse_head(self) -> bool:
+        if not b"HTTP/1.".startswith(self._buffer[:7]):
+            raise ValueError("the response is not HTTP/1")
         end = self._find(b"\r\n\r\n")
         if end < 0:
             return False
@@ -76,13 +89,13 @@ class Response:
         del self._buffer[: end + 4]
         status = int(first[9:12])
         if status < 200:
-            self.wants_body = True
+            self.wants_body |= status == 100
             return True
         self.status = status
         for line in lines:
             name, _, value = line.partition(":")
             self.headers[name.lower()] = value.strip()
-        if status == 204:
+        if status in (204, 304):
             self._remaining = 0
         elif "transfer-encoding" in self.headers:
             self._is_chunked = True

@@ -74,8 +74,8 @@ async def download(transport: Transport, task: str | None, id: str) -> AsyncGene
         try:
             with closing(await transport.open(node, request, _SILENCE_SECONDS)) as incoming:
                 await _check(node, incoming)
-                if task and "content-disposition" not in incoming.response.headers:
-                    raise unrecognized(node, incoming.response.status)
+                if "content-disposition" not in incoming.response.headers or incoming.response.encoding:
+                    raise unrecognized(node, incoming.response)
                 # A proxy may ignore the range.
                 position = received if incoming.response.status == 206 else 0
                 while data := await incoming.read():
@@ -114,7 +114,7 @@ class _Tries:
 
 async def _check(node: Endpoint, incoming: Incoming) -> None:
     if incoming.response.status >= 300:
-        raise node.refusal(incoming.response.status, await incoming.read_all())
+        raise node.refusal(incoming.response.status, await incoming.read_all(), incoming.response.headers)
 
 
 @contextmanager

@@ -11,7 +11,7 @@ from .caller import Caller, caller
 from .channel import Channel
 from .connection import backoff
 from .endpoint import Endpoint
-from .outages import is_foreign, recognized
+from .outages import is_foreign, recognized, unrecognized
 from .response import Response
 
 # The server may take 60 s for a request, and 60 s more for its `wait`.
@@ -95,8 +95,8 @@ class Transport:
             node = self._node_for(task, failures)
             try:
                 data, response = await self._request_once(node, method, path, body, headers, deadline)
-                if task:
-                    recognized(node, method, path, response, data)
+                if task or not response.is_of_node:
+                    recognized(node, method, path, response, data, needs_header=bool(task))
                 return data, response.headers
             except (ApiError, Unreachable) as error:
                 _check(deadline)
@@ -149,6 +149,8 @@ class Transport:
                 # Only this status marks the end: a run that was retried has events behind a terminal one.
                 if response.status == 204:
                     return
+                if "event-stream" not in response.headers.get("content-type", "") or response.encoding:
+                    raise unrecognized(node, response)
                 give_up, rest = math.inf, b""
                 while data := await _read(channel, response, deadline, _STREAM_SECONDS):
                     *frames, rest = (rest + data).split(b"\n\n")
@@ -268,7 +270,7 @@ async def _begin(node: Endpoint, channel: Channel, request: bytes, deadline: flo
         await channel.receive(response, _left(deadline, silence))
     if response.status >= 300:
         body = await _read_all(channel, response, deadline)
-        raise node.refusal(response.status, body, response.headers.get("retry-after", ""))
+        raise node.refusal(response.status, body, response.headers)
     node.accepted()
     return response
 

@@ -67,6 +67,8 @@ class Registration:
     install: Callable[[asyncio.AbstractEventLoop], Callable[[], None] | None] | None = None
     """Gets the worker's loop, and returns what takes the registration back."""
     stays: bool = False
+    replaces: bool = False
+    """Whether it replaces a method of the loop, for lack of a hook."""
     records: When | None = None
 
 
@@ -214,6 +216,7 @@ TABLE: tuple[Patch | Registration, ...] = (
         When.WORKFLOWS,
         "It is replaced on the worker's loop alone, to tell when a workflow is idle.",
         idle.install,
+        replaces=True,
         records=When.WORKFLOWS,
     ),
     Registration(

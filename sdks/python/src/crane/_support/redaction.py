@@ -1,4 +1,4 @@
-"""Keeps the token in an address of the model proxy out of errors and logs."""
+"""Keeps passwords, control characters and the token in an address of the model proxy out of errors and logs."""
 
 import functools
 import logging
@@ -40,3 +40,13 @@ def _filter(record: logging.LogRecord) -> bool:
     if record.exc_info and _TOKEN.search(text := logging.Formatter().formatException(record.exc_info)):
         record.exc_info, record.exc_text = None, hidden(text)
     return True
+
+
+def without_password(url: str) -> str:
+    """An address as messages show it. It need not be valid, and commas may separate several."""
+    return ",".join(re.sub(r"(?s)^(\s*\w+://)?.*@", r"\1***@", one) for one in re.split(r",(?=\s*\w+://)", url))
+
+
+def printable(text: str) -> str:
+    """Foreign text without the characters that would steer a terminal."""
+    return "".join(one if one.isprintable() else "\ufffd" for one in text)

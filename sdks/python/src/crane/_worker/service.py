@@ -346,7 +346,7 @@ class Service:
             "" if takes_new_runs else _NO_NEW_RUNS
         )
         level = logging.DEBUG if self.is_implicit else logging.INFO
-        log.log(level, "serving %s for %s%s", names, nodes.current.url, terms)
+        log.log(level, "serving %s for %s%s", names, nodes.current.shown, terms)
         if on_ready:
             on_ready()
         for earlier in self._runners:

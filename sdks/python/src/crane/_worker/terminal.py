@@ -19,6 +19,7 @@ from .._errors import ApiError, CallFailed, Error
 from .._http.endpoint import path
 from .._http.transport import Transport
 from .._serialization.values import encode
+from .._support.redaction import without_password
 from .service import Service
 
 _Wait = dict[str, Any]
@@ -207,7 +208,7 @@ def _program(service: Service, destination: Destination) -> tuple[str, str]:
     """How a command begins, and the option that leads it to the run."""
     node, server = destination.node, service.worker.server
     if not node:
-        return "crane", f" --server {shlex.quote(server)}" if server else ""
+        return "crane", f" --server {shlex.quote(without_password(server))}" if server else ""
     found = shutil.which("crane")
     program = "crane" if found and os.path.samefile(found, node.program) else shlex.quote(node.program)
     return program, f" --data-dir {shlex.quote(str(node.directory))}" if node.directory else ""

@@ -1,0 +1,1 @@
+"""One table of odd responses, against each way in which either SDK speaks HTTP."""
