@@ -1,0 +1,1 @@
+"""Needs the packages that .ci/libraries installs."""
