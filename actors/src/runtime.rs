@@ -63,8 +63,8 @@ pub use crate::observe::metrics::planner::PlannerFigures;
 pub use crate::ports::options::{Options, Owning, Restore};
 pub use crate::support::error::{ChangeError, Irreplaceable, Occupied, ReadError, ThreadRefusal};
 pub use crate::support::lease::Leased;
-pub use crate::triggers::concurrency::thread::marks::EraseMarks;
-pub use crate::triggers::concurrency::thread::view::{
+pub use crate::triggers::threads::marks::EraseMarks;
+pub use crate::triggers::threads::view::{
     SentTurn, ThreadPage, ThreadSummary, ThreadView, TurnPage, TurnView,
 };
 pub use evaluations::EvaluationProgress;

@@ -1,4 +1,4 @@
-//! What starts runs, and when: requests, stored plans, schedules, hooks, subscriptions and concurrency keys.
+//! What starts runs, and when: requests, stored plans, schedules, hooks, subscriptions, concurrency keys and threads.
 
 pub(crate) mod concurrency;
 pub mod hooks;
@@ -9,3 +9,4 @@ pub(crate) mod services;
 pub(crate) mod source;
 pub mod stored_plans;
 pub(crate) mod submit;
+pub(crate) mod threads;

@@ -23,7 +23,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use crate::jobs::services::Services;
-use crate::triggers::concurrency::thread::marks;
+use crate::triggers::threads::marks;
 
 pub use crate::mail::submit::subject::Subject;
 pub(crate) use breakers::clear_last_errors;

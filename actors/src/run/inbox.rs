@@ -17,7 +17,7 @@ use crate::mail::shards::ShardMsg;
 use crate::step::services::Services;
 use crate::support::background::background;
 use crate::support::error::ReadError;
-use crate::triggers::concurrency::thread::waiting::waiting_messages;
+use crate::triggers::threads::waiting::waiting_messages;
 
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 

@@ -13,7 +13,7 @@ use crate::mail::submit::{Request, SubmitError};
 use crate::support::error::finding;
 use crate::triggers::concurrency::entry;
 use crate::triggers::concurrency::scope::{LineName, Scope};
-use crate::triggers::concurrency::thread::{self, entry::Kind};
+use crate::triggers::threads::{self, entry::Kind};
 
 impl Runtime {
     /// Acts on a hint of another node.
@@ -21,7 +21,7 @@ impl Runtime {
         match hint {
             Hint::Schedules => self.services.schedules_changed.notify_one(),
             Hint::Line(line) => self.services.queues.wake(line),
-            Hint::Thread(line) => thread::keeper::take_hint(&self.services, &self.shards, line),
+            Hint::Thread(line) => threads::keeper::take_hint(&self.services, &self.shards, line),
         }
     }
 

@@ -16,8 +16,8 @@ use super::{
 use crate::mail::shards::ShardMsg;
 use crate::mail::submit::{Submit, SubmitError, read_to_submit};
 use crate::support::background::background;
-use crate::triggers::concurrency::thread::entry::{Entered, Entry, Kind};
-use crate::triggers::concurrency::thread::{erasing, marks, reading, sent, upkeep};
+use crate::triggers::threads::entry::{Entered, Entry, Kind};
+use crate::triggers::threads::{erasing, marks, reading, sent, upkeep};
 
 impl Runtime {
     /// A thread, with the state of every turn that has ended; `None` if it was never written to, or has expired.

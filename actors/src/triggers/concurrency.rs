@@ -5,12 +5,11 @@
 //!   run actor: queued, ended ──> local ──────────────────^
 //! ```
 //!
-//! A [`thread`] is a line with one place, whose runs also hand on a state.
+//! A [thread](super::threads) is a line with one place, whose runs also hand on a state.
 
-mod backoff;
+pub(super) mod backoff;
 pub(crate) mod entry;
 pub(crate) mod keeper;
-mod line;
+pub(super) mod line;
 pub(crate) mod local;
 pub(crate) mod scope;
-pub(crate) mod thread;

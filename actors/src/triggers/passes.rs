@@ -11,7 +11,7 @@ use crane_core::{Json, Run, RunId, Timestamp};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::concurrency::thread::marks::EraseMarks;
+use super::threads::marks::EraseMarks;
 use crate::mail::submit::{Request, Terms, WorkflowRun};
 
 /// What the paths that a pass opens begin with.

@@ -4,7 +4,7 @@ use crane_core::tool::ToolError;
 use crane_core::{RunId, limits};
 
 use super::turn::{Turn, failed};
-use crate::triggers::concurrency::thread::erasing::{self, Released};
+use crate::triggers::threads::erasing::{self, Released};
 
 impl Turn<'_> {
     /// Erases a thread with its runs. Returns whether nothing is left.

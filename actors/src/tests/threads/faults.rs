@@ -9,7 +9,7 @@ use super::rig::{Rig, until};
 use super::{column, inbox};
 use crate::mail::runs::Hint;
 use crate::mail::submit::{Request, SubmitError};
-use crate::triggers::concurrency::thread::upkeep;
+use crate::triggers::threads::upkeep;
 
 /// A node that has crashed after a turn has ended, and before it was settled.
 async fn unsettled() -> Rig {

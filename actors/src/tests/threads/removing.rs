@@ -12,7 +12,7 @@ use crate::jobs::erasure::Subject;
 use crate::mail::submit::{Derived, Request, SubmitError};
 use crate::runtime::ThreadRefusal;
 use crate::tests::world::World;
-use crate::triggers::concurrency::thread::{erasing, upkeep};
+use crate::triggers::threads::{erasing, upkeep};
 
 pub(super) const DAY: Duration = Duration::from_secs(24 * 3600);
 

@@ -15,7 +15,7 @@ use crate::jobs::erasure::Subject;
 use crate::mail::submit::{Request, SubmitError, Terms};
 use crate::runtime::{SentTurn, ThreadRefusal};
 use crate::tests::world::World;
-use crate::triggers::concurrency::thread::upkeep;
+use crate::triggers::threads::upkeep;
 
 impl Rig {
     /// The request of a page, with a pass that no other request has.

@@ -7,20 +7,20 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
 /// A timer whose pause doubles while nothing changes.
-pub(super) struct Backoff {
+pub(in crate::triggers) struct Backoff {
     pause: Duration,
     due: Instant,
 }
 
 impl Backoff {
-    pub(super) fn new() -> Self {
+    pub(in crate::triggers) fn new() -> Self {
         let pause = limits::LINE_CHECK;
         let due = Instant::now() + pause;
         Self { pause, due }
     }
 
     /// Waits for a change or the timer, and returns whether the timer is due.
-    pub(super) async fn wait(&mut self, changed: &Notify) -> bool {
+    pub(in crate::triggers) async fn wait(&mut self, changed: &Notify) -> bool {
         let _ = timeout_at(self.due, changed.notified()).await;
         let now = Instant::now();
         let is_due = self.due <= now;

@@ -26,7 +26,7 @@ use crate::triggers::services::Services;
 pub(crate) fn report(services: &Arc<Services>, shards: &Arc<Shards>, run: &Run) {
     let queued = run.queued_for();
     if let Some(thread) = run.thread().filter(|_| queued.is_none()) {
-        super::thread::keeper::report(services, shards, (run, thread.line()));
+        crate::triggers::threads::keeper::report(services, shards, (run, thread.line()));
     }
     let labels = run.accepted.as_deref().map(|accepted| &accepted.labels);
     for claim in run

@@ -45,14 +45,14 @@ struct LineEntry {
 
 /// How far a round of a run is, by its durable events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum RoundState {
+pub(in crate::triggers) enum RoundState {
     /// It has not begun, or the run was removed.
     Missing,
     Open,
     Ended,
 }
 
-pub(super) async fn state_of(
+pub(in crate::triggers) async fn state_of(
     services: &Services,
     (run, round): RunRound,
 ) -> Result<RoundState, Error> {

@@ -8,7 +8,7 @@ use crane_core::{Round, RunId};
 use tokio::sync::{Notify, OwnedMutexGuard};
 
 use super::scope::LineName;
-use super::thread::local::LocalThreads;
+use crate::triggers::threads::local::LocalThreads;
 
 /// A run in one of its rounds: what holds a place, or waits for one.
 pub(crate) type RunRound = (RunId, Round);
@@ -37,7 +37,7 @@ pub(super) struct LocalQueue {
 pub(crate) struct LocalQueues {
     queues: Mutex<HashMap<RunId, LocalQueue>>,
     turns: Mutex<HashMap<RunId, Weak<tokio::sync::Mutex<()>>>>,
-    pub(super) threads: LocalThreads,
+    pub(in crate::triggers) threads: LocalThreads,
 }
 
 impl LocalQueues {
@@ -58,7 +58,10 @@ impl LocalQueues {
     }
 
     /// Waits for the turn to change a line, so that the writes of one node do not make each other fail.
-    pub(super) fn turn(&self, line: RunId) -> impl Future<Output = OwnedMutexGuard<()>> + use<> {
+    pub(in crate::triggers) fn turn(
+        &self,
+        line: RunId,
+    ) -> impl Future<Output = OwnedMutexGuard<()>> + use<> {
         let mut turns = self.turns.lock().unwrap_or_else(PoisonError::into_inner);
         if turns.len() == turns.capacity() {
             turns.retain(|_, turn| turn.strong_count() > 0);

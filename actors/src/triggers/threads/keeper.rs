@@ -27,7 +27,7 @@ use crate::triggers::concurrency::line::{RoundState, state_of};
 use crate::triggers::services::Services;
 
 /// Reports a run of a thread that is queued or has ended; that must be durable.
-pub(in crate::triggers::concurrency) fn report(
+pub(in crate::triggers) fn report(
     services: &Arc<Services>,
     shards: &Arc<Shards>,
     (run, line): (&Run, RunId),

@@ -91,7 +91,7 @@ impl LocalThreads {
         lock(&self.coming).contains_key(&(line, run))
     }
 
-    pub(in crate::triggers::concurrency) fn arrival(&self, line: RunId) -> Arc<Notify> {
+    pub(in crate::triggers) fn arrival(&self, line: RunId) -> Arc<Notify> {
         let mut arrivals = lock(&self.arrivals);
         if arrivals.len() == arrivals.capacity() {
             arrivals.retain(|_, arrival| arrival.strong_count() > 0);
