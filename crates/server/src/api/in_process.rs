@@ -17,12 +17,13 @@ use futures_util::future::BoxFuture;
 use futures_util::{StreamExt, TryStreamExt};
 use tower::ServiceExt;
 
-use super::error::{ApiError, Failure};
-use super::state::{Api, Parts};
-use super::{
-    caps, cluster, erasure, evaluations, events, fallback, files, identity, language_models, plans,
-    routing, runs, schedules, stats, subscriptions, tenants, threads, tools, waits, work,
+use super::http::error::{ApiError, Failure};
+use super::http::{fallback, routing};
+use super::routes::{
+    caps, cluster, erasure, evaluations, events, files, identity, language_models, plans, runs,
+    schedules, stats, subscriptions, tenants, threads, tools, waits, work,
 };
+use super::state::{Api, Parts};
 use crate::config::Config;
 use crate::life::Life;
 use crate::node::Node;

@@ -35,24 +35,24 @@ use tokio::time::{Instant, timeout};
 use tower::{Layer, Service};
 use utoipa::openapi::OpenApi;
 
-use super::any_origin::AnyOrigin;
-use super::auth::{self, Access, Checked};
-use super::bound::{self, Passed};
-use super::error::{ApiError, Failure};
-use super::expiry;
-use super::files;
-use super::follow_links;
-use super::hooks;
-use super::issuers::Expiry;
-use super::links;
-use super::measure::{self, RouteMetrics};
-use super::memory;
-use super::outgoing;
-use super::proxy;
-use super::query::Parameters;
-use super::request_id;
+use super::access::any_origin::AnyOrigin;
+use super::access::auth::{self, Access, Checked};
+use super::access::bound::{self, Passed};
+use super::access::expiry;
+use super::access::issuers::Expiry;
+use super::http::error::{ApiError, Failure};
+use super::http::measure::{self, RouteMetrics};
+use super::http::memory;
+use super::http::outgoing;
+use super::http::query::Parameters;
+use super::http::request_id;
+use super::http::time_limit::{InTime, too_late};
+use super::routes::files;
+use super::routes::follow_links;
+use super::routes::hooks;
+use super::routes::links;
+use super::routes::proxy;
 use super::state::Api;
-use super::time_limit::{InTime, too_late};
 use crate::config::ApiConfig;
 
 /// Marks a response whose status is what was asked for, such as that the node is not ready: the
@@ -137,7 +137,7 @@ impl Rules {
         let path = request.uri().path().strip_prefix(crane_api_types::BASE);
         let is_work = path.is_some_and(|path| path == "/work" || path.starts_with("/work/"));
         match is_work
-            || request.uri().path() == super::mcp::ROUTE
+            || request.uri().path() == super::routes::mcp::ROUTE
             || query.is_some_and(|query| query.contains("wait=") || query.contains("plan="))
         {
             true => self.allowed + limits::LONGEST_WAIT,

@@ -10,9 +10,9 @@ use crane_actors::clock::Clock;
 use crane_core::Limits;
 use crane_router::Wait;
 
-use super::backups::BackupList;
-use super::error::ApiError;
-use super::issuers::Issuers;
+use super::access::issuers::Issuers;
+use super::http::error::ApiError;
+use super::routes::backups::BackupList;
 use crate::config::ApiConfig;
 use crate::life::{Life, Phase};
 use crate::node::Node;

@@ -1,0 +1,185 @@
+//! Access control on everything but the health of the node: no pages of other origins (see
+//! [`Doors`]), and where there are tokens, `Authorization: Bearer TOKEN` with the role that the request
+//! needs (see [`roles`]).
+
+use axum::body::Body;
+use axum::extract::MatchedPath;
+use axum::http::{Extensions, HeaderMap, Request, header};
+use crane_api_types::{BASE, ErrorType, Role};
+
+use super::doors::Doors;
+use super::issuers::{Expiry, Issuers};
+use super::roles::{self, Need};
+use crate::api::http::error::ApiError;
+use crate::config::ApiConfig;
+use crate::token::{self, Bound, Caller, Known, Tokens};
+
+/// Marks a request that the node sends to itself for a caller whose token it has checked.
+#[derive(Clone, Debug)]
+pub(in crate::api) struct OnBehalfOf(pub(in crate::api) Caller, pub(in crate::api) Option<Bound>);
+
+/// Refuses foreign pages and, where there are tokens, requests without one that allows them.
+#[derive(Debug)]
+pub(in crate::api) struct Access {
+    doors: Doors,
+    tokens: Tokens,
+}
+
+/// How far a request has come that is not refused at once.
+pub(in crate::api) enum Checked {
+    /// It needs no token where others do.
+    Anonymous,
+    Admitted(Admitted),
+    Unverified(Unverified),
+}
+
+/// A caller who has the role that its request needs.
+pub(in crate::api) struct Admitted {
+    caller: Caller,
+    /// If it is set, the request still has to pass the gate.
+    pub(in crate::api) bound: Option<Bound>,
+    expiry: Option<Expiry>,
+}
+
+/// A token that an issuer may have signed.
+pub(in crate::api) struct Unverified {
+    token: Box<[u8]>,
+    need: Need,
+}
+
+impl Access {
+    pub(in crate::api) fn new(config: &ApiConfig) -> Self {
+        Self {
+            doors: Doors::new(config),
+            tokens: config.tokens.clone(),
+        }
+    }
+
+    /// Checks a request as far as that is possible without waiting.
+    ///
+    /// # Errors
+    /// `forbidden` or `unauthorized`. A request for the health of the node passes all the same, and gets less.
+    pub(in crate::api) fn check(
+        &self,
+        request: &Request<Body>,
+        issuers: Option<&Issuers>,
+    ) -> Result<Checked, ApiError> {
+        self.doors.check(request)?;
+        if self.tokens.is_empty() {
+            return Ok(Checked::Admitted(Admitted::new(Caller::admin(), None)));
+        }
+        let route = request.extensions().get::<MatchedPath>();
+        let need = roles::need(request.method(), route.map_or("", MatchedPath::as_str));
+        if matches!(need, Need::Nothing | Need::Pass) {
+            return Ok(Checked::Anonymous);
+        }
+        if let Some(OnBehalfOf(caller, bound)) = request.extensions().get() {
+            let caller = permit(caller, false, need)?;
+            return Ok(Checked::Admitted(Admitted::new(caller, bound.clone())));
+        }
+        let refuse = |reason: &str| ApiError::new(ErrorType::Unauthorized, reason);
+        let token = token_of(request.headers()).map_err(refuse)?;
+        let issuers = issuers.filter(|issuers| issuers.may_know(token));
+        if let Some(found) = issuers.and_then(|issuers| issuers.remembered(token)) {
+            return Admitted::of(&found.known, Some(found.expiry), need).map(Checked::Admitted);
+        }
+        match (self.tokens.find(token), issuers) {
+            (Some(known), _) => Admitted::of(known, None, need).map(Checked::Admitted),
+            (None, Some(_)) => {
+                let token = token.into();
+                Ok(Checked::Unverified(Unverified { token, need }))
+            }
+            (None, None) => Err(refuse(token::UNKNOWN)),
+        }
+    }
+}
+
+impl Unverified {
+    /// The rest of [`Access::check`].
+    pub(in crate::api) async fn verify(self, issuers: &Issuers) -> Result<Admitted, ApiError> {
+        let verified = issuers.verify(&self.token).await?;
+        Admitted::of(&verified.known, Some(verified.expiry), self.need)
+    }
+}
+
+impl Admitted {
+    fn new(caller: Caller, bound: Option<Bound>) -> Self {
+        let expiry = None;
+        Self {
+            caller,
+            bound,
+            expiry,
+        }
+    }
+
+    fn of(known: &Known, expiry: Option<Expiry>, need: Need) -> Result<Self, ApiError> {
+        // Another role would not help.
+        if known.bound.is_some() && need == Need::Role(Role::Work) {
+            let detail = "a token that is bound to a tenant cannot run a worker, which serves all tenants; give the worker a token of its own";
+            return Err(ApiError::new(ErrorType::Forbidden, detail));
+        }
+        Ok(Self {
+            caller: permit(&known.caller, known.also_works, need)?,
+            bound: known.bound.clone(),
+            expiry,
+        })
+    }
+
+    /// Tells the handler of a request who has sent it, and returns when the token expires.
+    pub(in crate::api) fn enter(self, extensions: &mut Extensions) -> Option<Expiry> {
+        extensions.insert(self.caller);
+        if let Some(bound) = self.bound {
+            extensions.insert(bound);
+        }
+        if let Some(expiry) = self.expiry {
+            extensions.insert(expiry);
+        }
+        self.expiry
+    }
+}
+
+/// The caller in the role in which it meets a need.
+fn permit(caller: &Caller, also_works: bool, need: Need) -> Result<Caller, ApiError> {
+    // A token with two roles acts in the one that the request needs.
+    if also_works && roles::needs_work(need, caller.role) {
+        let role = Role::Work;
+        return Ok(Caller {
+            role,
+            ..caller.clone()
+        });
+    }
+    let permit = |needed| roles::permit_token(caller, also_works, needed);
+    match need {
+        Need::RoleOrWork(_) if caller.role == Role::Work => {}
+        Need::Role(role) | Need::RoleOrWork(role) => permit(role)?,
+        Need::Approver if caller.groups.is_some() => permit(Role::Submit)?,
+        Need::Approver => permit(Role::Operate)?,
+        Need::Nothing | Need::Pass | Need::Token => {}
+    }
+    Ok(caller.clone())
+}
+
+/// Balancers and service managers ask for the health of a node, by any name and without a token.
+pub(in crate::api) fn is_health(path: &str) -> bool {
+    let health = path
+        .strip_prefix(BASE)
+        .and_then(|path| path.strip_prefix("/health"));
+    health.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+}
+
+/// The bearer token of a request, or what is wrong with its header.
+pub(in crate::api) fn token_of(headers: &HeaderMap) -> Result<&[u8], &'static str> {
+    let mut given = headers.get_all(header::AUTHORIZATION).iter();
+    let (Some(value), None) = (given.next(), given.next()) else {
+        return Err("one header is needed: Authorization: Bearer TOKEN");
+    };
+    bearer(value.as_bytes()).ok_or("it must be: Authorization: Bearer TOKEN")
+}
+
+/// The token of a header's value; the scheme is written in any case.
+fn bearer(value: &[u8]) -> Option<&[u8]> {
+    let (scheme, rest) = value.split_at_checked("Bearer ".len())?;
+    scheme
+        .eq_ignore_ascii_case(b"Bearer ")
+        .then(|| rest.trim_ascii())
+}

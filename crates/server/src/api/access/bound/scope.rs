@@ -1,0 +1,119 @@
+//! What a bound caller can see: which runs are its own, and how lists and parameters keep to its tenant.
+
+use axum::extract::OptionalFromRequestParts;
+use axum::http::request::Parts;
+use crane_api_types::ErrorType;
+use crane_core::RunId;
+use crane_core::run::RunKind;
+use crane_core::run::view::{Lineage, Search};
+use crane_router::RouteError;
+use crane_store::Filter;
+use serde_json::json;
+
+use crate::api::http::error::ApiError;
+use crate::api::state::Api;
+use crate::token::Bound;
+
+/// The limits of a bound caller on this node. Handlers take an `Option<Scope>`, which is `None` for all other callers.
+#[derive(Clone, Debug)]
+pub(in crate::api) struct Scope {
+    pub(super) api: Api,
+    pub(super) bound: Bound,
+    /// The key of the label that names tenants.
+    key: String,
+}
+
+impl OptionalFromRequestParts<Api> for Scope {
+    type Rejection = ApiError;
+
+    async fn from_request_parts(parts: &mut Parts, api: &Api) -> Result<Option<Self>, ApiError> {
+        Self::of(parts, api)
+    }
+}
+
+impl Scope {
+    pub(super) fn new(api: &Api, bound: &Bound) -> Result<Self, ApiError> {
+        // Under a key that Crane's own runs have, they would pass for those of a tenant.
+        let key = api.node.runtime().tenant_label();
+        let key = key.filter(|key| RunKind::index_of(key).is_none());
+        let key = key.ok_or_else(|| {
+            ApiError::internal(
+                "a bound caller needs a tenants.label that Crane does not set itself",
+            )
+        })?;
+        Ok(Self {
+            api: api.clone(),
+            bound: bound.clone(),
+            key: key.to_owned(),
+        })
+    }
+
+    /// That of the caller of a request, if it is bound.
+    pub(in crate::api) fn of(parts: &Parts, api: &Api) -> Result<Option<Self>, ApiError> {
+        let bound = parts.extensions.get::<Bound>();
+        bound.map(|bound| Self::new(api, bound)).transpose()
+    }
+
+    /// The name of the tenant.
+    pub(in crate::api) fn tenant(&self) -> &str {
+        &self.bound.tenant
+    }
+
+    /// The label of the tenant's runs.
+    pub(in crate::api) fn label(&self) -> (String, String) {
+        (self.key.clone(), self.tenant().to_owned())
+    }
+
+    /// A refusal; `rule` follows "a caller that is bound to a tenant".
+    pub(in crate::api) fn refuse(&self, rule: &str) -> ApiError {
+        let detail = format!("a caller that is bound to a tenant {rule}");
+        ApiError::new(ErrorType::Forbidden, detail).with(json!({ "tenant": self.tenant() }))
+    }
+
+    /// The value that the parameter `tenant` has for this caller, which may leave it out.
+    pub(in crate::api) fn own_tenant(&self, named: Option<&str>) -> Result<String, ApiError> {
+        match named.is_none_or(|name| name.is_empty() || name == self.tenant()) {
+            true => Ok(self.tenant().to_owned()),
+            false => Err(self.refuse("cannot name another one; leave the parameter tenant out")),
+        }
+    }
+
+    /// Whether a run is the tenant's own work. What Crane does about that work, such as a delivery or a replay, is not.
+    pub(in crate::api) async fn owns(&self, run: RunId) -> Result<bool, RouteError> {
+        let (router, labels) = (self.api.node.router(), [self.label()]);
+        Box::pin(router.is_ordinary_with(run, &labels)).await
+    }
+
+    /// Treats a run that it does not own as one that does not exist.
+    pub(in crate::api) async fn check_run(&self, run: RunId) -> Result<(), ApiError> {
+        match self.owns(run).await? {
+            true => Ok(()),
+            false => Err(ApiError::run_not_found(run)),
+        }
+    }
+
+    /// Narrows a selection to runs that it owns, so that the store counts no others either.
+    ///
+    /// Stores leave out Crane's own runs only together with child runs, so children are found by their parent alone.
+    pub(in crate::api) async fn narrow(
+        &self,
+        filter: &mut Filter,
+        search: &mut Search,
+    ) -> Result<(), ApiError> {
+        // In the store these labels would find Crane's own runs too. A search only picks among those that are listed.
+        let (searched, stored): (Vec<_>, Vec<_>) =
+            (filter.labels.drain(..)).partition(|(key, _)| RunKind::index_of(key).is_some());
+        search.labels.extend(searched);
+        filter.labels = stored;
+        if !filter.labels.contains(&self.label()) {
+            filter.labels.push(self.label());
+        }
+        match filter.lineage {
+            Lineage::ChildrenOf(parent) if self.owns(parent).await? => {}
+            // No run has two values for one label.
+            Lineage::ChildrenOf(_) => filter.labels.push((self.key.clone(), String::new())),
+            Lineage::Any | Lineage::TopLevel => filter.lineage = Lineage::TopLevel,
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,115 @@
+//! What a bound caller can start: the names in its `starts`, with an input and a time, and nothing else.
+//!
+//! The runtime answers an unknown name with those that are near it. A bound caller gets no such hint.
+
+use crane_actors::submit::Request;
+use crane_core::event::Labels;
+use crane_core::plan::Finding;
+use crane_core::tenant;
+use serde_json::{Map, Value};
+
+use super::Scope;
+use crate::api::http::error::{ApiError, shorten};
+use crate::api::routes::plans::failed;
+
+/// The members of a run message that a bound caller may send. One that is added to the message is thus refused.
+const MEMBERS: [&str; 6] = ["plan_name", "workflow", "input", "labels", "delay", "at"];
+
+impl Scope {
+    /// Refuses the members of a run message that could reach beyond the tenant; `null` counts as absent.
+    pub(in crate::api) fn check_members(
+        &self,
+        message: &Map<String, Value>,
+    ) -> Result<(), ApiError> {
+        let mut given = message.iter().filter(|(_, value)| !value.is_null());
+        match given.find(|(name, _)| !MEMBERS.contains(&name.as_str())) {
+            Some((name, _)) => Err(self.refuse_member(name)),
+            None => Ok(()),
+        }
+    }
+
+    /// The refusal of one such member.
+    pub(in crate::api) fn refuse_member(&self, name: &str) -> ApiError {
+        self.refuse(&format!(
+            "cannot send \"{}\"; it starts a workflow or a stored plan by its name, with input, delay or at",
+            shorten(name)
+        ))
+    }
+
+    /// Refuses a name that is not in `starts`, whether or not anything has it.
+    pub(in crate::api) fn check_start(&self, name: &str) -> Result<(), ApiError> {
+        if self.bound.may_start(name) {
+            return Ok(());
+        }
+        let allowed = match self.bound.starts.is_empty() {
+            true => "is empty".to_owned(),
+            false => format!("has {}", self.bound.starts.join(", ")),
+        };
+        let name = shorten(name);
+        Err(self.refuse(&format!(
+            "cannot start \"{name}\"; the setting starts of its token or issuer {allowed}"
+        )))
+    }
+
+    /// The same for a workflow, which must also be declared.
+    pub(in crate::api) async fn check_workflow(&self, name: &str) -> Result<(), ApiError> {
+        self.check_start(name)?;
+        let plan = Box::pin(self.api.node.runtime().workflow_plan(name)).await;
+        if plan.map_err(failed)?.is_some() {
+            return Ok(());
+        }
+        let path = "workflow".to_owned();
+        let message = format!("unknown workflow \"{name}\"; no worker has declared it");
+        Err(ApiError::invalid(&[Finding { path, message }]))
+    }
+
+    /// The same for a turn of the threads with this name, which a workflow in `starts` may have in place of its own.
+    pub(in crate::api) fn check_thread(&self, name: &str) -> Result<(), ApiError> {
+        let has_thread = |workflow: &str| {
+            let declared = self.api.node.runtime().tool(workflow)?.declared?;
+            let settings = declared.0.declaration.workflow.as_ref()?;
+            Some(settings.thread.as_ref()?["name"] == name)
+        };
+        let mut starts = self.bound.starts.iter();
+        match starts.any(|workflow| has_thread(workflow) == Some(true)) {
+            true => Ok(()),
+            false => self.check_start(name),
+        }
+    }
+
+    /// Gives a new run or pass the labels of the tenant, and refuses any other.
+    pub(in crate::api) fn set_labels(&self, labels: &mut Labels) -> Result<(), ApiError> {
+        let mut own = Labels::from([self.label()]);
+        tenant::bind(&mut own);
+        if labels
+            .iter()
+            .any(|(key, value)| own.get(key) != Some(value))
+        {
+            return Err(self.refuse("cannot set labels; its runs get that of its tenant"));
+        }
+        *labels = own;
+        Ok(())
+    }
+
+    /// Checks what a request starts, and makes its run one of the tenant.
+    pub(in crate::api) async fn adopt(&self, request: &mut Request) -> Result<(), ApiError> {
+        if request.written_plan().is_some() {
+            return Err(self.refuse_member("plan"));
+        }
+        if request.priority.is_some() {
+            return Err(self.refuse_member("priority"));
+        }
+        self.set_labels(&mut request.labels)?;
+        if let Some(named) = &mut request.stored_plan {
+            self.check_start(&named.name)?;
+            if let Err(problem) = &mut named.plan {
+                let name = &named.name;
+                *problem = format!("unknown plan \"{name}\", or it uses one that is not stored");
+            }
+        }
+        match &request.workflow {
+            Some(workflow) => self.check_workflow(&workflow.name).await,
+            None => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,86 @@
+//! The body of a response that is large or comes in parts, on its way to the connection.
+
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+
+use axum::body::{Body, Bytes, HttpBody};
+use axum::response::Response;
+use crane_actors::Runtime;
+use crane_actors::memory::{Charge, Memory, is_large};
+use hyper::body::{Frame, SizeHint};
+
+use super::memory::may_be_large;
+
+/// Wraps the body of a response, unless it is small and in one piece.
+pub(in crate::api) fn prepare(response: Response, runtime: Option<&Runtime>) -> Response {
+    if !may_be_large(response.body()) {
+        return response;
+    }
+    response.map(|body| {
+        Body::new(Outgoing {
+            rest: Some(body),
+            memory: runtime.map(|runtime| runtime.memory().clone()),
+        })
+    })
+}
+
+/// A body whose large parts count in the node's memory until the connection has taken them.
+///
+/// It also keeps reporting its end. The layer that compresses polls a body again to look for trailers, and most
+/// streams panic when that happens.
+struct Outgoing {
+    rest: Option<Body>,
+    memory: Option<Memory>,
+}
+
+/// A part that is counted until its last byte is written.
+struct Charged {
+    bytes: Bytes,
+    _charge: Charge,
+}
+
+impl AsRef<[u8]> for Charged {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+impl Outgoing {
+    fn count(&self, bytes: Bytes) -> Bytes {
+        match self.memory.as_ref().filter(|_| is_large(bytes.len())) {
+            Some(memory) => Bytes::from_owner(Charged {
+                _charge: memory.charge(bytes.len()),
+                bytes,
+            }),
+            None => bytes,
+        }
+    }
+}
+
+impl HttpBody for Outgoing {
+    type Data = Bytes;
+    type Error = axum::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
+        let Some(body) = &mut self.rest else {
+            return Poll::Ready(None);
+        };
+        let frame = ready!(Pin::new(body).poll_frame(cx));
+        if frame.is_none() {
+            self.rest = None;
+        }
+        Poll::Ready(frame).map_ok(|frame| frame.map_data(|bytes| self.count(bytes)))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.rest.as_ref().is_none_or(Body::is_end_stream)
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        let rest = self.rest.as_ref();
+        rest.map_or(SizeHint::with_exact(0), Body::size_hint)
+    }
+}

@@ -1,0 +1,214 @@
+//! AG-UI's form of a chat: messages, and the events of one run of an agent. Each part of an answer is a message.
+
+use std::collections::HashSet;
+
+use crane_core::run::view::chat::{Answer, Call, CallState, Part, Status, UserMessage};
+use serde_json::{Value, json};
+
+use crate::api::routes::chat::difference::{Change, digest};
+use crate::api::routes::chat::encoder::{Cut, Encoder, Reach, error_text, write};
+
+const DENIED: &str = "The call was denied.";
+
+/// Writes the events of one response.
+#[derive(Debug, Default)]
+pub(in crate::api::routes::chat) struct EventEncoder {
+    /// The client's ids of the thread and of this response, which are only returned.
+    ids: (String, String),
+    /// How many turns a snapshot has.
+    turns: usize,
+    /// The digests of the ids of the client's messages in its order, without those of results.
+    order: Vec<u64>,
+    /// The texts that have begun and not ended.
+    open: Vec<String>,
+    /// The status and the open approvals of the last answer that has come to rest.
+    last: Option<(Status, Vec<Value>)>,
+}
+
+impl EventEncoder {
+    pub(in crate::api::routes::chat) fn new(
+        ids: (String, String),
+        turns: usize,
+        order: Vec<u64>,
+    ) -> Self {
+        Self {
+            ids,
+            turns,
+            order,
+            ..Self::default()
+        }
+    }
+
+    /// Begins a text unless it is open. One that has come in a snapshot keeps its content.
+    fn open_text(&mut self, id: &str, out: &mut String) {
+        if !self.open.iter().any(|open| open == id) {
+            self.open.push(id.to_owned());
+            let start =
+                json!({ "type": "TEXT_MESSAGE_START", "messageId": id, "role": "assistant" });
+            write(&start, out);
+        }
+    }
+
+    /// Ends the open text with this id, or all of them.
+    fn end_texts(&mut self, only: Option<&str>, out: &mut String) {
+        let is_meant = |id: &mut String| only.is_none_or(|only| only == id.as_str());
+        for id in self.open.extract_if(.., is_meant) {
+            write(&json!({ "type": "TEXT_MESSAGE_END", "messageId": id }), out);
+        }
+    }
+}
+
+impl Encoder for EventEncoder {
+    fn reach(&self) -> Reach {
+        Reach::Snapshots(self.turns)
+    }
+
+    fn open(&mut self, out: &mut String) {
+        let (thread, run) = &self.ids;
+        let start = json!({ "type": "RUN_STARTED", "threadId": thread, "runId": run });
+        write(&start, out);
+    }
+
+    fn change(&mut self, change: Change<'_>, out: &mut String) {
+        let event = match change {
+            Change::TextBegins(text) => {
+                self.order.push(digest(&text.id));
+                return self.open_text(&text.id, out);
+            }
+            Change::TextGrows(text, delta) => {
+                self.open_text(&text.id, out);
+                json!({ "type": "TEXT_MESSAGE_CONTENT", "messageId": text.id, "delta": delta })
+            }
+            Change::TextEnds(text) => return self.end_texts(Some(&text.id), out),
+            Change::CallBegins(call) => {
+                let (id, arguments) = (&call.id, call.input.as_str());
+                self.order.push(digest(id));
+                let start = json!({ "type": "TOOL_CALL_START", "toolCallId": id, "toolCallName": call.name, "parentMessageId": id });
+                write(&start, out);
+                let all = json!({ "type": "TOOL_CALL_ARGS", "toolCallId": id, "delta": arguments });
+                write(&all, out);
+                json!({ "type": "TOOL_CALL_END", "toolCallId": id })
+            }
+            Change::CallMoves(call, _) => {
+                let Some((id, content)) = result(call) else {
+                    return;
+                };
+                json!({ "type": "TOOL_CALL_RESULT", "messageId": id, "toolCallId": call.id, "role": "tool", "content": content })
+            }
+            Change::Status(status) => {
+                json!({ "type": "CUSTOM", "name": "crane.status", "value": { "status": status.as_str() } })
+            }
+        };
+        write(&event, out);
+    }
+
+    fn rest(&mut self, answer: &Answer, _: &mut String) {
+        let interrupts = answer.parts.iter().filter_map(interrupt);
+        self.last = Some((answer.status, interrupts.collect()));
+    }
+
+    fn snapshot(&mut self, messages: Vec<Value>, out: &mut String) {
+        self.end_texts(None, out);
+        let placed = messages.iter().filter(|message| message["role"] != "tool");
+        let order = Vec::from_iter(placed.filter_map(|message| message["id"].as_str().map(digest)));
+        // The client leaves the messages that it has in their places, and appends the others.
+        let all: HashSet<&u64> = order.iter().collect();
+        let kept = self.order.iter().filter(|id| all.contains(id));
+        let mut event = json!({ "type": "MESSAGES_SNAPSHOT", "messages": [] });
+        if kept.zip(&order).any(|(kept, wanted)| kept != wanted) {
+            write(&event, out);
+        }
+        event["messages"] = messages.into();
+        write(&event, out);
+        self.order = order;
+    }
+
+    fn close(&mut self, cut: Option<Cut>, out: &mut String) {
+        let error =
+            |code, message| json!({ "type": "RUN_ERROR", "code": code, "message": message });
+        if let Some(cut) = cut {
+            return write(&error("unavailable", cut.as_str()), out);
+        }
+        self.end_texts(None, out);
+        let outcome = match self.last.take() {
+            Some((Status::Failed, _)) => {
+                return write(&error("failed", "the turn has failed"), out);
+            }
+            Some((Status::Stopped, _)) => json!({ "type": "cancelled" }),
+            Some((_, interrupts)) if !interrupts.is_empty() => {
+                json!({ "type": "interrupt", "interrupts": interrupts })
+            }
+            Some(_) | None => json!({ "type": "success" }),
+        };
+        let (thread, run) = &self.ids;
+        let end =
+            json!({ "type": "RUN_FINISHED", "threadId": thread, "runId": run, "outcome": outcome });
+        write(&end, out);
+    }
+}
+
+/// The id and the content of the result of a call that has ended.
+fn result(call: &Call) -> Option<(String, &str)> {
+    let content = match &call.state {
+        CallState::Running | CallState::Asking { .. } => return None,
+        CallState::Done(output) => output.as_str(),
+        CallState::Denied => DENIED,
+        other => error_text(other),
+    };
+    Some((format!("{}:result", call.id), content))
+}
+
+fn interrupt(part: &Part) -> Option<Value> {
+    let Part::Call(call) = part else {
+        return None;
+    };
+    let CallState::Asking { approval, until } = &call.state else {
+        return None;
+    };
+    let members = json!({ "approved": { "type": "boolean" }, "reason": { "type": "string" } });
+    let schema = json!({ "type": "object", "properties": members, "required": ["approved"] });
+    let mut interrupt = json!({ "id": approval, "reason": "tool_call", "toolCallId": call.id, "responseSchema": schema });
+    if let Some(until) = until {
+        interrupt["expiresAt"] = until.to_string().into();
+    }
+    Some(interrupt)
+}
+
+/// The message of the user, whose files have these URLs.
+pub(in crate::api::routes::chat) fn user(message: &UserMessage, urls: &[String]) -> Value {
+    if message.files.is_empty() {
+        return json!({ "id": message.id, "role": "user", "content": message.text });
+    }
+    let files = message.files.iter().zip(urls).map(|(file, url)| {
+        let kind = match file.media_type.split_once('/') {
+            Some((kind @ ("image" | "audio" | "video"), _)) => kind,
+            Some(_) | None => "document",
+        };
+        let source = json!({ "type": "url", "value": url, "mimeType": file.media_type });
+        json!({ "type": kind, "source": source, "metadata": { "filename": file.name } })
+    });
+    let text = (!message.text.is_empty()).then(|| json!({ "type": "text", "text": message.text }));
+    json!({ "id": message.id, "role": "user", "content": Vec::from_iter(files.chain(text)) })
+}
+
+/// The messages that a client builds from the events of an answer.
+pub(in crate::api::routes::chat) fn answer(answer: &Answer) -> Vec<Value> {
+    let mut messages = Vec::new();
+    for part in &answer.parts {
+        match part {
+            Part::Text(text) => {
+                messages.push(json!({ "id": text.id, "role": "assistant", "content": text.text }));
+            }
+            Part::Call(call) => {
+                let function = json!({ "name": call.name, "arguments": call.input.as_str() });
+                let calls = json!([{ "id": call.id, "type": "function", "function": function }]);
+                messages.push(json!({ "id": call.id, "role": "assistant", "toolCalls": calls }));
+                messages.extend(result(call).map(|(id, content)| {
+                    json!({ "id": id, "role": "tool", "toolCallId": call.id, "content": content })
+                }));
+            }
+            _ => {}
+        }
+    }
+    messages
+}

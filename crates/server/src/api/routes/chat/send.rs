@@ -1,0 +1,363 @@
+//! What a POST of a page makes happen, in either protocol.
+//!
+//! ```text
+//!   answers to approvals ────────────────────────────> their run continues
+//!   a known message ──┬─ the same, or an old copy ───> nothing
+//!                     └─ edited, or to regenerate ───> a turn in place of the latest one
+//!   a new message ────┬─ a question is open ─────────> it is the answer
+//!                     └──────────────────────────────> a new turn, and open approvals are rejected
+//! ```
+//!
+//! A request that is refused leaves no run, no file and no rejected approval.
+
+use crane_actors::chat::{Transcript, of_kept};
+use crane_actors::passes::Pass;
+use crane_actors::runtime::{Irreplaceable, SentTurn, ThreadRefusal};
+use crane_api_types::ErrorType;
+use crane_core::approvers::Sender;
+use crane_core::file::FileRef;
+use crane_core::run::view::chat::{Message, UserMessage, open_question};
+use crane_core::run::{Signal, SignalKind, SignalTo};
+use crane_core::{Address, Json, RunId, Timestamp, ToolName, limits};
+use crane_router::{ErrorKind, RouteError, View};
+use serde_json::json;
+
+use super::access::{check_valid, covered, holder_of};
+use super::attachments::Attachments;
+use super::posted::{Posted, PostedMessage, Target};
+use super::{decide, refusal};
+use crate::api::http::error::ApiError;
+use crate::api::state::Api;
+
+/// Why a message with a known id is refused.
+pub(super) const OTHER_CONTENT: &str = "the chat has another message with this id; reload it, use a new id, or ask \
+                                        for an edit with messageId (AI SDK) or forwardedProps.regenerate (AG-UI)";
+
+/// Does what a page has posted, and returns what the response follows; `None` if it has posted nothing to follow.
+pub(super) async fn act(
+    api: &Api,
+    pass: &Pass,
+    posted: Posted,
+) -> Result<Option<Target>, ApiError> {
+    // The thread may have been erased while a long body arrived.
+    check_valid(api, &pass.thread, pass.until, &pass.marks).await?;
+    decide::check(&posted.decisions)?;
+    let decided = Box::pin(decide::answer(api, pass, &posted.decisions)).await?;
+    let target = match (decided, posted.message) {
+        (Some(run), _) => Some(Target {
+            run,
+            message: None,
+            has_passed_over: false,
+            is_outdated: false,
+        }),
+        (None, Some(message)) => {
+            let mut sending = Sending::new(api, pass, message)?;
+            let run = Box::pin(sending.deliver(posted.regenerate)).await?;
+            Some(Target {
+                run,
+                message: Some(sending.id),
+                has_passed_over: sending.has_passed_over,
+                is_outdated: sending.is_outdated,
+            })
+        }
+        (None, None) => None,
+    };
+    Box::pin(decide::give_up(api, pass, &posted.decisions)).await?;
+    Ok(target)
+}
+
+fn taken() -> ApiError {
+    refusal::conflict(&ThreadRefusal::KnownMessage.to_string())
+}
+
+/// A message on its way into its thread. Methods return `None` where another request has come between.
+struct Sending<'a> {
+    api: &'a Api,
+    pass: &'a Pass,
+    id: String,
+    text: String,
+    files: Attachments,
+    is_edit: bool,
+    has_passed_over: bool,
+    is_outdated: bool,
+}
+
+impl<'a> Sending<'a> {
+    fn new(api: &'a Api, pass: &'a Pass, message: PostedMessage) -> Result<Self, ApiError> {
+        let PostedMessage {
+            id,
+            text,
+            files,
+            is_edit,
+        } = message;
+        let most = limits::MESSAGE_ID_BYTES;
+        if !(1..=most).contains(&id.len()) || id.contains(char::is_control) {
+            let problem = format!(
+                "the id of a message must have 1 to {most} bytes, and no control characters"
+            );
+            return Err(refusal::invalid("id", problem));
+        }
+        if text.trim().is_empty() && files.is_empty() {
+            return Err(refusal::invalid(
+                "text",
+                "the message is empty; give it a text or a file",
+            ));
+        }
+        let files = Attachments::read(files)?;
+        Ok(Self {
+            api,
+            pass,
+            id,
+            text,
+            files,
+            is_edit,
+            has_passed_over: false,
+            is_outdated: false,
+        })
+    }
+
+    /// The turn that has the message.
+    async fn deliver(&mut self, mut regenerate: bool) -> Result<RunId, ApiError> {
+        let (api, pass) = (self.api, self.pass);
+        for _ in 0..limits::POSTED_TRIES {
+            // The holder first: if the message answers it meanwhile, one of the later reads shows that.
+            let holder = holder_of(api, pass).await?;
+            let known = Box::pin(api.node.runtime().sent_turn(&pass.thread, &self.id)).await;
+            let run = match known.map_err(refusal::of)? {
+                Some(turn) => Box::pin(self.again(&turn, holder, regenerate)).await?,
+                None => Box::pin(self.first(holder)).await?,
+            };
+            if let Some(run) = run {
+                return Ok(run);
+            }
+            // The other request has made the new answer.
+            regenerate = false;
+        }
+        // Its run exists, and the thread does not list it any more.
+        Err(taken())
+    }
+
+    /// The thread has had a message with this id.
+    async fn again(
+        &mut self,
+        turn: &SentTurn,
+        holder: Option<RunId>,
+        regenerate: bool,
+    ) -> Result<Option<RunId>, ApiError> {
+        let (api, pass) = (self.api, self.pass);
+        if turn.workflow.as_ref().map(ToolName::as_str) != Some(&*pass.workflow) {
+            return Err(taken());
+        }
+        let is_equal = match self.earlier(turn).await? {
+            Some(earlier) => {
+                let store = api.node.runtime().files();
+                self.files.recognize(&store, &earlier.files).await? && earlier.text == self.text
+            }
+            None => true,
+        };
+        if !is_equal && !regenerate && !self.is_edit {
+            let is_own = turn.message_id.as_deref() == Some(&self.id);
+            if !is_own || turn.run == pass.thread.run_of_message(&self.id, None) {
+                return Err(refusal::conflict(OTHER_CONTENT));
+            }
+            // A page that connects again must not take back what another one has edited.
+            self.is_outdated = true;
+            return Ok(Some(turn.run));
+        }
+        if is_equal && !regenerate {
+            // The first request may have been cut off before it got so far.
+            if !turn.status.is_ended() && holder != Some(turn.run) {
+                self.has_passed_over |= decide::pass_over(api, pass, turn.run).await?;
+            }
+            return Ok(Some(turn.run));
+        }
+        if !pass.regenerate {
+            let detail = "this pass may not edit a message or have it answered anew; send a message with a new id, \
+                          or make the pass with regenerate";
+            return Err(ApiError::new(ErrorType::Forbidden, detail));
+        }
+        self.check(Some(turn.run))?;
+        Box::pin(self.make_way(turn, holder)).await?;
+        self.submit(Some(turn.run)).await
+    }
+
+    /// The message as the thread has it; `None` for the answer to a question whose run is gone.
+    async fn earlier(&self, turn: &SentTurn) -> Result<Option<UserMessage>, ApiError> {
+        let own = |messages: &[Message]| {
+            messages.iter().find_map(|message| match message {
+                Message::User(message) if message.id == self.id => Some(message.clone()),
+                _ => None,
+            })
+        };
+        if turn.message_id.as_deref() == Some(&self.id) {
+            return Ok(own(&of_kept(turn)));
+        }
+        let Some(run) = covered(self.api, self.pass, Some(turn.run)).await? else {
+            return Ok(None);
+        };
+        let mut transcript =
+            Transcript::new(self.api.node.runtime().clone(), self.pass.sight.clone());
+        Box::pin(transcript.update(&run))
+            .await
+            .map_err(refusal::of)?;
+        Ok(own(transcript.messages()))
+    }
+
+    /// Ends the turn that is to be replaced. Its line repeats these checks, but only when the turn has been stopped.
+    async fn make_way(&self, turn: &SentTurn, holder: Option<RunId>) -> Result<(), ApiError> {
+        let (api, pass) = (self.api, self.pass);
+        let refuse = |why| {
+            Err(refusal::conflict(
+                &ThreadRefusal::Irreplaceable(why).to_string(),
+            ))
+        };
+        let Some(run) = covered(api, pass, Some(turn.run)).await? else {
+            return refuse(Irreplaceable::Gone);
+        };
+        if run.joined().is_some() || !run.sent_answers().is_empty() {
+            return refuse(Irreplaceable::Shared);
+        }
+        let latest = Box::pin(api.node.runtime().sent_turns(&pass.thread, None, 1)).await;
+        let (latest, _) = latest.map_err(refusal::of)?;
+        if latest.iter().any(|latest| latest.run != run.id) {
+            return refuse(Irreplaceable::NotLatest);
+        }
+        if holder.is_some_and(|holder| holder != run.id) {
+            return refuse(Irreplaceable::Busy);
+        }
+        if run.has_begun_at_most_once() {
+            return refuse(Irreplaceable::AtMostOnce);
+        }
+        if run.status().is_ended() {
+            return Ok(());
+        }
+        let router = api.node.router();
+        match router.cancel(run.id, Some(pass.name())).await {
+            Err(error) if error.kind != ErrorKind::Conflict => return Err(refusal::of(error)),
+            Ok(_) | Err(_) => {}
+        }
+        let wait = api.wait(api.config.request_timeout / 2);
+        let ended = Box::pin(router.wait_for(run.id, wait, View::Outcome)).await;
+        ended.map_err(refusal::of)?;
+        let summary = api
+            .node
+            .runtime()
+            .summary(run.id)
+            .await
+            .map_err(refusal::of)?;
+        if summary.is_some_and(|summary| !summary.status.is_ended()) {
+            let detail = "the answer is still being stopped; send the same request again";
+            return Err(ApiError::new(ErrorType::Unavailable, detail));
+        }
+        Ok(())
+    }
+
+    /// The thread has not had the message.
+    async fn first(&mut self, holder: Option<RunId>) -> Result<Option<RunId>, ApiError> {
+        if let Some(run) = covered(self.api, self.pass, holder).await? {
+            if run.has_sent(&self.id) {
+                return Ok(Some(run.id));
+            }
+            if let Some(question) = open_question(&run) {
+                return Box::pin(self.answer(run.id, question)).await;
+            }
+        }
+        self.check(None)?;
+        let run = self.submit(None).await?;
+        // A turn that has come since has no approval that the user could have seen.
+        if let Some((run, _)) = run.zip(holder) {
+            self.has_passed_over |= decide::pass_over(self.api, self.pass, run).await?;
+        }
+        Ok(run)
+    }
+
+    async fn answer(
+        &self,
+        run: RunId,
+        (step, since): (Address, Timestamp),
+    ) -> Result<Option<RunId>, ApiError> {
+        let (api, pass) = (self.api, self.pass);
+        if !self.files.is_empty() {
+            let problem =
+                "this message answers a question, which takes only text; send the files afterwards";
+            return Err(refusal::invalid("files", problem));
+        }
+        let signal = Signal {
+            to: SignalTo::Question(step, since),
+            data: Json::from_value(&json!(self.text)),
+            by: Some(pass.name()),
+            key: None,
+            kind: SignalKind::Data,
+            sender: Sender {
+                message: Some(pass.sent(&self.id, None)),
+                ..Sender::default()
+            },
+        };
+        match api.node.router().signal(run, signal).await {
+            Ok(_) => Ok(Some(run)),
+            Err(error) if decide::is_over(&error) => Ok(None),
+            Err(error) if error.kind == ErrorKind::Invalid => {
+                let problem = "this message answers a question, which does not take such an answer; write another";
+                Err(refusal::invalid("text", problem))
+            }
+            Err(error) => Err(refusal::of(error)),
+        }
+    }
+
+    fn request(&self, replaces: Option<RunId>, files: &[FileRef]) -> crane_actors::submit::Request {
+        let files = files.iter().map(FileRef::to_value).collect();
+        self.pass
+            .request(self.pass.sent(&self.id, replaces), &self.text, files)
+    }
+
+    /// All checks of a new turn that need no look at its line.
+    fn check(&self, replaces: Option<RunId>) -> Result<(), ApiError> {
+        self.api.admit()?;
+        let (runtime, files) = (self.api.node.runtime(), self.files.drafts()?);
+        if !files.is_empty() && !runtime.takes_files(self.pass) {
+            let problem = "this chat takes no files, since its workflow has no parameter \"files\"; send only text";
+            return Err(refusal::invalid("files", problem));
+        }
+        // The submission repeats these checks, so they are needed only before something else is done.
+        if files.is_empty() && replaces.is_none() {
+            return Ok(());
+        }
+        match runtime.findings(&self.request(replaces, &files)).as_slice() {
+            [] => Ok(()),
+            findings => Err(refusal::of(RouteError::invalid(findings))),
+        }
+    }
+
+    /// Stores the files, and creates the turn.
+    async fn submit(&self, replaces: Option<RunId>) -> Result<Option<RunId>, ApiError> {
+        let (router, store) = (self.api.node.router(), self.api.node.runtime().files());
+        let mut stored = Vec::new();
+        let submitted = async {
+            let tenant = self.pass.thread.tenant.as_deref();
+            let files = self.files.store(&store, tenant, &mut stored).await?;
+            let accepted =
+                router.route_submit_as(self.request(replaces, &files), None, View::Outcome);
+            match accepted.await {
+                Ok(accepted) => Ok(accepted.created.then_some(accepted.id)),
+                Err(error) if has_lost_race(&error) => Ok(None),
+                Err(error) => Err(refusal::of_submission(error)),
+            }
+        };
+        let submitted = Box::pin(submitted).await;
+        let is_unused = match &submitted {
+            Ok(run) => run.is_none(),
+            // After a failure the run may still come. A sweep removes the files if it does not.
+            Err(error) => error.error_type.status() < 500,
+        };
+        if is_unused && let Err(error) = Box::pin(store.discard(&stored)).await {
+            tracing::debug!(%error, "the files of a refused message stay until a sweep");
+        }
+        submitted
+    }
+}
+
+/// Whether a submission was refused because another request with the same message id came first.
+fn has_lost_race(error: &RouteError) -> bool {
+    let has = |detail| error.details.get(detail).is_some();
+    error.kind == ErrorKind::Conflict && (has("run_id") || has("is_known"))
+}

@@ -1,0 +1,154 @@
+//! Follow links: `POST /runs/{id}/follow` makes one, and `GET /follow/{token}` is its stream.
+//!
+//! An `EventSource` connects again after a stream has ended, but never after a status other than 200. So a failure that
+//! may pass is a stream without messages, and only what is final has another status.
+
+mod stream;
+mod viewer;
+
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::extract::{Request, State};
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::{IntoResponse, Response};
+use crane_actors::follow_links::Grant;
+use crane_api_types::{ErrorType, FollowLink, NewFollowLink};
+use crane_core::plan::{Finding, parse_duration};
+use crane_core::{Seq, limits};
+
+use super::events;
+use super::links::question_link::{check_expiry, unknown};
+use super::plans::{self, failed};
+use crate::api::http::error::ApiError;
+use crate::api::http::routing::{Routes, handlers};
+use crate::api::http::{answer, body};
+use crate::api::state::Api;
+use viewer::Viewer;
+
+/// The route of the streams.
+pub(in crate::api) const ROUTE: &str = "/follow/{token}";
+
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .under_base(handlers!(post_follow))
+        .at_root(handlers!(get_follow))
+}
+
+/// Makes a link under which a browser can follow this run without a token.
+///
+/// The link shows statuses, streamed text, open questions and the result, and nothing else. It is stored nowhere, and
+/// cannot be revoked before it expires.
+#[utoipa::path(
+    post, path = "/runs/{id}/follow", tag = "runs", operation_id = "create_follow_link",
+    params(("id" = String, Path, format = "uuid", description = "The run")),
+    request_body = Option<NewFollowLink>,
+    responses((status = OK, body = FollowLink, description = "The link")),
+)]
+async fn post_follow(
+    State(api): State<Api>,
+    answer::Named(id): answer::Named,
+    request: Request,
+) -> Result<Response, ApiError> {
+    let asked: NewFollowLink = body::read_options(request, api.limits.request_bytes).await?;
+    let ttl = ttl(
+        asked.ttl.as_deref(),
+        limits::FOLLOW_TTL,
+        limits::LONGEST_FOLLOW_TTL,
+    )?;
+    let runtime = api.node.runtime();
+    let grant = Grant {
+        run: id,
+        until: runtime.now().after(ttl),
+        answer: asked.answer.unwrap_or(false),
+        steps: asked.steps,
+    };
+    let run = runtime.folded(id).await.map_err(failed)?;
+    let findings = grant.check(&run.ok_or_else(|| ApiError::run_not_found(id))?);
+    if !findings.is_empty() {
+        return Err(ApiError::invalid(&findings));
+    }
+    let url = runtime.follow_url(&grant).await.map_err(failed)?;
+    let url = url.ok_or_else(|| {
+        let detail = "nobody could open the link, since this node does not listen; use a server (crane serve)";
+        ApiError::new(ErrorType::Unavailable, detail)
+    })?;
+    let expires_at = grant.until;
+    answer::json(StatusCode::OK, &FollowLink { url, expires_at })
+}
+
+/// The `ttl` of a link or a pass.
+pub(super) fn ttl(
+    given: Option<&str>,
+    default: Duration,
+    longest: Duration,
+) -> Result<Duration, ApiError> {
+    let message = match given.map_or(Ok(default), parse_duration) {
+        Ok(ttl) if !ttl.is_zero() && ttl <= longest => return Ok(ttl),
+        Ok(_) => format!(
+            "must be more than 0s, and at most {}h",
+            longest.as_secs() / 3600
+        ),
+        Err(problem) => problem,
+    };
+    let path = "ttl".to_owned();
+    Err(ApiError::invalid(&[Finding { path, message }]))
+}
+
+/// A server-sent event of a follow link.
+#[derive(utoipa::ToSchema)]
+#[allow(dead_code, reason = "read by the derive alone")]
+struct FollowEvent {
+    /// For `Last-Event-ID`.
+    id: Option<String>,
+    /// A FollowMessage as JSON text.
+    data: String,
+}
+
+/// Follows a run through a follow link, from a page of any origin.
+///
+/// The response is a stream of server-sent events without names, whose `data` is a FollowMessage. The first one is the
+/// current status, and only statuses have an `id`. The stream ends with the run, or when the link expires.
+#[utoipa::path(
+    get, path = "/follow/{token}", tag = "runs", operation_id = "open_follow_link",
+    params(
+        ("token" = String, Path, description = "The end of the link"),
+        ("Last-Event-ID" = Option<i64>, Header, minimum = 0, description = "Only statuses after this one"),
+    ),
+    responses(
+        (status = OK, body = FollowEvent, description = "The messages", content_type = "text/event-stream"),
+        (status = NO_CONTENT, description = "The run has ended, and the reader has its last status"),
+        (status = GONE, body = crane_api_types::ApiError, description = "The link has expired"),
+    ),
+)]
+async fn get_follow(
+    State(api): State<Api>,
+    plans::Named(token): plans::Named,
+    headers: HeaderMap,
+) -> Result<Response, ApiError> {
+    let seen = events::last_event_id(&headers)?;
+    // The time limit of requests would answer with 503.
+    let patience = api.config.request_timeout / 2;
+    match tokio::time::timeout(patience, Box::pin(open(&api, &token, seen))).await {
+        Ok(Err(error)) if error.error_type == ErrorType::Unavailable => {}
+        Ok(response) => return response,
+        Err(_) => {}
+    }
+    Ok(events::respond(Body::from(stream::opening())))
+}
+
+async fn open(api: &Api, token: &str, seen: Seq) -> Result<Response, ApiError> {
+    let runtime = api.node.runtime();
+    let grant = runtime.follow_grant(token).await.map_err(failed)?;
+    let grant = grant.ok_or_else(unknown)?;
+    check_expiry(api, grant.until)?;
+    let run = runtime.folded(grant.run).await.map_err(failed)?;
+    let run = run.ok_or_else(unknown)?;
+    if run.status().is_ended() && seen >= run.seq {
+        return Ok(StatusCode::NO_CONTENT.into_response());
+    }
+    let tail = api.node.router().tail(run.id, run.seq, false).await?;
+    let (tail, until) = (tail.ok_or_else(unknown)?, grant.until);
+    let viewer = Viewer::new(runtime.clone(), grant, run, seen);
+    Ok(events::respond(stream::body(api, viewer, tail, until)))
+}

@@ -1,0 +1,141 @@
+//! What the holder of a follow link gets to see.
+//!
+//! ```text
+//!   events ──fold──> the run ──> status, open questions, result      whenever one of them has changed
+//!   deltas ────────────────────> text of the steps that the link names
+//! ```
+//!
+//! Architecture Invariant: no event is passed on, not even in part. Each message is built here, member by member, so
+//! what is added to events or to runs stays hidden.
+
+use crane_actors::Runtime;
+use crane_actors::follow_links::{Grant, OpenQuestion, open_questions};
+use crane_api_types::{FollowMessage, FollowedQuestion};
+use crane_core::delta::StepDelta;
+use crane_core::event::{CallKind, WaitKind};
+use crane_core::{Event, Record, Run, RunId, RunStatus, Seq};
+use crane_router::RouteError;
+
+use crate::api::routes::followed::{Followed, Frames};
+
+/// Turns the event stream of a run into the messages of a follow link.
+pub(super) struct Viewer {
+    runtime: Runtime,
+    grant: Grant,
+    followed: Followed,
+    /// The reader knows the status after this event.
+    seen: Seq,
+    /// The last status and questions that this stream has sent.
+    shown: Option<(RunStatus, Vec<OpenQuestion>)>,
+}
+
+impl Viewer {
+    pub(super) fn new(runtime: Runtime, grant: Grant, run: Run, seen: Seq) -> Self {
+        Self {
+            followed: Followed::new(runtime.clone(), run, is_needed),
+            runtime,
+            grant,
+            seen,
+            shown: None,
+        }
+    }
+
+    pub(super) fn run(&self) -> RunId {
+        self.followed.run.id
+    }
+
+    /// Reads frames of the run's event stream, and adds the messages that follow from them.
+    pub(super) async fn read(&mut self, frames: &[u8], out: &mut String) -> Result<(), RouteError> {
+        let mut frames = Frames::of(frames)?;
+        while let Some(delta) = self.followed.fold(&mut frames).await? {
+            self.show_status(out).await?;
+            self.show_text(delta, out)?;
+        }
+        self.show_status(out).await
+    }
+
+    /// Adds the status of the run, unless the reader knows it.
+    pub(super) async fn show_status(&mut self, out: &mut String) -> Result<(), RouteError> {
+        if self.followed.run.seq <= self.seen {
+            return Ok(());
+        }
+        self.seen = self.followed.run.seq;
+        let current = (
+            self.followed.run.status(),
+            open_questions(&self.followed.run),
+        );
+        if self.shown.as_ref() == Some(&current) {
+            return Ok(());
+        }
+        let mut questions = Vec::new();
+        for open in &current.1 {
+            questions.push(self.question(open).await?);
+        }
+        let result = match &self.followed.run.result {
+            Some(result) if current.0 == RunStatus::Completed => {
+                Some(self.runtime.payloads().whole(result).await?)
+            }
+            Some(_) | None => None,
+        };
+        let message = FollowMessage {
+            kind: "status".to_owned(),
+            status: Some(current.0.as_str().to_owned()),
+            questions: Some(questions),
+            result,
+            ..FollowMessage::default()
+        };
+        self.shown = Some(current);
+        out.push_str(&format!("id: {}\n", self.seen));
+        write(&message, out)
+    }
+
+    async fn question(&self, open: &OpenQuestion) -> Result<FollowedQuestion, RouteError> {
+        let url = match self.grant.to_answer(open) {
+            Some(grant) => self.runtime.question_url(&grant).await?,
+            None => None,
+        };
+        let wait = self.followed.run.wait(open.step);
+        let asked = wait.filter(|_| open.kind == WaitKind::Ask);
+        Ok(FollowedQuestion {
+            id: format!("{}-{}", open.step.0, open.since.0),
+            kind: open.kind.as_str().to_owned(),
+            text: open.text.as_deref().map(str::to_owned),
+            schema: asked.and_then(|wait| wait.schema.clone()),
+            expires_at: open.until,
+            url,
+        })
+    }
+
+    fn show_text(&self, delta: StepDelta, out: &mut String) -> Result<(), RouteError> {
+        let Some((step, named)) = self.grant.shows(&self.followed.run, delta.step.as_str()) else {
+            return Ok(());
+        };
+        let message = FollowMessage {
+            kind: "text".to_owned(),
+            id: Some(step.0.to_string()),
+            step: named.map(str::to_owned),
+            from: Some(delta.from),
+            text: Some(delta.text),
+            ..FollowMessage::default()
+        };
+        write(&message, out)
+    }
+}
+
+/// Whether a follower needs the value of an event. It does not need the input or the output of a call.
+fn is_needed(run: &Run, record: &Record) -> bool {
+    let definition = record.step.and_then(|(step, _)| run.definition(step));
+    match &record.event {
+        Event::StepStarted { .. } => definition.is_none_or(|step| !step.is_call()),
+        Event::StepCompleted { .. } => false,
+        Event::CallAdded(call) => call.kind != CallKind::Step,
+        _ => true,
+    }
+}
+
+fn write(message: &FollowMessage, out: &mut String) -> Result<(), RouteError> {
+    let json = serde_json::to_string(message).map_err(RouteError::internal)?;
+    // A result may have line ends between its tokens, and a frame may not.
+    out.extend(["data: ", &json.replace(['\n', '\r'], " "), "\n\n"]);
+    Ok(())
+}

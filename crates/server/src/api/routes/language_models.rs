@@ -1,0 +1,67 @@
+//! Language models: which there are, a try outside any run, and their breakers.
+
+use axum::extract::{Request, State};
+use axum::http::StatusCode;
+use axum::response::Response;
+use crane_api_types::{ErrorType, LanguageModel, ModelPrompt, ModelTrial};
+
+use super::tools::Named;
+use crate::api::http::error::ApiError;
+use crate::api::http::routing::{Routes, handlers};
+use crate::api::http::{answer, body};
+use crate::api::state::Api;
+use crate::life::Phase;
+use crate::model_view;
+
+pub(in crate::api) fn routes() -> Routes {
+    Routes::default()
+        .under_base(handlers!(get_models))
+        .under_base(handlers!(post_try))
+        .under_base(handlers!(post_reset))
+}
+
+/// Lists the models and the state of their breakers.
+#[utoipa::path(
+    get, path = "/models", tag = "models", operation_id = "list_models",
+    responses((status = OK, body = Vec<LanguageModel>, description = "The models, sorted by name")),
+)]
+async fn get_models(State(api): State<Api>) -> Result<Response, ApiError> {
+    answer::json(StatusCode::OK, &model_view::list(api.node.runtime()))
+}
+
+/// Asks a model once, outside any run and any budget.
+#[utoipa::path(
+    post, path = "/models/{name}/try", tag = "models", operation_id = "try_model",
+    params(("name" = String, Path, description = "The model")),
+    request_body(content = Option<ModelPrompt>, content_type = "application/json"),
+    responses((status = OK, body = ModelTrial, description = "The outcome of the call, also if it failed")),
+)]
+async fn post_try(
+    State(api): State<Api>,
+    Named(name): Named,
+    request: Request,
+) -> Result<Response, ApiError> {
+    if api.life.phase() >= Phase::Draining {
+        return Err(ApiError::stopping());
+    }
+    let prompt = body::read_options(request, api.limits.request_bytes).await?;
+    let trial = model_view::trial(api.node.runtime(), &name, prompt).await;
+    answer::json(StatusCode::OK, &trial.map_err(not_found)?)
+}
+
+/// Closes the breaker of a model on this node, and ends its pause.
+///
+/// A pause is what a provider asks for with status 429. The steps that sleep through it continue soon after the response.
+#[utoipa::path(
+    post, path = "/models/{name}/reset", tag = "models", operation_id = "reset_model",
+    params(("name" = String, Path, description = "The model")),
+    responses((status = OK, body = LanguageModel, description = "The model with its new state")),
+)]
+async fn post_reset(State(api): State<Api>, Named(name): Named) -> Result<Response, ApiError> {
+    let model = model_view::reset(api.node.runtime(), &name);
+    answer::json(StatusCode::OK, &model.map_err(not_found)?)
+}
+
+fn not_found(detail: String) -> ApiError {
+    ApiError::new(ErrorType::NotFound, detail)
+}

@@ -1,0 +1,129 @@
+//! The responses of the model proxy: the provider's bytes as they come, or an error in the provider's form.
+
+use std::io;
+
+use axum::body::{Body, Bytes};
+use axum::http::{HeaderName, HeaderValue, StatusCode, header};
+use axum::response::Response;
+use crane_actors::proxy::{AnsweredBy, Chunk, Refusal, RefusalKind};
+use crane_models::proxy as wires;
+use crane_router::ProxyReader;
+use futures_util::{Stream, StreamExt as _, stream};
+
+use crate::api::http::answer;
+use crate::api::http::error::Failure;
+use crate::api::middleware::NotAFailure;
+
+/// A refusal with its status.
+#[derive(Debug)]
+pub(super) struct Refused(StatusCode, Refusal);
+
+impl From<Refusal> for Refused {
+    fn from(refusal: Refusal) -> Self {
+        let status = match refusal.kind {
+            // The only status after which no client tries again.
+            RefusalKind::Budget | RefusalKind::Ended => StatusCode::PAYMENT_REQUIRED,
+            RefusalKind::Denied => StatusCode::FORBIDDEN,
+            RefusalKind::Invalid => StatusCode::BAD_REQUEST,
+            RefusalKind::Provider => StatusCode::BAD_GATEWAY,
+            RefusalKind::Elsewhere | RefusalKind::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
+        };
+        Self(status, refusal)
+    }
+}
+
+impl Refused {
+    pub(super) fn invalid(status: StatusCode, message: impl Into<String>) -> Self {
+        Self(status, Refusal::invalid(message))
+    }
+
+    /// The error in the form of the provider of this route.
+    pub(super) fn response(self, route: &str) -> Response {
+        let Self(status, Refusal { kind, message }) = self;
+        let body = wires::error_body(route, status.as_u16(), &message);
+        let mut response = answer::respond(status, body);
+        let (name, advice) = match kind {
+            RefusalKind::Budget => ("budget", ("x-should-retry", "false")),
+            RefusalKind::Ended => ("ended", ("x-should-retry", "false")),
+            RefusalKind::Denied => ("denied", ("x-should-retry", "false")),
+            RefusalKind::Invalid => ("invalid", ("x-should-retry", "false")),
+            RefusalKind::Elsewhere | RefusalKind::Unavailable => {
+                ("unavailable", ("retry-after", "1"))
+            }
+            RefusalKind::Provider => {
+                response.extensions_mut().insert(NotAFailure);
+                return response;
+            }
+        };
+        add_header(&mut response, "x-crane-refused", name);
+        add_header(&mut response, advice.0, advice.1);
+        if status == StatusCode::METHOD_NOT_ALLOWED {
+            add_header(&mut response, header::ALLOW.as_str(), "POST");
+        }
+        let (detail, cause) = (message, None);
+        response.extensions_mut().insert(Failure { detail, cause });
+        response
+    }
+}
+
+/// The response that a reader brings. It begins with the first bytes of the body, so that a failure before them has
+/// its own status.
+pub(super) async fn follow(route: &str, mut reader: ProxyReader) -> Response {
+    let (first, by) = (reader.read().await, reader.by.take());
+    let Chunk { head, bytes, end } = first;
+    let mut response = match (head, end) {
+        (_, Some(Err(refusal))) => Refused::from(refusal).response(route),
+        (None, _) => Refused::from(Refusal::from(RefusalKind::Unavailable)).response(route),
+        (Some(head), end) => {
+            let mut response = Response::new(match end {
+                Some(_) => Body::from(bytes),
+                None => Body::from_stream(
+                    stream::iter([Ok(bytes)]).chain(rest(route.to_owned(), reader)),
+                ),
+            });
+            *response.status_mut() =
+                StatusCode::from_u16(head.status).unwrap_or(StatusCode::BAD_GATEWAY);
+            for (name, value) in &head.headers {
+                add_header(&mut response, name, value);
+            }
+            add_header(&mut response, "cache-control", "no-store");
+            // Asks reverse proxies to pass each event on at once.
+            add_header(&mut response, "x-accel-buffering", "no");
+            response.extensions_mut().insert(NotAFailure);
+            response
+        }
+    };
+    if let Some(AnsweredBy { step, attempt }) = by {
+        add_header(&mut response, "x-crane-step", step.as_str());
+        add_header(&mut response, "x-crane-attempt", &attempt.to_string());
+    }
+    response
+}
+
+/// The body behind its first chunk. A failure of the provider ends it with an error event, which is the client's
+/// business. One of Crane breaks the connection, so that an SDK repeats the request.
+fn rest(
+    route: String,
+    reader: ProxyReader,
+) -> impl Stream<Item = io::Result<Bytes>> + Send + 'static {
+    stream::unfold(Some((route, reader)), |open| async move {
+        let (route, mut reader) = open?;
+        let Chunk { bytes, end, .. } = reader.read().await;
+        Some(match end {
+            None => (Ok(bytes), Some((route, reader))),
+            Some(Ok(())) => (Ok(bytes), None),
+            Some(Err(refusal)) if refusal.kind == RefusalKind::Provider => {
+                let status = StatusCode::BAD_GATEWAY.as_u16();
+                let event = wires::error_event(&route, status, &refusal.message);
+                (Ok([&bytes[..], event.as_bytes()].concat().into()), None)
+            }
+            Some(Err(refusal)) => (Err(io::Error::other(refusal.message)), None),
+        })
+    })
+}
+
+fn add_header(response: &mut Response, name: &str, value: &str) {
+    if let (Ok(name), Ok(value)) = (HeaderName::try_from(name), HeaderValue::try_from(value)) {
+        response.headers_mut().insert(name, value);
+    }
+}

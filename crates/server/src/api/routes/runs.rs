@@ -1,0 +1,43 @@
+//! Runs: submitting, reading, changing, and sending them what they wait for.
+
+pub(super) mod bulk;
+mod check;
+pub(in crate::api) mod commands;
+mod document;
+mod feed;
+mod fork;
+mod list;
+pub(super) mod message;
+mod read;
+mod scores;
+pub(super) mod selection;
+mod signals;
+mod steps;
+pub(super) mod submit;
+mod values;
+
+use crate::api::http::routing::{Routes, handlers};
+
+pub(in crate::api) fn routes() -> Routes {
+    Routes::default()
+        .under_base(handlers!(submit::post_run, list::get_runs))
+        .under_base(handlers!(read::get_run))
+        .merge(commands::routes())
+        .under_base(handlers!(fork::post_fork))
+        .under_base(handlers!(bulk::post_bulk))
+        .under_base(handlers!(check::post_mark_checked))
+        .under_base(handlers!(scores::put_score))
+        .under_base(handlers!(feed::get_feed))
+        .under_base(handlers!(read::get_graph))
+        .under_base(handlers!(read::get_step))
+        .under_base(handlers!(steps::get_steps))
+        .under_base(handlers!(values::get_output))
+        .under_base(handlers!(values::get_input))
+        .under_base(handlers!(values::get_messages))
+        .under_base(handlers!(values::get_run_input))
+        .under_base(handlers!(values::get_run_result))
+        .under_base(handlers!(signals::post_signal))
+        .under_base(handlers!(signals::post_approve))
+        .under_base(handlers!(signals::post_reject))
+        .under_base(handlers!(signals::post_answer))
+}

@@ -1,0 +1,193 @@
+//! `POST /runs/bulk`: one action for all runs that match a filter.
+
+use axum::Extension;
+use axum::extract::{Request, State};
+use axum::http::StatusCode;
+use axum::response::Response;
+use crane_api_types::{BulkPreview, BulkRequest, FilterScope, Run, RunSelection};
+use crane_core::plan::Finding;
+use crane_core::run::view::Search;
+use crane_core::{RunId, Seq, limits};
+use crane_router::{BulkOrder, Router};
+use crane_store::Filter;
+use serde_json::Value;
+use utoipa::ToSchema;
+
+use super::selection;
+use super::submit::{respond, wait};
+use crate::api::http::error::{ApiError, shorten};
+use crate::api::http::{answer, body, key, query};
+use crate::api::state::Api;
+use crate::token::Caller;
+
+/// A run; with `preview` the runs that match.
+#[derive(serde::Serialize, ToSchema)]
+#[serde(untagged)]
+#[allow(dead_code, reason = "read by the derive alone")]
+enum RunOrBulkPreview {
+    Run(Box<Run>),
+    Preview(BulkPreview),
+}
+
+/// Cancels, retries, pauses or resumes all runs that match a filter, tries their steps now, or answers their holds.
+///
+/// The runs are selected once. A new run then changes them, also over restarts, and can be followed and cancelled like
+/// any other. Its result is `{total, succeeded, failed, results: [{run_id, ok, error}]}`. Runs that have joined a
+/// turn of their thread are marked and counted as `skipped`.
+#[utoipa::path(
+    post, path = "/runs/bulk", tag = "runs", operation_id = "bulk_runs",
+    params(
+        ("preview" = Option<String>, Query, pattern = "^(|1|true|false)$",
+            description = "Count the runs that match, and change none"),
+        ("wait" = Option<String>, Query, example = "30s", pattern = r"^([1-9][0-9]{0,2}ms|[1-9]s|[1-5][0-9]s|60s)$",
+            description = "Respond when the new run has ended, but after this time (1ms to 60s) at the latest"),
+        ("Idempotency-Key" = Option<String>, Header, min_length = 1, max_length = 255, pattern = r"^[!-~]+$",
+            description = "A key of your choice. The same request with the same key returns the same run"),
+    ),
+    request_body(content = BulkRequest, content_type = "application/json"),
+    responses(
+        (status = ACCEPTED, body = Run, description = "The run that applies the action",
+            headers(("location" = String, description = "URL path of that run"))),
+        (status = OK, body = RunOrBulkPreview, description = "The preview, or the run that an earlier request with this key created"),
+        (status = CONFLICT, body = crane_api_types::ApiError, description = "`details.count` runs match and not `expect`, or the key was used with another request"),
+        (status = GONE, body = crane_api_types::ApiError, description = "The run that this key has created was erased"),
+    ),
+)]
+pub(super) async fn post_bulk(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    request: Request,
+) -> Result<Response, ApiError> {
+    api.admit()?;
+    let (wait, is_preview) = (
+        wait(request.uri().query())?,
+        query::is_preview(request.uri().query())?,
+    );
+    let key = key::read(request.headers(), key::IDEMPOTENCY)?;
+    let asked: Option<BulkRequest> = body::read_options(request, api.limits.request_bytes).await?;
+    let asked =
+        asked.ok_or_else(|| invalid("", "must be an object with action, filter and expect"))?;
+    let (order, router) = (
+        BulkOrder {
+            key,
+            by: caller.name,
+            ..bulk_order(&asked)?
+        },
+        api.node.router(),
+    );
+    if let Some(expect) = asked.expect.filter(|_| !is_preview) {
+        let accepted =
+            Box::pin(router.bulk(order, expect, wait.map(|wait| api.wait(wait)))).await?;
+        return Ok(respond(accepted, StatusCode::ACCEPTED));
+    }
+    let selected = router.select(&order).await?;
+    match is_preview {
+        true => answer::json(
+            StatusCode::OK,
+            &bulk_preview(router, &order, &selected).await,
+        ),
+        false => Err(invalid(
+            "expect",
+            format!(
+                "is missing; give the number of runs that must match, which is {} now",
+                selected.len()
+            ),
+        )),
+    }
+}
+
+/// The preview of these selected runs.
+async fn bulk_preview(router: &Router, order: &BulkOrder, runs: &[(RunId, Seq)]) -> BulkPreview {
+    let (waiting_for, unread) = Box::pin(router.count_waits(order, runs)).await;
+    BulkPreview {
+        count: runs.len(),
+        examples: runs
+            .iter()
+            .take(limits::BULK_EXAMPLES)
+            .map(|(id, _)| *id)
+            .collect(),
+        waiting_for,
+        unread: (unread > 0).then_some(unread),
+    }
+}
+
+fn bulk_order(asked: &BulkRequest) -> Result<BulkOrder, ApiError> {
+    let (filter, search) = read_filter(&asked.filter)?;
+    Ok(BulkOrder {
+        action: asked.action,
+        filter,
+        search,
+        written: asked.filter.clone(),
+        key: None,
+        by: None,
+    })
+}
+
+/// Reads a filter as `GET /runs` reads its query, so that both select the same runs.
+pub(in crate::api) fn read_filter(filter: &Value) -> Result<(Filter, Search), ApiError> {
+    let pairs = match filter {
+        Value::String(text) => query::pairs(text)?
+            .into_iter()
+            .map(|(name, value)| (name, value.into()))
+            .collect(),
+        Value::Object(members) => Vec::from_iter(members.clone()),
+        _ => {
+            return Err(invalid(
+                "filter",
+                r#"must be an object such as {"status": "failed"}"#,
+            ));
+        }
+    };
+    let known = Vec::from_iter(RunSelection::filters(FilterScope::Stored).map(|one| one.name));
+    let mut query = Vec::new();
+    for (name, value) in &pairs {
+        let name = if name == "labels" { "label" } else { name };
+        // A slip must not select more runs.
+        if !known.contains(&name) {
+            return Err(invalid(
+                &format!("filter.{}", shorten(name)),
+                format!("unknown filter; use {}", known.join(", ")),
+            ));
+        }
+        if value.is_null() {
+            continue;
+        }
+        let values = strings_of(value);
+        if values.is_empty()
+            || values
+                .iter()
+                .any(|value| value.trim_matches(',').is_empty())
+        {
+            return Err(invalid(
+                &format!("filter.{name}"),
+                "is empty; give a value, or leave it out",
+            ));
+        }
+        query.extend(values.into_iter().map(|value| (name.to_owned(), value)));
+    }
+    selection::of_pairs(query).map_err(|error| invalid("filter", error.detail.clone()))
+}
+
+/// The values of one filter, as a query has them.
+fn strings_of(value: &Value) -> Vec<String> {
+    let string = |value: &Value| {
+        value
+            .as_str()
+            .map_or_else(|| value.to_string(), str::to_owned)
+    };
+    match value {
+        Value::Array(values) => values.iter().map(string).collect(),
+        Value::Object(labels) => labels
+            .iter()
+            .map(|(key, value)| format!("{key}={}", string(value)))
+            .collect(),
+        value => vec![string(value)],
+    }
+}
+
+pub(in crate::api) fn invalid(path: &str, message: impl Into<String>) -> ApiError {
+    ApiError::invalid(&[Finding {
+        path: path.to_owned(),
+        message: message.into(),
+    }])
+}

@@ -1,0 +1,214 @@
+//! The routes of [`RunCommand`]s. Each needs the role `operate`, is durable when it is answered, and is answered with
+//! the run, whose end is yet to come.
+//!
+//! A command is `POST /runs/{id}/NAME`, or `POST /runs/{id}/steps/{address}/NAME` if it is for a step, with its options
+//! as the body. Clients rely on that. Only a cancellation is a `DELETE`.
+
+use std::sync::LazyLock;
+
+use axum::Extension;
+use axum::extract::{Request, State};
+use axum::http::{Method, StatusCode};
+use axum::response::Response;
+use crane_api_types::{ErrorType, Run};
+use crane_core::run::RetryOptions;
+use crane_core::{Address, RunCommand, RunId};
+use serde_json::{Value, json};
+use utoipa::openapi::Paths;
+
+use crate::api::access::bound::Scope;
+use crate::api::http::answer::{self, Named, NamedInRun};
+use crate::api::http::body;
+use crate::api::http::error::ApiError;
+use crate::api::http::routing::{Routes, handlers};
+use crate::api::routes::models;
+use crate::api::state::Api;
+use crate::token::Caller;
+
+pub(super) fn routes() -> Routes {
+    Routes::default()
+        .under_base(handlers!(delete_run))
+        .under_base(handlers!(post_retry))
+        .under_base(handlers!(post_pause))
+        .under_base(handlers!(post_resume))
+        .under_base(handlers!(post_undo))
+        .under_base(handlers!(post_try_now))
+        .under_base(handlers!(post_skip_timer))
+}
+
+/// The patterns of the commands that have this method, with the base of the API.
+pub(in crate::api) fn patterns(method: &Method) -> impl Iterator<Item = &'static str> {
+    static PATHS: LazyLock<Paths> = LazyLock::new(|| routes().paths());
+    let paths = PATHS.paths.iter().filter(move |(_, item)| match *method {
+        Method::POST => item.post.is_some(),
+        Method::DELETE => item.delete.is_some(),
+        _ => false,
+    });
+    paths.map(|(pattern, _)| pattern.as_str())
+}
+
+async fn apply(
+    api: &Api,
+    id: RunId,
+    command: RunCommand,
+    caller: Caller,
+) -> Result<Response, ApiError> {
+    if command.needs_admission() {
+        api.admit()?;
+    }
+    let applied = api.node.router().command(id, command, caller.name).await;
+    let run = applied.map_err(|error| about(id, error.into()))?;
+    Ok(answer::respond(StatusCode::ACCEPTED, run))
+}
+
+/// Cancels a run. Until the run has ended, the request can be repeated.
+#[utoipa::path(
+    delete, path = "/runs/{id}", tag = "runs", operation_id = "cancel_run",
+    params(("id" = String, Path, format = "uuid", description = "The run")),
+    responses(
+        (status = ACCEPTED, body = Run, description = "The run is being cancelled"),
+        (status = CONFLICT, body = crane_api_types::ApiError, description = "The run has already ended"),
+    ),
+)]
+async fn delete_run(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    Named(id): Named,
+) -> Result<Response, ApiError> {
+    apply(&api, id, RunCommand::Cancel, caller).await
+}
+
+/// Retries a failed or cancelled run; completed steps do not run again.
+///
+/// A step whose last call got no answer sends the same idempotency key again. If such a step is
+/// at_most_once, the request must name it: in `assume` with its output if the call had its effect, or in
+/// `repeat`.
+#[utoipa::path(
+    post, path = "/runs/{id}/retry", tag = "runs", operation_id = "retry_run",
+    params(("id" = String, Path, format = "uuid", description = "The run")),
+    request_body(content = Option<models::RetryOptions>, content_type = "application/json"),
+    responses(
+        (status = ACCEPTED, body = Run, description = "The run continues, in a new round"),
+        (status = CONFLICT, body = crane_api_types::ApiError, description = "The run has not ended or is completed, or the request must name the steps in details.steps"),
+    ),
+)]
+async fn post_retry(
+    State(api): State<Api>,
+    scope: Option<Scope>,
+    Extension(caller): Extension<Caller>,
+    Named(id): Named,
+    request: Request,
+) -> Result<Response, ApiError> {
+    let options: Box<RetryOptions> = body::read_options(request, api.limits.request_bytes).await?;
+    // They would raise a budget, make up the output of a step, or repeat a payment.
+    if let Some(scope) = scope.filter(|_| *options != RetryOptions::default()) {
+        return Err(scope.refuse(
+            "retries without budget, assume and repeat; ask an operator of this installation",
+        ));
+    }
+    apply(&api, id, RunCommand::Retry(options), caller).await
+}
+
+/// Pauses a run and its children: nothing starts and no timer fires, and running calls end. It can be repeated.
+#[utoipa::path(
+    post, path = "/runs/{id}/pause", tag = "runs", operation_id = "pause_run",
+    params(("id" = String, Path, format = "uuid", description = "The run")),
+    responses(
+        (status = ACCEPTED, body = Run, description = "The run is paused"),
+        (status = CONFLICT, body = crane_api_types::ApiError, description = "The run has ended, or is being cancelled"),
+    ),
+)]
+async fn post_pause(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    Named(id): Named,
+) -> Result<Response, ApiError> {
+    apply(&api, id, RunCommand::Pause, caller).await
+}
+
+/// Resumes a paused run; its durations are longer by the pause. It can be repeated.
+#[utoipa::path(
+    post, path = "/runs/{id}/resume", tag = "runs", operation_id = "resume_run",
+    params(("id" = String, Path, format = "uuid", description = "The run")),
+    responses(
+        (status = ACCEPTED, body = Run, description = "The run is not paused"),
+        (status = CONFLICT, body = crane_api_types::ApiError, description = "The run has ended, or is being cancelled"),
+    ),
+)]
+async fn post_resume(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    Named(id): Named,
+) -> Result<Response, ApiError> {
+    apply(&api, id, RunCommand::Resume, caller).await
+}
+
+/// Repeats the undos of a failed or cancelled run that have failed.
+#[utoipa::path(
+    post, path = "/runs/{id}/undo", tag = "runs", operation_id = "undo_run",
+    params(("id" = String, Path, format = "uuid", description = "The run")),
+    responses(
+        (status = ACCEPTED, body = Run, description = "The undos run, in a new round"),
+        (status = CONFLICT, body = crane_api_types::ApiError, description = "The run has not failed, or has nothing left to undo"),
+    ),
+)]
+async fn post_undo(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    Named(id): Named,
+) -> Result<Response, ApiError> {
+    apply(&api, id, RunCommand::Undo, caller).await
+}
+
+/// Starts the next attempt of a step now, in place of waiting for its time.
+///
+/// The attempt counts like any other, and the breaker and the limits of its tool apply to it.
+#[utoipa::path(
+    post, path = "/runs/{id}/steps/{address}/try-now", tag = "runs", operation_id = "try_step_now",
+    params(
+        ("id" = String, Path, format = "uuid", description = "The run"),
+        ("address" = String, Path, description = "The step, such as `fetch` or `page.3.fetch`"),
+    ),
+    responses(
+        (status = ACCEPTED, body = Run, description = "The attempt is due"),
+        (status = CONFLICT, body = crane_api_types::ApiError, description = "The step does not wait for another attempt, or the run is paused"),
+    ),
+)]
+async fn post_try_now(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    NamedInRun(id, step): NamedInRun,
+) -> Result<Response, ApiError> {
+    apply(&api, id, RunCommand::TryNow(Address::new(step)), caller).await
+}
+
+/// Ends the run's next timer now: a sleep, the timeout of a wait, or a backoff.
+///
+/// The run continues as if that time had come. Its other timers and the clock stay as they are.
+#[utoipa::path(
+    post, path = "/runs/{id}/skip-timer", tag = "runs", operation_id = "skip_timer",
+    params(("id" = String, Path, format = "uuid", description = "The run")),
+    responses(
+        (status = ACCEPTED, body = Run, description = "The timer has ended"),
+        (status = CONFLICT, body = crane_api_types::ApiError, description = "The run has no timer, or is paused"),
+    ),
+)]
+async fn post_skip_timer(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    Named(id): Named,
+) -> Result<Response, ApiError> {
+    apply(&api, id, RunCommand::SkipTimer, caller).await
+}
+
+/// The error, with the run that it is about if it is in no state for what was asked.
+pub(super) fn about(id: RunId, error: ApiError) -> ApiError {
+    match error.error_type {
+        ErrorType::Conflict => {
+            let mut details = error.details.clone();
+            details.insert("run_id".to_owned(), json!(id));
+            error.with(Value::Object(details))
+        }
+        _ => error,
+    }
+}

@@ -1,0 +1,272 @@
+//! What people and programs send to a run: signals, approvals, answers.
+//!
+//! ```text
+//!   signals/NAME ───────────────────> the next wait of that name ─┐
+//!   steps/ADDRESS/approve, reject ──> that wait, if it asks for approval ──> Router::signal (durable)
+//!   steps/ADDRESS/answer ───────────> that wait ──────────────────┘
+//! ```
+
+use axum::Extension;
+use axum::extract::{Request, State};
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::Response;
+use crane_api_types::{DecisionComment, ErrorType, Role, RunSummary};
+use crane_core::approvers::Sender;
+use crane_core::plan::Finding;
+use crane_core::run::{Signal, SignalKind, SignalTo};
+use crane_core::{Address, Json, RunId};
+use crane_router::ErrorKind;
+use serde_json::{Value, json};
+
+use super::commands::about;
+use crate::api::access::bound::Scope;
+use crate::api::access::roles;
+use crate::api::http::answer::{self, NamedInRun};
+use crate::api::http::error::ApiError;
+use crate::api::http::{body, key, query};
+use crate::api::state::Api;
+use crate::token::Caller;
+
+/// Sends a signal to a run, with any JSON as its data.
+///
+/// It ends the next wait for a signal of this name, also one that begins later. The name can also be the id
+/// of a step that asks a person; an approval is `{"approved": true}` and requires the role `operate`.
+#[utoipa::path(
+    post, path = "/runs/{id}/signals/{name}", tag = "runs", operation_id = "send_signal",
+    params(
+        ("id" = String, Path, format = "uuid", description = "The run"),
+        ("name" = String, Path, description = "The name of the signal, or the id of the step that asks"),
+        ("Idempotency-Key" = Option<String>, Header, min_length = 1, max_length = 255, pattern = r"^[!-~]+$",
+            description = "A key of your choice. A repeated request with the same key counts once"),
+        ("webhook-id" = Option<String>, Header, min_length = 1, max_length = 255, pattern = r"^[!-~]+$",
+            description = "The same for services that send webhooks"),
+    ),
+    request_body(content = Option<Value>, content_type = "application/json",
+        description = "The data; without a body `{}`"),
+    responses(
+        (status = ACCEPTED, body = RunSummary, description = "The signal is saved"),
+        (status = CONFLICT, body = crane_api_types::ApiError, description = "The run has ended, the question was answered already, or details.steps lists several steps that wait under this name"),
+    ),
+)]
+pub(super) async fn post_signal(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    NamedInRun(run, name): NamedInRun,
+    request: Request,
+) -> Result<Response, ApiError> {
+    let key = signal_key(request.headers(), &name)?;
+    let data = data(&api, request).await?;
+    let signal = Signal {
+        to: SignalTo::Name(name.into()),
+        data,
+        by: caller.name.clone(),
+        key,
+        kind: kind(&caller),
+        sender: sender(&caller),
+    };
+    send(&api, &caller, run, signal, StatusCode::ACCEPTED).await
+}
+
+/// Approves what a step asks for.
+///
+/// The first decision counts. The same one again gets the same response, another one a conflict. If the approval names
+/// groups, only their members may decide it, and the role `submit` is enough for them.
+#[utoipa::path(
+    post, path = "/runs/{id}/steps/{address}/approve", tag = "runs", operation_id = "approve_step",
+    params(
+        ("id" = String, Path, format = "uuid", description = "The run"),
+        ("address" = String, Path, description = "The step, such as `approval` or `order.3.approval`"),
+        ("since" = Option<String>, Query, format = DateTime,
+            description = "The `since` of the wait: if the step has asked again, the response is a conflict"),
+    ),
+    request_body(content = Option<DecisionComment>, content_type = "application/json"),
+    responses(
+        (status = OK, body = RunSummary, description = "The approval is saved"),
+        (status = CONFLICT, body = crane_api_types::ApiError, description = "The run has ended, the step does not wait for an approval, or details.by has decided otherwise at details.at"),
+    ),
+)]
+pub(super) async fn post_approve(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    NamedInRun(run, step): NamedInRun,
+    request: Request,
+) -> Result<Response, ApiError> {
+    decide(&api, &caller, (run, step), request, true).await
+}
+
+/// Rejects what a step asks for: the step fails.
+///
+/// The first decision counts. The same one again gets the same response, another one a conflict. If the approval names
+/// groups, only their members may decide it, and the role `submit` is enough for them.
+#[utoipa::path(
+    post, path = "/runs/{id}/steps/{address}/reject", tag = "runs", operation_id = "reject_step",
+    params(
+        ("id" = String, Path, format = "uuid", description = "The run"),
+        ("address" = String, Path, description = "The step, such as `approval` or `order.3.approval`"),
+        ("since" = Option<String>, Query, format = DateTime,
+            description = "The `since` of the wait: if the step has asked again, the response is a conflict"),
+    ),
+    request_body(content = Option<DecisionComment>, content_type = "application/json"),
+    responses(
+        (status = OK, body = RunSummary, description = "The rejection is saved"),
+        (status = CONFLICT, body = crane_api_types::ApiError, description = "The run has ended, the step does not wait for an approval, or details.by has decided otherwise at details.at"),
+    ),
+)]
+pub(super) async fn post_reject(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    NamedInRun(run, step): NamedInRun,
+    request: Request,
+) -> Result<Response, ApiError> {
+    decide(&api, &caller, (run, step), request, false).await
+}
+
+/// Answers the question of a step. The body is the answer, any JSON that fits the step's schema.
+///
+/// The first answer counts. The same one again gets the same response, another one a conflict. The function of a held
+/// workflow takes `"keep"`, `"repeat"` or `"fail"`, which requires the role `operate`.
+#[utoipa::path(
+    post, path = "/runs/{id}/steps/{address}/answer", tag = "runs", operation_id = "answer_step",
+    params(
+        ("id" = String, Path, format = "uuid", description = "The run"),
+        ("address" = String, Path, description = "The step, such as `question` or `order.3.question`"),
+        ("since" = Option<String>, Query, format = DateTime,
+            description = "The `since` of the wait: if the step has asked again, the response is a conflict"),
+    ),
+    request_body(content = Option<Value>, content_type = "application/json",
+        description = "The answer; without a body `{}`"),
+    responses(
+        (status = OK, body = RunSummary, description = "The answer is saved"),
+        (status = CONFLICT, body = crane_api_types::ApiError, description = "The run has ended, the step does not wait any more, or details.by has answered otherwise at details.at"),
+    ),
+)]
+pub(super) async fn post_answer(
+    State(api): State<Api>,
+    scope: Option<Scope>,
+    Extension(caller): Extension<Caller>,
+    NamedInRun(run, step): NamedInRun,
+    request: Request,
+) -> Result<Response, ApiError> {
+    let mut signal = Signal {
+        to: receiver(step, &request)?,
+        data: data(&api, request).await?,
+        by: caller.name.clone(),
+        key: None,
+        kind: kind(&caller),
+        sender: sender(&caller),
+    };
+    let Some(scope) = scope.filter(|_| signal.data.as_str().starts_with('"')) else {
+        return send(&api, &caller, run, signal, StatusCode::OK).await;
+    };
+    // A string approves nothing, but it could let a held workflow repeat its calls. As mere data it cannot.
+    signal.kind = SignalKind::Data;
+    let sent = send(&api, &caller, run, signal, StatusCode::OK).await;
+    sent.map_err(|error| match error.error_type {
+        ErrorType::Forbidden => scope
+            .refuse("cannot decide about a held workflow, nor answer an approval with a string"),
+        _ => error,
+    })
+}
+
+/// A person's yes or no to one step.
+async fn decide(
+    api: &Api,
+    caller: &Caller,
+    (run, step): (RunId, String),
+    request: Request,
+    is_approved: bool,
+) -> Result<Response, ApiError> {
+    let to = receiver(step, &request)?;
+    let given: Value = body::read_options(request, api.limits.request_bytes).await?;
+    let DecisionComment { comment, input } = decision(given.clone())?;
+    let mut data = Signal::decision(is_approved, comment.as_deref()).to_value();
+    if input.is_some() {
+        data["input"] = given["input"].clone();
+    }
+    let signal = Signal {
+        to,
+        data: Json::from_value(&data),
+        by: caller.name.clone(),
+        key: None,
+        kind: match kind(caller) {
+            SignalKind::Any => SignalKind::Decision,
+            _ => SignalKind::GroupDecision,
+        },
+        sender: sender(caller),
+    };
+    send(api, caller, run, signal, StatusCode::OK).await
+}
+
+/// The step, or one certain question of it.
+fn receiver(step: String, request: &Request) -> Result<SignalTo, ApiError> {
+    let [since] = query::values(request.uri().query(), ["since"])?;
+    let invalid = |_| ApiError::parameter("since", "must be a time such as 2026-01-31T08:00:00Z");
+    let since = since.map(|text| text.parse().map_err(invalid));
+    Ok(match since.transpose()? {
+        Some(since) => SignalTo::Question(Address::new(step), since),
+        None => SignalTo::Step(Address::new(step)),
+    })
+}
+
+fn decision(given: Value) -> Result<DecisionComment, ApiError> {
+    let refuse = |path: &str, message: String| {
+        let path = path.to_owned();
+        ApiError::invalid(&[Finding { path, message }])
+    };
+    match given {
+        Value::Null => Ok(DecisionComment::default()),
+        given => serde_json::from_value(given).map_err(|error| refuse("", error.to_string())),
+    }
+}
+
+/// The waits that a caller may end.
+fn kind(caller: &Caller) -> SignalKind {
+    match roles::permit(caller, Role::Operate) {
+        Ok(()) => SignalKind::Any,
+        Err(_) => SignalKind::Data,
+    }
+}
+
+fn sender(caller: &Caller) -> Sender {
+    Sender {
+        groups: caller.groups.as_deref().unwrap_or_default().to_vec(),
+        ..Sender::default()
+    }
+}
+
+/// What identifies a repeated signal. The same webhook may go to several names.
+fn signal_key(headers: &HeaderMap, name: &str) -> Result<Option<u128>, ApiError> {
+    let key = match key::read(headers, key::IDEMPOTENCY)? {
+        Some(key) => Some(key),
+        None => key::read(headers, key::WEBHOOK)?,
+    };
+    Ok(key.map(|key| Json::from_value(&json!([name, key])).fingerprint()))
+}
+
+/// The body as it was sent; `{}` if it is empty, so that it differs from no answer.
+async fn data(api: &Api, request: Request) -> Result<Json, ApiError> {
+    let document = body::read_json(request, api.limits.request_bytes).await?;
+    Ok(match document {
+        Some(document) => Json::from_value(&document),
+        None => Json::from_trusted("{}"),
+    })
+}
+
+async fn send(
+    api: &Api,
+    caller: &Caller,
+    run: RunId,
+    signal: Signal,
+    status: StatusCode,
+) -> Result<Response, ApiError> {
+    match api.node.router().signal(run, signal).await {
+        Ok(summary) => Ok(answer::respond(status, summary)),
+        Err(error) => {
+            // Only the run knows that its step asks for an approval.
+            if error.kind == ErrorKind::Forbidden && error.details["approvers"].is_null() {
+                roles::permit(caller, Role::Operate)?;
+            }
+            Err(about(run, error.into()))
+        }
+    }
+}

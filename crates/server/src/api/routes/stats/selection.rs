@@ -1,0 +1,120 @@
+//! The part of `GET /stats` that a filter or `by` asks for.
+
+use std::time::Duration;
+
+use crane_api_types::{Figures, GroupFigures, MeanScore, Selection, Stats};
+use crane_core::money::Usd;
+use crane_core::run::view::Search;
+use crane_store::Filter;
+use crane_store::figures::{Grouping, Query, Series, Tally};
+
+use crate::api::access::bound::Scope;
+use crate::api::http::error::ApiError;
+use crate::api::http::query;
+use crate::api::routes::runs::selection;
+use crate::api::state::Api;
+
+/// The parameters that ask for no selection.
+const PLAIN: [&str; 3] = ["window", "step", "node"];
+
+/// Which runs a query selects, and how it groups them.
+pub(super) struct Selected {
+    filter: Filter,
+    search: Search,
+    by: Option<Grouping>,
+}
+
+/// `None` for a query without a filter and without `by`, unless its caller has a scope.
+pub(super) async fn read(text: &str, scope: Option<&Scope>) -> Result<Option<Selected>, ApiError> {
+    let pairs = query::pairs(text)?;
+    if scope.is_none() && pairs.iter().all(|(name, _)| PLAIN.contains(&name.as_str())) {
+        return Ok(None);
+    }
+    let [by, node] = query::values(Some(text), ["by", "node"])?;
+    if node.is_some() {
+        let problem = "cannot be combined with a filter or by, since stored runs belong to no node";
+        return Err(ApiError::parameter("node", problem));
+    }
+    let (mut filter, mut search) = selection::read(text)?;
+    if let Some(scope) = scope {
+        scope.narrow(&mut filter, &mut search).await?;
+    }
+    let by = by.as_deref().map(grouping).transpose()?;
+    Ok(Some(Selected { filter, search, by }))
+}
+
+fn grouping(text: &str) -> Result<Grouping, ApiError> {
+    match (text, text.strip_prefix("label:")) {
+        ("plan", _) => Ok(Grouping::Plan),
+        ("model", _) => Ok(Grouping::Model),
+        ("status", _) => Ok(Grouping::Status),
+        ("code_version", _) => Ok(Grouping::CodeVersion),
+        (_, Some(name)) if !name.is_empty() && !name.contains('=') => {
+            Ok(Grouping::Label(name.to_owned()))
+        }
+        _ => Err(ApiError::parameter(
+            "by",
+            "must be label:NAME, plan, model, status or code_version",
+        )),
+    }
+}
+
+impl Selected {
+    /// Adds its figures to those of the nodes, and lets the points count its runs.
+    pub(super) async fn add_to(self, stats: &mut Stats, api: &Api) -> Result<(), ApiError> {
+        let query = Query {
+            filter: self.filter,
+            among: None,
+            by: self.by,
+            series: Series {
+                start: stats
+                    .points
+                    .first()
+                    .map(|point| point.at)
+                    .unwrap_or_default(),
+                step: Duration::from_secs(stats.step_seconds),
+                points: u32::try_from(stats.points.len()).unwrap_or_default(),
+            },
+        };
+        let (figures, partial) = api.node.router().figures(query, &self.search).await?;
+        for (shown, point) in stats.points.iter_mut().zip(figures.points) {
+            shown.accepted = point.accepted;
+            shown.completed = point.completed;
+            shown.failed = point.failed;
+            shown.cancelled = point.cancelled;
+            shown.tokens = point.tokens;
+            shown.cost_usd = Usd(point.cost).dollars();
+        }
+        let groups = figures.groups.into_iter().map(|(key, tally)| GroupFigures {
+            key,
+            figures: view(tally),
+        });
+        // Stored runs are older than any node.
+        stats.since = None;
+        stats.selection = Some(Selection {
+            total: view(figures.total),
+            groups: groups.collect(),
+            more_groups: figures.more_groups,
+            partial,
+        });
+        Ok(())
+    }
+}
+
+fn view(tally: Tally) -> Figures {
+    let scores = tally.scores.into_iter().map(|(name, scores)| {
+        let (mean, count) = (scores.sum / scores.count as f64, scores.count);
+        (name, MeanScore { mean, count })
+    });
+    Figures {
+        runs: tally.runs,
+        failed: tally.failed,
+        p50_ms: tally.durations.percentile_ms(50),
+        p95_ms: tally.durations.percentile_ms(95),
+        tokens: tally.spent.tokens,
+        input_tokens: tally.spent.input_tokens,
+        output_tokens: tally.spent.output_tokens,
+        cost_usd: Usd(tally.spent.cost).dollars(),
+        scores: scores.collect(),
+    }
+}

@@ -1,0 +1,86 @@
+//! `GET /waits`: what the runs of all nodes wait for and somebody can send.
+
+use axum::extract::{RawQuery, State};
+use axum::http::{HeaderValue, StatusCode};
+use axum::response::Response;
+use crane_api_types::{NEXT, OpenWait};
+use crane_core::event::WaitKind;
+use crane_router::{WaitPosition, WaitQuery};
+
+use super::models;
+use crate::api::access::bound::Scope;
+use crate::api::http::error::ApiError;
+use crate::api::http::routing::{Routes, handlers};
+use crate::api::http::{answer, query};
+use crate::api::state::Api;
+
+pub(in crate::api) fn routes() -> Routes {
+    Routes::default().under_base(handlers!(get_waits))
+}
+
+/// Lists the steps that wait for a signal, an approval or an answer, and held workflows, those of the newest run first.
+#[utoipa::path(
+    get, path = "/waits", tag = "runs", operation_id = "list_waits",
+    params(
+        ("kind" = Option<Vec<models::WaitFilter>>, Query,
+            description = "Only waits of this kind; if repeated, of any of them. An empty value means any kind"),
+        ("label" = Option<Vec<models::LabelFilter>>, Query,
+            description = "Only waits of runs with this label, written NAME=VALUE; if repeated, with all of them"),
+        ("limit" = Option<u8>, Query, minimum = 1, maximum = 100,
+            description = "Return at most this many waits; 10 by default"),
+        ("before" = Option<String>, Query,
+            pattern = r"^[0-9]{1,18}\.[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}\.[A-Za-z0-9_.:-]{1,1000}$",
+            description = "For the next page: the header `x-next` of the last response"),
+    ),
+    responses((status = OK, body = Vec<OpenWait>, description = "The waits of the page", headers(
+        ("x-next" = Option<String>, description = "The value for `before` of the next page, if there is one"),
+    ))),
+)]
+async fn get_waits(
+    State(api): State<Api>,
+    scope: Option<Scope>,
+    RawQuery(query): RawQuery,
+) -> Result<Response, ApiError> {
+    let query = read(query.as_deref().unwrap_or_default())?;
+    let label = scope.as_ref().map(Scope::label);
+    let page = api.node.router().waits_within(query, label).await?;
+    let mut response = answer::json(StatusCode::OK, &page.waits)?;
+    let next = page.next.map(|next| next.to_string());
+    if let Some(next) = next.and_then(|next| HeaderValue::try_from(next).ok()) {
+        response.headers_mut().insert(NEXT, next);
+    }
+    Ok(response)
+}
+
+fn read(query: &str) -> Result<WaitQuery, ApiError> {
+    let (mut limit, mut before) = (None, None);
+    let mut wanted = WaitQuery::default();
+    for (name, value) in query::pairs(query)? {
+        match name.as_str() {
+            "limit" => query::once(&mut limit, "limit", value)?,
+            "before" => query::once(&mut before, "before", value)?,
+            "label" => query::label(&mut wanted.labels, &value)?,
+            "kind" => {
+                for kind in value.split(',').filter(|kind| !kind.is_empty()) {
+                    wanted.kinds.push(known_kind(kind)?);
+                }
+            }
+            _ => {}
+        }
+    }
+    wanted.limit = query::limit(limit)?;
+    let position = before.map(|text| {
+        let detail = "must be the header x-next of the last response";
+        WaitPosition::parse(&text).ok_or_else(|| ApiError::parameter("before", detail))
+    });
+    wanted.before = position.transpose()?;
+    Ok(wanted)
+}
+
+fn known_kind(text: &str) -> Result<WaitKind, ApiError> {
+    let mut all = WaitKind::ANSWERABLE.into_iter();
+    all.find(|kind| kind.as_str() == text).ok_or_else(|| {
+        let names = WaitKind::ANSWERABLE.map(WaitKind::as_str).join(", ");
+        ApiError::parameter("kind", format!("must be one of {names}"))
+    })
+}
