@@ -279,7 +279,7 @@ pub const STEP_TIMEOUT: Duration = Duration::from_secs(30);
 /// Limit: a wait, a timeout or the interval between two attempts.
 pub const LONGEST_DURATION: Duration = Duration::from_secs(365 * 24 * 3600);
 
-/// The settable bounds, with the defaults of the contract.
+/// The limits that the configuration can change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Limits {
     /// Steps in a plan, and in a run including all calls, items and turns.

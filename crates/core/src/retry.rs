@@ -18,7 +18,7 @@ pub struct RetryPolicy {
 }
 
 impl Default for RetryPolicy {
-    /// The contract's default: 3 attempts after 1 s and 2 s, jittered.
+    /// The default policy: 3 attempts after 1 s and 2 s, jittered.
     fn default() -> Self {
         Self {
             max_attempts: 3,

@@ -8,8 +8,7 @@ pub mod rules;
 use crane_core::limits::{CALCULATOR_CHARS, PROMPT_CHARS};
 pub use rules::RulesPlanner;
 
-/// Why a prompt has no plan. All messages begin with "Could not parse prompt: " (part of the
-/// contract with users).
+/// Why a prompt has no plan. All messages begin with "Could not parse prompt: ", which users rely on.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PlanError {
     /// The prompt is empty or blank.

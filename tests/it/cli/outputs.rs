@@ -9,7 +9,7 @@ use crate::program::targets::on_both;
 use crate::program::{Home, end};
 
 #[test]
-fn a_run_as_json_has_the_members_of_the_contract() {
+fn a_run_as_json_has_its_documented_members() {
     on_both(|home| {
         let ended = home.run(["run", "--prompt", "calculate (10 + 5) * 2", "-o", "json"]);
         assert_eq!(ended.code, Some(0));
@@ -267,7 +267,7 @@ fn a_full_disk_behind_standard_output_is_an_error() {
 
 #[test]
 #[ignore = "slow"]
-fn the_bench_prints_the_figures_of_the_contract() {
+fn the_bench_prints_its_documented_figures() {
     let home = Home::new();
     let expected = sorted([
         "shape",
@@ -280,7 +280,7 @@ fn the_bench_prints_the_figures_of_the_contract() {
         "p50_ms",
         "p99_ms",
         "p999_ms",
-        // Beside the contract's: what explains the figures.
+        // These members explain the figures above.
         "fdatasync_us",
         "rss_bytes",
     ]);

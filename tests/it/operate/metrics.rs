@@ -12,7 +12,7 @@ use super::node::{Node, program};
 use super::scrape::{samples, strangers, value};
 use crate::program::{Home, PATIENCE, repository};
 
-/// Every name of the contract that can exist without a cluster.
+/// The metrics that a node must have without a cluster.
 const NAMES: &str = "
     runs_submitted_total runs_reopened_total runs_finished_total runs_active run_duration_seconds
     waits wait_oldest_seconds signals_total undos_failed_total budget_exhausted_total schedule_skipped_total
@@ -31,7 +31,7 @@ const NAMES: &str = "
 
 #[test]
 #[ignore = "slow"]
-fn every_metric_of_the_contract_is_there_from_the_first_scrape() {
+fn every_required_metric_is_there_from_the_first_scrape() {
     let home = Home::new();
     let node = Node::start(&home);
     let text = node.scrape();

@@ -190,7 +190,7 @@ fn order_total() -> Value {
 }
 
 #[test]
-fn the_plan_of_the_contract_is_accepted_as_written() {
+fn the_example_plan_is_accepted_as_written() {
     let source = order_total();
     let plan = check(&source).unwrap();
     assert_eq!(plan.source.to_value(), source);

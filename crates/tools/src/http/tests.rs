@@ -354,7 +354,7 @@ async fn mistakes_of_the_caller_are_refused_before_anything_is_sent() {
 }
 
 #[tokio::test]
-async fn every_method_of_the_contract_arrives() {
+async fn every_supported_method_arrives() {
     let server = MockServer::start().await;
     for name in request::METHODS {
         Mock::given(method(name))

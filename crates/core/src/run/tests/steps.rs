@@ -1,5 +1,4 @@
-//! The semantics of steps, one sentence of the contract after the other: when they start, what they
-//! get, and what the run comes to. Those that fail are in `failures`.
+//! The semantics of steps: when they start, what they get, and how the run ends. Steps that fail are in `failures`.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! The JSON of runs and events, as the contract has it.
+//! The JSON of runs and events, as the API returns it.
 
 use super::super::view::{Rounds, event_view, event_views, run_view};
 use super::*;
@@ -27,7 +27,7 @@ fn labelled() -> Bench {
 }
 
 #[test]
-fn a_run_looks_as_the_contract_says() {
+fn a_run_has_its_documented_form() {
     let mut bench = labelled();
     bench.wait(Duration::from_millis(2));
     bench.complete("a");
@@ -163,7 +163,7 @@ fn events(bench: &Bench) -> Vec<Value> {
 }
 
 #[test]
-fn an_event_looks_as_the_contract_says() {
+fn an_event_has_its_documented_form() {
     let mut bench = labelled();
     bench.complete("a");
     assert_eq!(
