@@ -2,8 +2,9 @@
 
 use std::sync::{Arc, PoisonError, RwLock, Weak};
 
+use crane_core::run::Input;
 use crane_core::tenant::Share;
-use crane_core::{Epoch, Run, RunId, ShardId, Timestamp};
+use crane_core::{Epoch, Run, RunId, ShardId, Timestamp, limits};
 use crane_store::{Fence, Unfinished};
 use ractor::ActorId;
 use tokio::sync::oneshot;
@@ -11,13 +12,13 @@ use tokio::sync::oneshot;
 use crate::admission::places::Place;
 use crate::admission::slots::{RunPermit, Wish};
 use crate::mail::directory::Directory;
-use crate::mail::queued::Queued;
+use crate::mail::queued::{Queued, Reply};
 use crate::mail::run::Inlet;
 use crate::mail::submit::Submit;
 use crate::mail::viewer::Viewer;
 use crate::observe::mailbox::Mailbox;
 use crate::observe::supervision::ShardCounts;
-use crate::support::error::LoadError;
+use crate::support::error::{ChangeError, LoadError};
 
 /// The shards of a node; a restarted one takes the place of the old.
 #[derive(Debug)]
@@ -71,6 +72,23 @@ impl Shards {
         }
     }
 
+    /// Sends an input to a run. Its reply is dropped if the run's actor ends first: see [`until_answered`].
+    pub(crate) fn deliver(&self, run: RunId, queued: Queued) {
+        self.send(run.shard(), ShardMsg::Deliver(run, queued));
+    }
+
+    /// Sends an input to a run at once. The verdict arrives when its events are durable.
+    pub(crate) fn ask(
+        &self,
+        run: RunId,
+        input: Input,
+    ) -> oneshot::Receiver<Result<(), ChangeError>> {
+        let (sender, verdict) = oneshot::channel();
+        let (by, reply) = (None, Reply::Durable(sender));
+        self.deliver(run, Queued { input, by, reply });
+        verdict
+    }
+
     /// Hands an entry to its run, if possible on this thread. It may overtake what was sent to the run before.
     pub(crate) fn enter(&self, run: RunId, queued: Queued) {
         let left = match self.inlets.find(run).and_then(|inlet| inlet.upgrade()) {
@@ -78,7 +96,7 @@ impl Shards {
             None => Some(queued),
         };
         if let Some(queued) = left {
-            self.send(run.shard(), ShardMsg::Deliver(run, queued));
+            self.deliver(run, queued);
         }
     }
 
@@ -96,6 +114,21 @@ impl Shards {
         let mut actors = self.actors.write().unwrap_or_else(PoisonError::into_inner);
         actors[index] = shard;
     }
+}
+
+/// Repeats a request to a run while it returns `None`, which means that the run's actor has ended without answering.
+/// Fails with `lost` after [`limits::ENDED_ACTOR_TRIES`] attempts.
+pub(crate) async fn until_answered<T, E, F>(lost: E, mut attempt: impl FnMut() -> F) -> Result<T, E>
+where
+    F: Future<Output = Result<Option<T>, E>>,
+{
+    for _ in 0..limits::ENDED_ACTOR_TRIES {
+        if let Some(answer) = attempt().await? {
+            return Ok(answer);
+        }
+        tokio::time::sleep(limits::ENDED_ACTOR_PAUSE).await;
+    }
+    Err(lost)
 }
 
 /// A run as the store has it.

@@ -5,7 +5,6 @@ use crane_core::{Address, RunId};
 
 use super::{ChangeError, Restore, Runtime};
 use crate::mail::queued::Queued;
-use crate::mail::shards::ShardMsg;
 use crate::mail::submit::{Derived, Request, SubmitError};
 
 impl Runtime {
@@ -52,10 +51,8 @@ impl Runtime {
 
     /// Lets a run ask for the child of this step now.
     pub fn notify_parent(&self, parent: RunId, step: Address) {
-        self.send(
-            parent,
-            ShardMsg::Deliver(parent, Queued::silent(Input::ChildChanged(step))),
-        );
+        let changed = Queued::silent(Input::ChildChanged(step));
+        self.shards.deliver(parent, changed);
     }
 }
 

@@ -6,12 +6,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use crane_core::approvers::is_same_caller;
 use crane_core::model::FixedArguments;
 use crane_core::run::{Control, Input, Rejected, RetryOptions, Signal, SignalTo};
-use crane_core::{Address, Json, Run, RunCommand, RunId, limits};
+use crane_core::{Address, Json, Run, RunCommand, RunId};
 
 use super::signal::{asking_call, check_signal, edits_call};
 use super::{ChangeError, ReadError, Runtime};
 use crate::mail::queued::{Queued, Reply};
-use crate::mail::shards::ShardMsg;
+use crate::mail::shards::until_answered;
 use crate::mail::viewer::Viewer;
 
 impl Runtime {
@@ -215,7 +215,7 @@ impl Runtime {
             true => ChangeError::NotOwner(shard),
             false => ChangeError::Elsewhere(shard),
         };
-        for _ in 0..limits::ENDED_ACTOR_TRIES {
+        let attempt = || async {
             // Also in a shard that is being closed: what runs there can be cancelled.
             if !self.holds(id.shard()) {
                 return Err(elsewhere(id.shard()));
@@ -237,20 +237,17 @@ impl Runtime {
                 by: by.clone(),
                 reply: Reply::Verdict(viewer.reporting_to(decision.clone())),
             };
-            self.send(id, ShardMsg::Deliver(id, queued));
+            self.shards.deliver(id, queued);
             match answer.await {
-                Ok(Err(ChangeError::Elsewhere(shard))) => return Err(elsewhere(shard)),
+                Ok(Err(ChangeError::Elsewhere(shard))) => Err(elsewhere(shard)),
                 // The router gives such an input to the next owner only if it has certainly had no effect.
-                Ok(Err(ChangeError::NotOwner(shard))) if !is_idempotent => {
-                    return Err(elsewhere(shard));
-                }
-                Ok(verdict) => return verdict,
-                Err(_) if may_be_written() && !is_idempotent => break,
-                // The run's actor ended before it got to it: ask again, the store knows more now.
-                Err(_) => tokio::time::sleep(limits::ENDED_ACTOR_PAUSE).await,
+                Ok(Err(ChangeError::NotOwner(shard))) if !is_idempotent => Err(elsewhere(shard)),
+                Ok(verdict) => verdict.map(Some),
+                Err(_) if may_be_written() && !is_idempotent => Err(ChangeError::Lost(id)),
+                Err(_) => Ok(None),
             }
-        }
-        Err(ChangeError::Lost(id))
+        };
+        until_answered(ChangeError::Lost(id), attempt).await
     }
 }
 

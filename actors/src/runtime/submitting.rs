@@ -6,11 +6,11 @@ use std::sync::Arc;
 use crane_core::plan::Finding;
 use crane_core::run::{Input, Submission};
 use crane_core::trace::trace_id;
-use crane_core::{Plan, Round, Run, RunId, limits};
+use crane_core::{Plan, Round, Run, RunId};
 use tokio::sync::oneshot;
 
 use super::Runtime;
-use crate::mail::shards::ShardMsg;
+use crate::mail::shards::{ShardMsg, until_answered};
 use crate::mail::submit::{ParsedPlan, Request, Submit, SubmitError, Submitted, read_to_submit};
 use crate::mail::viewer::Viewer;
 use crate::models::planning;
@@ -255,21 +255,18 @@ impl Runtime {
 
     /// A run that another request is creating right now, once it is durable.
     async fn described(&self, id: RunId) -> Result<Run, SubmitError> {
-        for _ in 0..limits::ENDED_ACTOR_TRIES {
+        let attempt = || async {
             if self.services.is_elsewhere(id.shard()) {
                 return Err(SubmitError::NotOwner(id.shard()));
             }
             let (viewer, answer) = Viewer::new(Run::clone);
             self.send(id, ShardMsg::Describe(id, viewer));
             if let Ok(Ok(run)) = answer.await {
-                return Ok(run);
+                return Ok(Some(run));
             }
-            if let Some(run) = self.load(id).await.map_err(read_to_submit)? {
-                return Ok(run);
-            }
-            tokio::time::sleep(limits::ENDED_ACTOR_PAUSE).await;
-        }
-        Err(SubmitError::Lost)
+            self.load(id).await.map_err(read_to_submit)
+        };
+        until_answered(SubmitError::Lost, attempt).await
     }
 
     /// A new id. Its shard may be another node's, where shards have owners.

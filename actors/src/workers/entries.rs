@@ -17,7 +17,6 @@ use super::late::{self, Report};
 use super::service::TaskService;
 use super::{catalog, hiding};
 use crate::mail::queued::{Queued, Reply};
-use crate::mail::shards::ShardMsg;
 use crate::support::error::ReadError;
 use crate::tools::tasks::messages::{Entries, SessionId};
 use crate::tools::tasks::token::TaskId;
@@ -152,9 +151,7 @@ impl TaskService {
         tracing::warn!(run_id = %id.run, %error, "the record of a workflow cannot be read");
         if error.is_damage() {
             let poison = Queued::silent(Input::Poison(crate::support::payloads::DAMAGED.into()));
-            self.0
-                .shards
-                .send(id.run.shard(), ShardMsg::Deliver(id.run, poison));
+            self.0.shards.deliver(id.run, poison);
         }
     }
 }

@@ -10,11 +10,9 @@ use crane_core::workflow::ServedVersion;
 use crane_core::{RunId, ShardId, limits};
 use crane_store::{Fence, Filter, Page};
 use futures_util::{StreamExt, stream};
-use tokio::sync::oneshot;
 
 use super::sweeper::Sweeper;
-use crate::mail::queued::{Queued, Reply};
-use crate::mail::shards::ShardMsg;
+use crate::mail::shards::until_answered;
 use crate::support::background::background;
 use crate::support::error::ChangeError;
 use crate::support::supervised::{fail_point, supervise};
@@ -95,26 +93,15 @@ impl Sweeper {
         }
     }
 
-    /// Returns whether the run has decided on them, or is gone.
+    /// Returns whether the run has decided on these versions, or is gone.
     pub(super) async fn offer_versions(&self, run: RunId, served: Arc<[ServedVersion]>) -> bool {
-        for _ in 0..limits::ENDED_ACTOR_TRIES {
-            let (sender, answer) = oneshot::channel();
-            let queued = Queued {
-                input: Input::VersionsServed(served.clone()),
-                by: None,
-                reply: Reply::Durable(sender),
-            };
-            self.shards
-                .send(run.shard(), ShardMsg::Deliver(run, queued));
-            match answer.await {
-                Ok(Ok(()) | Err(ChangeError::NotFound(_) | ChangeError::Rejected(_))) => {
-                    return true;
-                }
-                Ok(Err(_)) => break,
-                // The run's actor ended before it got to it.
-                Err(_) => tokio::time::sleep(limits::ENDED_ACTOR_PAUSE).await,
-            }
-        }
-        false
+        let offer = || async {
+            let verdict = self.shards.ask(run, Input::VersionsServed(served.clone()));
+            verdict.await.ok().transpose()
+        };
+        matches!(
+            until_answered(ChangeError::Lost(run), offer).await,
+            Ok(()) | Err(ChangeError::NotFound(_) | ChangeError::Rejected(_))
+        )
     }
 }

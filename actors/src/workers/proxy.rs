@@ -12,7 +12,6 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
 use crate::mail::queued::{Queued, Reply};
-use crate::mail::shards::ShardMsg;
 use crate::models::proxy::caller::{CallerHeaders, own_secrets};
 use crate::models::proxy::calls::{Asking, HeldRequest, ProxyWork};
 use crate::models::proxy::choice::{ANY, Wanted, choose};
@@ -138,7 +137,7 @@ impl TaskService {
         }
         if !warnings.is_empty() {
             let queued = Queued::silent(Input::Warn(id.step, warnings.into()));
-            (self.0.shards).send(id.run.shard(), ShardMsg::Deliver(id.run, queued));
+            self.0.shards.deliver(id.run, queued);
         }
     }
 
@@ -166,9 +165,7 @@ impl TaskService {
                 sender,
             })),
         };
-        self.0
-            .shards
-            .send(id.run.shard(), ShardMsg::Deliver(id.run, queued));
+        self.0.shards.deliver(id.run, queued);
         if follows {
             arrival.note_placed();
         }

@@ -4,11 +4,9 @@ use std::sync::Arc;
 
 use crane_core::limits;
 use crane_core::run::{Input, Outcome};
-use futures_util::future::join_all;
-use tokio::sync::oneshot;
+use futures_util::future::{FutureExt as _, join_all, ready};
 
-use crate::mail::queued::{Queued, Reply};
-use crate::mail::shards::{ShardMsg, Shards};
+use crate::mail::shards::{Shards, until_answered};
 use crate::support::background::background;
 use crate::support::error::ChangeError;
 use crate::support::memory::{COPIES, Hold, is_large};
@@ -142,37 +140,25 @@ impl Sweeper {
         id: TaskId,
         mut make: impl FnMut(&mut TaskQueues) -> Option<Input>,
     ) -> Result<(), ChangeError> {
-        for _ in 0..limits::ENDED_ACTOR_TRIES {
-            let (sender, answer) = oneshot::channel();
-            {
-                // Under the lock, so that the run gets the states of a task in their order.
-                let mut queues = self.services.tasks.lock();
-                let input = make(&mut queues).ok_or(ChangeError::NotFound(id.run))?;
-                if queues.task(id).is_some_and(|task| task.trial.is_some()) {
-                    super::trial::decide(&mut queues, id, input);
-                    return Ok(());
-                }
-                let queued = Queued {
-                    input,
-                    by: None,
-                    reply: Reply::Durable(sender),
-                };
-                self.shards
-                    .send(id.run.shard(), ShardMsg::Deliver(id.run, queued));
+        let attempt = || {
+            // Under the lock, so that the run gets the states of a task in their order.
+            let mut queues = self.services.tasks.lock();
+            let Some(input) = make(&mut queues) else {
+                return ready(Err(ChangeError::NotFound(id.run))).left_future();
+            };
+            if queues.task(id).is_some_and(|task| task.trial.is_some()) {
+                super::trial::decide(&mut queues, id, input);
+                return ready(Ok(Some(()))).left_future();
             }
-            match answer.await {
-                Ok(verdict) => {
-                    if let Err(ChangeError::Rejected(_)) = verdict {
-                        // The attempt is over, and the actor that ended it may have died before it followed that.
-                        self.services.tasks.lock().remove(id);
-                    }
-                    return verdict;
-                }
-                // The run's actor ended before it got to it.
-                Err(_) => tokio::time::sleep(limits::ENDED_ACTOR_PAUSE).await,
-            }
+            let verdict = self.shards.ask(id.run, input);
+            async { verdict.await.ok().transpose() }.right_future()
+        };
+        let verdict = until_answered(ChangeError::Lost(id.run), attempt).await;
+        if let Err(ChangeError::Rejected(_)) = verdict {
+            // The attempt is over, and the actor that ended it may have died before it followed that.
+            self.services.tasks.lock().remove(id);
         }
-        Err(ChangeError::Lost(id.run))
+        verdict
     }
 
     /// Records that a task waits, or who holds it. Returns whether that is durable and still so.

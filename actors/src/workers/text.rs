@@ -9,7 +9,6 @@ use tokio::sync::oneshot;
 use super::results::Journals;
 use super::service::TaskService;
 use crate::mail::queued::{Queued, Reply};
-use crate::mail::shards::ShardMsg;
 use crate::tools::tasks::messages::{SessionId, TaskText, TaskTexts};
 use crate::tools::tasks::queues::text::{Streamed, TextPlace};
 use crate::tools::tasks::token::TaskId;
@@ -65,8 +64,7 @@ impl TaskService {
             by: None,
             reply: Reply::Place(id, call, sender),
         };
-        let shards = &self.0.shards;
-        shards.send(id.run.shard(), ShardMsg::Deliver(id.run, queued));
+        self.0.shards.deliver(id.run, queued);
         place
     }
 }

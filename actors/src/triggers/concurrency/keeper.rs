@@ -9,15 +9,13 @@ use crane_core::run::Input;
 use crane_core::tenant::Tenant;
 use crane_store::Error;
 use crane_store::rows::Conflicts;
-use tokio::sync::oneshot;
 
 use super::backoff::Backoff;
 use super::line::{self, Line, RoundState, state_of};
 use super::local::{LocalQueue, Need, RunRound};
 use super::scope::{LineName, Scope};
-use crate::mail::queued::{Queued, Reply};
 use crate::mail::runs::Hint;
-use crate::mail::shards::{ShardMsg, Shards};
+use crate::mail::shards::Shards;
 use crate::support::background::background;
 use crate::support::supervised::{Supervisor, fail_point};
 use crate::triggers::services::Services;
@@ -260,13 +258,7 @@ impl LineKeeper {
 
     /// Tells a run that it has its place; returns whether that is durable.
     async fn start(&self, (run, round): RunRound, claim: &Claim) -> bool {
-        let (reply, verdict) = oneshot::channel();
-        let queued = Queued {
-            reply: Reply::Durable(reply),
-            ..Queued::silent(Input::Admit(claim.line(), round))
-        };
-        self.shards
-            .send(run.shard(), ShardMsg::Deliver(run, queued));
+        let verdict = self.shards.ask(run, Input::Admit(claim.line(), round));
         matches!(verdict.await, Ok(Ok(())))
     }
 

@@ -17,7 +17,7 @@ use super::lookup::Found;
 use super::rows::{Place, Turn};
 use super::settle::Ended;
 use crate::mail::queued::{Queued, Reply};
-use crate::mail::shards::{ShardMsg, Shards};
+use crate::mail::shards::Shards;
 use crate::mail::viewer::Viewer;
 use crate::support::background::background;
 use crate::support::error::{ChangeError, ReadError};
@@ -344,8 +344,7 @@ impl Keeper {
             ..Queued::silent(input)
         });
         for queued in inputs.into_iter().map(Queued::silent).chain(last) {
-            self.shards
-                .send(run.shard(), ShardMsg::Deliver(run, queued));
+            self.shards.deliver(run, queued);
         }
         (run, answer)
     }
