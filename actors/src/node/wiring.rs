@@ -48,6 +48,7 @@ pub(crate) fn services(mut options: Options) -> Result<Services, StartError> {
         hooks: Hooks::new(),
         notifier: Notifier::new(store.clone(), &options.limits),
         queues: Default::default(),
+        threads: Default::default(),
         schedules_changed: Default::default(),
         runs: Default::default(),
     };

@@ -19,8 +19,8 @@ use crate::support::background::background;
 use crate::support::error::ChangeError;
 use crate::support::lease::is_loss;
 use crate::support::memory::is_large;
-use crate::triggers::concurrency::keeper;
 use crate::triggers::notify::Outbox;
+use crate::triggers::{concurrency, threads};
 
 /// The failure of a run actor whose events the store does not take.
 #[derive(Debug, thiserror::Error)]
@@ -373,7 +373,7 @@ impl RunState {
             return;
         }
         if self.run.is_queued() {
-            keeper::report(&self.services, &self.shards, &self.run);
+            self.report_to_keepers();
         }
         if self.put_off {
             return;
@@ -431,7 +431,7 @@ impl RunState {
             return;
         }
         self.ending = Ending::RunEnded;
-        keeper::report(&self.services, &self.shards, &self.run);
+        self.report_to_keepers();
         self.describe();
         if let Some(watcher) = self.readers.watcher.take() {
             // Nothing reads the run after this. The caller that waited may have gone.
@@ -440,6 +440,12 @@ impl RunState {
         }
         self.queue = VecDeque::new();
         self.stop();
+    }
+
+    /// Tells the run's thread and concurrency keys that it is queued or has ended.
+    fn report_to_keepers(&self) {
+        threads::keeper::report(&self.services, &self.shards, &self.run);
+        concurrency::keeper::report(&self.services, &self.shards, &self.run);
     }
 
     fn stop(&mut self) {

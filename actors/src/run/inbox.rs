@@ -75,7 +75,7 @@ impl Look {
     }
 
     fn arrival(&self) -> Option<Arc<Notify>> {
-        let arrival = || self.services.queues.arrival(self.gathering.thread.line());
+        let arrival = || self.services.threads.arrival(self.gathering.thread.line());
         self.gathering.awaits_arrivals().then(arrival)
     }
 

@@ -9,6 +9,7 @@ use tokio::sync::Notify;
 use super::concurrency::local::LocalQueues;
 use super::hooks::Hooks;
 use super::notify::state::Notifier;
+use super::threads::local::LocalThreads;
 use crate::mail::runs::{Hint, Runs};
 use crate::models;
 use crate::support::background::background;
@@ -22,6 +23,8 @@ pub(crate) struct Services {
     pub(crate) notifier: Notifier,
     /// Runs that wait for concurrency keys.
     pub(crate) queues: LocalQueues,
+    /// Runs that wait for their turns in threads.
+    pub(crate) threads: LocalThreads,
     /// Notified when schedules or the owned shards have changed.
     pub(crate) schedules_changed: Notify,
     /// Runs of all shards and nodes, once they are connected.

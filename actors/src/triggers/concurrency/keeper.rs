@@ -23,9 +23,6 @@ use crate::triggers::services::Services;
 /// Reports a run that is queued or has ended; that must be durable.
 pub(crate) fn report(services: &Arc<Services>, shards: &Arc<Shards>, run: &Run) {
     let queued = run.queued_for();
-    if let Some(thread) = run.thread().filter(|_| queued.is_none()) {
-        crate::triggers::threads::keeper::report(services, shards, (run, thread.line()));
-    }
     let labels = run.accepted.as_deref().map(|accepted| &accepted.labels);
     for claim in run
         .claims(run.round)

@@ -8,7 +8,6 @@ use crane_core::{Round, RunId};
 use tokio::sync::{Notify, OwnedMutexGuard};
 
 use super::scope::LineName;
-use crate::triggers::threads::local::LocalThreads;
 
 /// A run in one of its rounds: what holds a place, or waits for one.
 pub(crate) type RunRound = (RunId, Round);
@@ -37,7 +36,6 @@ pub(super) struct LocalQueue {
 pub(crate) struct LocalQueues {
     queues: Mutex<HashMap<RunId, LocalQueue>>,
     turns: Mutex<HashMap<RunId, Weak<tokio::sync::Mutex<()>>>>,
-    pub(in crate::triggers) threads: LocalThreads,
 }
 
 impl LocalQueues {
@@ -50,11 +48,6 @@ impl LocalQueues {
         if let Some(queue) = self.lock().get(&line) {
             queue.changed.notify_one();
         }
-    }
-
-    /// Notifies its waiters when a message may have come to the thread with this line, for as long as it is held.
-    pub(crate) fn arrival(&self, line: RunId) -> Arc<Notify> {
-        self.threads.arrival(line)
     }
 
     /// Waits for the turn to change a line, so that the writes of one node do not make each other fail.

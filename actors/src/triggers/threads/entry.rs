@@ -97,7 +97,7 @@ impl<'a> Entry<'a> {
     /// Gets the place.
     pub(crate) async fn enter(&mut self) -> Result<Entered, ReadError> {
         for _ in 0..2 {
-            self.coming = Some(self.services.queues.threads.expect(self.line, self.run.0));
+            self.coming = Some(self.services.threads.expect(self.line, self.run.0));
             let other = match change(|| self.try_to_enter()).await? {
                 Ok(entered) => return Ok(entered),
                 Err(other) => other,
@@ -278,7 +278,7 @@ impl<'a> Entry<'a> {
         let Some(place) = line.place_of(self.run.0).await?.filter(is_own) else {
             return Ok(());
         };
-        let is_wanted = services.queues.threads.is_coming(self.line, place.run);
+        let is_wanted = services.threads.is_coming(self.line, place.run);
         // Another request for this run may have failed, and have left its append in the store's queue.
         services.store.probe().await?;
         match state_of(services, self.run).await? {

@@ -26,12 +26,12 @@ use crate::triggers::concurrency::backoff::Backoff;
 use crate::triggers::concurrency::line::{RoundState, state_of};
 use crate::triggers::services::Services;
 
-/// Reports a run of a thread that is queued or has ended; that must be durable.
-pub(in crate::triggers) fn report(
-    services: &Arc<Services>,
-    shards: &Arc<Shards>,
-    (run, line): (&Run, RunId),
-) {
+/// Reports a run that is queued or has ended to its thread, if it has one; that must be durable.
+pub(crate) fn report(services: &Arc<Services>, shards: &Arc<Shards>, run: &Run) {
+    let Some(thread) = run.thread().filter(|_| run.queued_for().is_none()) else {
+        return;
+    };
+    let line = thread.line();
     let ended = run.status().is_ended().then(|| Ended::of(run));
     let has_arrived = with_keeper(services, shards, line, |local| {
         if let Some(ended) = ended {
@@ -41,14 +41,14 @@ pub(in crate::triggers) fn report(
         local.note(run)
     });
     if has_arrived {
-        services.queues.threads.announce(line);
+        services.threads.announce(line);
     }
 }
 
 /// Acts on a hint for a line, also if no run waits here: its sender may wait for a run that will never come.
 pub(crate) fn take_hint(services: &Arc<Services>, shards: &Arc<Shards>, line: RunId) {
     with_keeper(services, shards, line, |local| local.is_asked = true);
-    services.queues.threads.wake(line);
+    services.threads.wake(line);
 }
 
 fn with_keeper<T>(
@@ -68,7 +68,7 @@ fn with_keeper<T>(
         background(keeper.run());
         LocalLine::default()
     };
-    let mut lines = services.queues.threads.lock();
+    let mut lines = services.threads.lock();
     with(lines.entry(line).or_insert_with(start))
 }
 
@@ -128,7 +128,7 @@ impl Keeper {
     }
 
     fn local<T>(&self, with: impl FnOnce(&mut LocalLine) -> T) -> T {
-        let mut lines = self.services.queues.threads.lock();
+        let mut lines = self.services.threads.lock();
         with(lines.entry(self.line).or_default())
     }
 
@@ -141,7 +141,7 @@ impl Keeper {
 
     /// Forgets runs that have moved, and the line if nothing is left to do.
     fn is_done(&self) -> bool {
-        let mut lines = self.services.queues.threads.lock();
+        let mut lines = self.services.threads.lock();
         let local = lines.entry(self.line).or_default();
         let is_here = |run: &RunId| !self.services.is_elsewhere(run.shard());
         local.waiters.retain(|run, _| is_here(run));
@@ -335,7 +335,7 @@ impl Keeper {
     fn send(&self, run: RunId, mut inputs: Vec<Input>) -> (RunId, Answer) {
         let (services, line) = (self.services.clone(), self.line);
         let (viewer, answer) = Viewer::new(move |run: &Run| {
-            if let Some(local) = services.queues.threads.lock().get_mut(&line) {
+            if let Some(local) = services.threads.lock().get_mut(&line) {
                 local.note(run);
             }
         });

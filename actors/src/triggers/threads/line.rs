@@ -214,7 +214,7 @@ impl<'a> Line<'a> {
         for run in self.told.drain(..) {
             match self.services.is_elsewhere(run.shard()) {
                 true => self.services.hint(run.shard(), Hint::Thread(self.id)),
-                false => self.services.queues.threads.wake(self.id),
+                false => self.services.threads.wake(self.id),
             }
         }
         Ok(())

@@ -91,7 +91,8 @@ impl LocalThreads {
         lock(&self.coming).contains_key(&(line, run))
     }
 
-    pub(in crate::triggers) fn arrival(&self, line: RunId) -> Arc<Notify> {
+    /// A signal that a message may have come to the thread with this line. It works for as long as it is held.
+    pub(crate) fn arrival(&self, line: RunId) -> Arc<Notify> {
         let mut arrivals = lock(&self.arrivals);
         if arrivals.len() == arrivals.capacity() {
             arrivals.retain(|_, arrival| arrival.strong_count() > 0);

@@ -249,7 +249,7 @@ impl<'a> Line<'a> {
         let epoch = epoch.map_or(0, |term| term.epoch().0);
         if epoch == place.epoch {
             let is_recent = services.clock.now().since(place.since) < limits::LINE_ENTRY_WAIT;
-            if is_recent || services.queues.threads.is_coming(self.id, place.run) {
+            if is_recent || services.threads.is_coming(self.id, place.run) {
                 return Ok(false);
             }
             // An actor that has failed may have left an append in the store's queue.
