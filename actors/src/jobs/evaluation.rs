@@ -25,7 +25,7 @@ use crane_core::run::view::Lineage;
 use crane_core::run::{StartStep, Submission};
 use crane_core::tool::ToolError;
 use crane_core::{Event, Json, RunId, RunStatus, Timestamp, limits};
-use crane_store::{Filter, Page, codec};
+use crane_store::{Filter, codec, pages};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -215,16 +215,11 @@ async fn cancel_runs(services: &Services, runs: &dyn Runs, id: RunId) -> Result<
         lineage: Lineage::Any,
         ..Filter::default()
     };
-    let (mut page, mut count) = (Page::new(0, limits::BULK_PAGE), 0);
-    loop {
-        let listed = services.store.list(filter.clone(), page).await;
-        let listed = listed.map_err(again)?.runs;
-        let Some((last, summary)) = listed.last() else {
-            return Ok(count);
-        };
-        page.before = Some((summary.created_at, *last));
-        count += listed.len();
-        let cancelled = stream::iter(listed).map(|(run, _)| async move {
+    let list = |page| services.store.list(filter.clone(), page);
+    let (mut pages, mut count) = (pages(None, limits::BULK_PAGE, list), 0);
+    while let Some(listed) = pages.try_next().await.map_err(again)? {
+        count += listed.runs.len();
+        let cancelled = stream::iter(listed.runs).map(|(run, _)| async move {
             match runs.cancel(run).await {
                 Err(error) if !error.is_gone => Err(again(error)),
                 Err(_) | Ok(()) => Ok(()),
@@ -233,4 +228,5 @@ async fn cancel_runs(services: &Services, runs: &dyn Runs, id: RunId) -> Result<
         let cancelled = cancelled.buffered(limits::BULK_PARALLEL);
         cancelled.try_collect::<()>().await?;
     }
+    Ok(count)
 }

@@ -8,7 +8,8 @@ use base64::engine::general_purpose::STANDARD;
 use crane_core::payload::{Fragment, Payload, PayloadHash, fragments};
 use crane_core::run::view::Lineage;
 use crane_core::{Event, Json, Record, Run, RunId, limits};
-use crane_store::{Append, Encoded, Filter, Page, Write, codec};
+use crane_store::{Append, Encoded, Filter, Write, codec, pages};
+use futures_util::TryStreamExt as _;
 use serde::{Deserialize, Serialize};
 
 use super::{ReadError, Runtime};
@@ -149,15 +150,12 @@ impl Runtime {
             lineage: Lineage::ChildrenOf(parent),
             ..Filter::default()
         };
-        let (mut page, mut children) = (Page::new(0, limits::BULK_PAGE), Vec::new());
-        loop {
-            let listed = self.services.store.list(filter.clone(), page).await?.runs;
-            children.extend(listed.iter().map(|(id, _)| *id));
-            match listed.last().filter(|_| listed.len() == page.limit) {
-                Some((id, summary)) => page.before = Some((summary.created_at, *id)),
-                None => return Ok(children),
-            }
+        let list = |page| self.services.store.list(filter.clone(), page);
+        let (mut pages, mut children) = (pages(None, limits::BULK_PAGE, list), Vec::new());
+        while let Some(listed) = pages.try_next().await? {
+            children.extend(listed.runs.iter().map(|(id, _)| *id));
         }
+        Ok(children)
     }
 
     /// Stores the runs of a journal that this node, which must be alone, does not have. Returns the first one.

@@ -11,7 +11,7 @@ use crane_core::event::WaitKind;
 use crane_core::run::view::ValueBudget;
 use crane_core::run::{ChildOrder, Signal, SignalTo};
 use crane_core::{Address, RunCommand, RunId, RunStatus, Seq, StepStatus, Timestamp};
-use crane_store::Summary;
+use crane_store::{Paged, Position, Summary};
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, Shared};
 use serde::{Deserialize, Serialize};
@@ -297,6 +297,13 @@ pub struct RunPage {
     pub total: usize,
     /// The runs of the page, newest first.
     pub runs: Vec<ListedRun>,
+}
+
+impl Paged for RunPage {
+    fn position(&self, index: usize) -> Option<Position> {
+        let run = self.runs.get(index)?;
+        Some((run.outline.created_at, run.id))
+    }
 }
 
 /// A run of a page.

@@ -24,6 +24,7 @@ mod labeled;
 mod labels;
 mod list;
 mod order;
+pub(crate) mod pages;
 mod slots;
 mod usages;
 mod waits;

@@ -69,6 +69,7 @@ use futures_core::stream::BoxStream;
 use serde::ser::SerializeStruct as _;
 use serde::{Deserialize, Serialize, Serializer};
 
+pub use catalog::pages::{Paged, pages};
 pub use erasure::attachments::{attach, attachment};
 pub use erasure::{LabelQuery, LabeledRun};
 pub use error::Error;

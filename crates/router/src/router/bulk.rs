@@ -11,7 +11,7 @@ use crane_core::bulk::BulkAction;
 use crane_core::plan::Finding;
 use crane_core::run::view::{Lineage, Search, ValueBudget};
 use crane_core::{Json, RunId, RunStatus, Seq, limits};
-use crane_store::{Filter, Page};
+use crane_store::{Filter, pages};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -79,24 +79,20 @@ impl Router {
             ));
         }
         let filter = narrowed(order.filter.clone(), &order.search);
-        let (mut page, mut selected) = (Page::new(0, limits::BULK_PAGE), Vec::new());
-        loop {
-            let listed = self.list_as_shown(filter.clone(), page).await?;
+        let limit = limits::BULK_RUNS;
+        let check = |total: usize| match total > limit {
+            true => Err(refuse(format!(
+                "covers {total} runs, and the limit is {limit}; narrow it with since and until"
+            ))),
+            false => Ok(()),
+        };
+        let list = |page| self.list_as_shown(filter.clone(), page);
+        let (mut pages, mut selected) = (pages(None, limits::BULK_PAGE, list), Vec::new());
+        while let Some(listed) = pages.try_next().await? {
             // Most runs in doubt may be those of an older version, and do not match.
-            let total = match filter.in_doubt {
-                true => selected.len(),
-                false => listed.total,
-            };
-            if total > limits::BULK_RUNS {
-                let limit = limits::BULK_RUNS;
-                return Err(refuse(format!(
-                    "covers {total} runs, and the limit is {limit}; narrow it with since and until"
-                )));
+            if !filter.in_doubt {
+                check(listed.total)?;
             }
-            let Some(last) = listed.runs.last() else {
-                return Ok(selected);
-            };
-            page.before = Some((last.outline.created_at, last.id));
             let runs = self.candidates(&filter, listed.runs).await?;
             let found = stream::iter(runs).map(|run| async move {
                 let matches = is_plain || self.surely_matches(run.id, &order.search).await?;
@@ -105,7 +101,9 @@ impl Router {
             });
             let found: Vec<_> = found.buffered(limits::PARALLEL_READS).try_collect().await?;
             selected.extend(found.into_iter().flatten());
+            check(selected.len())?;
         }
+        Ok(selected)
     }
 
     /// Counts the runs that `order` has selected by the kind of their wait. Its work is bounded like that of a search,

@@ -7,7 +7,7 @@ use crane_core::evaluation::Order;
 use crane_core::plan::Finding;
 use crane_core::run::view::{Lineage, Search};
 use crane_core::{RunId, RunStatus, limits};
-use crane_store::{Filter, Page};
+use crane_store::{Filter, Page, pages};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 
 use super::observe::narrowed;
@@ -139,23 +139,26 @@ impl Router {
             return Err(invalid("last", format!("must be from 1 to {most}")));
         }
         let (wanted, filter) = (last.unwrap_or(most + 1), narrowed(filter, search));
-        let (mut page, mut cases) = (Page::new(0, 0), Vec::new());
-        while cases.len() < wanted {
-            page.limit = (wanted - cases.len()).clamp(limits::PAGE_RUNS, limits::BULK_PAGE);
-            let listed = self.list(filter.clone(), page).await?.runs;
-            let Some(oldest) = listed.last() else { break };
-            page.before = Some((oldest.outline.created_at, oldest.id));
-            let runs = self.candidates(&filter, listed).await?;
+        let limit = wanted.clamp(limits::PAGE_RUNS, limits::BULK_PAGE);
+        let mut pages = pages(None, limit, |page| self.list(filter.clone(), page));
+        let mut cases = Vec::new();
+        while cases.len() < wanted
+            && let Some(listed) = pages.try_next().await?
+        {
+            let runs = self.candidates(&filter, listed.runs).await?;
             let found = stream::iter(runs).map(|run| async move {
                 let matches =
                     *search == Search::default() || self.surely_matches(run.id, search).await?;
                 let is_case = matches && self.runtime.is_case(run.id).await? == Some(true);
                 Ok::<_, RouteError>(is_case.then_some(run.id))
             });
-            let found: Vec<_> = found.buffered(limits::PARALLEL_READS).try_collect().await?;
-            cases.extend(found.into_iter().flatten());
+            let mut found = found.buffered(limits::PARALLEL_READS);
+            while cases.len() < wanted
+                && let Some(case) = found.try_next().await?
+            {
+                cases.extend(case);
+            }
         }
-        cases.truncate(wanted);
         if let Some(name) = filter
             .plan
             .as_ref()

@@ -12,8 +12,8 @@ use crane_core::event::WaitKind;
 use crane_core::run::RunKind;
 use crane_core::run::view::{Search, ValueBudget};
 use crane_core::{Run, RunId, RunStatus, limits, replay};
-use crane_store::{Filter, Page};
-use futures_util::{StreamExt as _, stream};
+use crane_store::{Filter, Page, pages};
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use serde_json::Value;
 use tokio::time::Instant;
 
@@ -194,15 +194,10 @@ impl Router {
         page: Page,
     ) -> Result<(RunPage, Option<RunId>), RouteError> {
         let until = Instant::now() + limits::SEARCH_TIME;
-        let mut batch = Page {
-            before: page.before,
-            ..Page::new(0, limits::SEARCH_BATCH)
-        };
+        let list = |batch| self.list_as_shown(filter.clone(), batch);
+        let mut batches = pages(page.before, limits::SEARCH_BATCH, list);
         let (mut found, mut read) = (RunPage::default(), 0);
-        loop {
-            let listed = self.list_as_shown(filter.clone(), batch).await?;
-            let is_last = listed.runs.len() < batch.limit;
-            batch.before = (listed.runs.last()).map(|run| (run.outline.created_at, run.id));
+        while let Some(listed) = batches.try_next().await? {
             let runs = stream::iter(self.candidates(filter, listed.runs).await?)
                 .map(|run| async move { (self.matching(run.id, search).await, run) });
             let mut runs = pin!(runs.buffered(limits::PARALLEL_READS));
@@ -228,10 +223,8 @@ impl Router {
                     return Ok((found, next));
                 }
             }
-            if is_last {
-                return Ok((found, None));
-            }
         }
+        Ok((found, None))
     }
 }
 

@@ -11,7 +11,8 @@ use std::fmt;
 
 use crane_core::event::WaitKind;
 use crane_core::{Address, RunId, Timestamp};
-use crane_store::{Filter, Page, Position};
+use crane_store::{Filter, Position, pages};
+use futures_util::TryStreamExt as _;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
@@ -151,25 +152,22 @@ impl Router {
             most: query.limit.saturating_add(1),
             waits: Vec::new(),
         };
-        let mut page = Page::new(0, 0);
+        let before = query.before.as_ref().map(|wait| wait.run);
         if let Some(WaitPosition { run, step }) = query.before {
-            page.before = Some(run);
             self.add_waits(run, Some(step), &mut filling).await?;
         }
-        while filling.left() > 0 {
-            page.limit = filling.left();
-            let listed = self.list(filter.clone(), page).await?;
-            let is_last = listed.runs.len() < page.limit;
+        let mut pages = pages(before, filling.left(), |page| {
+            self.list(filter.clone(), page)
+        });
+        while filling.left() > 0
+            && let Some(listed) = pages.try_next().await?
+        {
             for ListedRun { id, outline } in listed.runs {
                 let run = (outline.created_at, id);
-                page.before = Some(run);
                 self.add_waits(run, None, &mut filling).await?;
                 if filling.left() == 0 {
                     break;
                 }
-            }
-            if is_last {
-                break;
             }
         }
         filling.page()
