@@ -5,10 +5,12 @@
 use std::sync::Arc;
 
 use crane_core::breaker::Mode;
+use crane_core::ids::SHARD_COUNT;
 use crane_core::run::ModelUse;
 use crane_core::tool::ErrorKind;
-use crane_core::{Address, Run, RunId, RunStatus, StepIndex, Timestamp, limits};
-use crane_store::{Filter, Page};
+use crane_core::{Address, Run, RunId, RunStatus, ShardId, StepIndex, Timestamp, limits};
+use crane_store::Filter;
+use futures_util::TryStreamExt as _;
 
 use super::{ReadError, Restore, Runtime};
 use crate::support::background::background;
@@ -73,24 +75,24 @@ impl Runtime {
     async fn runs_due_by(&self, latest: Timestamp) -> Result<Vec<RunId>, ReadError> {
         let filter = Filter {
             statuses: vec![RunStatus::Running, RunStatus::Waiting],
-            skips_total: true,
             ..Filter::default()
         };
-        let (mut page, mut found) = (Page::new(0, limits::BULK_PAGE), Vec::new());
-        loop {
-            let runs = self.list(filter.clone(), page).await?.runs;
-            let Some((id, last)) = runs.last().filter(|_| !self.is_stopping()) else {
-                return Ok(found);
-            };
-            page.before = Some((last.created_at, *id));
+        let shards = (0..SHARD_COUNT).map(ShardId);
+        let own = shards.filter(|shard| self.holds(*shard)).collect();
+        let (store, mut found) = (&self.services.store, Vec::new());
+        let mut pages = store.list_of_shards(own, filter, limits::BULK_PAGE);
+        while !self.is_stopping()
+            && let Some(runs) = pages.try_next().await?
+        {
             for (id, summary) in &runs {
                 let is_due = summary.wake_at.is_some_and(|at| at <= latest);
-                if (is_due || summary.status == RunStatus::Running) && self.holds(id.shard()) {
+                if is_due || summary.status == RunStatus::Running {
                     found.push(*id);
                 }
             }
             tokio::task::consume_budget().await;
         }
+        Ok(found)
     }
 
     /// The steps of a run that sleep through a pause of these entries, unless they were tried after `reset_at`.

@@ -1,6 +1,6 @@
 //! Offers the code versions of the workers to the held runs of this node, which are not in memory.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 
 use crane_core::event::WaitKind;
@@ -8,7 +8,7 @@ use crane_core::run::Input;
 use crane_core::run::view::Lineage;
 use crane_core::workflow::ServedVersion;
 use crane_core::{RunId, ShardId, limits};
-use crane_store::{Fence, Filter, Page};
+use crane_store::{Fence, Filter};
 use futures_util::{StreamExt, stream};
 
 use super::sweeper::Sweeper;
@@ -53,7 +53,7 @@ impl Sweeper {
         };
         fail_point("held runs");
         let shards = owned.difference(done).map(|fence| fence.shard).collect();
-        if served.is_empty() || self.offer_to_held(&shards, &served).await {
+        if served.is_empty() || self.offer_to_held(shards, &served).await {
             *done = owned;
         }
     }
@@ -61,36 +61,27 @@ impl Sweeper {
     /// Returns whether all held runs of these shards have got the offer.
     async fn offer_to_held(
         &self,
-        shards: &HashSet<ShardId>,
+        shards: BTreeSet<ShardId>,
         served: &Arc<[ServedVersion]>,
     ) -> bool {
         let filter = Filter {
             waits: vec![WaitKind::Diverged],
             lineage: Lineage::Any,
-            skips_total: true,
             ..Filter::default()
         };
-        let (mut page, mut is_done) = (Page::new(0, limits::BULK_PAGE), true);
-        loop {
-            let Ok(listed) = self.services.store.list(filter.clone(), page).await else {
-                return false;
-            };
-            let runs = listed.runs.iter().map(|(run, _)| *run);
-            let own = Vec::from_iter(runs.filter(|run| shards.contains(&run.shard())));
-            let offers = stream::iter(own).map(|run| self.offer_versions(run, served.clone()));
+        let store = &self.services.store;
+        let mut pages = store.list_of_shards(shards, filter, limits::BULK_PAGE);
+        let mut is_done = true;
+        while let Some(page) = pages.next().await {
+            let Ok(held) = page else { return false };
+            let runs = Vec::from_iter(held.into_iter().map(|(run, _)| run));
+            let offers = stream::iter(runs).map(|run| self.offer_versions(run, served.clone()));
             let mut offers = offers.buffer_unordered(limits::BULK_PARALLEL);
             while let Some(is_taken) = offers.next().await {
                 is_done &= is_taken;
             }
-            match listed
-                .runs
-                .last()
-                .filter(|_| listed.runs.len() == page.limit)
-            {
-                Some((run, summary)) => page.before = Some((summary.created_at, *run)),
-                None => return is_done,
-            }
         }
+        is_done
     }
 
     /// Returns whether the run has decided on these versions, or is gone.

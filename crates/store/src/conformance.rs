@@ -96,6 +96,7 @@ macro_rules! conformance_suite {
             several_labels_must_all_match,
             children_are_listed_by_their_parent,
             runs_are_found_by_what_they_wait_for,
+            the_runs_of_some_shards_are_listed_in_pages,
             a_doubt_ends_only_for_the_events_that_were_read,
             a_write_of_rows_with_a_receipt_counts_once,
             rows_come_by_key_and_can_be_deleted,

@@ -50,7 +50,7 @@ pub mod tables;
 mod waiter;
 mod waits;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::Range;
 use std::path::PathBuf;
@@ -66,6 +66,7 @@ use crane_core::usage::RunUsage;
 use crane_core::{Epoch, Json, Record, Round, Run, RunId, RunStatus, Seq, ShardId, Timestamp};
 use futures_core::future::BoxFuture;
 use futures_core::stream::BoxStream;
+use futures_util::TryStreamExt as _;
 use serde::ser::SerializeStruct as _;
 use serde::{Deserialize, Serialize, Serializer};
 
@@ -383,6 +384,25 @@ pub trait RunStore: fmt::Debug + Send + Sync + 'static {
 
     /// Runs by filter and page, without reading any run's events.
     fn list(&self, filter: Filter, page: Page) -> BoxFuture<'_, Result<Listing, Error>>;
+
+    /// The runs of these shards that match, newest first, in pages of at most `limit` runs. Any page may be empty.
+    /// By default this lists the runs of all shards and drops the others, which suits a store with a local catalog.
+    fn list_of_shards(
+        &self,
+        shards: BTreeSet<ShardId>,
+        filter: Filter,
+        limit: usize,
+    ) -> BoxStream<'_, Result<Vec<(RunId, Summary)>, Error>> {
+        let filter = Filter {
+            skips_total: true,
+            ..filter
+        };
+        let all = pages(None, limit, move |page| self.list(filter.clone(), page));
+        Box::pin(all.map_ok(move |Listing { mut runs, .. }| {
+            runs.retain(|(run, _)| shards.contains(&run.shard()));
+            runs
+        }))
+    }
 
     /// The sums over a selection of runs, without reading any run's events. Runs that change meanwhile count as they
     /// are before or after.

@@ -1,9 +1,12 @@
 //! Properties of lists and counts, against a model that sorts and filters everything each time.
 
+use std::collections::BTreeSet;
+
 use crane_core::event::{Labels, WaitKind};
 use crane_core::run::OpenWaits;
 use crane_core::run::view::Lineage;
 use crane_core::{RunId, RunStatus, Timestamp};
+use futures_util::TryStreamExt as _;
 
 use super::sample::{Random, SampleRun};
 use super::{Open, Session};
@@ -105,6 +108,38 @@ pub async fn several_labels_must_all_match(open: &Open) {
     assert_eq!(find(&[("team", "b")]).await, [one.run]);
     assert_eq!(find(&[("env", "prod"), ("team", "c")]).await, []);
     assert_eq!(find(&[("prod", "env")]).await, []);
+}
+
+/// Each matching run of the given shards is listed once, whatever the size of the pages.
+pub async fn the_runs_of_some_shards_are_listed_in_pages(open: &Open) {
+    let session = Session::start(open).await;
+    let mut shards = BTreeSet::new();
+    for number in 0..24 {
+        let mut sample = SampleRun::plain(number);
+        let kind = if number < 18 {
+            WaitKind::Ask
+        } else {
+            WaitKind::Signal
+        };
+        session.tell(sample.start().ask(kind)).await;
+        shards.extend((number % 3 == 0).then(|| sample.run.shard()));
+    }
+    let filter = Filter {
+        waits: vec![WaitKind::Ask],
+        ..Filter::default()
+    };
+    let all = session.store.list(filter.clone(), Page::new(0, 24)).await;
+    let mut expected = all.expect("runs are listed").runs;
+    expected.retain(|(run, _)| shards.contains(&run.shard()));
+    assert!((6..18).contains(&expected.len()));
+    for limit in [1, 4, 6, 100] {
+        let pages = session
+            .store
+            .list_of_shards(shards.clone(), filter.clone(), limit);
+        let pages: Vec<_> = pages.try_collect().await.expect("runs are listed");
+        assert!(pages.iter().all(|page| page.len() <= limit));
+        assert_eq!(pages.concat(), expected, "pages of {limit}");
+    }
 }
 
 /// Runs are found by what they wait for, and all their open waits are counted.

@@ -1,8 +1,9 @@
 //! Lists of runs. The statement has a condition for each criterion of the filter, so that the planner sees no others.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use crane_core::Timestamp;
+use crane_core::ids::SHARD_COUNT;
+use crane_core::{ShardId, Timestamp};
 use tokio_postgres::types::ToSql;
 
 use super::batch::json_labels;
@@ -15,12 +16,23 @@ use crate::waits::WaitKinds;
 use crate::{Error, Filter, Listing, Page, id_prefix};
 
 const IS_CHILD: &str = r#"labels @> '{"=child": ""}'"#;
-const COLUMNS: &str = "run_id, status, round, created_at, completed_at, wake_at, waits, wait_kinds, labels, seq, certain_seq, plan, code_version";
+const COLUMNS: &str = "run_id, shard, status, round, created_at, completed_at, wake_at, waits, wait_kinds, labels, seq, certain_seq, plan, code_version";
 
-/// A page of the runs that match.
-pub(crate) async fn list(shared: &Shared, filter: &Filter, page: Page) -> Result<Listing, Error> {
+/// A page of the runs that match, in these shards or in all.
+pub(crate) async fn list(
+    shared: &Shared,
+    filter: &Filter,
+    shards: Option<&BTreeSet<ShardId>>,
+    page: Page,
+) -> Result<Listing, Error> {
     let mut values = Values::default();
-    let Some(text) = statement(filter, page, shared.tenant_index.as_ref(), &mut values) else {
+    let Some(text) = statement(
+        filter,
+        shards,
+        page,
+        shared.tenant_index.as_ref(),
+        &mut values,
+    ) else {
         return Ok(Listing::default());
     };
     let params = values.params();
@@ -71,6 +83,7 @@ impl Values {
 /// The statement for a page, each of whose rows has the total; `None` if no run can match.
 pub(super) fn statement(
     filter: &Filter,
+    shards: Option<&BTreeSet<ShardId>>,
     page: Page,
     tenants: Option<&TenantIndex>,
     values: &mut Values,
@@ -85,7 +98,13 @@ pub(super) fn statement(
             "WITH runs AS MATERIALIZED (SELECT {COLUMNS} FROM runs WHERE run_id BETWEEN {first} AND {last}) "
         );
     }
-    let matches = conditions(filter, tenants, values)?.join(" AND ");
+    let mut matches = conditions(filter, tenants, values)?;
+    if let Some(shards) = shards {
+        // A flag for each shard: `= ANY` would compare each row with hundreds of numbers.
+        let flags = Vec::from_iter((0..SHARD_COUNT).map(|shard| shards.contains(&ShardId(shard))));
+        matches.push(format!("({}::boolean[])[shard + 1]", values.add(flags)));
+    }
+    let matches = matches.join(" AND ");
     // Child runs are counted apart, so that both counts can use an index.
     let total = match (filter.skips_total, filter.hides_children()) {
         (true, _) => "SELECT 0::bigint AS total".to_owned(),

@@ -1,6 +1,6 @@
 //! `PostgresStore` as the rest of Crane sees it. Everything here hands the work to those who do it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -29,7 +29,7 @@ use crate::postgres::{
 use crate::scores::ByRun;
 use crate::{
     Ack, Error, Fence, Filter, LabelQuery, LabeledRun, Listing, Page, Row, RowQuery, RunImage,
-    RunStore, Summary, Table, Unfinished, Write,
+    RunStore, Summary, Table, Unfinished, Write, pages,
 };
 
 impl RunStore for PostgresStore {
@@ -62,7 +62,24 @@ impl RunStore for PostgresStore {
 
     fn list(&self, filter: Filter, page: Page) -> BoxFuture<'_, Result<Listing, Error>> {
         let shared = Arc::clone(&self.shared);
-        self.on_engine(async move { list::list(&shared, &filter, page).await })
+        self.on_engine(async move { list::list(&shared, &filter, None, page).await })
+    }
+
+    fn list_of_shards(
+        &self,
+        shards: BTreeSet<ShardId>,
+        filter: Filter,
+        limit: usize,
+    ) -> BoxStream<'_, Result<Vec<(RunId, Summary)>, Error>> {
+        let filter = Filter {
+            skips_total: true,
+            ..filter
+        };
+        let list = move |page| {
+            let (shared, filter, shards) = (self.shared.clone(), filter.clone(), shards.clone());
+            self.on_engine(async move { list::list(&shared, &filter, Some(&shards), page).await })
+        };
+        pages(None, limit, list).map_ok(|page| page.runs).boxed()
     }
 
     fn figures(&self, query: Query) -> BoxFuture<'_, Result<Figures, Error>> {

@@ -49,7 +49,7 @@ async fn a_page_of_a_tenant_is_read_from_its_index() {
     let client = database.client().await;
     for (index, is_used) in [(Some(index), true), (None, false)] {
         let mut values = Values::default();
-        let text = statement(&filter, page, index, &mut values).unwrap();
+        let text = statement(&filter, None, page, index, &mut values).unwrap();
         let params: Vec<_> = values.0.iter().map(|value| &**value as _).collect();
         let rows = client
             .query(&format!("EXPLAIN {text}"), &params)

@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use crane_core::{Epoch, Generation};
+use futures_util::TryStreamExt as _;
 
 use super::kit::{self, Database, Told, all_shards, outcome, submit, tell, until, waiting};
 use crate::leases::{Death, Leases as _, ShardTable};
 use crate::postgres::PostgresStore;
-use crate::{Error, RunStore};
+use crate::{Error, Filter, RunStore};
 
 const LONG: Duration = Duration::from_secs(120);
 /// Short enough to wait for its end, and long enough to be renewed on a busy machine.
@@ -294,4 +295,26 @@ fn is_alive(table: &ShardTable, which: Generation) -> bool {
     let mut leases = table.leases.iter();
     let lease = leases.find(|lease| lease.owner.generation == which);
     lease.is_some_and(|lease| !lease.remaining.is_zero())
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_list_of_one_shard_fetches_no_pages_of_other_shards() {
+    let database = Database::shared();
+    let store = database.open_for("a", LONG).await;
+    let fences = store.acquire(all_shards()).await.unwrap();
+    for number in 0..40 {
+        tell(&store, &mut Told::new(number, &fences)).await;
+    }
+    let own = kit::run_id(7);
+    for id_prefix in [None, Some(own.to_string())] {
+        let filter = Filter {
+            id_prefix,
+            ..Filter::default()
+        };
+        let pages = store.list_of_shards([own.shard()].into(), filter, 5);
+        let pages: Vec<_> = pages.try_collect().await.unwrap();
+        assert_eq!(pages.len(), 1);
+        assert!(pages[0].iter().any(|(run, _)| *run == own));
+    }
 }
