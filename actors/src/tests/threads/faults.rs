@@ -3,9 +3,10 @@
 use std::sync::atomic::Ordering::SeqCst;
 
 use crane_core::{ShardId, ToolName, limits};
+use futures_util::FutureExt as _;
 use serde_json::json;
 
-use super::rig::{Rig, until};
+use super::rig::{Rig, thread, until};
 use super::{column, inbox};
 use crate::mail::runs::Hint;
 use crate::mail::submit::{Request, SubmitError};
@@ -182,4 +183,17 @@ async fn a_run_that_has_taken_the_id_of_a_lost_message_is_no_turn() {
     rig.node.world.pass(10 * limits::LINE_ENTRY_WAIT);
     rig.turn("a").await;
     assert_eq!(column(&rig.turns().await, "result"), json!([1]));
+}
+
+#[tokio::test]
+async fn a_reader_takes_the_lock_of_a_thread_only_to_settle_a_turn() {
+    let (rig, thread) = (unsettled().await, thread());
+    assert_eq!(rig.runtime.thread_holder(&thread).await.unwrap(), None);
+    assert!(rig.keys("spare/").await.is_empty());
+
+    let holder = rig.send("b").await;
+    // This write keeps the lock, and the store in memory answers a read at once.
+    rig.stuck(rig.message("c"), &rig.faults.holds_rows).await;
+    let read = rig.runtime.thread_holder(&thread).now_or_never();
+    assert_eq!(read.expect("it waits for the lock").unwrap(), Some(holder));
 }

@@ -12,8 +12,11 @@ use crate::triggers::services::Services;
 
 impl<'a> Line<'a> {
     /// A line for a reader: the turns that have ended are settled, so it has the state of every turn that anybody has
-    /// seen end.
+    /// seen end. It takes the lock only if there may be something to change.
     pub(super) async fn current(services: &'a Services, id: RunId) -> Result<Self, ReadError> {
+        if let Some(line) = Self::peek(services, id).await?.if_current().await? {
+            return Ok(line);
+        }
         change(|| async {
             let mut line = Self::read(services, id).await?;
             line.advance().await?;
@@ -22,6 +25,17 @@ impl<'a> Line<'a> {
             Ok(line)
         })
         .await
+    }
+
+    /// The line, if [`Self::advance`] would certainly change nothing.
+    async fn if_current(self) -> Result<Option<Self>, Error> {
+        let (services, head) = (self.services, &self.head);
+        let is_current = match &head.holder {
+            _ if head.erasing.is_some() => false,
+            Some(holder) => state_of(services, holder.round()).await? == RoundState::Open,
+            None => head.waiting == 0 && !head.has_expired(services.clock.for_expiry()),
+        };
+        Ok(is_current.then_some(self))
     }
 
     /// The place of a run in this line.
