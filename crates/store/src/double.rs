@@ -51,6 +51,10 @@ pub trait Double: fmt::Debug + Send + Sync + 'static {
         self.inner().erase(runs)
     }
 
+    fn rows(&self, query: RowQuery) -> BoxFuture<'_, Result<Vec<Row>, Error>> {
+        self.inner().rows(query)
+    }
+
     fn restore(&self, shards: Vec<Fence>) -> BoxStream<'_, Result<Unfinished, Error>> {
         self.inner().restore(shards)
     }
@@ -176,7 +180,7 @@ impl<D: Double> RunStore for D {
     }
 
     fn rows(&self, query: RowQuery) -> BoxFuture<'_, Result<Vec<Row>, Error>> {
-        self.inner().rows(query)
+        Double::rows(self, query)
     }
 
     fn keeps_large_tables(&self) -> BoxFuture<'_, Result<bool, Error>> {

@@ -71,9 +71,11 @@ impl Turn<'_> {
     /// Erases a turn, and the messages that have joined it, since these have its result.
     pub(super) async fn erase_turn(&mut self, line: RunId, turn: RunId) -> Result<bool, ToolError> {
         let services = self.services;
-        let joined = erasing::joined(services, line, turn).await;
+        let scan = erasing::scan(services, line, turn).await.map_err(failed)?;
+        let joined = Vec::from_iter(scan.runs.iter().copied().filter(|run| *run != turn));
+        self.scan = Some(scan);
         // The turn last, so that another attempt finds the others.
-        for run in joined.map_err(failed)?.into_iter().chain([turn]) {
+        for run in joined.into_iter().chain([turn]) {
             let is_own = erasing::line_of(services, run).await.map_err(failed)? == Some(line);
             // After retention its forks may be left, or another run may have its id.
             let is_foreign = !is_own && !self.existing(&[run]).await?.is_empty();
@@ -89,7 +91,7 @@ impl Turn<'_> {
     }
 
     async fn forget_turn(&mut self, line: RunId, run: RunId) -> Result<Released, ToolError> {
-        let forgotten = erasing::forget(self.services, line, run).await;
+        let forgotten = erasing::forget(self.services, line, run, self.scan.as_ref()).await;
         let forgotten = forgotten.map_err(failed)?;
         self.counts.has_left_state |= forgotten.is_some();
         Ok(forgotten.unwrap_or_default())

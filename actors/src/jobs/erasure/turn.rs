@@ -20,6 +20,7 @@ use crate::mail::runs::Runs;
 use crate::observe::activity::{AuditKind, AuditNote};
 use crate::support::error::ReadError;
 use crate::triggers::hooks::RefusalReason;
+use crate::triggers::threads::erasing::Scan;
 
 /// The tools that keep a table for each tenant.
 const TOOLS_WITH_TABLES: [&str; 1] = [crane_store::tables::TODOS];
@@ -32,6 +33,8 @@ pub(super) struct Turn<'a> {
     pub(super) counts: Counts,
     /// Whether the threads of the runs are erased as a whole.
     is_of_tenant: bool,
+    /// Where a thread keeps the turn that is being erased.
+    pub(super) scan: Option<Scan>,
 }
 
 impl<'a> Turn<'a> {
@@ -43,6 +46,7 @@ impl<'a> Turn<'a> {
             until: Instant::now() + limits::ERASURE_TURN,
             counts,
             is_of_tenant: false,
+            scan: None,
         })
     }
 

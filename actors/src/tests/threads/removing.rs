@@ -180,3 +180,44 @@ async fn erasing_a_tenant_removes_its_threads_after_retention_too_and_no_others(
     assert_eq!(rig.keys("").await, others);
     assert_eq!(rig.state().await, json!(["stays"]));
 }
+
+#[tokio::test]
+async fn erasing_a_turn_with_a_joined_message_reads_the_turns_once() {
+    for is_retired in [false, true] {
+        let rig = Rig::start().await;
+        let (turn, _) = (rig.send("a").await, rig.send("joins").await);
+        let mut function = rig.next().await;
+        function.call(inbox()).await;
+        function.append().await;
+        for text in 0..3 {
+            rig.turn(text).await;
+        }
+        rig.settled().await;
+        if is_retired {
+            rig.node.store.retire_ended();
+        }
+        rig.faults.scanned_turns.store(0, SeqCst);
+        erase(&rig, Subject::Turn(thread().line(), turn)).await;
+        assert_eq!(rig.faults.scanned_turns.load(SeqCst), 5);
+        assert_eq!(column(&rig.turns().await, "number"), json!([3, 4, 5]));
+    }
+}
+
+#[tokio::test]
+async fn a_turn_is_removed_once_whether_it_was_settled_before_its_scan_or_after() {
+    let (rig, line) = (Rig::start().await, thread().line());
+    let (services, mut scans) = (rig.services(), Vec::new());
+    for run in [rig.turn("before").await, rig.send("after").await] {
+        scans.push((run, erasing::scan(&services, line, run).await.unwrap()));
+    }
+    rig.next().await.append().await;
+    rig.turn("stays").await;
+    for (run, scan) in scans {
+        for is_kept in [true, false] {
+            let removed = erasing::forget(&services, line, run, Some(&scan)).await;
+            assert_eq!(removed.unwrap().is_some(), is_kept);
+        }
+    }
+    assert_eq!(column(&rig.turns().await, "number"), json!([3]));
+    assert_eq!(rig.view().await.turns, 1);
+}

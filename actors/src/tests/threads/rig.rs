@@ -12,7 +12,7 @@ use crane_core::{Address, Limits, Run, RunCommand, RunId, Seq, ShardId, ToolName
 use crane_store::double::Double;
 use crane_store::memory::MemoryStore;
 use crane_store::tables::THREADS;
-use crane_store::{Ack, Error, RowQuery, RunStore, Write};
+use crane_store::{Ack, Error, Row, RowQuery, RunStore, Write};
 use futures_util::future::BoxFuture;
 use serde_json::{Value, from_value, json};
 
@@ -39,6 +39,8 @@ pub(super) struct Faults {
     /// Whether the next of them is held back, or the next append.
     pub(super) holds_rows: AtomicBool,
     pub(super) holds_append: AtomicBool,
+    /// The rows of turns that were read in pages so far.
+    pub(super) scanned_turns: AtomicUsize,
     held: Mutex<Vec<(Write, Ack)>>,
 }
 
@@ -53,6 +55,15 @@ impl std::fmt::Debug for Disturbed {
 impl Double for Disturbed {
     fn inner(&self) -> &dyn RunStore {
         &*self.0
+    }
+
+    fn rows(&self, query: RowQuery) -> BoxFuture<'_, Result<Vec<Row>, Error>> {
+        Box::pin(async move {
+            let rows = self.0.rows(query).await?;
+            let turns = rows.iter().filter(|row| row.key.contains("/turn/"));
+            self.1.scanned_turns.fetch_add(turns.count(), SeqCst);
+            Ok(rows)
+        })
     }
 
     fn submit(&self, mut write: Write, ack: Ack) {

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crane_core::file::FileId;
-use crane_core::{Run, RunId, limits};
+use crane_core::{Run, RunId, Timestamp, limits};
 use crane_store::tables::THREADS;
 use crane_store::{Error, RowQuery};
 
@@ -150,24 +150,42 @@ async fn readable(services: &Services, run: RunId) -> Result<Option<Run>, ReadEr
 /// Whether a thread keeps an ended turn with this run.
 pub(crate) async fn keeps(services: &Services, line: RunId, run: RunId) -> Result<bool, Error> {
     let line = Line::peek(services, line).await?;
-    Ok(!line.turns_that(|turn| turn.run == run).await?.is_empty())
+    Ok(!line.turns_that(0, |turn| turn.run == run).await?.is_empty())
 }
 
-/// The messages that have ended with a turn, as far as the thread or their runs still say so.
-pub(crate) async fn joined(
-    services: &Services,
-    line: RunId,
-    turn: RunId,
-) -> Result<BTreeSet<RunId>, ReadError> {
-    let line = Line::peek(services, line).await?;
-    let kept = line.turns_that(|kept| kept.joined == Some(turn)).await?;
-    let mut joined: BTreeSet<RunId> = kept.into_iter().map(|(_, run)| run).collect();
+/// What one pass over a thread's turns has found of a turn that is to be erased.
+#[derive(Debug)]
+pub(crate) struct Scan {
+    /// The turn, and the messages that have ended with it, as far as the thread or their runs still say so.
+    pub(crate) runs: BTreeSet<RunId>,
+    /// The numbers of these runs.
+    numbers: Vec<(u64, RunId)>,
+    /// The line and when its thread was created. A thread that is deleted and made again reuses its numbers.
+    thread: (RunId, Timestamp),
+    /// The highest number up to which all turns had their rows before the pass.
+    settled: u64,
+}
+
+/// Finds a turn and the messages that have joined it.
+pub(crate) async fn scan(services: &Services, line: RunId, turn: RunId) -> Result<Scan, ReadError> {
+    let mut runs = BTreeSet::from([turn]);
     let taken = (readable(services, turn).await?).map(|run| run.taken_messages());
     for id in taken.unwrap_or_default() {
         let run = readable(services, id).await?;
-        joined.extend((run.and_then(|run| run.joined()) == Some(turn)).then_some(id));
+        runs.extend((run.and_then(|run| run.joined()) == Some(turn)).then_some(id));
     }
-    Ok(joined)
+    let line = Line::peek(services, line).await?;
+    let belongs = |kept: &Turn| {
+        runs.extend((kept.joined == Some(turn)).then_some(kept.run));
+        runs.contains(&kept.run)
+    };
+    let numbers = line.turns_that(0, belongs).await?;
+    Ok(Scan {
+        runs,
+        numbers,
+        thread: (line.id, line.head.created_at),
+        settled: line.head.admitted,
+    })
 }
 
 /// Removes the turn of a run that is gone, or is about to be erased. `None` if the thread keeps none.
@@ -175,6 +193,7 @@ pub(crate) async fn forget(
     services: &Services,
     line: RunId,
     run: RunId,
+    scan: Option<&Scan>,
 ) -> Result<Option<Released>, ReadError> {
     let forgotten = change(|| async {
         let mut line = Line::read(services, line).await?;
@@ -183,9 +202,8 @@ pub(crate) async fn forget(
         if line.place_of(run).await?.is_some() || !line.head.exists() {
             return Ok(None);
         }
-        // An id can be used again after retention.
-        let numbers = line.turns_that(|turn| turn.run == run).await?;
-        for (number, _) in &numbers {
+        let numbers = line.numbers_of(run, scan).await?;
+        for number in &numbers {
             line.delete_turn(*number).await?;
             line.head.turns = line.head.turns.saturating_sub(1);
         }
@@ -233,9 +251,31 @@ impl Line<'_> {
         Ok(remains)
     }
 
-    /// The numbers and runs of some turns. This reads all turns, so that no turn needs a second row.
-    async fn turns_that(&self, fits: impl Fn(&Turn) -> bool) -> Result<Vec<(u64, RunId)>, Error> {
-        let (mut numbers, mut after) = (Vec::new(), self.head.cleared);
+    /// The numbers of a run's turns: an id can be used again after retention. With a scan that has looked for this run,
+    /// only the turns that may have been settled since are read.
+    async fn numbers_of(&self, run: RunId, scan: Option<&Scan>) -> Result<BTreeSet<u64>, Error> {
+        let thread = (self.id, self.head.created_at);
+        let scan = scan.filter(|scan| scan.thread == thread && scan.runs.contains(&run));
+        let (known, after) = scan.map_or((&[][..], 0), |scan| (&scan.numbers, scan.settled));
+        let later = self.turns_that(after, |turn| turn.run == run).await?;
+        let mut numbers = BTreeSet::from_iter(later.into_iter().map(|(number, _)| number));
+        for &(number, id) in known {
+            if id == run && number > self.head.cleared {
+                // Another job may have removed the turn.
+                let kept = self.text(&Numbered::Turn.key(self.id, number)).await?;
+                numbers.extend(kept.map(|_| number));
+            }
+        }
+        Ok(numbers)
+    }
+
+    /// The numbers and runs of some turns above `after`. This reads all of those, so that no turn needs a second row.
+    async fn turns_that(
+        &self,
+        after: u64,
+        mut fits: impl FnMut(&Turn) -> bool,
+    ) -> Result<Vec<(u64, RunId)>, Error> {
+        let (mut numbers, mut after) = (Vec::new(), after.max(self.head.cleared));
         loop {
             let page = self.numbered::<Turn>(Numbered::Turn, after, limits::THREAD_PAGE_MAX);
             let page = page.await?;
