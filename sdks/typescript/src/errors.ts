@@ -1,6 +1,6 @@
 // The errors that the SDK throws, and those that tools throw.
 
-import type { Duration, Run } from './values.js'
+import type { Duration, Run } from './serialization/values.js'
 
 /** Thrown by a tool to fail its step without another attempt. */
 export class Permanent extends Error {

@@ -4,7 +4,7 @@
 import { spawn } from 'node:child_process'
 import { constants } from 'node:os'
 import { isatty } from 'node:tty'
-import { installedProgram, PLATFORM_PACKAGE } from './program.js'
+import { installedProgram, PLATFORM_PACKAGE } from './discovery/binary.js'
 
 function fail(message: string): never {
   console.error(`crane: ${message}`)

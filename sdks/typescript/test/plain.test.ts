@@ -5,7 +5,7 @@ import { it } from 'node:test'
 
 type Encode = (value: unknown, name: string, rules: { isSorted: boolean }) => string
 
-const { encode } = (await import(new URL('../json/encode.js', import.meta.resolve('crane-runtime')).href)) as {
+const { encode } = (await import(new URL('../serialization/encode.js', import.meta.resolve('crane-runtime')).href)) as {
   encode: Encode
 }
 const TEXTS = [

@@ -234,7 +234,11 @@ test('a second copy of the SDK gives all that the first exports', async () => {
   assert.deepEqual({ ...kit }, { ...(await own('testing.js')) })
   assert.equal(setTimeout, hook)
   const { version } = JSON.parse(readFileSync(join(sdk, 'package.json'), 'utf8'))
-  assert.equal((await own('copies.js')).VERSION, version, 'copy the version of package.json to src/copies.ts')
+  assert.equal(
+    (await own('support/first-copy.js')).VERSION,
+    version,
+    'copy the version of package.json to first-copy.ts',
+  )
 })
 
 for (const [name, serves] of [

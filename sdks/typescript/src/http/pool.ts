@@ -4,7 +4,7 @@
 import { connect, isIP, type Socket } from 'node:net'
 import tls from 'node:tls'
 import { Unreachable } from '../errors.js'
-import { Reader } from './reader.js'
+import { Reader } from './response.js'
 
 /** How long it may take to connect. */
 export const CONNECT_MS = 3_000

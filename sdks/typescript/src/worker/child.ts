@@ -1,7 +1,7 @@
 // A process that a worker with `processes` has started, as it sees itself. It runs the whole program up to the worker.
 
+import type { Greeting } from '../discovery/embedded.js'
 import { ApiError, CraneError } from '../errors.js'
-import type { Greeting } from '../link/embedded.js'
 
 /** The variable that tells a process its role. */
 export const ROLE = 'CRANE_WORKER_PROCESS'

@@ -4,8 +4,8 @@
 import { type ChildProcess, fork } from 'node:child_process'
 import { inspect } from 'node:util'
 import { ApiError, CraneError } from '../errors.js'
+import { Wakeup } from '../support/wakeup.js'
 import { type Order, type Report, type Role, ROLE } from './child.js'
-import { Wakeup } from './wakeup.js'
 
 const PAUSE_MS = { first: 100, longest: 30_000 }
 // A process that has served this long is replaced without a longer pause.

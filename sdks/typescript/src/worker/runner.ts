@@ -1,19 +1,20 @@
 // Executes a session's tasks on the program's own event loop.
 
 import { inspect } from 'node:util'
+import { details } from '../engine/recorded-errors.js'
 import type { ErrorClass } from '../errors.js'
-import { encode } from '../json/encode.js'
-import type { ToolContext } from '../tool.js'
-import { encodeOutput, InvalidOutput } from '../tool/output.js'
-import { details } from '../workflow/failures.js'
-import { keeping, type Logger } from '../workflow/logger.js'
-import { describe } from './causes.js'
-import type { Nodes } from './nodes.js'
-import { type Command, explain, invalidOutput, type Outcome, sendable, shortened, type Task } from './protocol.js'
-import { Text, type Texts } from './texts.js'
-import { trace } from './traces.js'
-import { isVerdict, verdict } from './verdict.js'
-import { LONGEST_TIMER_MS } from './wakeup.js'
+import type { Nodes } from '../http/nodes.js'
+import { describe } from '../protocol/causes.js'
+import { keeping, type Logger } from '../protocol/logger.js'
+import { type Command, explain, invalidOutput, type Outcome, sendable, shortened } from '../protocol/messages.js'
+import type { Task } from '../protocol/messages.js'
+import { Text, type Texts } from '../protocol/text-sender.js'
+import { trace } from '../protocol/traces.js'
+import { isVerdict, verdict } from '../protocol/verdicts.js'
+import { encode } from '../serialization/encode.js'
+import { encodeOutput, InvalidOutput } from '../serialization/outputs.js'
+import { LONGEST_TIMER_MS } from '../support/wakeup.js'
+import type { ToolContext } from '../workflow/tool.js'
 
 const PROGRESS_BYTES = 64 * 1024
 

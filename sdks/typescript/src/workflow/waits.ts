@@ -1,15 +1,15 @@
 // The requests for timers, approvals, questions, signals and the messages of a thread.
 
 import { z } from 'zod'
-import type { FileValue } from '../files/value.js'
-import { encode } from '../json/encode.js'
-import { type Approvers, type Duration, duration, milliseconds } from '../values.js'
-import { Call, type Request } from './call.js'
-import { canonical } from './identity.js'
-import { reader } from './outputs.js'
-import { checkApprovers, checkOptions, make, members } from './requests.js'
-import type { Scope } from './scope.js'
-import { warn } from './warnings.js'
+import { Call, type Request } from '../engine/call.js'
+import { canonical } from '../engine/identity.js'
+import { checkApprovers, checkOptions, make, members } from '../engine/options.js'
+import { reader } from '../engine/recorded-outputs.js'
+import type { Scope } from '../engine/scope.js'
+import { warn } from '../engine/warnings.js'
+import { encode } from '../serialization/encode.js'
+import type { FileValue } from '../serialization/file-values.js'
+import { type Approvers, type Duration, duration, milliseconds } from '../serialization/values.js'
 
 /** The options of `ctx.sleep`. */
 export interface SleepOptions {

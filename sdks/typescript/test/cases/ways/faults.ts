@@ -1,12 +1,12 @@
 // Switches a safeguard of the SDK off, for the negative controls.
 
 import { mock } from 'node:test'
-import { Handle } from '../../../dist/link/handle.js'
-import { Arrivals } from '../../../dist/workflow/arrivals.js'
-import { Watch } from '../../../dist/workflow/changes.js'
-import { Origin } from '../../../dist/workflow/origins.js'
-import { outside } from '../../../dist/workflow/scope.js'
-import { Unsent } from '../../../dist/workflow/warnings.js'
+import { Handle } from '../../../dist/worker/run-handles.js'
+import { Arrivals } from '../../../dist/engine/order.js'
+import { Watch } from '../../../dist/engine/changes.js'
+import { Origin } from '../../../dist/engine/origins.js'
+import { outside } from '../../../dist/engine/scope.js'
+import { Unsent } from '../../../dist/engine/warnings.js'
 
 const [{ add }, { signal }] = [Unsent.prototype, Handle.prototype]
 const withoutNotes = () => mock.method(Arrivals.prototype, 'flush', () => {})

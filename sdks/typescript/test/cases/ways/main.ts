@@ -2,7 +2,7 @@
 
 import { writeFileSync } from 'node:fs'
 import { createInterface } from 'node:readline'
-import type { Attempt } from '../../../dist/workflow/attempt.js'
+import type { Attempt } from '../../../dist/engine/attempt.js'
 import { data } from './data.js'
 import { settings, way, worker, workflow, write } from './kit.js'
 import { outside } from './outside.js'
@@ -21,9 +21,9 @@ const program = workflow('', ({ run, body, fault = '' }) => {
 
 /** The worker counts as full, and so suspends a function that waits, unless it would have to drop a timer for that. */
 async function suspendSoon(): Promise<void> {
-  const { Arrivals } = await import('../../../dist/workflow/arrivals.js')
-  const { Host } = await import('../../../dist/workflow/host.js')
-  const { hasNearTimer } = await import('../../../dist/workflow/timers.js')
+  const { Arrivals } = await import('../../../dist/engine/order.js')
+  const { Host } = await import('../../../dist/engine/host.js')
+  const { hasNearTimer } = await import('../../../dist/engine/timers.js')
   const [attempts, { set }] = [new Set<Attempt>(), Arrivals.prototype]
   Arrivals.prototype.set = function (timer) {
     attempts.add(this.scope.attempt)

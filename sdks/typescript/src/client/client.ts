@@ -1,0 +1,576 @@
+// The client's methods.
+
+import { randomUUID } from 'node:crypto'
+import { declarationsFor } from '../discovery/workers.js'
+import { ApiError } from '../errors.js'
+import { type Connection, endpoints, path, query, type Response } from '../http/endpoint.js'
+import { download, type Source, type UploadOptions } from '../http/transfers.js'
+import { type Call, Transport } from '../http/transport.js'
+import { decode } from '../serialization/decode.js'
+import { encode } from '../serialization/encode.js'
+import { type FileValue, isFileValue } from '../serialization/file-values.js'
+import { type BulkPreview, type ChatPass, type Delay, delayOf, type Delta } from '../serialization/values.js'
+import { type Duration, duration, type Event, type FollowLink, type ForkPreview } from '../serialization/values.js'
+import { isPayload, type Message, type OpenWait, type Plan, type Priority } from '../serialization/values.js'
+import type { Progress, Run, RunSummary, Schedule, Score, Step, TextEvent } from '../serialization/values.js'
+import type { ThreadSummary } from '../serialization/values.js'
+import { type File, uploadBy } from '../workflow/files.js'
+import { Administration } from './administration.js'
+import { type ChatPassOptions, passRequest, sendPass } from './passes.js'
+import { isYaml, readYaml, type YamlPlan } from './plans.js'
+import { clients, start } from './starter.js'
+import { listThreads, Thread, type ThreadFilter, type ThreadScope } from './thread-handles.js'
+
+const ENDED = ['completed', 'failed', 'cancelled']
+const LOOK_MS = { first: 2_000, longest: 30_000 }
+
+/** A run's id, or anything that has one. */
+export type RunRef = string | { run_id: string }
+
+/** The settings of a client. */
+export interface ClientOptions extends Connection {
+  /** How long requests that cannot take effect twice are repeated while the server is unavailable. Default: 15 s. */
+  retryForMs?: number
+}
+
+/** A new run, with exactly one of `steps`, `plan`, `planName`, `workflow` and `prompt`. */
+export interface Submission extends Delay {
+  steps?: Step[]
+  /** A plan in YAML cannot have `input` or `labels` beside it: for those, use `putPlan` and `planName`. */
+  plan?: Plan | YamlPlan
+  planName?: string
+  /** The name of a workflow that a worker has declared. */
+  workflow?: string
+  /** For a workflow: what the run may use, with the fields that plans have. */
+  budget?: Plan['budget']
+  /** For a workflow: how long it may take. */
+  timeout?: Duration
+  /** Only workers of this group get the run's tasks. */
+  workerGroup?: string
+  prompt?: string
+  input?: object
+  labels?: Record<string, string>
+  /** Default: that of the plan, or 'normal'. */
+  priority?: Priority
+  /** The same key again returns the same run. */
+  key?: string
+  /** Returns when the run has ended or this time (up to 60 s) is over. */
+  wait?: Duration
+}
+
+/** How to follow a run. */
+export interface EventOptions {
+  /** Only events with a higher `seq`. */
+  after?: number
+  /** Gets the progress of running steps, which has no `seq` and is not stored. */
+  onProgress?: (progress: Progress) => void
+  /** Gets the text of models as it comes, each piece once. It is not stored either. */
+  onText?: (delta: Delta) => void
+  signal?: AbortSignal
+}
+
+/** How to follow a run with its text. */
+export type StreamOptions = Omit<EventOptions, 'onText'>
+
+/** What a follow link shows, and for how long. */
+export interface FollowOptions {
+  /** Default: 15 minutes; at most 24 hours. */
+  ttl?: Duration
+  /** Whether the browser can answer the run's questions. It can never decide an approval. */
+  answer?: boolean
+  /** The steps whose text is sent. Default: a plan's last step, or all text of a workflow. */
+  steps?: string[]
+}
+
+/** How to resume a run. */
+export interface RetryOptions {
+  assume?: Record<string, unknown>
+  repeat?: string[]
+  /** Is added to the budget of the run. */
+  budget?: { usd?: number; tokens?: number; model_calls?: number; tool_calls?: number; time?: string }
+}
+
+/** What a fork changes. */
+export interface ForkOptions extends Pick<Submission, 'input' | 'labels' | 'priority' | 'key' | 'wait'> {
+  plan?: Plan
+  /** Steps that run again, with all behind them. */
+  from?: string | string[]
+  /**
+   * Throws `ApiError` (409) if the fork may make a call again whose outcome is unknown and which `repeat` does not
+   * name. Its `details.unknown_outcomes` lists all such calls.
+   */
+  refuseUnknownOutcomes?: boolean
+  /** The calls with an unknown outcome that the fork may make again. Naming any implies `refuseUnknownOutcomes`. */
+  repeat?: string[]
+}
+
+/** What `bulk` does to each run. */
+export type BulkAction = 'cancel' | 'retry' | 'pause' | 'resume' | 'try-now' | 'keep' | 'repeat'
+
+/** Which runs `bulk` changes; at least one condition. */
+export interface BulkFilter {
+  status?: Run['status'] | Run['status'][]
+  labels?: Record<string, string>
+  since?: Date | string
+  until?: Date | string
+  text?: string
+  /** A part of the preview of the input or result. */
+  content?: string
+  /** The name of the plan or workflow. */
+  plan?: string
+  /** A condition such as `helpful<0.5`. */
+  score?: string | string[]
+  tool?: string
+  retrying?: boolean
+  paused?: boolean
+  /** Kinds of waits, such as `breaker`. */
+  waiting_for?: string | string[]
+  code_version?: string
+  parent?: string
+}
+
+/** Which runs to list. */
+export interface RunFilter {
+  status?: Run['status']
+  labels?: Record<string, string>
+  /** Default: 10; at most 100. */
+  limit?: number
+  /** The last run of the previous page. */
+  before?: RunRef
+  /** Child runs are listed only with their parent, by `idPrefix` or by `forkedFrom`. */
+  parent?: RunRef
+  paused?: boolean
+  /** The first characters of the id. */
+  idPrefix?: string
+  /** Only the forks of this run. */
+  forkedFrom?: RunRef
+  /** A part of the preview of the input or result. */
+  content?: string
+  /** The name of the plan or workflow. */
+  plan?: string
+  /** A condition such as `helpful<0.5`. */
+  score?: string
+  /** Only the runs that have warnings. */
+  warnings?: boolean
+  /** Only the runs of workflows that have this code version. */
+  codeVersion?: string
+}
+
+/** Which question of a step is approved, rejected or answered. */
+export interface ReplyOptions {
+  /**
+   * The `since` of the wait, unchanged: a `Date` would lose its microseconds. It is the default if the run is given as
+   * the step's `OpenWait`. With it, the call throws `ApiError` (409) if the step has asked a new question. Without it,
+   * a lost response is an error.
+   */
+  since?: string
+}
+
+/** Which waits to list. */
+export interface WaitFilter {
+  kind?: 'approval' | 'ask' | 'signal' | 'diverged'
+  labels?: Record<string, string>
+  /** Default: 100. */
+  limit?: number
+}
+
+/** Starts, follows and changes runs. Methods throw `ApiError` or `Unreachable`. */
+export class Client extends Administration {
+  readonly #transport: Transport
+  #canSkipTotal = true
+
+  constructor(options: ClientOptions = {}) {
+    const transport = new Transport(endpoints(options), options.retryForMs ?? 15_000)
+    super(transport)
+    this.#transport = transport
+    clients.areUsed = true
+  }
+
+  /** Starts a run. It is on disk when the promise resolves. */
+  async submit({ steps, plan, planName, key, wait, timeout, workerGroup, ...more }: Submission): Promise<Run> {
+    const rest = { ...more, ...delayOf(more), timeout: duration(timeout), worker_group: workerGroup }
+    if (steps && plan) throw new TypeError('invalid submission with both steps and plan; pass one of them')
+    const target = `/runs${query({ wait: duration(wait) })}`
+    if (!isYaml(plan)) {
+      return this.#start(target, { ...rest, plan: steps ? { steps } : plan, plan_name: planName }, key)
+    }
+    const yaml = await readYaml(plan)
+    const others = Object.entries({ ...rest, planName }).filter(
+      ([, value]) => value && encode(value, 'request') !== '{}',
+    )
+    if (others.length) {
+      throw new TypeError(
+        `cannot send ${others.map(([name]) => name).join(' and ')} with a plan in YAML; ` +
+          'store the plan with putPlan(name, plan), then call submit({ planName: name, input, labels })',
+      )
+    }
+    return this.#json('POST', target, { yaml, key })
+  }
+
+  /** Returns the plan for a prompt without running it. `submit` accepts it. */
+  plan(prompt: string, options: Pick<Submission, 'input' | 'labels'> = {}): Promise<Plan> {
+    return this.#json('POST', '/runs?plan=only', { data: { ...options, prompt } })
+  }
+
+  /** Returns the run as it is now. Values above 1 MiB appear as `{ $payload: { bytes, hash } }`. */
+  get(run: RunRef): Promise<Run> {
+    return this.#json('GET', runPath(run))
+  }
+
+  /** Returns the run when it has completed, failed or been cancelled, with its whole `result`. */
+  async wait(run: RunRef, { signal }: { signal?: AbortSignal } = {}): Promise<Run> {
+    for (;;) {
+      const now = await this.#json<Run>('GET', runPath(run), { signal })
+      if (ENDED.includes(now.status)) return isPayload(now.result) ? { ...now, result: await this.result(run) } : now
+      await this.#untilEnd(now, signal)
+    }
+  }
+
+  /** Yields the run's events until it ends: each once, also across interruptions. */
+  async *events(run: RunRef, { onText, ...options }: EventOptions = {}): AsyncGenerator<Event> {
+    for await (const event of this.stream(run, options)) {
+      if ('seq' in event) yield event
+      else onText?.({ step: event.step, attempt: event.attempt, from: event.from, text: event.text })
+    }
+  }
+
+  /** Like `events`, but it also yields the text of models and tools as it comes. Only text has the member `text`. */
+  async *stream(run: RunRef, { after = 0, onProgress, signal }: StreamOptions = {}): AsyncGenerator<Event | TextEvent> {
+    const seen = new Map<string, number>()
+    for await (const { id, event, data } of this.#transport.follow(runPath(run, 'events'), after, signal)) {
+      if (data && id) {
+        const stored = decode(data) as Event
+        if (event === 'step_started') seen.delete(stored.step ?? '')
+        yield stored
+      } else if (data && event === 'step_delta') {
+        const delta = fresh(decode(data) as Delta, seen)
+        if (delta.text) yield { ...delta, type: event }
+      } else if (data && event === 'step_progress') onProgress?.(decode(data) as Progress)
+    }
+  }
+
+  /** Returns runs, newest first. */
+  async list(options: RunFilter = {}): Promise<Run[]> {
+    const { status, labels, limit = 10, before, parent, paused, idPrefix, forkedFrom, content, plan, score } = options
+    const filter = {
+      status,
+      content,
+      plan,
+      score,
+      parent: parent && runId(parent),
+      paused: paused?.toString(),
+      warnings: options.warnings ? 'true' : undefined,
+      code_version: options.codeVersion,
+      id_prefix: idPrefix,
+      forked_from: forkedFrom && runId(forkedFrom),
+    }
+    const runs: Run[] = []
+    let cursor = before && runId(before)
+    do {
+      const page = query({ ...filter, limit: limit - runs.length, before: cursor }, labels)
+      const { body, headers } = await this.#search(page)
+      runs.push(...(decode(body) as Run[]))
+      // With `paused`, a request reads a bounded number of runs, so a short page may not be the last.
+      cursor = headers['x-next']?.toString()
+    } while (cursor && runs.length < limit)
+    return runs
+  }
+
+  /** Cancels a run. Throws `ApiError` (409) if it has ended. */
+  cancel(run: RunRef): Promise<Run> {
+    return this.#json('DELETE', runPath(run))
+  }
+
+  /**
+   * Erases an ended run for good, with its children, forks, deliveries and files. Needs the role `admin`.
+   *
+   * Returns the run that does it: `wait` for that. Throws `ApiError` (409) if the run has not ended.
+   */
+  erase(run: RunRef): Promise<Run> {
+    return this.#json('POST', runPath(run, 'erase'))
+  }
+
+  /** Pauses a run and its children: running calls end, and nothing starts. */
+  pause(run: RunRef): Promise<Run> {
+    return this.#json('POST', runPath(run, 'pause'))
+  }
+
+  /** Resumes a paused run. */
+  resume(run: RunRef): Promise<Run> {
+    return this.#json('POST', runPath(run, 'resume'))
+  }
+
+  /** Repeats the undos that have failed in a failed or cancelled run. */
+  undo(run: RunRef): Promise<Run> {
+    return this.#json('POST', runPath(run, 'undo'))
+  }
+
+  /** Resumes a failed or cancelled run. Name each step with an unknown outcome in `assume` or in `repeat`. */
+  retry(run: RunRef, options: RetryOptions = {}): Promise<Run> {
+    return this.#json('POST', runPath(run, 'retry'), { data: options })
+  }
+
+  /** Starts the next attempt of a step before its time. Throws `ApiError` (409) unless it waits for one. */
+  tryNow(run: RunRef, step: string): Promise<Run> {
+    return this.#json('POST', runPath(run, 'steps', step, 'try-now'))
+  }
+
+  /** Ends the run's next timer now: a delay, a sleep, a timeout or a backoff. Throws `ApiError` (409) without one. */
+  async skipTimer(run: RunRef): Promise<void> {
+    await this.#transport.request('POST', runPath(run, 'skip-timer'))
+  }
+
+  /** Starts a new run that keeps each step which `run` has completed with the same input. */
+  async fork(run: RunRef, { key, wait, refuseUnknownOutcomes, ...edits }: ForkOptions = {}): Promise<Run> {
+    checkForkPlan(edits.plan)
+    const data = refuseUnknownOutcomes ? { ...edits, refuse_unknown_outcomes: true } : edits
+    return this.#json('POST', runPath(run, 'fork') + query({ wait: duration(wait) }), { data, key })
+  }
+
+  /** Returns the steps that `fork` would keep and call. Nothing runs. */
+  async previewFork(run: RunRef, { input, plan, from }: ForkOptions = {}): Promise<ForkPreview> {
+    checkForkPlan(plan)
+    return this.#json('POST', `${runPath(run, 'fork')}?preview`, { data: { input, plan, from } })
+  }
+
+  /** Starts the run that applies an action to all runs that match. Throws `ApiError` (409) unless `expect` do. */
+  bulk(action: BulkAction, filter: BulkFilter, { expect, key }: { expect: number; key?: string }): Promise<Run> {
+    return this.#json('POST', '/runs/bulk', { data: { action, filter, expect }, key })
+  }
+
+  /** Counts the runs that `bulk` would change. */
+  previewBulk(action: BulkAction, filter: BulkFilter): Promise<BulkPreview> {
+    return this.#json('POST', '/runs/bulk?preview', { data: { action, filter } })
+  }
+
+  /** Sends a signal. Signals with the same `key` count once. */
+  signal(run: RunRef, name: string, data: unknown = {}, options: { key?: string } = {}): Promise<RunSummary> {
+    return this.#json('POST', runPath(run, 'signals', name), { data, key: options.key ?? randomUUID() })
+  }
+
+  /** Approves the step with this address. `input` replaces the arguments of an agent's call. */
+  approve(
+    run: RunRef,
+    step: string,
+    { since, ...data }: ReplyOptions & { comment?: string; input?: object } = {},
+  ): Promise<RunSummary> {
+    return this.#reply(run, step, 'approve', data, since)
+  }
+
+  /** Rejects the step with this address, which fails it. */
+  reject(run: RunRef, step: string, { since, ...data }: ReplyOptions & { comment?: string } = {}): Promise<RunSummary> {
+    return this.#reply(run, step, 'reject', data, since)
+  }
+
+  /** Answers the question of the step with this address. */
+  answer(run: RunRef, step: string, data: unknown, { since }: ReplyOptions = {}): Promise<RunSummary> {
+    return this.#reply(run, step, 'answer', data, since)
+  }
+
+  /** Returns the steps that wait for an approval, an answer or a signal. */
+  async waits({ kind, labels, limit = 100 }: WaitFilter = {}): Promise<OpenWait[]> {
+    const waits: OpenWait[] = []
+    let before: string | undefined
+    do {
+      const page = query({ kind, before, limit: Math.min(limit - waits.length, 100) }, labels)
+      const { body, headers } = await this.#transport.request('GET', `/waits${page}`)
+      waits.push(...(decode(body) as OpenWait[]))
+      before = headers['x-next']?.toString()
+    } while (before && waits.length < limit)
+    return waits
+  }
+
+  /** Returns a link by which a browser follows the run without a token: its status, text, questions and result. */
+  followLink(run: RunRef, { ttl, ...rest }: FollowOptions = {}): Promise<FollowLink> {
+    return this.#json('POST', runPath(run, 'follow'), { data: { ...rest, ttl: duration(ttl) }, repeat: true })
+  }
+
+  /** Returns a pass by which a browser chats with one thread of a workflow. */
+  async chatPass(workflow: string, options: ChatPassOptions = {}): Promise<ChatPass> {
+    return sendPass(this.#transport, passRequest(workflow, options))
+  }
+
+  /** Keeps a number with a run, in place of an earlier one with this name. `true` is 1, and `false` is 0. */
+  score(run: RunRef, name: string, value: number | boolean, { comment }: { comment?: string } = {}): Promise<Score> {
+    const data = { value: typeof value === 'boolean' ? Number(value) : value, comment }
+    return this.#json('PUT', runPath(run, 'scores', name), { data, repeat: true })
+  }
+
+  /** Returns the conversation of an `agent` or `llm` step so far. */
+  messages(run: RunRef, step: string): Promise<Message[]> {
+    return this.#json('GET', runPath(run, 'steps', step, 'messages'))
+  }
+
+  /** Returns the whole result of a completed run, however large. */
+  result(run: RunRef): Promise<unknown> {
+    return this.#json('GET', runPath(run, 'result'))
+  }
+
+  /** Returns the whole output of a step, however large. */
+  output(run: RunRef, step: string): Promise<unknown> {
+    return this.#json('GET', runPath(run, 'steps', step, 'output'))
+  }
+
+  /** Returns the whole input of a step, however large. */
+  input(run: RunRef, step: string): Promise<unknown> {
+    return this.#json('GET', runPath(run, 'steps', step, 'input'))
+  }
+
+  /** Stores a file from a path, a buffer, a `Blob` or a stream, piece by piece. Its type follows from its name. */
+  upload(source: Source, options: UploadOptions = {}): Promise<File> {
+    return uploadBy({ nodes: this.#transport }, source, options)
+  }
+
+  /** Yields the content of a file piece by piece. It also takes the `{ $file }` of a result. */
+  download(file: FileValue): AsyncGenerator<Buffer> {
+    if (!isFileValue(file)) throw new TypeError('invalid file; pass a File, or { $file: { id, name, type, bytes } }')
+    return download({ nodes: this.#transport }, file.$file.id)
+  }
+
+  /**
+   * Stores a plan under a name. Returns its schedule with the next ticks, if it has one.
+   *
+   * First it declares those tools of this program that the plan names and the server does not know.
+   */
+  async putPlan(name: string, plan: Plan | YamlPlan): Promise<Schedule | undefined> {
+    const call = isYaml(plan) ? { yaml: await readYaml(plan) } : { data: plan }
+    await this.#declareOwnTools(call.yaml ?? encode(plan, 'request') ?? '')
+    return (await this.#json<{ schedule?: Schedule }>('PUT', path('plans', name), call)).schedule
+  }
+
+  /** Runs a stored plan now. Throws `ApiError` (409) if the `overlap` of its schedule refuses that. */
+  async runPlan(
+    name: string,
+    { key, ...data }: Pick<Submission, 'input' | 'labels' | 'priority' | 'key' | 'delay' | 'at'> = {},
+  ): Promise<Run> {
+    return this.#start(path('plans', name, 'run'), { ...data, ...delayOf(data) }, key)
+  }
+
+  /** Returns the thread with this name and key, without a request. */
+  thread(name: string, key: string | number, scope: ThreadScope = {}): Thread {
+    return new Thread(name, key, scope, async () => this.#transport)
+  }
+
+  /** Returns the threads that have been written to. */
+  threads(filter: ThreadFilter = {}): Promise<ThreadSummary[]> {
+    return listThreads(this.#transport, filter)
+  }
+
+  /** Returns all schedules, by name. */
+  async schedules(): Promise<Schedule[]> {
+    const schedules: Schedule[] = []
+    let before: string | undefined
+    do {
+      const { body, headers } = await this.#transport.request('GET', `/schedules${query({ before, limit: 100 })}`)
+      schedules.push(...(decode(body) as Schedule[]))
+      before = headers['x-next']?.toString()
+    } while (before)
+    return schedules
+  }
+
+  /** Pauses the schedule of a stored plan. Its active runs continue. */
+  pauseSchedule(name: string): Promise<Schedule> {
+    return this.#json('POST', path('plans', name, 'pause'))
+  }
+
+  /** Resumes a schedule with its next tick. */
+  resumeSchedule(name: string): Promise<Schedule> {
+    return this.#json('POST', path('plans', name, 'resume'))
+  }
+
+  /** Closes the client's connections. Idle ones do not keep the process alive, so this is optional. */
+  close(): void {
+    for (const node of this.#transport.nodes) node.close()
+  }
+
+  /** Follows the events, and looks at the summary now and then: a stream that was cut off may never bring the last. */
+  async #untilEnd(run: Run, signal?: AbortSignal): Promise<void> {
+    const over = new AbortController()
+    const stop = () => over.abort()
+    let timer: NodeJS.Timeout
+    const look = async (ms: number) => {
+      const target = `${runPath(run)}?view=summary`
+      const now = await this.#json<RunSummary>('GET', target, { signal: over.signal }).catch(() => undefined)
+      if (now && ENDED.includes(now.status)) stop()
+      if (!over.signal.aborted) timer = setTimeout(look, ms, Math.min(2 * ms, LOOK_MS.longest))
+    }
+    signal?.throwIfAborted()
+    signal?.addEventListener('abort', stop)
+    timer = setTimeout(look, LOOK_MS.first, 2 * LOOK_MS.first)
+    try {
+      for await (const frame of this.#transport.follow(runPath(run, 'events'), run.seq, over.signal, true)) {
+        if (ENDED.some((status) => frame.event === `run_${status}`)) break
+      }
+    } catch (error) {
+      signal?.throwIfAborted()
+      if (!over.signal.aborted) throw error
+    } finally {
+      clearTimeout(timer)
+      signal?.removeEventListener('abort', stop)
+      stop()
+    }
+  }
+
+  /** Reads a page of runs, and spares the server the count of all matches. An older node refuses that option. */
+  async #search(page: string): Promise<Response> {
+    if (this.#canSkipTotal) {
+      try {
+        return await this.#transport.request('GET', `/runs${page}&total=false`)
+      } catch (error) {
+        if (!(error instanceof ApiError && error.status === 400 && error.details.parameter === 'total')) throw error
+        this.#canSkipTotal = false
+      }
+    }
+    return this.#transport.request('GET', `/runs${page}`)
+  }
+
+  /** This program may be older than the workers, so it replaces no declaration. */
+  async #declareOwnTools(plan: string): Promise<void> {
+    const transport = this.#transport
+    const servers = transport.nodes.map(({ url }) => url)
+    // If the token may not declare a tool, the plan's own error names it.
+    const refusal = (error: unknown) => (error instanceof ApiError ? error.status : Promise.reject(error))
+    for (const [name, data] of declarationsFor(plan, servers)) {
+      if ((await transport.request('GET', path('tools', name)).catch(refusal)) !== 404) continue
+      await transport.request('PUT', path('tools', name), { data, repeat: true }).catch(refusal)
+    }
+  }
+
+  #reply(run: RunRef, step: string, verb: string, data: unknown, since?: string): Promise<RunSummary> {
+    const wait: Partial<OpenWait> = typeof run === 'string' ? {} : run
+    if (wait.step === step) since ??= wait.since
+    // Without `since`, the repeat of a request that has arrived could answer the step's next question.
+    const repeat = typeof since === 'string'
+    return this.#json('POST', runPath(run, 'steps', step, verb) + query({ since }), { data, repeat })
+  }
+
+  #start<D extends Pick<Submission, 'labels'>>(target: string, data: D, key: string | undefined): Promise<Run> {
+    const send = (labels?: Submission['labels']) => this.#json<Run>('POST', target, { data: { ...data, labels }, key })
+    return start(this.#transport, send, data.labels, key)
+  }
+
+  async #json<T>(method: string, path: string, call?: Call): Promise<T> {
+    return decode((await this.#transport.request(method, path, call)).body) as T
+  }
+}
+
+/** The delta without what an earlier connection has sent of it. */
+function fresh(delta: Delta, seen: Map<string, number>): Delta {
+  const from = Math.max(delta.from, seen.get(delta.step) ?? 0)
+  const characters = [...delta.text].slice(from - delta.from)
+  seen.set(delta.step, from + characters.length)
+  return { ...delta, from, text: characters.join('') }
+}
+
+function checkForkPlan(plan: unknown): void {
+  if (isYaml(plan))
+    throw new TypeError('cannot fork with a plan in YAML; pass an object, or use `crane runs fork --plan`')
+}
+
+function runId(run: RunRef): string {
+  return typeof run === 'string' ? run : run.run_id
+}
+
+function runPath(run: RunRef, ...segments: string[]): string {
+  return path('runs', runId(run), ...segments)
+}

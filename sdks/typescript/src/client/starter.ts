@@ -1,0 +1,112 @@
+// A run that a workflow, a step or a tool starts has the labels of the starting run, and so belongs to its tenant.
+
+import { randomUUID } from 'node:crypto'
+import { hash } from '../engine/identity.js'
+import { currentScope, currentTool } from '../engine/scope.js'
+import { ApiError } from '../errors.js'
+import { path } from '../http/endpoint.js'
+import type { Transport } from '../http/transport.js'
+import type { Task } from '../protocol/messages.js'
+
+type Labels = Record<string, string>
+
+const STARTED_BY = 'started_by'
+const BOUND = 'tenant_bound'
+const MOST_LABELS = 64
+
+/** Whether the program has made a client, with which a tool could start a run. */
+export const clients = { areUsed: false }
+
+/** A key that only lets one request be repeated. Like that of a step, it names the calling run. */
+export function privateKey(): string {
+  return `${callingTask()?.run_id ?? ''}${randomUUID()}`
+}
+
+/** Whether a key is the user's, and not one that only the calling run can have. */
+function isShared(key: string | undefined, task: Task): boolean {
+  const own = currentScope()?.start?.key
+  return !!key && !key.includes(task.run_id) && !(own && key === hash(own))
+}
+
+/** The task of the workflow or the tool that the calling code belongs to. */
+export function callingTask(): Task | undefined {
+  return currentScope()?.attempt.task ?? currentTool()?.calling
+}
+
+/** Returns these labels, and that of the calling run's tenant unless they name another. */
+export function withTenant(given: Labels | undefined): Labels | undefined {
+  const task = callingTask()
+  return task ? inherited(task, given ?? {}, true) : given
+}
+
+/** Returns what `send` makes of the new run's labels. */
+export async function start<T>(
+  transport: Transport,
+  send: (labels: Labels | undefined) => Promise<T>,
+  given: Labels | undefined,
+  key: string | undefined,
+): Promise<T> {
+  const scope = currentScope()
+  const task = callingTask()
+  const labels = task ? inherited(task, given ?? {}, isShared(key, task)) : given
+  const mayRepeat = ((scope?.start ?? task)?.attempt ?? 1) > 1
+  if (task?.tenant && key && mayRepeat && (await isUsedWithoutTenant(transport, key))) {
+    try {
+      return await send(given)
+    } catch (error) {
+      if (!(error instanceof ApiError && error.status === 409)) throw error
+    }
+  }
+  try {
+    return await send(labels)
+  } catch (error) {
+    const earlier = task && (await labelsOfRun(transport, error))
+    if (!earlier || !includes(earlier, given)) throw error
+    // The node still compares the rest of the request.
+    return send(earlier)
+  }
+}
+
+function inherited({ run_id, tenant: name, workflow, labels }: Task, given: Labels, hasSharedKey: boolean): Labels {
+  const own = workflow?.labels ?? labels ?? {}
+  // The task of a tool does not say which label has its tenant.
+  const tenant = Object.entries(own).filter(([one, value]) => value === name && one === (workflow?.tenant_label ?? one))
+  if (tenant.length && tenant.every(([one, value]) => (given[one] ?? value) !== value)) return given
+  // It keeps concurrency keys within the tenant, and the node ignores it when it compares requests.
+  tenant.push(...Object.entries(own).filter(([one]) => one === BOUND))
+  // A label that is `undefined` is not sent, and must not take the tenant away.
+  given = Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined))
+  // Any other client may send the same request with this key, and would be refused for other labels.
+  if (hasSharedKey) return { ...Object.fromEntries(tenant), ...given }
+  const choices = [
+    { ...own, [STARTED_BY]: run_id, ...given },
+    { ...own, ...given },
+  ]
+  return choices.find((one) => Object.keys(one).length <= MOST_LABELS) ?? { ...Object.fromEntries(tenant), ...given }
+}
+
+function includes(all: Labels, some: Labels = {}): boolean {
+  return Object.entries(some).every(([name, value]) => value === undefined || all[name] === value)
+}
+
+/**
+ * Earlier releases have passed on no tenant, and a key counts within its tenant, so it would not find their run.
+ *
+ * The node looks for the key before it checks a request, so an empty plan asks for it and starts nothing.
+ */
+function isUsedWithoutTenant(transport: Transport, key: string): Promise<boolean> {
+  return transport.request('POST', '/runs', { data: { plan: {} }, key }).then(
+    () => false,
+    (error: unknown) => (error instanceof ApiError ? error.status === 409 : Promise.reject(error)),
+  )
+}
+
+/** Those of the run that has the key, if that is why a request is refused. */
+async function labelsOfRun(transport: Transport, error: unknown): Promise<Labels | undefined> {
+  const isReused = error instanceof ApiError && error.status === 409 && /idempotency-key/i.test(error.detail)
+  if (!isReused || typeof error.details.run_id !== 'string') return undefined
+  return transport.request('GET', `${path('runs', error.details.run_id)}?view=summary`).then(
+    ({ body }) => (JSON.parse(body) as { labels?: Labels }).labels ?? {},
+    (problem: unknown) => (problem instanceof ApiError ? undefined : Promise.reject(problem)),
+  )
+}

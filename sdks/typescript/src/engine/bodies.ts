@@ -1,0 +1,261 @@
+// Runs the user's code of one attempt: the function itself, and the bodies of its steps.
+
+import { inspect } from 'node:util'
+import { Transient } from '../errors.js'
+import { describe } from '../protocol/causes.js'
+import { type Failure, invalid, type LateResult, shortened } from '../protocol/messages.js'
+import { trace } from '../protocol/traces.js'
+import { isVerdict, verdict } from '../protocol/verdicts.js'
+import { isSignal } from '../serialization/langchain.js'
+import { InvalidOutput } from '../serialization/outputs.js'
+import { LONGEST_TIMER_MS } from '../support/wakeup.js'
+import { type Attempt, forgotten } from './attempt.js'
+import { type Call, type Code, nameOf } from './call.js'
+import { Arrivals } from './order.js'
+import { details, isCutSignal, passedOn } from './recorded-errors.js'
+import { Scope } from './scope.js'
+import { checkLateFailure, warnOfDropped } from './unawaited.js'
+import { warn } from './warnings.js'
+import type { Start } from './wire.js'
+
+/** How code has ended: with the JSON of its output, or with a failure. */
+export type Outcome = { output: string } | { failure: Failure }
+
+/** An attempt of a step, until its result is in the outbox. */
+interface Running {
+  call: Call
+  start: Start
+  scope: Scope
+  timer?: NodeJS.Timeout
+  outcome?: Outcome
+  /** The JSON of what it has changed in its arguments. */
+  changes?: string
+  returned?: Promise<void>
+}
+
+/** The code that an attempt runs. */
+export class Bodies {
+  readonly #steps = new Map<string, Running>()
+  #finished: Running[] = []
+
+  constructor(readonly attempt: Attempt) {}
+
+  get size(): number {
+    return this.#steps.size
+  }
+
+  /** Whether a step must not be left now: it does work of its own, or is not idempotent. */
+  get isWorking(): boolean {
+    for (const { scope, call } of this.#steps.values()) {
+      if (call.request.body?.onlyWaits && this.attempt.surroundings.isDraining) continue
+      if (scope.isAtMostOnce || !(scope.open.size || scope.bodies)) return true
+    }
+    return false
+  }
+
+  /** Whether a step that is not idempotent can still end, although the guard refuses some calls. */
+  get isAtMostOnceWorking(): boolean {
+    for (const { scope } of this.#steps.values()) {
+      if (scope.isAtMostOnce && !scope.bodies && ![...scope.open].some((call) => call.isRefused)) return true
+    }
+    return false
+  }
+
+  /** Whether a step waits for something that would not end a suspension. */
+  get hasWaiter(): boolean {
+    return [...this.#steps.values()].some(({ call }) => call.request.body?.onlyWaits)
+  }
+
+  /** Resolves when the steps that do work of their own have returned. */
+  get returned(): Promise<unknown> {
+    return Promise.all([...this.#steps.values()].map(({ scope, returned }) => scope.open.size || returned))
+  }
+
+  /** Whether a step that is not idempotent runs, besides those that cannot end. */
+  hasAtMostOnce(stuck: Set<Scope>): boolean {
+    return [...this.#steps.values()].some(({ scope }) => scope.isAtMostOnce && !scope.isOver && !stuck.has(scope))
+  }
+
+  has(id: string): boolean {
+    return this.#steps.has(id)
+  }
+
+  runFunction(code: Code): void {
+    void this.#run(this.attempt.root, code)
+  }
+
+  runStep(call: Call, start: Start): void {
+    const { body } = call.request
+    if (!body || this.#steps.has(start.id)) return
+    const step: Running = { call, start, scope: new Scope(this.attempt, call, start) }
+    this.#steps.set(start.id, step)
+    call.scope.bodies++
+    call.step = start.step
+    call.hasRun = true
+    if (body.onlyWaits && !call.scope.open.has(call)) return this.stop(call)
+    Arrivals.load(step.scope)
+    body.watch?.begin(call, this.#steps.values())
+    const { timeoutMs } = body
+    if (timeoutMs !== undefined && timeoutMs <= LONGEST_TIMER_MS) {
+      step.timer = setTimeout(() => {
+        this.attempt.overdue.add(step.scope)
+        this.#finish(step.scope, {
+          failure: {
+            kind: 'timeout',
+            message: `timed out after ${timeoutMs}ms`,
+            ...trace(this.attempt.task, undefined, step.scope.logged),
+          },
+        })
+        step.scope.abort('timeout')
+        // The changes of an attempt that is running include those of this one.
+        void step.returned?.then(() => this.#isRunning(call) || body.watch?.outlive(call))
+      }, timeoutMs)
+    }
+    step.returned = call.context!.runInAsyncScope(() => this.#run(step.scope, body))
+  }
+
+  /** Notes that the caller no longer waits for a step, whose body may go on. */
+  leave(call: Call): void {
+    if (this.#isRunning(call)) call.request.body?.watch?.leave(call)
+  }
+
+  /** Ends the body of a step that only waits, for which nothing waits any more. */
+  stop({ id }: Call): void {
+    const scope = this.#steps.get(id)?.scope
+    if (!scope || scope.isOver) return
+    this.#finish(scope, { failure: { kind: 'permanent', message: 'the workflow has stopped waiting for it' } })
+    scope.abort('cancelled')
+  }
+
+  /** Ends a scope as if its code had thrown. */
+  fail(scope: Scope, error: unknown): void {
+    if (scope.isOver || this.attempt.isClosed) return
+    scope.thrown = error ?? true
+    const failure = shortened(scope.start ? this.#stepFailure(scope, error) : this.#failure(error))
+    this.#finish(scope, { failure: { ...failure, ...trace(this.attempt.task, error, scope.logged) } })
+  }
+
+  /** Removes the steps that have ended. One waits for the steps inside it, whose results must come first. */
+  takeFinished(): (Running & { outcome: Outcome })[] {
+    const taken: Running[] = []
+    // The loop also visits the parents that are added meanwhile.
+    for (const step of this.#finished) {
+      const parent = step.call.scope
+      if (step.scope.bodies || !this.#steps.delete(step.start.id)) continue
+      taken.push(step)
+      if (!--parent.bodies && parent.isOver && parent.id) this.#finished.push(this.#steps.get(parent.id)!)
+    }
+    this.#finished = []
+    return taken as Required<Running>[]
+  }
+
+  /** Tells all code that nothing it does will be recorded. */
+  abandon(reason: string): void {
+    for (const { scope, timer, call, outcome } of this.#steps.values()) {
+      clearTimeout(timer)
+      if (outcome) this.#keepLate(scope, outcome)
+      this.attempt.overdue.add(scope)
+      // Aborting a step that only waits would run its `catch` and `finally` at a suspension.
+      if (reason !== 'suspended' || call.request.body?.onlyWaits) scope.abort(reason)
+    }
+    if (reason !== 'suspended') this.attempt.root.abort(reason)
+  }
+
+  /** What a step that is not idempotent has returned or thrown, as the node keeps it if it comes too late. */
+  asLate({ call, start }: Scope, outcome: Outcome): LateResult | undefined {
+    if (!start || call?.request.body?.isIdempotent !== false) return undefined
+    if ('failure' in outcome && outcome.failure.kind === 'timeout') return undefined
+    const { task, run_id } = this.attempt.task
+    const end = 'output' in outcome ? outcome : { error: outcome.failure.message }
+    return { task, call: start.id, attempt: start.attempt, once: `step ${start.step} of run ${run_id}`, ...end }
+  }
+
+  #keepLate(scope: Scope, outcome: Outcome): void {
+    const late = this.asLate(scope, outcome)
+    if (late) this.attempt.surroundings.send({ type: 'late', ...late })
+  }
+
+  /** Streamed text has to reach the node before the result that ends its attempt. That wait has no timeout. */
+  #awaitText({ id, isOver, text }: Scope): Promise<void> | undefined {
+    if (id && !isOver) clearTimeout(this.#steps.get(id)?.timer)
+    return text?.sent
+  }
+
+  #isRunning({ id }: Call): boolean {
+    return this.#steps.get(id)?.scope.isOver === false
+  }
+
+  async #run(scope: Scope, code: Code): Promise<void> {
+    try {
+      const value = await scope.run(code.run)
+      if (scope.errands) await scope.errands
+      const ignored = scope.waits.find((call) => call.isForgotten)
+      if (ignored) throw forgotten(ignored)
+      if (!scope.start) this.attempt.turn?.review()
+      const written = scope.run(() => code.write(value))
+      const output = typeof written === 'string' ? written : await written
+      if (scope.text?.sent) await this.#awaitText(scope)
+      if (!scope.isOver && !this.attempt.isClosed) this.#finish(scope, { output })
+      else if (scope.call?.request.body?.isIdempotent === false) {
+        this.#log(scope, 'has succeeded, but its result no longer counts', 'warning: ')
+        this.#keepLate(scope, { output })
+      }
+    } catch (error) {
+      if (scope.errands) await scope.errands
+      if (scope.text?.sent) await this.#awaitText(scope)
+      if (!scope.isOver && !this.attempt.isClosed) this.fail(scope, error)
+      // A step that stops at the signal has no result.
+      else if (!(error instanceof Error && error.name === 'AbortError')) {
+        this.#keepLate(scope, { failure: shortened({ kind: 'permanent', message: describe(error) }) })
+      }
+    } finally {
+      this.attempt.overdue.halt(scope)
+    }
+  }
+
+  #finish(scope: Scope, outcome: Outcome): void {
+    const step = scope.id ? this.#steps.get(scope.id) : undefined
+    if (step) {
+      clearTimeout(step.timer)
+      step.outcome = outcome
+      step.changes = step.call.request.body?.watch?.end(step.call, this.#steps.values())
+      if ('failure' in outcome) step.call.request.body?.watch?.given.noteFailure()
+      this.#finished.push(step)
+    } else this.attempt.outcome = outcome
+    for (const call of scope.open) {
+      if (call.end ? call.end.error : call.hasFailed) checkLateFailure(call)
+      else if ('output' in outcome && call.isNew && !call.isSent && call.request.kind !== 'wait') warnOfDropped(call)
+    }
+    this.attempt.leave(scope)
+  }
+
+  #stepFailure(scope: Scope, error: unknown): Failure {
+    const isIdempotent = scope.call?.request.body?.isIdempotent !== false
+    const more = details(error, this.attempt.surroundings.errors)
+    if (error instanceof InvalidOutput) return { ...invalid(error.reason, !isIdempotent), ...more }
+    const known = passedOn(error)
+    if (!known && isSignal(error)) {
+      const problem = `throws a ${error.name} whose content does not fit the record; keep that small and plain`
+      if (isCutSignal(more)) warn(scope, 'changed_value', `${nameOf(scope.call!.request)} ${problem}`)
+      return { kind: 'permanent', message: describe(error), ...more }
+    }
+    if (!known && !isVerdict(error)) this.#log(scope, `failed: ${inspect(error)}`)
+    return known ?? { ...verdict(error, isIdempotent), ...more }
+  }
+
+  #failure(error: unknown): Failure {
+    const { surroundings, task } = this.attempt
+    surroundings.onThrow(task, error)
+    const known = passedOn(error)
+    if (known) return known
+    const failure: Failure =
+      error instanceof Transient ? verdict(error, true) : { kind: 'permanent', message: describe(error) }
+    return { ...failure, ...details(error, surroundings.errors) }
+  }
+
+  #log(scope: Scope, what: string, level = ''): void {
+    const { task, surroundings } = this.attempt
+    const who = scope.start ? `step ${scope.start.step}` : `workflow ${task.tool}`
+    surroundings.log(`${level}${who} of run ${task.run_id} ${what}`)
+  }
+}

@@ -1,0 +1,233 @@
+// What a step changes outside of its result: in its arguments, and in the user's state inside a framework's context.
+// That is stored beside its outcome, and made again wherever the record answers the call.
+
+import { isDeepStrictEqual } from 'node:util'
+import { Assignments, type Change, isMade } from '../mutations/assignments.js'
+import { Comparison, Snapshot } from '../mutations/snapshots.js'
+import { encode } from '../serialization/encode.js'
+import { stateOf } from '../serialization/frameworks.js'
+import { dotted, type Path, unpack } from '../serialization/packing.js'
+import { type Call, nameOf } from './call.js'
+import { Given, type Shown } from './given.js'
+import type { Arguments, Ignored } from './identity.js'
+import type { Scope } from './scope.js'
+import { warn } from './warnings.js'
+
+const MOST_REASONS = 4
+const MOST_BESIDE = 16
+const MOST_COMPARED = 1_000
+const IN_TURN = 'let steps return what they add, or call them in turn'
+
+/** The arguments of one call that its body can change. */
+export class Watch {
+  given!: Given
+  #snapshot: Snapshot | undefined
+  /** The changes of its attempts so far. */
+  #recorded: Change[] = []
+  #last: Comparison | undefined
+  /** What the calls have changed that have ended while this one ran, with some of the same objects. */
+  #rivals: { call: Call; comparison: Comparison }[] | undefined
+  #hasOverlapped = false
+
+  private constructor(
+    readonly roots: Map<string, object>,
+    readonly ignore: Ignored[],
+  ) {}
+
+  /** Nothing if no argument can change. */
+  static of({ own, contexts }: Arguments, ignore: Ignored[] = []): Watch | undefined {
+    if (!contexts.length && !own.some(isMutable)) return undefined
+    const roots = new Map<string, object>()
+    for (const argument of own) {
+      if (isMutable(argument)) roots.set(`args[${argument.index}]`, argument.value as object)
+    }
+    for (const [name, state] of contexts.flatMap(stateOf)) {
+      if (!ignore.includes(name) && !roots.has(name)) roots.set(name, state)
+    }
+    return new Watch(roots, ignore)
+  }
+
+  /** Keeps the arguments as they are at the call. A framework's context is not recorded, and so is not kept. */
+  hold(args: unknown[], changes: number, shown?: Shown): this {
+    const own = new Map([...this.roots].filter(([name]) => name.startsWith('args[')))
+    this.given = new Given(args, own, (path) => this.#isIgnored(path), changes, shown)
+    return this
+  }
+
+  /** Takes the snapshot before the body first runs here, and goes on from where a failed attempt has ended. */
+  begin(call: Call, running: Iterable<{ scope: Scope }>): void {
+    if (call.scope.attempt.record.overlapped?.delete(call.id)) {
+      const problem = 'runs again after a step has recorded changes of the same objects, which may include its own'
+      this.#warn(call, `${problem}; give each its own object, or let it return what it adds`)
+    }
+    if (!this.#snapshot) {
+      this.#recorded = call.changes ?? []
+      this.#make(call, this.#shoot(call))
+    }
+    this.given.restore(call, () => [...running].some(({ scope }) => this.#shares(call, scope.call!)))
+  }
+
+  /** Returns the JSON of the changes since `begin`, if there are any. `running` has the steps that have not ended. */
+  end(call: Call, running: Iterable<{ scope: Scope }>): string | undefined {
+    const earlier = this.given.copies ? this.#handBack(call) : []
+    try {
+      this.#last = this.#comparison(this.#snapshot!).compare()
+    } catch (error) {
+      return void this.#warn(call, `has arguments whose changes cannot be read (${String(error)})`)
+    }
+    const { lost } = this.#last
+    const changes = (this.#recorded = [...earlier, ...this.#last.changes])
+    if (changes.length || lost.length) call.scope.attempt.changes++
+    for (const reason of lost.length ? [...new Set(lost)].slice(0, MOST_REASONS) : lost) {
+      this.#warn(call, `makes a change that a replay will lack: ${reason}; return it, or list it in \`ignore\``)
+    }
+    if (!changes.length) return undefined
+    if (!call.scope.attempt.hasRules) {
+      return void this.#warn(call, `changes ${general(changes[0]!)}, which this node cannot record; upgrade the node`)
+    }
+    this.#checkRivals(call, this.#last)
+    const beside = this.#tellOthers(call, this.#last, running)
+    return encode(beside.length ? changes.with(0, { ...changes[0]!, beside }) : changes, 'changes')
+  }
+
+  /** Warns if the caller stops waiting for a body that has changed something. A replay has that only at its end. */
+  leave(call: Call): void {
+    const [change] = this.#present() ?? []
+    if (!change || this.given.copies) return
+    const problem = `has changed ${general(change)} when its caller stops waiting for it, which a replay sees later`
+    this.#warn(call, `${problem}; give the step a \`timeout\`, or make each part a step of its own`)
+  }
+
+  /** Warns if the arguments have changed while a body went on after its timeout. */
+  outlive(call: Call): void {
+    const [recorded, present] = [this.#last?.changes, this.#present()]
+    if (!recorded || !present || isDeepStrictEqual(recorded, present)) return
+    const change = present.find((one, index) => !isDeepStrictEqual(one, recorded[index])) ?? recorded.at(-1)!
+    const problem = `goes on after its timeout while ${general(change)} changes, which is not recorded`
+    this.#warn(call, `${problem}; let it stop when ctx.abortSignal is aborted`)
+  }
+
+  /** The call's end is handed over. Makes its recorded changes, unless its body has made them here. */
+  settle(call: Call): void {
+    if (!this.#snapshot) return call.changes && this.#make(call)
+    const last = this.#last
+    const overwritten = last?.changes.find((change) => !change.if && !change.last && !isMade(change, this.roots, last))
+    if (!overwritten || this.#hasOverlapped || !call.scope.attempt.hasRules) return
+    const problem = `runs while other code changes ${general(overwritten)}, so a replay may see an older value there`
+    this.#warn(call, `${problem}; ${IN_TURN}`)
+  }
+
+  #shoot(call: Call): Snapshot {
+    try {
+      return (this.#snapshot = new Snapshot(this.roots, this.given.stillOf(this.roots)))
+    } catch (error) {
+      this.#warn(call, `has arguments whose changes cannot be seen (${String(error)})`)
+      return (this.#snapshot = new Snapshot(new Map()))
+    }
+  }
+
+  /** Ends an attempt that had copies. Returns the earlier changes, which the new snapshot already contains. */
+  #handBack(call: Call): Change[] {
+    const before = this.#snapshot!.shots
+    const { shots } = this.#shoot(call)
+    // A framework's context is not copied.
+    for (const [at, shot] of before.entries()) if (!shot[0].startsWith('args[')) shots[at] = shot
+    try {
+      const [path] = this.given.handBack()
+      const problem = `changes ${path}, and so replaces what other code has put there since the call`
+      if (path) this.#warn(call, `${problem}; give it its own object, or let it return the value`)
+    } catch (error) {
+      this.#warn(call, `has changed a copy of its arguments, but cannot change the originals (${String(error)})`)
+    }
+    return this.#recorded
+  }
+
+  /** Whether another running call works on some of the same objects. */
+  #shares(call: Call, other: Call): boolean {
+    const watch = other.request.body?.watch
+    if (!watch || watch === this || watch.given.copies || isInside(call, other)) return false
+    return [...this.#snapshot!.seen.keys()].some((one) => watch.#snapshot?.seen.has(one))
+  }
+
+  #make(call: Call, snapshot?: Snapshot): void {
+    const changes = call.changes ?? []
+    call.changes = undefined
+    if (changes.length) call.scope.attempt.changes++
+    let assignments: Assignments | undefined
+    for (const change of changes) {
+      try {
+        assignments ??= new Assignments(this.roots, this.#comparison(snapshot ?? new Snapshot(this.roots)))
+        assignments.make(change)
+      } catch (error) {
+        this.#warn(call, `has changed ${general(change)}, which the replay cannot do again (${String(error)})`)
+      }
+    }
+  }
+
+  /** The changes since `begin`. Nothing if they cannot be read, which `end` reports. */
+  #present(): Change[] | undefined {
+    try {
+      return this.#comparison(this.#snapshot!).compare().changes
+    } catch {
+      return undefined
+    }
+  }
+
+  #comparison(snapshot: Snapshot): Comparison {
+    return new Comparison(snapshot, (path) => this.#isIgnored(path))
+  }
+
+  #isIgnored([root, ...keys]: Path): boolean {
+    if (!this.ignore.length) return false
+    const names = keys.filter((key) => typeof key === 'string')
+    return this.ignore.includes((String(root).startsWith('args[') ? names : [root, ...names]).join('.'))
+  }
+
+  /** Returns the ids of the running calls that have one of the changed objects. */
+  #tellOthers(call: Call, comparison: Comparison, running: Iterable<{ scope: Scope }>): string[] {
+    const beside: string[] = []
+    let compared = 0
+    for (const { scope } of running) {
+      if (beside.length === MOST_BESIDE || ++compared > MOST_COMPARED) break
+      const [other, watch] = [scope.call!, scope.call!.request.body?.watch]
+      if (!watch || watch === this || scope.isOver || isInside(call, other) || isInside(other, call)) continue
+      if (!comparison.places.some(([holder]) => watch.#snapshot?.seen.has(holder))) continue
+      beside.push(other.id)
+      if ((watch.#rivals ??= []).length < MOST_BESIDE) watch.#rivals.push({ call, comparison })
+    }
+    return beside
+  }
+
+  /** Each sees the changes of the other too, so only a different end shows that both have made some. */
+  #checkRivals(call: Call, { changes, places }: Comparison): void {
+    for (const { call: other, comparison } of this.#rivals?.splice(0) ?? []) {
+      const shared = changes.find((change, index) => {
+        const [holder, key] = places[index]!
+        const theirs = comparison.changes[comparison.places.findIndex((one) => one[0] === holder && one[1] === key)]
+        return theirs && !(isDeepStrictEqual(change.set, theirs.set) && isDeepStrictEqual(change.items, theirs.items))
+      })
+      if (!shared) continue
+      this.#hasOverlapped = other.request.body!.watch!.#hasOverlapped = true
+      const outcome = 'so a replay may see other values between their ends'
+      const problem = `both change ${general(shared)} at the same time, ${outcome}`
+      this.#warn(call, `and step "${other.request.target}" ${problem}; ${IN_TURN}`)
+    }
+  }
+
+  #warn(call: Call, text: string): void {
+    warn(call.scope, 'unrecorded_change', `${nameOf(call.request)} ${text}`, call.step)
+  }
+}
+
+function isMutable({ value }: { value: unknown }): boolean {
+  return typeof value === 'object' && value !== null
+}
+
+function general({ at }: Change): string {
+  return dotted(unpack(at) as Path, true)
+}
+
+function isInside(inner: Call, outer: Call): boolean {
+  for (let call = inner.scope.call; call; call = call.scope.call) if (call === outer) return true
+  return false
+}

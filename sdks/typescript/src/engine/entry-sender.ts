@@ -1,0 +1,132 @@
+// Carries the entries of all functions of a worker to `POST /work/calls`, many in one request.
+
+import { setTimeout as sleep } from 'node:timers/promises'
+import { ApiError } from '../errors.js'
+import { backoff, type Endpoint, type Request } from '../http/endpoint.js'
+import type { Nodes } from '../http/nodes.js'
+import { isForeign, isOutage, unrecognized } from '../http/outages.js'
+import { decode } from '../serialization/decode.js'
+import type { Answer } from './wire.js'
+
+const REQUEST_BYTES = 990_000
+// Several requests of this size let the worker and the node work at the same time.
+const REQUEST_ENTRIES = 64
+const OPEN_REQUESTS = 8
+const TIMEOUT_MS = 15_000
+const BYTES_PER_MS = 100
+
+/** Who has sent an entry. */
+export interface Sender {
+  /** Whether the entry need not be repeated. */
+  readonly isOver: boolean
+  answered(answer: Answer): void
+  /** The node will never take this entry. */
+  refused(error: Error): void
+}
+
+interface Letter {
+  json: string
+  sender: Sender
+  delays: number
+  isAlone?: boolean
+  /** Where its next try goes. Another node may reach the run that one cannot. */
+  detour?: Endpoint
+}
+
+/** Sends each entry until it is answered or refused. */
+export class Channel {
+  #queue: Letter[] = []
+  #open = 0
+  #isScheduled = false
+  readonly #head: string
+
+  constructor(
+    readonly nodes: Nodes,
+    session: string,
+  ) {
+    this.#head = `{"session":${JSON.stringify(session)},"entries":[`
+  }
+
+  send(json: string, sender: Sender): void {
+    this.#post({ json, sender, delays: 0 })
+  }
+
+  /** Closes the connections. */
+  close(): void {
+    this.nodes.close()
+  }
+
+  #post(letter: Letter): void {
+    this.#queue.push(letter)
+    this.#schedule()
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled || !this.#queue.length || this.#open >= OPEN_REQUESTS) return
+    this.#isScheduled = true
+    // The other functions that have become idle in this turn of the event loop join the request.
+    setImmediate(() => {
+      this.#isScheduled = false
+      this.#queue = this.#queue.filter(({ sender }) => !sender.isOver)
+      while (this.#queue.length && this.#open < OPEN_REQUESTS) void this.#exchange(this.#take())
+    })
+  }
+
+  #take(): Letter[] {
+    let [count, bytes] = [0, 0]
+    for (const { json, isAlone } of this.#queue) {
+      bytes += Buffer.byteLength(json) + 1
+      if (count && (isAlone || bytes > REQUEST_BYTES)) break
+      if (++count === REQUEST_ENTRIES || isAlone) break
+    }
+    return this.#queue.splice(0, count)
+  }
+
+  async #exchange(letters: Letter[]): Promise<void> {
+    const detour = letters.find(({ detour }) => detour)?.detour
+    const node = detour ?? this.nodes.current
+    const body = `${this.#head}${letters.map(({ json }) => json).join(',')}]}`
+    const timeoutMs = TIMEOUT_MS + Math.floor(body.length / BYTES_PER_MS)
+    // Behind a load balancer, only another connection leads to another node.
+    const headers = detour && { connection: 'close' }
+    const request = { method: 'POST', path: '/work/calls', headers, body, timeoutMs }
+    let answers: Answer[]
+    this.#open++
+    try {
+      const response = await node.request(request)
+      answers = (decode(response.body) as { entries: Answer[] }).entries
+      if (!Array.isArray(answers) || answers.length !== letters.length) throw unrecognized(node, response.status)
+      this.nodes.succeeded(node)
+    } catch (error) {
+      answers = []
+      await this.#failed(letters, error as Error, node, request)
+    }
+    this.#open--
+    this.#schedule()
+    for (const [index, answer] of answers.entries()) {
+      const letter = letters[index]!
+      if (answer.status !== 'later') letter.sender.answered(answer)
+      else void this.#putOff(letter, node)
+    }
+  }
+
+  async #putOff(letter: Letter, node: Endpoint): Promise<void> {
+    ;[letter.detour] = await Promise.all([this.nodes.following(node), sleep(backoff(letter.delays++))])
+    this.#post(letter)
+  }
+
+  async #failed(letters: Letter[], error: Error, node: Endpoint, request: Request): Promise<void> {
+    if (letters.every(({ sender }) => sender.isOver)) return
+    if (error instanceof ApiError && !isOutage(error, request)) {
+      // One bad entry refuses the whole request.
+      if (letters.length === 1) return letters[0]!.sender.refused(error)
+      for (const letter of letters) letter.isAlone = true
+    } else {
+      const delays = 1 + Math.max(...letters.map(({ delays }) => delays))
+      const detour = await this.nodes.again(node, error, delays)
+      // A firewall may dislike only one of them.
+      for (const one of letters) Object.assign(one, { delays, detour, isAlone: one.isAlone || isForeign(error) })
+    }
+    this.#queue.push(...letters)
+  }
+}

@@ -1,0 +1,120 @@
+// What makes two calls the same. Records outlive versions of the SDK, so nothing here may change an id.
+
+import crypto from 'node:crypto'
+import { isPlain, typeName } from '../serialization/content.js'
+import { encode } from '../serialization/encode.js'
+import { hasToolCallId, idOfToolCall, isSupplied } from '../serialization/frameworks.js'
+
+/** A position among the arguments, from 0, or the name of a field of an argument, or a path such as 'user.token'. */
+export type Ignored = number | string
+
+/** 132 bits of SHA-256. */
+export function hash(text: string): string {
+  // Node has the faster function since 20.12.
+  const digest =
+    crypto.hash?.('sha256', text, 'base64url') ?? crypto.createHash('sha256').update(text).digest('base64url')
+  return digest.slice(0, 22)
+}
+
+/** JSON in which members and sets are sorted. */
+export function canonical(value: unknown): string {
+  return encode(value, 'input', { isSorted: true }) ?? 'null'
+}
+
+/** The canonical input of a tool or a workflow, without the fields that equal their default. */
+export function identityOf(input: unknown, defaults: Map<string, string>): string {
+  if (!defaults.size || !isLiteral(input)) return canonical(input)
+  const given = Object.entries(input).filter(
+    ([name, value]) => !defaults.has(name) || defaults.get(name) !== canonical(value),
+  )
+  return canonical(Object.fromEntries(given))
+}
+
+/** The arguments of a step, by what they are to the record. */
+export interface Arguments {
+  /** Those that are recorded, with their positions. */
+  own: { index: number; value: unknown }[]
+  /** Those that a framework has supplied. */
+  contexts: unknown[]
+  /** The id of the model's call, if one of those has it. */
+  toolCallId?: string
+}
+
+/** Sorts the arguments of a step. Under the first rules, Mastra's context and LangChain's config were like any other. */
+export function sortArguments(
+  fn: { length: number },
+  all: unknown[],
+  ignore: Ignored[] = [],
+  isOld = false,
+): Arguments {
+  const sorted: Arguments = { own: [], contexts: [] }
+  // Other frameworks pass the model's call as `toolCall`, in their last argument, and may have a context before that.
+  const callId = all.length > 1 ? idOfToolCall(all.at(-1)) : undefined
+  if (callId !== undefined) {
+    sorted.contexts = all.filter((_, index) => index && !ignore.includes(index))
+    all = [all[0], { toolCallId: callId }]
+  }
+  const count = isFromMap(fn, all) ? fn.length || 1 : all.length
+  for (let index = 0; index < count; index++) {
+    if (ignore.includes(index)) continue
+    const value = all[index]
+    const context = index && (hasToolCallId(value) || (!isOld && isSupplied(value) && !hasJson(value)))
+    if (!context) {
+      sorted.own.push({ index, value })
+      continue
+    }
+    sorted.contexts.push(value)
+    const holder = [value, (value as { agent?: unknown }).agent].find(hasToolCallId)
+    if (holder) sorted.toolCallId = holder.toolCallId
+  }
+  return sorted
+}
+
+/** The recorded input of a step: a single plain object as it is, like the input of a tool, or else `{ args }`. */
+export function inputOf(
+  { own, toolCallId }: Arguments,
+  ignore: Ignored[] | undefined,
+  isStable: (callId: string) => boolean,
+): Record<string, unknown> {
+  const args = own.map(({ value }) => (ignore?.length && isLiteral(value) ? without(value, ignore) : value))
+  while (args.length && args.at(-1) === undefined) args.pop()
+  const [first] = args
+  const input = args.length === 1 && isLiteral(first) ? first : args.length ? { args } : {}
+  return toolCallId === undefined || !isStable(toolCallId) ? input : { ...input, tool_call_id: toolCallId }
+}
+
+/** Refuses the instance of a class as an argument: the fields of a client or a pool say nothing about the call. */
+export function refuseInstance(value: object): string | undefined {
+  if (value instanceof Map || value instanceof Set || 'toJSON' in value) return undefined
+  return `${typeName(value)}, which has no JSON form`
+}
+
+/** Whether the arguments are those that `items.map(step)` passes, with more than the function takes. */
+function isFromMap(fn: { length: number }, args: unknown[]): boolean {
+  if (args.length !== 3 || fn.length > 2) return false
+  const [item, index, items] = args
+  return typeof index === 'number' && Array.isArray(items) && index in items && Object.is(items[index], item)
+}
+
+function hasJson(value: unknown): boolean {
+  try {
+    return !!encode(value, 'input', { refuse: refuseInstance })
+  } catch {
+    return false
+  }
+}
+
+function isLiteral(value: unknown): value is Record<string, unknown> {
+  return typeof value === 'object' && value !== null && isPlain(value)
+}
+
+function without(value: unknown, ignore: Ignored[], prefix = ''): unknown {
+  if (Array.isArray(value)) return value.map((item) => without(item, ignore, prefix))
+  if (!isLiteral(value)) return value
+  const kept = Object.entries(value).filter(([name]) => !ignore.includes(prefix + name))
+  const inside = ([name, field]: [string, unknown]) => {
+    const below = `${prefix}${name}.`
+    return [name, ignore.some((path) => String(path).startsWith(below)) ? without(field, ignore, below) : field]
+  }
+  return Object.fromEntries(kept.map(inside))
+}

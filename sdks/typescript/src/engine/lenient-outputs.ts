@@ -1,0 +1,197 @@
+// Outputs of the program's own functions in a run. One that has a JSON form, but would not come back as it is, gives a
+// warning in place of an error, since its function has had its effect.
+
+import type { z } from 'zod'
+import { decode } from '../serialization/decode.js'
+import { encode } from '../serialization/encode.js'
+import { withFiles } from '../serialization/file-values.js'
+import { loadClasses, mayHaveValues, MissingClass } from '../serialization/langchain.js'
+import { encodeOutput, InvalidOutput } from '../serialization/outputs.js'
+import { dotted, isLong, isRecord, pack, type Path, unpack, Unpackable } from '../serialization/packing.js'
+import { PLAIN, reader, rebuild, rebuildNow } from './recorded-outputs.js'
+import { currentScope } from './scope.js'
+import { warn } from './warnings.js'
+
+const PACKED = '{"$packed":'
+const NULL_ITEM = /[[,]null[,\]]/
+const DEEPEST = 100
+const WITH_JSON_FORM = {
+  ...PLAIN,
+  refuse: (value: object) =>
+    value instanceof Map || value instanceof Set || 'toJSON' in value || isRecord(value)
+      ? undefined
+      : PLAIN.refuse(value),
+}
+
+/** Whose output it is. */
+export interface Source {
+  /** Such as `step "charge"`. */
+  what: string
+  schema: z.ZodType | undefined
+  /** Whether only this SDK reads it, so that dates, sets and maps can be packed. */
+  mayPack?: boolean
+  /** Whether no caller in the run may read it, and so notice that it does not fit. */
+  isLast?: boolean
+}
+
+/** Returns the JSON of a result. Throws only `InvalidOutput`. */
+export function keepOutput(value: unknown, source: Source): string | Promise<string> {
+  let json: string
+  try {
+    json = encode(value, 'output', PLAIN) ?? 'null'
+  } catch (problem) {
+    return source.schema ? compared(value, encodeOutput(value), source) : keepUnplain(value, problem as Error, source)
+  }
+  if (source.schema) return source.isLast ? readOrWarn(decode(json), source).then(() => json) : json
+  const long = /\d{16}/.test(json) && find(value, 'output', isLong)
+  const whole = (long || json.startsWith(PACKED)) && source.mayPack && packed(value)
+  if (long && !whole)
+    changed(source, `has a long number at ${dotted(long, true)}, which changes its type; use a string`)
+  return whole || json
+}
+
+/** Returns a function that reads a recorded output. One that does not fit its schema comes as JSON. */
+export function lenientReader(source: Source): (json: unknown) => unknown {
+  if (!source.schema)
+    return source.mayPack ? (json) => (isPacked(json) ? unpacked(json.$packed) : withFiles(json)) : withFiles
+  const strict = reader(source.schema, source.what)
+  return (json) => (currentScope()?.attempt.record.isOnOldGround ? strict(json) : readOrWarn(json, source))
+}
+
+/** The JSON from which `exactValue` builds the same value, if there is one. It is packed only if it must be. */
+export function exactJson(value: unknown): string | undefined {
+  const json = unchangedJson(value)
+  return json === undefined || json.startsWith(PACKED) ? packed(value) : json
+}
+
+/** The JSON of a value that comes back from it as it is. */
+export function unchangedJson(value: unknown): string | undefined {
+  try {
+    const json = encode(value, 'value', PLAIN) ?? 'null'
+    if (/\d{16}/.test(json) && find(value, 'value', isLong)) return undefined
+    return NULL_ITEM.test(json) && find(value, 'value', isGap) ? undefined : json
+  } catch {
+    return undefined
+  }
+}
+
+/** Where a schema gets less from the JSON than from the value itself. Throws if the JSON does not fit. */
+export function changedPlace(value: unknown, json: string, schema: z.ZodType, name: string): Path | undefined {
+  const back = rebuildNow(schema, withFiles(decode(json)))
+  const direct = difference(value, back, [name]) && schema.safeParse(value)
+  const place = direct && difference(direct.success ? direct.data : value, back, [name])
+  return place ?? (NULL_ITEM.test(json) ? find(value, name, isGap) : undefined)
+}
+
+/** Reverses `exactJson` for freshly decoded JSON. Throws `MissingClass`. */
+export function exactValue(json: unknown): unknown {
+  return isPacked(json) ? unpack(json.$packed) : withFiles(json)
+}
+
+function readOrWarn(json: unknown, source: Source): Promise<unknown> {
+  return rebuild(source.schema!, json, '').catch((error: Error) => {
+    const problem = general(String(error?.message))
+    changed(source, `does not fit its schema (${problem}), and so comes back as plain JSON; correct one of the two`)
+    return withFiles(json)
+  })
+}
+
+function keepUnplain(value: unknown, problem: Error, source: Source): string | Promise<string> {
+  let json: string
+  try {
+    json = encode(value, 'output', WITH_JSON_FORM) ?? 'null'
+  } catch (error) {
+    throw new InvalidOutput(error)
+  }
+  const whole = source.mayPack && packed(value)
+  const loading = !whole && source.mayPack && mayHaveValues(json) && loadClasses()
+  if (loading) return loading.then(() => keepUnplain(value, problem, source))
+  if (!whole) changed(source, `comes back as plain JSON: ${general(problem.message)}`)
+  return whole || json
+}
+
+/** Nothing for an instance of the user's class, which a replay in another process could not find. */
+function packed(value: unknown): string | undefined {
+  const knows = () => {
+    throw new Unpackable()
+  }
+  try {
+    return encode({ $packed: pack(value, ['output'], { knows }) }, 'output')
+  } catch {
+    return undefined
+  }
+}
+
+function unpacked(data: unknown): unknown {
+  try {
+    return unpack(data)
+  } catch (error) {
+    const loading = error instanceof MissingClass && loadClasses()
+    if (!loading) throw error
+    return loading.then(() => unpack(data))
+  }
+}
+
+/** The first place in plain data with a scalar that passes a test. */
+function find(value: unknown, name: unknown, test: (part: unknown, key: unknown) => boolean): Path | undefined {
+  if (typeof value !== 'object' || !value) return test(value, name) ? [name] : undefined
+  for (const key of Array.isArray(value) ? value.keys() : Object.keys(value)) {
+    const place = find(value[key as never], key, test)
+    if (place) return [name, ...place]
+  }
+  return undefined
+}
+
+/** JSON has `null` for such an item of an array. */
+function isGap(part: unknown, key: unknown): boolean {
+  return part === undefined && typeof key === 'number'
+}
+
+function isPacked(json: unknown): json is { $packed: unknown } {
+  return typeof json === 'object' && json !== null && '$packed' in json && Object.keys(json).length === 1
+}
+
+/** Warns if a schema gets less from the JSON than from the value itself, as `z.any()` does of a date. */
+async function compared(value: unknown, json: string, source: Source): Promise<string> {
+  const schema = source.schema!
+  try {
+    const back = await rebuild(schema, decode(json), '')
+    if (!difference(value, back, ['output'])) return json
+    const direct = await schema.safeParseAsync(value)
+    const place = difference(direct.success ? direct.data : value, back, ['output'])
+    if (place) changed(source, `comes back changed at ${dotted(place, true)}; give a schema that describes it exactly`)
+  } catch {
+    if (source.isLast) await readOrWarn(decode(json), source)
+  }
+  return json
+}
+
+/** The first place at which two values differ, apart from `undefined` and `null`, and private fields. */
+function difference(value: unknown, back: unknown, path: Path): Path | undefined {
+  if (Object.is(value ?? null, back ?? null) || value === back || path.length > DEEPEST) return undefined
+  if (typeof value !== 'object' || typeof back !== 'object' || !value || !back) return path
+  if ((value.constructor ?? Object) !== (back.constructor ?? Object)) return path
+  if (value instanceof Date) return Number(value) === Number(back) ? undefined : path
+  const [ours, theirs] = [value, back].map((one: object) =>
+    one instanceof Map ? one : new Map(Array.isArray(one) || one instanceof Set ? [...one].entries() : entriesOf(one)),
+  ) as [Map<unknown, unknown>, Map<unknown, unknown>]
+  for (const key of new Set([...ours.keys(), ...theirs.keys()])) {
+    const place = difference(ours.get(key), theirs.get(key), [...path, key])
+    if (place) return place
+  }
+  return undefined
+}
+
+function entriesOf(value: object): Iterable<[unknown, unknown]> {
+  return Object.entries(value).filter(([name, field]) => !name.startsWith('_') && typeof field !== 'function')
+}
+
+/** The same for all items, so that a loop gives one warning. */
+export function general(message: string): string {
+  return message.replace(/(?<=^|[. ])\d+(?=[.:]| is )/g, '*')
+}
+
+function changed({ what }: Source, text: string): void {
+  const scope = currentScope()
+  if (scope) warn(scope, 'changed_value', `the output of ${what} ${text}`)
+}

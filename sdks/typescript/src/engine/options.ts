@@ -1,0 +1,279 @@
+// The options of calls, and the requests that follow from them.
+
+import { inspect } from 'node:util'
+import type { z } from 'zod'
+import { Permanent } from '../errors.js'
+import { encode, type Rules } from '../serialization/encode.js'
+import { type Approvers, type Duration, duration } from '../serialization/values.js'
+import type { Request } from './call.js'
+import { canonical, identityOf } from './identity.js'
+import { lenientReader } from './lenient-outputs.js'
+import { reader } from './recorded-outputs.js'
+import type { Scope } from './scope.js'
+import { misused } from './warnings.js'
+
+/** How often a call is tried, with the fields that plans have. */
+export interface Retry {
+  max_attempts?: number
+  /** The first pause. */
+  initial?: Duration
+  factor?: number
+  /** The longest pause. */
+  max?: Duration
+  jitter?: boolean
+}
+
+/** What a call or a run may use, with the fields that plans have. */
+export interface Budget {
+  usd?: number
+  tokens?: number
+  model_calls?: number
+  tool_calls?: number
+  time?: Duration
+  on_exhausted?: 'fail' | 'finish' | 'ask'
+}
+
+/** A tool from `worker.tool`. */
+export interface AnyTool {
+  (input: never): Promise<unknown>
+  asUndo(input: never): unknown
+}
+
+/**
+ * The tool that takes a call back if the run fails or is cancelled. It gets the call's fields of the same names, or
+ * else `input`; and `output` and `key` of the call if it declares them.
+ */
+export type Undo<A extends unknown[]> =
+  AnyTool | { tool: AnyTool | string; input: ((...args: A) => object) | Record<string, unknown> }
+
+/** The options that every call has. `A` are the call's arguments. */
+export interface CommonOptions<A extends unknown[]> {
+  /** A label, which becomes part of the call's address and tells it from other calls of the same target. */
+  name?: string
+  /**
+   * What happens in a replay if the input differs from the recorded one: the run is held for a person (the default),
+   * the call is made anew, or the recorded result is kept.
+   */
+  ifChanged?: 'hold' | 'repeat' | 'keep'
+  /** Whether the call first waits for a person, who sees its input. A no throws `Rejected`. */
+  approve?: boolean
+  /** Who may decide that approval, such as `{ groups: ['finance'] }`. It implies `approve`. */
+  approvers?: Approvers
+  /** How long an attempt may take. */
+  timeout?: Duration
+  /** A policy, or just the most attempts. */
+  retry?: Retry | number
+  undo?: Undo<A>
+  /** Cancels the call unless it has started. In any case the function stops waiting, and gets the signal's reason. */
+  signal?: AbortSignal
+}
+
+/** The options of a call of a tool, a workflow or a plan. */
+export interface CallOptions<I = never> extends CommonOptions<[input: I]> {
+  /** How long the call may wait for a worker. */
+  startWithin?: Duration
+  delivery?: 'at_least_once' | 'at_most_once'
+  budget?: Budget
+  /** Whether the call is a child run, with limits and a history of its own. */
+  child?: boolean
+}
+
+/** The names in `CommonOptions` and in `CallOptions`. */
+export const COMMON_OPTIONS = ['name', 'ifChanged', 'approve', 'approvers', 'timeout', 'retry', 'undo', 'signal']
+export const CALL_OPTIONS = [...COMMON_OPTIONS, 'startWithin', 'delivery', 'budget', 'child']
+
+/** A tool, a workflow or a plan, as far as this process knows it. */
+export interface Target {
+  kind: 'tool' | 'workflow' | 'plan'
+  name: string
+  output?: z.ZodType
+  /** Whether the caller has given `output` to check the result, so that one which does not fit is an error. */
+  isChecked?: boolean
+  isPure?: boolean
+  hasThread?: boolean
+  /** The JSON Schema of its input. */
+  schema?: { properties?: Record<string, unknown>; required?: string[] }
+  /** The canonical default of each field that has one. */
+  defaults?: Map<string, string>
+}
+
+const targets = new WeakMap<object, Target>()
+
+/** Notes what a function from `worker.tool` or `worker.workflow` stands for. */
+export function register(fn: object, target: Target): Target {
+  const fields = Object.entries(target.schema?.properties ?? {}) as [string, { default?: unknown }][]
+  const defaults = fields.filter(([, field]) => field.default !== undefined)
+  target.defaults ??= new Map(defaults.map(([name, field]) => [name, canonical(field.default)]))
+  targets.set(fn, target)
+  return target
+}
+
+/** Returns what a function stands for, if it is a tool or a workflow. */
+export function targetOf(fn: unknown): Target | undefined {
+  return typeof fn === 'function' ? targets.get(fn) : undefined
+}
+
+/** A step, a tool or a workflow, or its name. */
+export type Callee = string | ((...args: never[]) => Promise<unknown>)
+
+/** The label of each step's calls, or else its name. */
+export const stepNames = new WeakMap<object, string>()
+
+/** Returns the names by which the node knows these calls. `place` says which option has them. */
+export function namesOf(callees: readonly Callee[] | undefined, place: string): string[] | undefined {
+  if (callees === undefined) return undefined
+  return [callees].flat().map((one) => {
+    const name = typeof one === 'string' ? one : (stepNames.get(one) ?? targetOf(one)?.name)
+    if (name !== undefined) return name
+    const advice = 'use a step, a tool or a workflow of Crane, or its name'
+    throw new TypeError(`invalid entry ${inspect(one, { depth: 0 })} in ${place}; ${advice}`)
+  })
+}
+
+/** Refuses an option with an unknown name. A misspelled `idempotent` must not go unnoticed in JavaScript. */
+export function checkOptions(options: object, known: string[], place: string): void {
+  for (const name of Object.keys(options)) {
+    if (!known.includes(name)) throw new TypeError(`unknown option "${name}" of ${place}; use ${known.join(', ')}`)
+  }
+}
+
+/** Refuses approvers that would not restrict anything. A mistake must not leave an approval open to everybody. */
+export function checkApprovers(
+  { approve, approvers }: { approve?: boolean; approvers?: Approvers },
+  place: string,
+): void {
+  if (approvers === undefined) return
+  if (approve === false) throw new TypeError(`${place} has approvers but needs no approval; leave out one of the two`)
+  const isObject = typeof approvers === 'object' && approvers !== null && !Array.isArray(approvers)
+  if (isObject) checkOptions(approvers, ['groups', 'not_submitter'], `the approvers of ${place}`)
+  if (!isObject || !Array.isArray(approvers.groups ?? []) || !(approvers.groups?.length || approvers.not_submitter)) {
+    throw new TypeError(`invalid approvers of ${place}; use { groups: ['NAME'] }, { not_submitter: true } or both`)
+  }
+}
+
+/** Makes a call. A request that cannot be built rejects the promise, as in an async function. */
+export function make<T>(scope: Scope, build: () => Request): Promise<T> {
+  try {
+    return scope.attempt.make(scope, build()) as Promise<T>
+  } catch (error) {
+    return Promise.reject(error)
+  }
+}
+
+/** The request for a call of a tool, a workflow or a plan. */
+export function remote(target: Target, input: unknown = {}, options: CallOptions<never> = {}): Request {
+  const { kind, name } = target
+  const place = `${kind} "${name}"`
+  if (target.hasThread) throw onlyStart(name)
+  checkOptions(options, CALL_OPTIONS, `a call of ${place}`)
+  checkApprovers(options, place)
+  const json = encodeInput(input, place)
+  return {
+    kind,
+    target: name,
+    name: options.name,
+    identity: identityOf(input, target.defaults ?? new Map()),
+    members: members(kind, name, json, options, undoOf(options.undo, input, [input], place)),
+    keeps: options.ifChanged === 'keep',
+    isGuarded: !target.isPure,
+    isChild: options.child,
+    signal: options.signal,
+    read: target.isChecked ? reader(target.output, place) : lenientReader({ what: place, schema: target.output }),
+  }
+}
+
+/** The error of a run that would wait for a turn of this workflow. */
+export function onlyStart(name: string): Error {
+  const problem = `workflow "${name}" is a thread's, so a workflow can only start it`
+  return misused(new Permanent(`${problem}, or two threads could wait for each other; use ${name}.start(...)`))
+}
+
+/** The members of a call's JSON. */
+export function members(
+  kind: Request['kind'],
+  target: unknown,
+  input: string | undefined,
+  options: Omit<CallOptions, 'undo'> & { pure?: boolean; idempotent?: boolean; replay?: 'enter'; callIdIn?: string },
+  undo?: object,
+): string {
+  const { name, ifChanged, approve, timeout, startWithin, retry, delivery, budget, child, pure, idempotent } = options
+  if (ifChanged !== undefined && !['hold', 'repeat', 'keep'].includes(ifChanged)) {
+    throw new TypeError(`invalid ifChanged "${ifChanged}"; use 'hold', 'repeat' or 'keep'`)
+  }
+  const policy = typeof retry === 'number' ? { max_attempts: retry } : retry
+  const sent = {
+    pure,
+    idempotent,
+    approve: approve || (options.approvers && true),
+    approvers: options.approvers,
+    if_changed: ifChanged,
+    timeout: timeout === Infinity && (kind === 'step' || kind === 'wait') ? undefined : duration(timeout),
+    start_within: duration(startWithin),
+    retry: policy && { ...policy, initial: duration(policy.initial), max: duration(policy.max) },
+    delivery,
+    budget: budgetOf(budget),
+    child_runs: child || undefined,
+    undo,
+    replay: options.replay,
+    call_id_in: options.callIdIn,
+  }
+  let json = `"${kind}":${encode(target, kind)}`
+  if (name !== undefined) json += `,"name":${encode(String(name), 'name')}`
+  if (input !== undefined) json += `,"input":${input}`
+  if (Object.values(sent).some((value) => value !== undefined)) json += `,"options":${encode(sent, 'options')}`
+  return json
+}
+
+/** A budget as the API takes it. */
+export function budgetOf(budget: Budget | undefined): (Omit<Budget, 'time'> & { time?: string }) | undefined {
+  return budget && { ...budget, time: duration(budget.time) }
+}
+
+/** The undo of a call as the API takes it. */
+export function undoOf(
+  undo: Undo<never> | undefined,
+  input: unknown,
+  args: unknown[],
+  place: string,
+): object | undefined {
+  if (undo === undefined) return undefined
+  const { tool, input: given } = typeof undo === 'object' ? undo : { tool: undo, input: undefined }
+  const target = targetOf(tool)
+  if (target ? target.kind !== 'tool' : typeof tool !== 'string' || !given) {
+    throw new TypeError(
+      `invalid undo of ${place}; use a tool from worker.tool, since an undo runs without the workflow`,
+    )
+  }
+  const declared = Object.keys(target?.schema?.properties ?? {})
+  const shared = () => Object.fromEntries(Object.entries(input ?? {}).filter(([name]) => declared.includes(name)))
+  const fields = (typeof given === 'function' ? given(...(args as never)) : (given ?? shared())) as Record<
+    string,
+    unknown
+  >
+  const extra = ['output', 'key'].filter((name) => declared.includes(name) && fields[name] === undefined)
+  const missing = target?.schema?.required?.find((name) => fields[name] === undefined && !extra.includes(name))
+  if (missing) {
+    throw new TypeError(
+      `the undo "${target?.name}" needs "${missing}", which the call of ${place} does not have; ` +
+        `pass undo: { tool, input: (...args) => ({ ${missing}: ... }) }`,
+    )
+  }
+  return { tool: target?.name ?? tool, input: fields, with: extra.length ? extra : undefined }
+}
+
+/** Returns the JSON of a call's input. `advice` adds to what is wrong with it. */
+export function encodeInput(
+  input: unknown,
+  place: string,
+  rules?: Rules,
+  advice?: (problem: string) => string,
+): string {
+  let problem: string
+  try {
+    return encode(input, 'input', rules) ?? '{}'
+  } catch (error) {
+    problem = (error as Error).message
+  }
+  // The stack of the first error ends inside the encoder. This one reaches the user's call.
+  throw misused(new TypeError(`cannot call ${place}: ${problem}${advice?.(problem) ?? ''}`))
+}

@@ -1,0 +1,82 @@
+// What a function has to tell the node, and the entries that carry it.
+
+import type { LateResult } from '../protocol/messages.js'
+import type { Call } from './call.js'
+
+const ENTRY_BYTES = 900_000
+const LISTS = ['warnings', 'results', 'values', 'cancel', 'calls', 'unrecorded'] as const
+
+/** A result of a step. */
+export interface Result {
+  list: 'results'
+  json: string
+  id: string
+  attempt: number
+  /** The JSON of the output, if the step has succeeded. */
+  output?: string
+  /** The JSON of what it has changed in its arguments. */
+  changes?: string
+  isAhead?: boolean
+  /** Whether the step must not be repeated for lack of this result. */
+  isUnique: boolean
+  /** What the node is to keep if no entry can bring it. */
+  late?: LateResult
+}
+
+/** A part of an entry. */
+export type Piece =
+  | Result
+  | { list: 'values' | 'cancel' | 'proxy' | 'unrecorded' | 'warnings'; json: string }
+  | { list: 'calls'; json: string; call: Call }
+  | { list: 'end'; json: string }
+
+/** One message of a function. It takes pieces until it is full; the first one always fits. */
+export class Entry {
+  readonly pieces: Piece[] = []
+  unreached: Iterable<string> | undefined
+  /** The JSON of the member `missed`. */
+  missed: string | undefined
+  /** The calls whose bodies go on after their timeouts. */
+  overdue: string[] | undefined
+  /** The JSON of the member `rehearsal`. */
+  rehearsal: string | undefined
+  isTentative = false
+  suspends = false
+  #bytes = 0
+
+  constructor(
+    readonly mostPieces = 0,
+    /** How many recorded calls the function had claimed when the entry was made. */
+    readonly claims = 0,
+  ) {}
+
+  /** Adds a piece if there is room. */
+  add(piece: Piece): boolean {
+    const bytes = Buffer.byteLength(piece.json) + 1
+    const count = this.pieces.length
+    if (count && (count >= this.mostPieces || this.#bytes + bytes > ENTRY_BYTES)) return false
+    // The node takes a key even from an entry whose output it does not store as it was sent.
+    if (piece.list === 'proxy' && this.pieces.some((one) => one.list === 'results' && one.isAhead)) return false
+    this.#bytes += bytes
+    this.pieces.push(piece)
+    return true
+  }
+
+  /** Returns its JSON, given that of the task. */
+  encode(task: string, n: number, after: number): string {
+    const lists: Partial<Record<Piece['list'], string>> = {}
+    for (const { list, json } of this.pieces) lists[list] = list in lists ? `${lists[list]},${json}` : json
+    let json = `{"task":${task},"n":${n},"after":${after}`
+    for (const list of LISTS) if (lists[list]) json += `,"${list}":[${lists[list]}]`
+    if (lists.proxy) json += `,"proxy":{${lists.proxy},"now_ms":${Date.now() + 1}}`
+    const unreached = this.unreached && [...this.unreached]
+    if (unreached?.length) json += `,"unreached":${JSON.stringify(unreached)}`
+    if (this.overdue?.length) json += `,"overdue":${JSON.stringify(this.overdue)}`
+    if (this.missed) json += `,"missed":${this.missed}`
+    if (this.rehearsal) json += `,"rehearsal":${this.rehearsal}`
+    if (this.isTentative) json += ',"tentative":true'
+    if (this.suspends) json += ',"suspend":true'
+    if (lists.end) json += `,"end":${lists.end}`
+    return `${json}}`
+  }
+}

@@ -1,0 +1,241 @@
+// Errors on their way into the record and back. The function gets what the record has, in the first attempt as well.
+
+import { ApiError, CallFailed, CraneError, type ErrorClass, OutcomeUnknown, Permanent, recorded } from '../errors.js'
+import { Rejected, RunFailed, Transient, Unreachable } from '../errors.js'
+import type { Failure } from '../protocol/messages.js'
+import { encode } from '../serialization/encode.js'
+import { isSignal, ownFields, restoreSignal } from '../serialization/langchain.js'
+import { InvalidOutput } from '../serialization/outputs.js'
+import { pack, unpack, Unpackable } from '../serialization/packing.js'
+import { hidden } from '../support/redaction.js'
+import type { RecordedError } from './wire.js'
+
+// The node drops data above 4 KiB.
+const MESSAGE_BYTES = 1_000
+const DATA_BYTES = 3_900
+const ATTRIBUTES_END = 3_000
+const MEMBER_BYTES = 200
+const CAUSE_BYTES = 1_000
+const MOST_MEMBERS = 100
+
+const STANDARD: ErrorClass[] = [
+  ...[Permanent, Transient, OutcomeUnknown, Rejected, ApiError, Unreachable, RunFailed, CraneError],
+  ...[TypeError, RangeError, SyntaxError, ReferenceError, EvalError, URIError, AggregateError, DOMException],
+]
+// `instanceof` recognizes their subclasses by name.
+const NAMED = ['Permanent', 'Transient', 'OutcomeUnknown', 'CallFailed']
+
+const losses = new WeakMap<object, string>()
+
+/** What this SDK keeps of an error. Other SDKs have other members. */
+interface Data {
+  /** The names of its class and of the ancestors. */
+  classes?: string[]
+  message?: string
+  /** Its `name`, unless that is the name of one of these. */
+  name?: string
+  /** The `errors` of an `AggregateError`, and how many of them did not fit. */
+  members?: Member[]
+  omitted?: number
+  /** Its `cause`, if that is an error. */
+  cause?: Member
+  attributes?: Record<string, unknown>
+  /** The packed fields of one of LangGraph's signals, or `null` if they did not fit. */
+  signal?: unknown
+  traceback?: string
+}
+
+/** An error inside another, or any other value that was thrown. */
+type Member = (RecordedError & { step?: string }) | { value?: unknown }
+
+/** The members of a failure that let a workflow get the error as its own class. */
+export function details(error: unknown, known: ErrorClass[]): Pick<Failure, 'type' | 'data'> {
+  if (!(error instanceof Error)) return {}
+  const origin = recorded.get(error)
+  if (origin) return { type: origin.classes[0], data: origin.data }
+  if (error instanceof InvalidOutput) return { type: 'TypeError' }
+  const data = dataOf(error, known, ATTRIBUTES_END)
+  data.traceback = cut(String(error.stack ?? ''), DATA_BYTES - size(data))
+  return { type: data.classes![0], data }
+}
+
+/** Whether a failure is one of LangGraph's signals that has lost its content. */
+export function isCutSignal({ data }: Pick<Failure, 'data'>): boolean {
+  return (data as Data | undefined)?.signal === null
+}
+
+/** What is wrong with an error from `rebuildError`, if it is less than the one that was thrown. */
+export function lostClass(error: Error): string | undefined {
+  return losses.get(error)
+}
+
+function dataOf(error: Error, known: ErrorClass[], room: number): Data {
+  const classes: string[] = []
+  for (
+    let level = Object.getPrototypeOf(error);
+    level && level !== Error.prototype;
+    level = Object.getPrototypeOf(level)
+  ) {
+    classes.push(String(level.constructor.name))
+  }
+  if (!classes.length) classes.push('Error')
+  const message = cut(String(error.message), Math.min(isSignal(error) ? MEMBER_BYTES : MESSAGE_BYTES, room / 2))
+  const data: Data = { classes, message, attributes: {} }
+  if (![...classes, 'Error'].includes(error.name)) data.name = cut(String(error.name), MEMBER_BYTES)
+  if (isSignal(error)) return { ...data, signal: signalOf(error, room - size(data)) }
+  if (error instanceof AggregateError && Array.isArray(error.errors)) addMembers(data, error.errors, known, room)
+  // The objects inside a library's error, such as its request, may hold credentials.
+  const isOwn = [Permanent, Transient, OutcomeUnknown, CraneError, ...known].some((kind) => error instanceof kind)
+  const fields = Object.entries(error)
+  if (error instanceof RunFailed && error.run) {
+    const { run_id, status, reason, error: text } = error.run
+    fields.push(['run', { run_id, status, reason, error: text && cut(text, MESSAGE_BYTES) }])
+  }
+  let bytes = size(data)
+  for (const [name, value] of fields) {
+    if (['name', 'message', 'stack'].includes(name) || (!isOwn && typeof value === 'object')) continue
+    const json = plain(value)
+    const more = json === undefined ? Infinity : size({ [name]: json })
+    if (bytes + more > room) continue
+    data.attributes![name] = json
+    bytes += more
+  }
+  // The room shrinks with each level, also if an error is its own cause.
+  const left = Math.min(room - bytes - 60, CAUSE_BYTES)
+  const cause = error.cause instanceof Error && left > MEMBER_BYTES / 2 && memberOf(error.cause, known, left)
+  if (cause && bytes + size(cause) <= room) data.cause = cause
+  return data
+}
+
+function signalOf(error: Error, room: number): unknown {
+  const knows = () => {
+    throw new Unpackable()
+  }
+  try {
+    const json = plain(pack(ownFields(error), ['error'], { knows }))
+    return size(json) <= room ? json : null
+  } catch {
+    return null
+  }
+}
+
+/** The members share the room. If not all fit, one of each class comes first. */
+function addMembers(data: Data, errors: unknown[], known: ErrorClass[], room: number): void {
+  let left = room - size(data)
+  // The room shrinks with each level, also in a group that contains itself.
+  const share = Math.max(left / (errors.length + 1), MEMBER_BYTES)
+  const firsts = new Map(errors.map((one, at): [unknown, number] => [Object(one).constructor, at]).reverse())
+  const written = new Map<number, Member>()
+  for (const at of new Set([...firsts.values(), ...errors.slice(0, MOST_MEMBERS).keys()])) {
+    if (left <= MEMBER_BYTES) break
+    const member = memberOf(errors[at], known, share)
+    if ((left -= size(member) + 1) >= 0) written.set(at, member)
+  }
+  data.members = [...written].sort(([a], [b]) => a - b).map(([, member]) => member)
+  data.omitted = errors.length - written.size || undefined
+}
+
+function memberOf(error: unknown, known: ErrorClass[], room: number): Member {
+  if (!(error instanceof Error)) return { value: plain(error) }
+  const origin = recorded.get(error)
+  if (!origin) return { kind: 'permanent', message: '', data: dataOf(error, known, room) }
+  // The error of a call, as in `Promise.any`.
+  const data = { ...(origin.data as Data), classes: origin.classes, traceback: undefined }
+  const message = cut(origin.message, room / 4)
+  const short =
+    size(data) > room ? { classes: data.classes, message: data.message && cut(data.message, room / 4) } : data
+  return { kind: origin.kind, step: origin.step, message, data: short }
+}
+
+/** If the error is that of a call, returns the failure of the code that it has left. Repeating that would not help. */
+export function passedOn(error: unknown): Failure | undefined {
+  const origin = error instanceof Error && recorded.get(error)
+  return origin
+    ? { kind: 'permanent', message: `${origin.step} failed: ${origin.message}`, ...details(error, []) }
+    : undefined
+}
+
+/** Builds the error that the function gets for a failed call. */
+export function rebuildError(step: string, { kind, message, type, data }: RecordedError, known: ErrorClass[]): Error {
+  const kept = (typeof data === 'object' && data ? data : {}) as Data
+  let classes = Array.isArray(kept.classes) ? kept.classes : type ? [type.slice(type.lastIndexOf('.') + 1)] : []
+  const verdict = { rejected: 'Rejected', outcome_unknown: 'OutcomeUnknown' }[kind]
+  const isAsThrown = !verdict || classes.includes(verdict)
+  if (!isAsThrown) classes = [verdict]
+  const signal = isAsThrown && kept.signal
+  const candidates = [...known, ...STANDARD, ...(classes[0] === 'Error' ? [Error] : [])]
+  const own = classes.map((name) => candidates.find((one) => one.name === name)).find(Boolean)
+  const text = (own || signal) && isAsThrown && typeof kept.message === 'string' ? kept.message : message
+  const error = own === DOMException ? new DOMException(text, kept.name) : new Error(text)
+  // No other constructor is called: its parameters are unknown.
+  Object.setPrototypeOf(error, (own ?? CallFailed).prototype)
+  const name = own || signal ? (isAsThrown && kept.name) || classes[0] : 'CallFailed'
+  const traceback = typeof kept.traceback === 'string' && kept.traceback
+  const head = `${name}: ${error.message}\n    at the call ${step}`
+  error.stack = traceback ? `${head}, which threw ${traceback}` : head
+  Object.defineProperty(error, 'name', { value: name, writable: true, configurable: true })
+  const place = { kind, type, step }
+  // The fields of the user's own class come first, such as the `type` of a payment provider's error.
+  for (const fields of own ? [place, isAsThrown && kept.attributes] : [kept.attributes, place]) {
+    for (const [key, value] of Object.entries(fields || {})) {
+      Object.defineProperty(error, key, { value, writable: true, configurable: true, enumerable: true })
+    }
+  }
+  recorded.set(error, { kind, classes, step, message, data: isAsThrown ? data : undefined })
+  if (isAsThrown && Array.isArray(kept.members)) rebuildMembers(error, step, kept, known)
+  // The SDK for Python has another form.
+  if (isAsThrown && kept.cause && 'kind' in kept.cause) {
+    Object.defineProperty(error, 'cause', {
+      value: rebuildMember(kept.cause, step, known),
+      writable: true,
+      configurable: true,
+    })
+  }
+  if (signal) restoreSignal(error, classes, unpack(signal) as Record<string, unknown>)
+  else if (
+    isAsThrown &&
+    kept.classes &&
+    kept.signal !== null &&
+    own?.name !== classes[0] &&
+    !classes.some((one) => NAMED.includes(one))
+  ) {
+    const problem = `throws a ${classes[0]}, which its caller gets as ${own?.name ?? 'CallFailed'}`
+    if (classes.length)
+      losses.set(error, `${problem}; list the class in the worker's \`errors\`, or catch it in the step`)
+  }
+  return error
+}
+
+function rebuildMembers(error: Error, step: string, { members, omitted }: Data, known: ErrorClass[]): void {
+  const value = members!.map((member) => rebuildMember(member, step, known))
+  Object.defineProperty(error, 'errors', { value, writable: true, configurable: true })
+  const loss = omitted
+    ? 'throws an AggregateError with more members than the record keeps; catch it in the step'
+    : value.map((one) => losses.get(one as object)).find(Boolean)
+  if (loss) losses.set(error, loss)
+}
+
+function rebuildMember(member: Member, step: string, known: ErrorClass[]): unknown {
+  if (!('kind' in member)) return member.value
+  const { classes: [type] = [], message = '' } = member.data as Data
+  return rebuildError(member.step ?? step, { ...member, type, message: member.message || message }, known)
+}
+
+function plain(value: unknown): unknown {
+  try {
+    return JSON.parse(hidden(encode(value, 'error') ?? ''))
+  } catch {
+    return undefined
+  }
+}
+
+function size(value: unknown): number {
+  return Buffer.byteLength(JSON.stringify(value))
+}
+
+/** The beginning of a text, whose JSON has at most so many bytes. */
+function cut(text: string, bytes: number): string {
+  text = hidden(text).slice(0, Math.max(bytes, 0))
+  while (text && size(text) > bytes) text = text.slice(0, Math.floor(text.length * 0.9))
+  return text.toWellFormed()
+}

@@ -1,0 +1,87 @@
+// Outputs on their way into the record and back. The function gets what the record has, in the first attempt as well.
+
+import type { z } from 'zod'
+import { typeName } from '../serialization/content.js'
+import { decode } from '../serialization/decode.js'
+import { encode } from '../serialization/encode.js'
+import { files, withFiles } from '../serialization/file-values.js'
+import { sentence } from '../serialization/inputs.js'
+import { parseExactly } from '../serialization/numbers.js'
+import { InvalidOutput } from '../serialization/outputs.js'
+import { at, replaced } from '../serialization/paths.js'
+
+/** What comes back from the record for a value of this type: JSON has `null` in place of `undefined`. */
+export type Recorded<T> = T extends undefined ? null : T
+
+// Each round revives one level of containers.
+const MOST_ROUNDS = 8
+
+// The types of zod that JSON lacks, and how to get them back from what `encode` has written.
+const REVIVERS: Record<string, { fits(json: unknown): boolean; revive(json: never): unknown } | undefined> = {
+  date: { fits: (json) => typeof json === 'string', revive: (json: string) => new Date(json) },
+  set: { fits: Array.isArray, revive: (json: unknown[]) => new Set(json) },
+  map: { fits: (json) => json?.constructor === Object, revive: (json: object) => new Map(Object.entries(json)) },
+}
+
+/** The rules of `encode` for a value that must come back as it is. */
+export const PLAIN = {
+  refuse: (value: object) =>
+    value.constructor === files.File
+      ? undefined
+      : `${typeName(value)}, which would not come back from the record as it is`,
+  remedy: 'return plain JSON, or give a zod schema that rebuilds it as the option `output`',
+}
+
+/** Returns the JSON of a result, which must be plain unless a schema rebuilds it. Throws only `InvalidOutput`. */
+export function writeOutput(value: unknown, schema: z.ZodType | undefined): string | Promise<string> {
+  try {
+    const json = encode(value, 'output', schema ? undefined : PLAIN) ?? 'null'
+    if (!schema) return json
+    return rebuild(schema, decode(json), '').then(
+      () => json,
+      (error) => Promise.reject(new InvalidOutput(error)),
+    )
+  } catch (error) {
+    throw new InvalidOutput(error)
+  }
+}
+
+/** Returns a function that reads the recorded output of a call. */
+export function reader(schema: z.ZodType | undefined, what: string): (json: unknown) => unknown {
+  if (!schema) return withFiles
+  return (json) => rebuild(schema, json, `the recorded output of ${what} does not fit its schema: `)
+}
+
+/** Parses JSON, which has strings, arrays and objects where the schema has dates, sets and maps. */
+export async function rebuild<S extends z.ZodType>(schema: S, json: unknown, prefix: string): Promise<z.output<S>> {
+  for (let round = 1; ; round++) {
+    const { parsed, rounded } = await parseExactly(schema, json)
+    if (rounded) throw new TypeError(`${prefix}a number cannot hold ${String(rounded.leaf)}; use z.coerce.bigint()`)
+    if (parsed.success) return parsed.data
+    const missing = json === null && (await schema.safeParseAsync(undefined))
+    if (missing && missing.success) return missing.data
+    json = revived(json, parsed.error.issues, round, prefix)
+  }
+}
+
+/** The same for a caller that cannot wait, and so for a schema without asynchronous checks. */
+export function rebuildNow(schema: z.ZodType, json: unknown): unknown {
+  for (let round = 1; ; round++) {
+    const parsed = schema.safeParse(json)
+    if (parsed.success) return parsed.data
+    json = revived(json, parsed.error.issues, round, '')
+  }
+}
+
+/** Returns the value for the next round. Throws the issues if there is none. */
+function revived(before: unknown, issues: z.core.$ZodIssue[], round: number, prefix: string): unknown {
+  let json = before
+  for (const [type, reviver] of Object.entries(REVIVERS)) {
+    const parts = issues.filter(
+      (issue) => issue.code === 'invalid_type' && issue.expected === type && reviver!.fits(at(json, issue.path)),
+    )
+    if (parts.length) json = replaced(json, parts, (part) => reviver!.revive(part as never))
+  }
+  if (json === before || round === MOST_ROUNDS) throw new TypeError(prefix + issues.map(sentence).join('; '))
+  return json
+}

@@ -1,0 +1,154 @@
+// Where code runs: in the function of a workflow, in the body of a step, in a tool, or elsewhere.
+
+import { AsyncLocalStorage } from 'node:async_hooks'
+import type { Nodes } from '../http/nodes.js'
+import type { Way } from '../http/transfers.js'
+import type { Task } from '../protocol/messages.js'
+import type { Text } from '../protocol/text-sender.js'
+import type { Attempt } from './attempt.js'
+import type { Call } from './call.js'
+import { hash } from './identity.js'
+import type { Arrivals } from './order.js'
+import type { Origin } from './origins.js'
+import type { Start } from './wire.js'
+
+const storage = new AsyncLocalStorage<Scope | InTool | undefined>()
+
+/** The way of a tool to its node, and its whole task. */
+type InTool = Way & { nodes: Nodes; calling: Task; isOver(): boolean }
+
+/** The calls of a scope that have the same content. */
+export interface Equals {
+  hash: string
+  count: number
+  /** How many of them are open. */
+  open: number
+  /** The function, the `this` and the origin of the latest one, if it is a step. */
+  fn?: unknown
+  self?: unknown
+  origin?: Origin
+  /** The ids that were left for other functions of the same name. */
+  skipped?: string[]
+}
+
+/** The function of a workflow, or one attempt of a step. Occurrences count within it. */
+export class Scope {
+  /** Its calls that have not been handed over or cancelled. */
+  readonly open = new Set<Call>()
+  /** Its waits since its last other call, which somebody must await. */
+  waits: Call[] = []
+  /** Its calls that have failed while nothing awaited them, or with an error that has lost its class. */
+  readonly failed: [Call, Error][] = []
+  /** The promises that have failed with the error of a call, and that nothing has handled. */
+  unhandled: Map<object, Call> | undefined
+  /** What its code has ended with, if it has thrown. */
+  thrown: unknown
+  /** Its requests about other runs, which end before it does. */
+  errands: Promise<unknown> | undefined
+  /** The latest call whose end it has got. */
+  last: Call | undefined
+  arrivals: Arrivals | undefined
+  /** How many of its steps have a body that runs. */
+  bodies = 0
+  isOver = false
+  /** Whether its code has returned, or waits for ever. */
+  isHalted = false
+  text: Text | undefined
+  /** The last lines of `ctx.logger`. */
+  logged: string[] | undefined
+  /** Whether it is, or runs inside, a step that is not idempotent. */
+  readonly isAtMostOnce: boolean
+  readonly #equals = new Map<string, Equals>()
+  #taken: Set<string> | undefined
+  #controller: AbortController | undefined
+  #abortReason: Error | undefined
+
+  constructor(
+    readonly attempt: Attempt,
+    readonly call?: Call,
+    readonly start?: Start,
+  ) {
+    this.isAtMostOnce = !!call && (call.scope.isAtMostOnce || call.request.body?.isIdempotent === false)
+  }
+
+  /** The id of the step, which is the parent of the scope's calls. */
+  get id(): string | undefined {
+    return this.start?.id
+  }
+
+  /** Made on first use, since that costs more than a quick step. */
+  get signal(): AbortSignal {
+    this.#controller ??= new AbortController()
+    if (this.#abortReason) this.#controller.abort(this.#abortReason)
+    return this.#controller.signal
+  }
+
+  /** Tells the scope's code to stop. */
+  abort(reason: string): void {
+    this.#abortReason ??= Object.assign(new Error(reason), { name: 'AbortError' })
+    this.run(() => this.#controller?.abort(this.#abortReason))
+  }
+
+  /** Returns the calls so far with this target, label and canonical input. */
+  equals(target: string, name: string | undefined, identity: string): Equals {
+    const key = hash(`${JSON.stringify([this.id, target, name])}${identity}`)
+    let equals = this.#equals.get(key)
+    if (!equals) this.#equals.set(key, (equals = { hash: key, count: 0, open: 0 }))
+    return equals
+  }
+
+  /** Returns the id of the next occurrence. */
+  next(equals: Equals): string {
+    for (;;) {
+      const id = `${equals.hash}.${++equals.count}`
+      if (!this.#taken?.has(id)) return id
+    }
+  }
+
+  /** Notes that a call with other content has taken this id. */
+  take(id: string): void {
+    this.#taken ??= new Set()
+    this.#taken.add(id)
+  }
+
+  /** Calls a function, whose calls belong to this scope. */
+  run<T>(fn: () => T): T {
+    return storage.run(this, fn)
+  }
+}
+
+/** The scope of the calling code, if that belongs to a workflow. */
+export function currentScope(): Scope | undefined {
+  const store = storage.getStore()
+  return store instanceof Scope ? store : undefined
+}
+
+/** The node and the task of the tool that the calling code belongs to, if that is tracked. */
+export function currentTool(): InTool | undefined {
+  const store = storage.getStore()
+  return store instanceof Scope ? undefined : store
+}
+
+/** Whether the calling code belongs to a workflow or to a tool that is served beside workflows. */
+export function isInTask(): boolean {
+  return storage.getStore() !== undefined
+}
+
+/** Calls the function of a tool. */
+export function inTool<T>(way: InTool, fn: () => T): T {
+  return storage.run(way, fn)
+}
+
+/** Calls a function that starts something which outlives the calling workflow. */
+export function outside<T>(fn: () => T): T {
+  return isInTask() ? storage.run(undefined, fn) : fn()
+}
+
+/** What has to be loaded before the first function of a workflow starts. */
+export const preparation: { run?: () => Promise<void>; done?: Promise<void> } = {}
+
+/** In a test: no function of a turn starts before these have settled. */
+export const bursts = new Set<Promise<unknown>>()
+
+/** How many reasons this process has to serve workflows now. */
+export const serving = { count: 0 }

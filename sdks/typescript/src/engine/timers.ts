@@ -1,0 +1,222 @@
+// The timers that the user's own code sets in a workflow. They keep its function in memory, and get a place among the
+// `arrivals` of their scope. Those of installed packages are only noted, and do not outlast a suspension.
+//
+// Outside of a workflow, each hook only calls what it has replaced.
+
+import { AsyncResource } from 'node:async_hooks'
+import module from 'node:module'
+import timers, { type TimerOptions } from 'node:timers'
+import promises from 'node:timers/promises'
+import { promisify } from 'node:util'
+import { callers, ownerOf, placeOf } from '../support/frames.js'
+import { isBun, isDeno } from '../support/runtimes.js'
+import type { Attempt } from './attempt.js'
+import { type Arrival, Arrivals } from './order.js'
+import { currentScope, type Scope } from './scope.js'
+import { warn } from './warnings.js'
+
+// A timer that is further away does not keep a function in memory.
+const LONGEST_MS = 3_600_000
+const ADVICE = 'use ctx.sleep, or the `timeout` of a wait or a step'
+
+type Schedule = (callback: (...args: unknown[]) => void, delay?: number, ...args: unknown[]) => NodeJS.Timeout
+
+/** Who has set a timer. */
+interface Setter {
+  scope: Scope
+  /** That of the user's function. */
+  name: string
+  frame: NodeJS.CallSite
+}
+
+const { setTimeout: plainTimeout, clearTimeout: plainClear } = timers
+const plainPause = promises.setTimeout
+
+/** One timer. Its handle is Node's own, so that clearing it works as ever. */
+class Timer implements Arrival {
+  readonly name: string
+  number = 0
+  readonly request = 0
+  readonly handle: NodeJS.Timeout
+  due = 0
+  readonly #fire: () => void
+  #state: 'set' | 'ripe' | 'fired' = 'fired'
+
+  constructor(
+    readonly setter: Setter,
+    schedule: Schedule,
+    readonly delay: number | undefined,
+    fire: () => void,
+    readonly repeats = false,
+  ) {
+    this.name = setter.name
+    this.#fire = AsyncResource.bind(fire)
+    this.handle = schedule(() => this.#expire(), delay)
+    this.#set()
+  }
+
+  isCancelled(): boolean {
+    // Every way of clearing a timer removes its callback, also after its time.
+    return (this.handle as { _onTimeout?: unknown })._onTimeout === null
+  }
+
+  abandon(): void {
+    this.handle.unref()
+  }
+
+  deliver(): void {
+    // What the callback throws is uncaught, as it is from any timer.
+    process.nextTick(() => {
+      if (this.isCancelled()) return
+      if (this.#state === 'set' && !this.repeats) plainClear(this.handle)
+      this.#run()
+    })
+  }
+
+  get #arrivals(): Arrivals | undefined {
+    const { scope } = this.setter
+    // The handle of a faked timer does not show whether it was cleared.
+    const isOrdered = !scope.isOver && !scope.attempt.isClosed && '_onTimeout' in Object(this.handle)
+    return isOrdered ? Arrivals.of(scope) : undefined
+  }
+
+  #set(): void {
+    this.#state = 'set'
+    this.due = performance.now() + (Number(this.delay) || 0)
+    this.#arrivals?.set(this)
+  }
+
+  #expire(): void {
+    if (this.#state === 'ripe') return
+    // `refresh` has started it again.
+    if (this.#state === 'fired') this.#set()
+    const arrivals = this.#arrivals
+    if (!arrivals || arrivals.arrive(this)) return this.#run()
+    this.#state = 'ripe'
+    if (!arrivals.isFull) return
+    const problem = `timers such as the one at ${placeOf(this.setter.frame)} fire too often to be recorded`
+    warn(arrivals.scope, 'local_timer', `${problem}; ${ADVICE}`)
+  }
+
+  #run(): void {
+    this.#state = 'fired'
+    if (this.repeats) this.#set()
+    this.#fire()
+  }
+}
+
+/** Whether a timer keeps the function in memory. */
+export function hasNearTimer(attempt: Attempt): boolean {
+  for (const timer of timersOf(attempt)) if (!isFar(timer)) return true
+  return false
+}
+
+/** Warns of the timers that a suspension leaves behind. */
+export function dropTimers(attempt: Attempt): void {
+  for (const timer of timersOf(attempt)) {
+    const why = isFar(timer) ? 'it is more than an hour away' : 'the worker could not keep it, as for lack of slots'
+    const problem = `may never fire: the function was suspended, since ${why}`
+    warn(timer.setter.scope, 'local_timer', `the timer at ${placeOf(timer.setter.frame)} ${problem}; ${ADVICE}`)
+  }
+}
+
+/** Sets the hooks. That cannot wait for a worker, since programs keep the functions, as `promisify` does. */
+export function watchTimers(): void {
+  for (const [name, repeats] of [
+    ['setTimeout', false],
+    ['setInterval', true],
+  ] as const) {
+    const isSame = globalThis[name] === timers[name]
+    Object.assign(timers, { [name]: hooked(timers[name], repeats) })
+    Object.assign(globalThis, { [name]: isSame ? timers[name] : hooked(globalThis[name], repeats) })
+  }
+  promises.setTimeout = pause as typeof plainPause
+  const { scheduler } = promises
+  const [wait, timeout] = [scheduler.wait.bind(scheduler), AbortSignal.timeout.bind(AbortSignal)]
+  scheduler.wait = function hook(delay: number, options?: TimerOptions): Promise<void> {
+    const setter = setterOf(hook, delay)
+    return setter ? paused(setter, delay, undefined, options) : wait(delay, options)
+  }
+  AbortSignal.timeout = function hook(delay: number): AbortSignal {
+    const setter = Number.isInteger(delay) && delay >= 0 && setterOf(hook, delay)
+    if (!setter) return timeout(delay)
+    const controller = new AbortController()
+    const abort = () => controller.abort(new DOMException('The operation was aborted due to timeout', 'TimeoutError'))
+    new Timer(setter, plainTimeout, delay, abort).handle.unref()
+    return controller.signal
+  }
+  if (isBun) for (const name of ['clearTimeout', 'clearInterval'] as const) globalThis[name] = timers[name] = clear
+  // Only Node can change what was imported by name.
+  if (!isDeno) module.syncBuiltinESMExports()
+}
+
+/** Clears a timer, and leaves the trace of that which Node leaves and Bun does not. */
+function clear(handle: Parameters<typeof plainClear>[0]): void {
+  plainClear(handle)
+  if ('_onTimeout' in Object(handle)) Object.assign(handle!, { _onTimeout: null })
+}
+
+function hooked(plain: Schedule, repeats: boolean): Schedule {
+  const hook: Schedule = (callback, delay, ...args) => {
+    const isOver = () => !!(handle as { _destroyed?: boolean })._destroyed
+    const setter = typeof callback === 'function' && setterOf(hook, delay, isOver)
+    const handle: NodeJS.Timeout = setter
+      ? new Timer(setter, plain, delay, () => callback.apply(handle, args), repeats).handle
+      : plain(callback, delay, ...args)
+    return handle
+  }
+  const members: PropertyDescriptorMap = { ...Object.getOwnPropertyDescriptors(plain) }
+  delete members.prototype
+  if (promisify.custom in members) members[promisify.custom] = { value: pause, enumerable: true }
+  return Object.defineProperties(hook, members)
+}
+
+function pause<T>(delay?: number, value?: T, options?: TimerOptions): Promise<T> {
+  const setter = setterOf(pause, delay)
+  return setter ? paused(setter, delay, value as T, options) : plainPause(delay, value, options)
+}
+
+function paused<T>(setter: Setter, delay: number | undefined, value: T, options: TimerOptions = {}): Promise<T> {
+  const signal = options?.signal
+  const isValid = typeof (delay ?? 0) === 'number' && (!signal || (signal instanceof AbortSignal && !signal.aborted))
+  if (!isValid) return plainPause(delay, value, options)
+  return new Promise((resolve) => {
+    const { handle } = new Timer(setter, plainTimeout, delay, () => {
+      signal?.removeEventListener('abort', abort)
+      resolve(value)
+    })
+    const abort = () => {
+      clear(handle)
+      // It rejects with Node's own error.
+      resolve(plainPause(delay, value, options))
+    }
+    signal?.addEventListener('abort', abort, { once: true })
+    if (options?.ref === false) handle.unref()
+  })
+}
+
+/**
+ * Nothing unless the first frame above the hook that is not Node's belongs to the user's code in a workflow. The timer
+ * of a package in the function itself is noted, since it limits how long the function may stay.
+ */
+function setterOf(hook: (...args: never[]) => unknown, delay: unknown, isOver?: () => boolean): Setter | undefined {
+  const scope = currentScope()
+  if (!scope || scope.isOver || scope.attempt.isClosed) return undefined
+  const frames = callers(hook, 4)
+  const at = frames.findIndex((frame) => ownerOf(frame) !== 'node')
+  const frame = frames[at]
+  const owner = frame && ownerOf(frame)
+  if (owner === 'package' && !scope.start) scope.attempt.cost.addTimer(delay, isOver)
+  if (!frame || owner !== 'user') return undefined
+  // The executor of a new promise is a part of the function around it.
+  const isExecutor = frames[at + 1]?.getFunctionName() === 'Promise'
+  return { scope, frame, name: frames[isExecutor ? at + 2 : at]?.getFunctionName() || 'an anonymous function' }
+}
+
+function* timersOf(attempt: Attempt): Generator<Timer> {
+  for (const arrivals of attempt.arrivals) yield* arrivals.timers() as Generator<Timer>
+}
+
+function isFar({ due }: Timer): boolean {
+  return due > performance.now() + LONGEST_MS
+}

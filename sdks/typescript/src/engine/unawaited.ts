@@ -1,0 +1,88 @@
+// Looks at the failed calls of a scope that has ended: whether its code has handled them, and has got their classes.
+
+import { inspect } from 'node:util'
+import { isBun, isWatchedByBun } from '../support/runtimes.js'
+import { type Call, nameOf } from './call.js'
+import { lostClass } from './recorded-errors.js'
+import { currentScope, type Scope } from './scope.js'
+import { warn } from './warnings.js'
+
+const ADVICE = 'await it; the rule no-floating-promises of typescript-eslint finds such calls'
+
+/** The scope of each promise that has failed with the error of a call while nothing handled it. */
+const scopes = new WeakMap<object, Scope>()
+const calls = new WeakMap<object, Call>()
+let isWatching = false
+
+/** Notes the error that a call is rejected with. */
+export function noteFailure(call: Call, error: Error): void {
+  calls.set(error, call)
+  if (call.isForgotten || lostClass(error)) call.scope.failed.push([call, error])
+}
+
+/** Warns of a call whose failure comes too late for its scope, unless that has given it up or has failed itself. */
+export function checkLateFailure(call: Call): void {
+  const { scope, isForgotten, isCancelled, request } = call
+  if (!request.body?.onlyWaits && (isForgotten || (!isCancelled && !scope.thrown))) warnOfUnhandled(call)
+}
+
+/** Warns of a call that never starts. */
+export function warnOfDropped(call: Call): void {
+  const problem = 'has not run, since the code around it has returned first'
+  warn(call.scope, 'unawaited', `a call of ${nameOf(call.request)} ${problem}; ${ADVICE}`)
+}
+
+/** Gives the warnings for a scope, a turn after its end: only then has Node told which promises are handled. */
+export function review(scope: Scope): void {
+  for (const call of scope.unhandled?.values() ?? []) warnOfUnhandled(call)
+  for (const [call, error] of scope.failed) {
+    const lost = error !== scope.thrown && lostClass(error)
+    if (call.isForgotten) warnOfUnhandled(call)
+    else if (lost) warn(scope, 'changed_value', `${nameOf(call.request)} ${lost}`, call.step)
+  }
+}
+
+/** Starts to hear of rejections that nothing handles. */
+export function watchRejections(): void {
+  if (isWatching) return
+  isWatching = true
+  process.on('unhandledRejection', onUnhandled)
+  process.on('rejectionHandled', (...given: object[]) => {
+    // Deno gives the error first.
+    const promise = given.at(-1)!
+    scopes.get(promise)?.unhandled?.delete(promise)
+  })
+}
+
+function warnOfUnhandled(call: Call): void {
+  const problem = 'has failed, and nothing has handled its error'
+  warn(call.scope, 'unawaited', `a call of ${nameOf(call.request)} ${problem}; ${ADVICE}`, call.step)
+}
+
+/**
+ * A branch of a workflow can fail while the function awaits another one. Node would end the process for that, and
+ * with it all other workflows, again at each replay. The rejections of other code have their usual effect.
+ */
+function onUnhandled(error: unknown, promise: Promise<unknown>): void {
+  const call = calls.get(error as object)
+  // Bun does not call this in the context of the promise.
+  const scope = currentScope() ?? (isBun ? call?.scope : undefined)
+  if (!scope) {
+    if (process.listenerCount('unhandledRejection') > 1) return
+    // Bun would show it, and wait for the next edit.
+    if (isWatchedByBun()) return console.error(error)
+    throw error
+  }
+  const { attempt } = scope
+  if (call) {
+    // A step's promise may be handled by the function, after the step has ended.
+    const owner = scope.isOver ? attempt.root : scope
+    scopes.set(promise, owner)
+    ;(owner.unhandled ??= new Map()).set(promise, call)
+  } else if (!attempt.isClosed && !attempt.isReplaying) {
+    const { tool, run_id } = attempt.task
+    attempt.surroundings.log(
+      `warning: nothing awaits a failed promise in workflow ${tool} of run ${run_id}: ${inspect(error)}`,
+    )
+  }
+}

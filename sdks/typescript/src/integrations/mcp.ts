@@ -1,0 +1,133 @@
+// Each `callTool` of the official MCP client as a step, with the delivery that the tool's hints allow.
+
+import { createRequire } from 'node:module'
+import { resolve } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import type { Request } from '../engine/call.js'
+import { canonical } from '../engine/identity.js'
+import { encodeInput, make, members } from '../engine/options.js'
+import { currentScope } from '../engine/scope.js'
+import { OutcomeUnknown, Permanent } from '../errors.js'
+import { isReplayWorker, refuseUnrecorded } from '../protocol/replay-worker.js'
+
+const MODULES = ['@modelcontextprotocol/sdk/client/index.js', '@modelcontextprotocol/client']
+const MOST_PAGES = 100
+// The client's own codes for a closed connection and a timeout. The call may have had its effect.
+const UNANSWERED: unknown[] = [-32000, -32001, 'CONNECTION_CLOSED', 'REQUEST_TIMEOUT']
+
+interface Hints {
+  readOnlyHint?: boolean
+  idempotentHint?: boolean
+}
+
+interface Params {
+  name: string
+  arguments?: object
+}
+
+interface McpClient {
+  callTool(params: Params, ...rest: unknown[]): Promise<unknown>
+  listTools(params?: { cursor: string }): Promise<{
+    tools: { name: string; annotations?: Hints }[]
+    nextCursor?: string
+  }>
+  getServerVersion?(): { name: string } | undefined
+}
+
+/** The class `Client` of the MCP SDK, or one with the same two methods. */
+export interface McpClientClass {
+  prototype: { callTool(...args: never[]): unknown; listTools(...args: never[]): unknown }
+}
+
+/** The server has answered with an error of the protocol. */
+class McpError extends Permanent {
+  override name = 'McpError'
+}
+
+const patched = new WeakSet<object>()
+const hints = new WeakMap<McpClient, Map<string, Hints>>()
+
+/** Patches a class of clients. */
+export function patchMcp(clientClass: McpClientClass): void {
+  const prototype = clientClass.prototype as McpClient | undefined
+  if (typeof prototype?.callTool !== 'function') {
+    throw new TypeError("invalid mcp of instrument; pass the class Client of MCP's SDK, and not an instance")
+  }
+  if (patched.has(prototype)) return
+  patched.add(prototype)
+  const plain = prototype.callTool
+  prototype.callTool = async function (this: McpClient, params, ...rest) {
+    const scope = currentScope()
+    const call = () => plain.call(this, params, ...rest)
+    if (!scope) {
+      refuseUnrecorded(`MCP tool "${params.name}"`)
+      return call()
+    }
+    // A replay gets every result from the record, so it need not ask the server for hints.
+    const known = isReplayWorker() ? {} : await hintsOf(this, params.name)
+    return make(scope, () => request(this, params, known, call))
+  }
+}
+
+/** Patches the SDK wherever the program or this package finds it. A module cannot be patched without loading it. */
+export async function patchInstalledMcp(): Promise<void> {
+  const require = createRequire(resolve(process.argv[1] ?? 'index.js'))
+  const attempts = MODULES.flatMap((name) => [
+    () => import(name),
+    // The package has one build for `require`, and one beside it for `import`.
+    async () => require.cache[require.resolve(name)]?.exports,
+    async () =>
+      import(
+        pathToFileURL(require.resolve(name))
+          .href.replace('/cjs/', '/esm/')
+          .replace(/\.cjs$/, '.mjs')
+      ),
+  ])
+  for (const attempt of attempts) {
+    const { Client } = ((await attempt().catch(() => undefined)) ?? {}) as { Client?: McpClientClass }
+    if (Client) patchMcp(Client)
+  }
+}
+
+/** Without a list of the tools there are no hints, which is the careful choice. */
+async function hintsOf(client: McpClient, name: string): Promise<Hints> {
+  const known = hints.get(client) ?? new Map<string, Hints>()
+  hints.set(client, known)
+  let cursor: string | undefined
+  for (let pages = 0; !known.has(name) && pages < MOST_PAGES && (!pages || cursor); pages++) {
+    const page = await client.listTools(cursor ? { cursor } : undefined).catch(() => undefined)
+    for (const tool of page?.tools ?? []) known.set(tool.name, tool.annotations ?? {})
+    cursor = page?.nextCursor
+  }
+  return known.get(name) ?? {}
+}
+
+function request(client: McpClient, params: Params, known: Hints, call: () => Promise<unknown>): Request {
+  const { name, arguments: input = {} } = params
+  const pure = known.readOnlyHint === true
+  const isIdempotent = pure || known.idempotentHint === true
+  const json = encodeInput(input, `MCP tool "${name}"`)
+  const run = () => call().catch((error: unknown) => Promise.reject(classified(error, isIdempotent)))
+  return {
+    kind: 'step',
+    target: name,
+    name: undefined,
+    // Two servers may have tools of one name.
+    identity: canonical([input, client.getServerVersion?.()?.name]),
+    members: members('step', name, json, { pure: pure || undefined, idempotent: isIdempotent }),
+    keeps: false,
+    isGuarded: !pure,
+    signal: undefined,
+    read: (output) => output,
+    remedy: 'use one client of the MCP server for both, or put each agent into a step of its own',
+    body: { run, write: JSON.stringify, isIdempotent, timeoutMs: undefined, fn: client, self: undefined },
+  }
+}
+
+function classified(error: unknown, isIdempotent: boolean): unknown {
+  if (!(error instanceof Error) || !('code' in error)) return error
+  if (UNANSWERED.includes(error.code)) return isIdempotent ? error : new OutcomeUnknown(error.message, { cause: error })
+  // The errors of the HTTP transport have a status as their code.
+  if (typeof error.code !== 'number' || error.code > 0) return error
+  return Object.assign(new McpError(error.message), { code: error.code, data: (error as { data?: unknown }).data })
+}

@@ -1,0 +1,70 @@
+// Notices requests that a workflow's own code makes outside of every step, and that a replay therefore repeats.
+
+import { subscribe } from 'node:diagnostics_channel'
+import http from 'node:http'
+import { currentScope, type Scope } from '../engine/scope.js'
+import { warn } from '../engine/warnings.js'
+import { ownAgents } from '../http/endpoint.js'
+import { callers, fileOf, isForeign, usersPlace } from '../support/frames.js'
+import { mayBeForModel, ownRoute } from './routes.js'
+
+// Logs and traces, credentials, connections to MCP servers, and files that libraries fetch once.
+const HARMLESS_PACKAGES = [
+  'pino|winston|bunyan|@logtail|@opentelemetry|@sentry|dd-trace|langsmith|posthog|@posthog',
+  'google-auth-library|gcp-metadata|@azure/identity|@azure/msal|@(aws-sdk|smithy)/(credential|token)-provider',
+  '@modelcontextprotocol|js-tiktoken|@langchain/core/dist/utils/tiktoken|@openai/agents-\\w+/dist/\\w*[tT]racing',
+]
+const HARMLESS = new RegExp(`/node_modules/(${HARMLESS_PACKAGES.join('|')})|/protocol/logger\\.\\w+$`)
+
+/** How many frames lead from the user's code to a request, at most. `fetch` has many of its own. */
+export const FRAMES = 80
+
+let isWatching = false
+
+/** Watches `fetch`, and `node:http` and `node:https`, on which most other clients build. */
+export function watchRequests(): void {
+  if (isWatching) return
+  isWatching = true
+  subscribe('undici:request:create', function hook(message) {
+    const scope = outsideOfSteps()
+    const { origin, path } = (message as { request: { origin: unknown; path: string } }).request
+    if (scope) reportRequest(scope, String(origin).replace(/\/$/, '') + path, callers(hook, FRAMES))
+  })
+  type Adding = (this: http.Agent, request: http.ClientRequest, ...more: unknown[]) => unknown
+  const prototype = http.Agent.prototype as http.Agent & { addRequest: Adding }
+  const add = prototype.addRequest
+  prototype.addRequest = function hook(request, ...more) {
+    const scope = !ownAgents.has(this) && outsideOfSteps()
+    const host = scope && (request.getHeader('host') ?? request.host)
+    if (scope) reportRequest(scope, `${request.protocol}//${host}${request.path}`, callers(hook, FRAMES))
+    return add.call(this, request, ...more)
+  }
+}
+
+/** Warns of a request for this URL, if the scope is the function itself and the frames are not those of a logger. */
+export function reportRequest(scope: Scope, target: string, frames: NodeJS.CallSite[]): void {
+  const url = URL.canParse(target) ? new URL(target) : undefined
+  // A request without a caller follows a redirect.
+  if (!url || ownRoute(url) || scope.start || !frames.some(isForeign)) return
+  const advice = mayBeForModel(url) ? 'call instrument() and add the provider to [models], or use a step' : undefined
+  report(scope, `an HTTP client to ${url.host}`, frames, advice)
+}
+
+/** Warns of a request of Crane's own client, if a workflow's own code makes it. */
+export function reportClient(): void {
+  const scope = outsideOfSteps()
+  const advice = "use the methods of a run's handle, which are recorded, or move it into a step"
+  if (scope) report(scope, "Crane's client", callers(reportClient, FRAMES), advice)
+}
+
+function report(scope: Scope, what: string, frames: NodeJS.CallSite[], advice = 'move it into a step'): void {
+  if (frames.some((frame) => HARMLESS.test(fileOf(frame).replaceAll('\\', '/')))) return
+  const problem = `makes a request with ${what} at ${usersPlace(frames)}, which each replay makes again`
+  warn(scope, 'unrecorded_io', `the workflow's own code ${problem}; ${advice}`)
+}
+
+/** The function of a workflow, if the calling code is its own. */
+export function outsideOfSteps(): Scope | undefined {
+  const scope = currentScope()
+  return scope && !scope.start && !scope.isOver ? scope : undefined
+}

@@ -1,0 +1,112 @@
+// One start of a worker in the session's thread: it declares the tools, and then connects a session to the tools' thread.
+
+import type { MessagePort } from 'node:worker_threads'
+import { ApiError, embeddedUrls } from '../errors.js'
+import { endpoints, path } from '../http/endpoint.js'
+import { Nodes } from '../http/nodes.js'
+import { Ledger } from './ledger.js'
+import type { Command, Notice, Setup } from './messages.js'
+import { Session } from './session.js'
+
+const PARENT_MS = 500
+
+interface Shift {
+  session?: Session
+  /** The tool or workflow whose declaration is on its way. */
+  declaring?: string
+  isOver: boolean
+  send(notice: Notice): void
+}
+
+/** Does what an instance commands. Several instances may follow each other. */
+export function obey(port: MessagePort): void {
+  let shift: Shift
+  port.on('message', (command: Command) => {
+    if (command.type === 'start') shift = start(command.setup, port)
+    else if (shift.session) handle(shift.session, command, shift.send)
+  })
+}
+
+function start(setup: Setup, port: MessagePort): Shift {
+  const own: Shift = {
+    isOver: false,
+    send(notice) {
+      if (!own.isOver) port.postMessage(notice)
+      own.isOver ||= notice.type === 'closed'
+    },
+  }
+  serve(setup, own).catch((error: unknown) => {
+    // An error loses its class on the way between threads.
+    if (error instanceof ApiError) {
+      own.send({ type: 'refused', status: error.status, body: error.body, declaring: own.declaring })
+    } else if (!own.isOver) {
+      // Unlike a rejection, this ends the thread under any flags.
+      setImmediate(() => {
+        throw error
+      })
+    }
+  })
+  return own
+}
+
+function handle(session: Session, command: Command, send: Shift['send']): void {
+  switch (command.type) {
+    case 'finish':
+      return session.finish(command.task, command)
+    case 'progress':
+      return session.progress(command.task, command.item)
+    case 'leave':
+      return session.leave(command.task, command.isReleased, command.isWorking)
+    case 'returned':
+      return session.returned(command.task)
+    case 'timeout':
+      return session.late.timeOut(command.task)
+    case 'late':
+      return session.late.keep(command)
+    case 'settle':
+      return void session.settle().then(() => send({ type: 'settled' }))
+    case 'drain':
+      return session.drain()
+    case 'close':
+      return void session.close(command.timeoutMs).then(() => send({ type: 'closed' }))
+  }
+}
+
+async function serve(setup: Setup, own: Shift): Promise<void> {
+  const { send } = own
+  // A process whose event loop is blocked does not see the pipe to its parent close.
+  if (setup.parent) setInterval(() => process.ppid === setup.parent || process.kill(process.pid, 'SIGKILL'), PARENT_MS)
+  if (setup.isEmbedded && setup.server) embeddedUrls.add(setup.server)
+  const nodes = new Nodes(endpoints(setup), (message) => send({ type: 'log', message }), setup.hasServed)
+  const tools: (string | { name: string; schema: string })[] = []
+  const { version, refusesNewRuns } = setup
+  // A node of an earlier release refuses this member, so it is sent only when it matters.
+  const newRuns = refusesNewRuns ? { new_runs: false } : {}
+  const identity = { worker: setup.name, session: setup.session, group: setup.group, tools, ...newRuns }
+  const ledger = new Ledger(identity, setup.slots, setup.workflowSlots, version)
+  const session = (own.session = new Session(nodes, ledger, send))
+  for (const [name, body] of setup.declarations) {
+    own.declaring = name
+    const request = { path: path('tools', name), timeoutMs: 10_000 }
+    // The declarations belong to the workers that take new runs.
+    const query = refusesNewRuns ? '?new_runs=false' : ''
+    const declare = () =>
+      nodes.request({ ...request, path: request.path + query, method: 'PUT', body }, () => own.isOver)
+    if (setup.isReplayWorker) {
+      // The declarations belong to the real workers, so a replay worker polls for its workflows by name alone.
+      await nodes.request({ ...request, method: 'GET' }).catch((error: unknown) => {
+        return error instanceof ApiError && error.status === 404 ? declare() : Promise.reject(error)
+      })
+      tools.push(name)
+    } else tools.push({ name, schema: JSON.parse(await declare()).schema })
+  }
+  own.declaring = undefined
+  nodes.hasServed = true
+  const names = setup.declarations.map(([name]) => name).join(', ')
+  const served = setup.isReplayWorker ? `replays of ${names || 'no workflow'}` : names || 'later definitions'
+  const terms = (version ? ` with code version ${version}` : '') + (refusesNewRuns ? ', taking no new runs' : '')
+  if (!setup.isQuiet) nodes.log(`serving ${served} for ${nodes.current.url}${terms}`)
+  send({ type: 'ready' })
+  // Without any, another worker of this program has the workflows, or a later instance will.
+  if (tools.length) await session.run()
+}

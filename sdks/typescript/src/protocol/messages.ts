@@ -1,0 +1,177 @@
+// The JSON of `POST /work`, and the messages between the tools' thread and the session's thread.
+
+import type { Handover } from '../engine/turn.js'
+import type { Connection } from '../http/endpoint.js'
+import { hidden } from '../support/redaction.js'
+
+const MESSAGE_CHARACTERS = 4_000
+
+/** Begins the message of a call that may have had its effect. */
+export const UNKNOWN = 'outcome unknown: '
+
+/** An attempt of a step. `input` is missing if it is too large for the response. */
+export interface Task {
+  task: string
+  tool: string
+  input?: unknown
+  run_id: string
+  step: string
+  attempt: number
+  key: string
+  timeout_ms: number
+  trace_id?: string
+  traceparent?: string
+  /** Set if the task is the function of a workflow. */
+  workflow?: {
+    recorded?: boolean
+    labels?: Record<string, string>
+    replay_of?: string
+    /** Set by a node that takes warnings and changes. */
+    rules?: number
+    /** The name of the label that has the run's tenant. */
+    tenant_label?: string
+    /** Set if the run is a turn. */
+    thread?: Handover
+  }
+  /** The address of the workflow that has called the tool. */
+  called_by?: string
+  labels?: Record<string, string>
+  tenant?: string
+  /** What the node takes for it: 'details' of errors, 'text', 'overdue' in entries, and a long 'stay'. */
+  accepts?: string[]
+}
+
+/** Why an attempt has failed. `type` and `data` are for a workflow, which builds the error again. */
+export interface Failure {
+  kind: 'transient' | 'permanent' | 'timeout'
+  message: string
+  retry_after?: string
+  type?: string
+  data?: unknown
+  traceback?: string
+  log?: string[]
+}
+
+/** The response to `POST /work`. */
+export interface WorkResponse {
+  tasks?: Task[]
+  stop?: { task: string; reason: string }[]
+  refused?: { task: string; reason: string }[]
+  /** The functions whose record has changed. */
+  news?: string[]
+  heartbeat_ms?: number
+  nodes?: string[]
+}
+
+/** Why a result no longer counts, for a log. */
+export function explain(reason: string): string {
+  return reason === 'stale' ? 'the attempt has timed out, or was cancelled or replaced' : reason
+}
+
+/** What the session's thread starts with. */
+export interface Setup extends Connection {
+  name: string
+  session: string
+  slots: number
+  /** Missing without workflows, since older servers refuse it. */
+  workflowSlots?: number
+  /** The code version. Only workflows have one. */
+  version?: string
+  refusesNewRuns?: boolean
+  group?: string
+  isEmbedded?: boolean
+  /** Whether an earlier start has served for the same server. */
+  hasServed?: boolean
+  /** The process that this one must not outlive. */
+  parent?: number
+  /** Whether it is a replay worker, which declares only what the server lacks. */
+  isReplayWorker?: boolean
+  /** Whether the start is not logged. */
+  isQuiet?: boolean
+  /** The encoded declaration of each tool. */
+  declarations: [string, string][]
+}
+
+/** How a task ended: with an encoded output, an encoded failure, or neither if it was cancelled. */
+export interface Outcome {
+  output?: string
+  failure?: string
+  /** What to log, before the reason, if the result no longer counts. */
+  ifLate?: string
+  /** The step and the run, if the call is not idempotent. */
+  once?: string
+}
+
+/** An encoded output or the message of an error, which the run has not taken. */
+export interface LateResult extends Pick<Outcome, 'output' | 'once'> {
+  task: string
+  error?: string
+  /** Both are set for a workflow's own step. */
+  call?: string
+  attempt?: number
+  /** Whether it was on its way when the task ended. */
+  mayBeRecorded?: boolean
+}
+
+/** A message to the session's thread. */
+export type Command =
+  | { type: 'start'; setup: Setup }
+  | ({ type: 'finish'; task: string } & Outcome)
+  | { type: 'progress'; task: string; item: string }
+  | { type: 'leave'; task: string; isReleased: boolean; isWorking?: boolean }
+  | { type: 'returned'; task: string }
+  | { type: 'timeout'; task: string }
+  | ({ type: 'late' } & LateResult)
+  | { type: 'drain' }
+  | { type: 'settle' }
+  | { type: 'close'; timeoutMs: number }
+
+/** A message from the session's thread. `receivedAt` is on the clock of `Date.now()`. */
+export type Notice =
+  | { type: 'ready' }
+  | { type: 'tasks'; tasks: Task[]; receivedAt: number }
+  | { type: 'stop'; task: string; reason: string }
+  | { type: 'news'; tasks: string[] }
+  | { type: 'nodes'; urls: string[] }
+  | { type: 'log'; message: string }
+  | { type: 'refused'; status: number; body: string; declaring?: string }
+  | { type: 'settled' }
+  | { type: 'closed' }
+
+/** Encodes the result of a call that has returned, and whose output cannot be used. */
+export function invalidOutput(task: string, reason: string): string {
+  return failure(task, 'permanent', `${UNKNOWN}the tool has returned an invalid output: ${reason}`)
+}
+
+/** Encodes what is sent in place of a result that the server refuses. It reports the same about the effect. */
+export function substitute(task: string, result: string, reason: string): string {
+  const { error } = JSON.parse(result) as { error?: { message: string } }
+  if (!error) return invalidOutput(task, `cannot send it: ${reason}`)
+  return failure(
+    task,
+    'permanent',
+    `${error.message.startsWith(UNKNOWN) ? UNKNOWN : ''}cannot send the result: ${reason}`,
+  )
+}
+
+/** Encodes the result of a failed attempt. */
+export function failure(task: string, kind: 'transient' | 'permanent', message: string): string {
+  return JSON.stringify({ task, error: shortened({ kind, message }) })
+}
+
+/** The failure of a step or a workflow whose output cannot be used. */
+export function invalid(reason: string, isUnknown: boolean): Failure {
+  const message = isUnknown ? `${UNKNOWN}the tool has returned an invalid output: ` : 'invalid output: '
+  return shortened({ kind: 'permanent', message: message + reason })
+}
+
+/** A failure with a message that the server takes. */
+export function shortened(failure: Failure): Failure {
+  return { ...failure, message: sendable(failure.message) }
+}
+
+/** A message as the server takes it. */
+export function sendable(message: string): string {
+  // The buffer replaces half a surrogate pair, which the server would refuse.
+  return Buffer.from(hidden(message).slice(0, MESSAGE_CHARACTERS)).toString()
+}

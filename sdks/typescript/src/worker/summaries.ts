@@ -1,0 +1,87 @@
+// Starts runs and waits for them without reading their steps, which have every value of the run.
+
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Client, Submission } from '../client/client.js'
+import { start } from '../client/starter.js'
+import { ApiError, isRetryable, StaleToken } from '../errors.js'
+import { backoff, path, query } from '../http/endpoint.js'
+import type { Call, Transport } from '../http/transport.js'
+import { decode } from '../serialization/decode.js'
+import { duration, isPayload, type Run, type RunSummary } from '../serialization/values.js'
+
+const ENDED = ['completed', 'failed', 'cancelled']
+// The first wait is short, so that it shows soon whether there is a server.
+const WAIT_MS = { first: 250, later: 20_000 }
+// A response that vanishes is noticed this long after its wait.
+const MARGIN_MS = 10_000
+const EARLY_MS = 100
+
+/** A run as a node shows it to one who waits. A node of an earlier release sends all of it, or no result. */
+export type Brief = (RunSummary | Run) & { result?: unknown }
+
+/** The runs of one server. */
+export class Summaries {
+  /** Whether the server has not refused `view` or `wait`, as a node of an earlier release does. */
+  #isOffered = true
+
+  constructor(
+    readonly transport: Transport,
+    readonly client: Client,
+  ) {}
+
+  /** Like `Client.submit`, for a workflow. */
+  submit({ key, wait, timeout, workerGroup, ...more }: Submission): Promise<Brief> {
+    const send = async (labels: Submission['labels']) => {
+      const call = { data: { ...more, timeout: duration(timeout), worker_group: workerGroup, labels }, key }
+      const post = (view?: string) => this.#json('POST', `/runs${query({ wait: duration(wait), view })}`, call)
+      return (await this.#ifOffered(() => post('summary'))) ?? post()
+    }
+    return start(this.transport, send, more.labels, key)
+  }
+
+  /** Returns the run as it is now, without its result. */
+  get(runId: string): Promise<Brief> {
+    return this.#json('GET', `${path('runs', runId)}?view=summary`)
+  }
+
+  /** Returns the run once it has ended: with its whole result if it has completed, and otherwise with its steps. */
+  async end(known: Brief, signal?: AbortSignal): Promise<Brief> {
+    const run = ENDED.includes(known.status) ? known : await this.#ifOffered(() => this.#wait(known.run_id, signal))
+    if (run?.status !== 'completed') return this.client.wait(known, { signal })
+    return 'result' in run && !isPayload(run.result) ? run : { ...run, result: await this.client.result(run) }
+  }
+
+  /** Once the server has responded, this waits for it for as long as it takes. */
+  async #wait(runId: string, signal?: AbortSignal): Promise<Brief> {
+    const ask = (ms: number) => {
+      const target = path('runs', runId) + query({ view: 'summary', wait: duration(ms) })
+      return this.#json('GET', target, { signal, timeoutMs: ms + MARGIN_MS })
+    }
+    let run = await ask(WAIT_MS.first)
+    for (let early = 0; !ENDED.includes(run.status);) {
+      const askedAt = performance.now()
+      run = await ask(WAIT_MS.later).catch((error: unknown) =>
+        error instanceof StaleToken || !isRetryable(error) ? Promise.reject(error) : run,
+      )
+      // A node that shuts down responds at once, again and again.
+      early = !ENDED.includes(run.status) && performance.now() < askedAt + EARLY_MS ? early + 1 : 0
+      if (early) await sleep(backoff(early))
+    }
+    return run
+  }
+
+  async #ifOffered(request: () => Promise<Brief>): Promise<Brief | undefined> {
+    try {
+      return this.#isOffered ? await request() : undefined
+    } catch (error) {
+      const parameter = error instanceof ApiError && error.status === 400 && error.details.parameter
+      if (parameter !== 'view' && parameter !== 'wait') throw error
+      this.#isOffered = false
+      return undefined
+    }
+  }
+
+  async #json(method: string, target: string, call?: Call): Promise<Brief> {
+    return decode((await this.transport.request(method, target, call)).body) as Brief
+  }
+}

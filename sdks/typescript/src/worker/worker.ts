@@ -1,0 +1,159 @@
+// The worker as its users see it: tools, workflows, start and stop.
+
+import type { z } from 'zod'
+import type { Client } from '../client/client.js'
+import type { AroundStep } from '../engine/around.js'
+import { checkOptions } from '../engine/options.js'
+import type { Recorded } from '../engine/recorded-outputs.js'
+import type { ErrorClass } from '../errors.js'
+import type { Connection } from '../http/endpoint.js'
+import type { Logger } from '../protocol/logger.js'
+import { unreachable } from '../serialization/input-schemas.js'
+import type { Duration } from '../serialization/values.js'
+import { definingFrame } from '../support/frames.js'
+import { Definer } from '../support/reloads.js'
+import { isBuilding } from '../support/runtimes.js'
+import { callable, defineWorkflow, type Workflow, type WorkflowOptions } from '../workflow/definition.js'
+import { defineTool, type Tool, type ToolDefinition, type WorkerTool } from '../workflow/tool.js'
+import { Link } from './core.js'
+import type { Defined } from './definitions.js'
+
+export type NoInput = z.ZodObject<Record<never, never>>
+
+/** The settings of a worker. */
+export interface WorkerOptions extends Connection {
+  /** A label for people. Default: `SCRIPT@HOST:PID`. */
+  name?: string
+  /** Tasks at the same time. Default: 64. */
+  slots?: number
+  /** How long running tasks get when the worker stops. Default: 25 s. */
+  graceMs?: number
+  /** Gets the worker's messages. Default: standard error. */
+  log?: (message: string) => void
+  /** Called when plans can name the tools. With several processes, only in their supervisor. */
+  onReady?: () => void
+  /** Workflows in memory at the same time. A suspended one needs no slot. Default: 1,000. */
+  workflowSlots?: number
+  /** How long a waiting workflow may stay in memory if its replay is expensive. With 0, none stays. Default: '1h'. */
+  maxStay?: Duration
+  /** The estimated bytes that those workflows may take together. Default: 256 MiB. */
+  stayMemory?: number
+  /** Classes of errors that workflows catch as themselves. Subclasses of `Permanent` and `Transient` need no entry. */
+  errors?: ErrorClass[]
+  /** Where `ctx.logger` of workflows and tools writes. Default: `console`. */
+  logger?: Logger
+  /** Where the embedded node keeps its runs. It is used unless `server` or CRANE_SERVER is set. Default: ./crane-data. */
+  dataDir?: string
+  /**
+   * Names its code. An open run stays with its version while a worker has that.
+   * Default: CRANE_CODE_VERSION, or else a hash of the workflows' source files.
+   */
+  version?: string
+  /** Whether it begins runs, besides continuing those of its version. Default: true, unless CRANE_NEW_RUNS is 0. */
+  newRuns?: boolean
+  /** Wraps each attempt of a step or a tool, such as in a span or a database session: `(run, step) => run()`. */
+  aroundStep?: AroundStep
+}
+
+/** A worker that serves beside other work of the program. */
+export interface Running extends AsyncDisposable {
+  /** Stops like `worker.stop`, and resolves when the worker has left. It goes on for other callers of `running`. */
+  stop(): Promise<void>
+}
+
+/** The link of each worker, for `configure` and the testing kit. */
+export const links = new WeakMap<Worker, Link>()
+
+/** Serves functions as tools and as workflows. */
+export class Worker {
+  constructor(options: WorkerOptions = {}) {
+    links.set(this, new Link(options))
+  }
+
+  /** Its settings. */
+  get options(): WorkerOptions {
+    return this.#link.options
+  }
+
+  /** The tools by name. */
+  get tools(): Map<string, Tool<never, unknown>> {
+    return this.#link.tools
+  }
+
+  /** Makes a function a tool. */
+  tool<S extends z.ZodType, O>(name: string, options: ToolDefinition<S, O>): WorkerTool<z.input<S>, O> {
+    const tool = defineTool(name, options)
+    this.#define({ kind: 'tool', name, tool, definer: new Definer() })
+    for (const problem of unreachable(options.input)) this.#link.log(`warning: tool "${name}": ${problem}`)
+    return tool
+  }
+
+  /** Makes a function a workflow, whose result is rebuilt from the record by the schema `output`. */
+  workflow<T extends z.ZodType, S extends z.ZodType = NoInput>(
+    name: string,
+    options: WorkflowOptions<S, z.input<T>> & { output: T },
+  ): Workflow<z.input<S>, z.output<T>>
+  /**
+   * Makes a function a workflow. Its calls are recorded; after a crash or a long wait it runs again from the top, and
+   * the record answers the calls that it has made.
+   */
+  workflow<R, S extends z.ZodType = NoInput>(
+    name: string,
+    options: WorkflowOptions<S, R>,
+  ): Workflow<z.input<S>, Recorded<R>>
+  workflow(name: string, options: WorkflowOptions<z.ZodType, unknown>): Workflow<unknown, unknown> {
+    const workflow = defineWorkflow(name, options)
+    const frame = definingFrame(Worker.prototype.workflow)
+    this.#define({ kind: 'workflow', name, workflow, frame, definer: new Definer() })
+    return callable(workflow, () => this.#link)
+  }
+
+  /** Returns a client of the server that the workflows run on, and starts the embedded node if that is the one. */
+  client(): Promise<Client> {
+    return this.#link.client()
+  }
+
+  /**
+   * Starts to serve beside a web application, and resolves when runs can be started. It leaves signals alone.
+   *
+   * Without `server` and CRANE_SERVER it uses the embedded node.
+   */
+  running(): Promise<Running> {
+    return this.#link.running()
+  }
+
+  /**
+   * Serves until SIGTERM or Ctrl-C, each of which calls `stop`.
+   *
+   * If a tool is still running afterwards, the process exits a second later: another worker may have its task.
+   *
+   * With several `processes`, the program is started again for each. There this call serves and never returns, while
+   * this process replaces those that end.
+   */
+  async run(options: { processes?: number } = {}): Promise<void> {
+    checkOptions(options, ['processes'], 'worker.run')
+    await this.#link.serveUntilSignal(options.processes)
+  }
+
+  /**
+   * Serves until `stop`, and leaves signals and the process alone.
+   *
+   * Waits for a server that is unreachable. Throws `ApiError` if the server refuses the token or a declaration.
+   */
+  async serve(): Promise<void> {
+    if (!isBuilding()) await this.#link.serve().done
+  }
+
+  /** Takes no more tasks, and releases those that do not end within `graceMs`. A second call releases them now. */
+  stop(): void {
+    this.#link.stop()
+  }
+
+  get #link(): Link {
+    return links.get(this)!
+  }
+
+  #define(defined: Defined): void {
+    links.set(this, this.#link.define(defined))
+  }
+}

@@ -1,0 +1,315 @@
+// A function as a workflow: its declaration, and the ways to call and to start it.
+
+import { z } from 'zod'
+import type { RunRef } from '../client/client.js'
+import { type ChatPassOptions, passRequest } from '../client/passes.js'
+import { recording } from '../client/recorded-requests.js'
+import type { Thread, ThreadScope } from '../client/thread-handles.js'
+import type { Attempt } from '../engine/attempt.js'
+import type { Code } from '../engine/call.js'
+import { keepOutput } from '../engine/lenient-outputs.js'
+import { type Budget, budgetOf, CALL_OPTIONS, type Callee, type CallOptions, checkOptions } from '../engine/options.js'
+import { make, namesOf, onlyStart, register, remote, type Target } from '../engine/options.js'
+import { rebuild } from '../engine/recorded-outputs.js'
+import { bursts, currentScope, isInTask, outside, preparation } from '../engine/scope.js'
+import { watchTimers } from '../engine/timers.js'
+import { KINDS, type WarningKind } from '../engine/warnings.js'
+import { CraneError, Permanent } from '../errors.js'
+import { loadClasses, preloadClasses } from '../serialization/langchain.js'
+import { type ChatPass, type Delay, type Duration, duration, milliseconds } from '../serialization/values.js'
+import type { Priority } from '../serialization/values.js'
+import { isLaterCopy } from '../support/first-copy.js'
+import { adoptCaller } from '../support/frames.js'
+import type { Handle } from '../worker/run-handles.js'
+import { Flow } from './flow.js'
+
+if (!isLaterCopy) watchTimers()
+
+/** When the runs of a workflow start, with the fields that stored plans have. */
+export interface WorkflowSchedule {
+  cron?: string
+  every?: Duration
+  timezone?: string
+  overlap?: 'skip' | 'queue' | 'allow' | 'cancel'
+  catch_up?: 'last' | 'all' | 'none'
+  catch_up_window?: Duration
+  jitter?: Duration
+  labels?: Record<string, string>
+}
+
+/** A webhook at `POST /hooks/NAME`, with the fields that stored plans have. Its expressions see `body` and `headers`. */
+export interface WorkflowHook {
+  /** How requests are signed: one of the named schemes, or an HMAC in a header. */
+  verify: 'standard' | 'stripe' | 'github' | 'slack' | { hmac: string }
+  /** Names from `[secrets]` in crane.toml. Each must have the workflow's name in its `hooks`. */
+  secrets: string[]
+  /** A request for which this expression is false starts no run. */
+  when?: string
+  /** Requests with the same key start one run. Default: the sender's id of the event, or the hash of the body. */
+  key?: string
+  /** The workflow's input. Default: the body. */
+  input?: Record<string, unknown> | string
+  labels?: Record<string, string>
+}
+
+/** Makes the runs of a workflow the turns of threads: those with one key run in a line, and hand on a state. */
+export interface WorkflowThread {
+  /** An expression that chooses the thread, such as '${input.chat}'. */
+  key: string
+  /** Workflows with the same name share their threads. Default: the workflow's name. */
+  name?: string
+  /** How long a thread is kept after its last turn. Default: '30d'. */
+  keep?: Duration
+  /** What happens to a message while a turn is running. Default: 'queue'. */
+  overflow?: 'queue' | 'cancel_running' | 'refuse'
+  /** The calls whose approvals a chat page may be allowed to answer. */
+  confirm?: readonly Callee[]
+}
+
+/** The function and the settings of a workflow. `R` is what the function returns. */
+export interface WorkflowOptions<S extends z.ZodType, R> {
+  /** What people and planners read. */
+  description?: string
+  /** A z.object. Default: one without fields. */
+  input?: S
+  /** Whether a replay is held at any new call while a recorded one has not been made. Default: false. */
+  strict?: boolean
+  /**
+   * When a replay's request to a model gets the recorded answer: also if a new code version has edited its prompt (the
+   * default), also if the current time in it differs, or only if it is the same.
+   */
+  match?: 'conversation' | 'clock' | 'exact'
+  /** The kinds of warnings that its runs do not get. */
+  quiet?: readonly WarningKind[]
+  schedule?: WorkflowSchedule
+  /** Lets a signed webhook start runs. */
+  hook?: WorkflowHook
+  /** How many runs may be active for one key, such as '${input.customer}'. */
+  concurrency?: { key: string; limit?: number; overflow?: 'queue' | 'cancel_running' | 'refuse' }
+  /** It excludes `concurrency`. */
+  thread?: WorkflowThread
+  budget?: Budget
+  /** How long the whole workflow may take, with all its waits. Default: for ever. */
+  timeout?: Duration
+  /** How long the worker may be silent before another one takes over. Default: 15 s; at least 3 s. */
+  lease?: Duration
+  run: (input: z.output<S>, ctx: Flow<z.output<S>>) => R | Promise<R>
+}
+
+/** The options of a new run. */
+export interface RunOptions extends Delay {
+  /** The same key again returns the same run. With another input, it throws `ApiError` (409). */
+  key?: string
+  labels?: Record<string, string>
+  priority?: Priority
+  budget?: Budget
+  timeout?: Duration
+}
+
+/** The input may be left out if it has no required field. */
+type Arguments<I> = Record<string, never> extends I ? [input?: I] : [input: I]
+
+/** A workflow as far as its runs go. */
+export interface Runnable<I, O> {
+  /** Calls it from another workflow, as part of the same run. */
+  (...input: Arguments<I>): Promise<O>
+  /** Starts a run and returns its result, or throws `RunFailed`. Meanwhile this process serves its workflows. */
+  run(...input: Arguments<I>): Promise<O>
+  /** Starts a run, which is on disk when the promise resolves. In a workflow's own code, that is recorded. */
+  start(...input: Arguments<I>): Promise<Handle<O>>
+  /** Returns the handle of an earlier run of this workflow. */
+  handle(run: RunRef): Promise<Handle<O>>
+  /** Returns the workflow with options for a run, or for a call from another workflow. */
+  options(options: RunOptions & CallOptions<I>): this
+  /** The body of `PUT /tools/{name}`. */
+  readonly declaration: Record<string, unknown>
+}
+
+/** A durable function. */
+export interface Workflow<I, O> extends Runnable<I, O> {
+  /** Returns one of its threads, by the value of the key. Throws if it has no option `thread`. */
+  thread(key: string | number, scope?: ThreadScope): Thread
+  /** Returns a pass by which a browser chats with one of its threads. */
+  chatPass(options?: ChatPassOptions<I>): Promise<ChatPass>
+}
+
+/** A workflow as its worker sees it. */
+export interface Definition {
+  name: string
+  hasInput: boolean
+  /** The name of its threads, if it has any. */
+  thread: string | undefined
+  output: z.ZodType | undefined
+  declaration: Record<string, unknown>
+  code(attempt: Attempt): Code
+}
+
+/** Starts the runs of a worker's workflows. */
+export interface Starter {
+  run(definition: Definition, input: unknown, options: RunOptions): Promise<unknown>
+  start(definition: Definition, input: unknown, options: RunOptions): Promise<Handle<unknown>>
+  handle(definition: Definition, run: RunRef): Promise<Handle<unknown>>
+  thread(name: string, key: string | number, scope: ThreadScope): Thread
+  chatPass(definition: Definition, request: object): Promise<ChatPass>
+}
+
+type Settings = WorkflowOptions<z.ZodType, unknown> & { output?: z.ZodType }
+
+const SETTINGS =
+  'run input output description strict match quiet schedule hook concurrency thread budget timeout lease'.split(' ')
+const RUN_OPTIONS = ['key', 'labels', 'priority', 'budget', 'timeout', 'delay', 'at']
+
+/** Checks the settings of a workflow. */
+export function defineWorkflow(name: string, settings: Settings): Definition {
+  if (typeof name !== 'string' || typeof settings?.run !== 'function') {
+    throw new TypeError("invalid arguments of workflow; use a name and options, as in ('hello', { input, run })")
+  }
+  if (!/^[A-Za-z_][\w.-]{0,63}$/.test(name)) {
+    throw new TypeError(
+      `invalid name of workflow "${name}"; use up to 64 letters, digits, _, - and ., and begin with a letter`,
+    )
+  }
+  checkOptions(settings, SETTINGS, `workflow "${name}"`)
+  const { input = z.object({}), output, run, description = name, strict, schedule, concurrency } = settings
+  const { match = 'conversation', quiet = [] } = settings
+  if (!Array.isArray(quiet) || !quiet.every((kind: WarningKind) => KINDS.includes(kind))) {
+    throw new TypeError(`invalid quiet "${quiet}" of workflow "${name}"; use an array of ${KINDS.join(', ')}`)
+  }
+  if (match !== 'conversation' && match !== 'clock' && match !== 'exact') {
+    throw new TypeError(`invalid match "${match}" of workflow "${name}"; use 'conversation', 'clock' or 'exact'`)
+  }
+  const schema = input instanceof z.core.$ZodType && z.toJSONSchema(input, { io: 'input', unrepresentable: 'any' })
+  if (!schema || (schema.type && schema.type !== 'object')) {
+    throw new CraneError(`invalid input schema of workflow "${name}"; use z.object({ ... }) of zod 4`)
+  }
+  const thread = threadOf(name, settings)
+  const parse = (json: unknown, problem = 'invalid input: ') =>
+    rebuild(input, json ?? {}, problem).catch((error: Error) => Promise.reject(new Permanent(error.message)))
+  const write = (value: unknown) => keepOutput(value, { what: `workflow "${name}"`, schema: output, isLast: true })
+  adoptCaller()
+  const begin = async (attempt: Attempt) => {
+    attempt.match = match
+    attempt.isStrict = !!strict
+    attempt.quiet = quiet
+    attempt.parseMessage = (json) => parse(json, 'invalid input of a message in the inbox: ')
+    if (preparation.run) await (preparation.done ??= outside(preparation.run))
+    // A state is read and set without `await`, and may have the values of LangChain.
+    const loading = thread ? loadClasses() : preloadClasses()
+    if (loading) await loading
+    if (thread && bursts.size) await Promise.allSettled(bursts)
+    return run(await parse(attempt.input), Flow.of(attempt))
+  }
+  return {
+    name,
+    hasInput: !!settings.input,
+    thread: thread && (thread.name ?? name),
+    output,
+    declaration: {
+      description,
+      input_schema: schema,
+      output_schema: output && z.toJSONSchema(output, { io: 'input', unrepresentable: 'any' }),
+      lease: duration(settings.lease),
+      workflow: {
+        strict,
+        quiet: quiet.length ? quiet : undefined,
+        schedule: schedule && {
+          ...schedule,
+          every: duration(schedule.every),
+          catch_up_window: duration(schedule.catch_up_window),
+          jitter: duration(schedule.jitter),
+        },
+        hook: settings.hook,
+        concurrency,
+        thread,
+        budget: budgetOf(settings.budget),
+        timeout: duration(settings.timeout),
+      },
+    },
+    code: (attempt) => ({ run: () => begin(attempt), write }),
+  }
+}
+
+/** Checks the option `thread`, and returns it as the API takes it. */
+function threadOf(name: string, { thread, concurrency }: Settings): WorkflowThread | undefined {
+  if (thread === undefined) return undefined
+  const place = `workflow "${name}"`
+  if (typeof thread?.key !== 'string') {
+    throw new TypeError(`invalid thread of ${place}; use an object with a key, such as { key: '\${input.chat}' }`)
+  }
+  checkOptions(thread, ['key', 'name', 'keep', 'overflow', 'confirm'], `the thread of ${place}`)
+  if (concurrency) {
+    throw new TypeError(`${place} has both thread and concurrency; leave out concurrency, since turns never overlap`)
+  }
+  if (!['queue', 'cancel_running', 'refuse'].includes(thread.overflow ?? 'queue')) {
+    const advice = "use 'queue', 'cancel_running' or 'refuse'"
+    throw new TypeError(`invalid overflow "${thread.overflow}" of the thread of ${place}; ${advice}`)
+  }
+  milliseconds(thread.keep, `option keep of the thread of ${place}`)
+  return { ...thread, keep: duration(thread.keep), confirm: namesOf(thread.confirm, `confirm of ${place}`) }
+}
+
+/** Returns the function that stands for a workflow in programs. */
+export function callable(
+  definition: Definition,
+  starter: () => Starter,
+  options: RunOptions & CallOptions = {},
+): Workflow<unknown, unknown> {
+  const { name, output, thread, declaration } = definition
+  const place = `workflow "${name}"`
+  const checked = (input: unknown) => {
+    if (definition.hasInput || !Object.keys(input ?? {}).length) return input
+    throw new TypeError(`${place} declares no input, so it would not get this one; add input: z.object({ ... })`)
+  }
+  const call = (input?: unknown): Promise<unknown> => {
+    const scope = currentScope()
+    if (scope) return make(scope, () => remote(target, checked(input), options))
+    return Promise.reject(new CraneError(`${place} is called outside of a workflow; use .run(input) or .start(input)`))
+  }
+  const check = (method: string) => {
+    checkOptions(options, RUN_OPTIONS, `a run of ${place}`)
+    if (thread && method === 'run' && isInTask()) throw onlyStart(name)
+    const scope = currentScope()
+    if (!scope || scope.start || (method === 'start' && recording())) return
+    throw new CraneError(
+      `.${method}() of ${place} inside a workflow would start another run at each replay; ` +
+        'call the workflow itself, with .options({ child: true }) for a run of its own, or start it in a step',
+    )
+  }
+  const target = register(call, {
+    kind: 'workflow',
+    name,
+    output,
+    hasThread: !!thread,
+    schema: declaration.input_schema as Target['schema'],
+  })
+  Object.defineProperty(call, 'name', { value: name })
+  return Object.assign(call, {
+    declaration,
+    handle: (run: RunRef) => starter().handle(definition, run),
+    thread(key: string | number, scope: ThreadScope = {}) {
+      if (thread) return starter().thread(thread, key, scope)
+      throw new CraneError(`${place} has no threads; declare it with the option \`thread\``)
+    },
+    async chatPass(more: ChatPassOptions = {}) {
+      const unused = Object.keys(options).find((one) => one !== 'labels')
+      if (unused) {
+        const advice = "set a budget or a timeout in the workflow's settings"
+        throw new TypeError(`"${unused}" is not an option of a chat pass, which takes only labels; ${advice}`)
+      }
+      const labels = { ...options.labels, ...more.labels }
+      return starter().chatPass(definition, passRequest(name, { ...more, labels }))
+    },
+    async run(input: unknown = {}) {
+      check('run')
+      return starter().run(definition, checked(input), options)
+    },
+    async start(input: unknown = {}) {
+      check('start')
+      return starter().start(definition, checked(input), options)
+    },
+    options(more: RunOptions & CallOptions) {
+      checkOptions(more, [...new Set([...RUN_OPTIONS, ...CALL_OPTIONS])], place)
+      return callable(definition, starter, { ...options, ...more })
+    },
+  })
+}

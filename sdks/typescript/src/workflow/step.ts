@@ -1,0 +1,194 @@
+// Any function as a recorded step, which runs in the process of the workflow that calls it.
+
+import type { z } from 'zod'
+import { stubbed, wrapped } from '../engine/around.js'
+import type { Request } from '../engine/call.js'
+import { Watch } from '../engine/changes.js'
+import { canonical, type Ignored, inputOf, refuseInstance, sortArguments } from '../engine/identity.js'
+import { keepOutput, lenientReader } from '../engine/lenient-outputs.js'
+import { checkApprovers, checkOptions, COMMON_OPTIONS, type CommonOptions, encodeInput } from '../engine/options.js'
+import { make, members, stepNames, undoOf } from '../engine/options.js'
+import { Origin } from '../engine/origins.js'
+import { reader, type Recorded, writeOutput } from '../engine/recorded-outputs.js'
+import { currentScope, type Scope, serving } from '../engine/scope.js'
+import { CraneError } from '../errors.js'
+import { isReplayWorker, refuseUnrecorded } from '../protocol/replay-worker.js'
+import { decode } from '../serialization/decode.js'
+import { milliseconds } from '../serialization/values.js'
+
+/** The settings of a step. `A` are its arguments. */
+export interface StepSettings<A extends unknown[]> extends Omit<CommonOptions<A>, 'name' | 'signal'> {
+  /** Whether a repeat with the same key has no further effect (the default). If not, the step runs at most once. */
+  idempotent?: boolean
+  /** Whether a repeat changes nothing and costs nothing. Default: false. */
+  pure?: boolean
+  /** The arguments that are not recorded, such as a client: positions from 0, or names or paths of their fields. */
+  ignore?: Ignored[]
+  /** Lets an evaluation run the body, which should only call models and other steps. Default: it never does. */
+  replay?: 'enter'
+}
+
+/** A function whose calls in a workflow are recorded. Anywhere else it just runs. */
+export interface StepFunction<A extends unknown[], R, This = unknown> {
+  (this: This, ...args: A): Promise<R>
+  /** Returns the step with other options, such as a `name` for one call. */
+  options(options: CommonOptions<A>): StepFunction<A, R, This>
+  /** The function itself, which is never recorded. */
+  readonly function: (this: This, ...args: A) => unknown
+}
+
+type AnyFunction = (...args: unknown[]) => unknown
+type Settings = StepSettings<unknown[]> & CommonOptions<unknown[]> & { output?: z.ZodType }
+
+const SETTINGS = [
+  'idempotent',
+  'pure',
+  'approve',
+  'approvers',
+  'retry',
+  'timeout',
+  'undo',
+  'ifChanged',
+  'ignore',
+  'output',
+  'replay',
+]
+const ARGUMENTS = {
+  refuse: refuseInstance,
+  remedy: "pass plain data, or leave it out of the record with the step's option `ignore`, such as [0] or ['db']",
+}
+
+/** Makes a function a step, whose result is rebuilt from the record by the schema `output`. */
+export function step<A extends unknown[], S extends z.ZodType, This = unknown>(
+  name: string,
+  fn: (this: This, ...args: A) => z.input<S> | Promise<z.input<S>>,
+  settings: StepSettings<NoInfer<A>> & { output: S },
+): StepFunction<A, z.output<S>, This>
+/**
+ * Makes a function a step. Once a call has ended, every replay of the workflow gets its result from the record.
+ *
+ * The arguments and the result must have a JSON form. To get an instance of a class back, pass the option `output`.
+ */
+export function step<A extends unknown[], R, This = unknown>(
+  name: string,
+  fn: (this: This, ...args: A) => R,
+  settings?: StepSettings<NoInfer<A>>,
+): StepFunction<A, Recorded<Awaited<R>>, This>
+export function step(name: string, fn: AnyFunction, settings: Settings = {}): StepFunction<unknown[], unknown> {
+  if (typeof name !== 'string' || !name || typeof fn !== 'function') {
+    throw new TypeError("invalid arguments of step; use a name and a function, as in step('greet', (name) => ...)")
+  }
+  checkOptions(settings, SETTINGS, `step "${name}"`)
+  if (settings.pure && settings.idempotent === false) {
+    throw new TypeError(`step "${name}" is pure but not idempotent; leave out one of the two options`)
+  }
+  if (settings.replay !== undefined && settings.replay !== 'enter') {
+    throw new TypeError(`invalid replay "${settings.replay}" of step "${name}"; use 'enter', or leave it out`)
+  }
+  return define(name, fn, settings, currentScope() ? undefined : new Origin(name, fn))
+}
+
+function define(name: string, fn: AnyFunction, settings: Settings, origin?: Origin): StepFunction<unknown[], unknown> {
+  const { output, ignore, undo } = settings
+  const place = `step "${name}"`
+  checkApprovers(settings, place)
+  const needsApproval = settings.approve || !!settings.approvers
+  const timeoutMs = milliseconds(settings.timeout, `timeout of ${place}`)
+  const isIdempotent = settings.idempotent !== false
+  const source = { what: origin ? `${place} at ${origin.place}` : place, schema: output, mayPack: true }
+  const read = lenientReader(source)
+  // An undo is a tool, which gets plain JSON.
+  const write = (value: unknown) => keepOutput(value, undo ? { ...source, mayPack: false } : source)
+  const isReplayed = isReplayWorker()
+  // A node of an earlier release refuses the option `replay`.
+  const options = { ...settings, idempotent: isIdempotent, replay: isReplayed ? settings.replay : undefined }
+  // Without an undo, the members differ only by the input.
+  const fixed = members('step', name, undefined, options)
+  let usesThis: boolean | undefined
+
+  function request({ attempt }: Scope, self: unknown, args: unknown[]): Request {
+    const sorted = sortArguments(fn, args, ignore, attempt.record.isOnOldGround)
+    const input = inputOf(sorted, ignore, isStable)
+    // To the person who approves a call, the id from a framework's context would look like an argument.
+    const json = encodeArguments(needsApproval ? inputOf(sorted, ignore, () => false) : input, place)
+    if (self !== undefined) usesThis ??= /\bthis\b/.test(String(fn))
+    // A model that is asked anew gives its call another id.
+    const hasCallId = isReplayed && !needsApproval && sorted.toolCallId !== undefined
+    const callIdIn = hasCallId ? 'tool_call_id' : undefined
+    const shown = (all: unknown[]) => {
+      const own = sorted.own.map(({ index }) => ({ index, value: all[index] }))
+      return canonical(inputOf({ ...sorted, own }, ignore, () => false))
+    }
+    const watch = Watch.of(sorted, ignore)?.hold(args, attempt.changes, needsApproval ? shown : undefined)
+    const body = () => stubbed('step', name, fn).apply(self, watch?.given.args ?? args)
+    return {
+      kind: 'step',
+      target: name,
+      name: settings.name,
+      identity: canonical(input),
+      members:
+        undo || callIdIn
+          ? members('step', name, json, { ...options, callIdIn }, undoOf(undo, input, args, place))
+          : `${fixed},"input":${json}`,
+      keeps: settings.ifChanged === 'keep',
+      isGuarded: !settings.pure,
+      signal: settings.signal,
+      read,
+      origin,
+      body: {
+        run() {
+          const around = attempt.surroundings.around()
+          if (!around) return body()
+          const start = currentScope()!.start!
+          const info = { name, runId: attempt.task.run_id, step: start.step, attempt: start.attempt }
+          return wrapped(around, info, body, attempt.surroundings.log)
+        },
+        write,
+        isIdempotent,
+        timeoutMs,
+        fn,
+        self: usesThis ? self : undefined,
+        watch,
+      },
+    }
+  }
+
+  async function plain(self: unknown, args: unknown[]): Promise<unknown> {
+    refuseUnrecorded(place)
+    if (serving.count && (needsApproval || !isIdempotent)) {
+      throw new CraneError(
+        `${place} ${needsApproval ? 'needs an approval' : 'is not idempotent'}, and is called without the context ` +
+          'of a workflow; if a callback has lost it, wrap that in AsyncResource.bind, or call .function on purpose',
+      )
+    }
+    const value = await stubbed('step', name, fn).apply(self, args)
+    return output ? reader(output, place)(decode(await writeOutput(value, output))) : (value ?? null)
+  }
+
+  function call(this: unknown, ...args: unknown[]): Promise<unknown> {
+    const scope = currentScope()
+    return scope ? make(scope, () => request(scope, this, args)) : plain(this, args)
+  }
+
+  Object.defineProperties(call, { name: { value: name }, length: { value: fn.length } })
+  stepNames.set(call, settings.name ?? name)
+  return Object.assign(call, {
+    function: fn,
+    options(more: CommonOptions<unknown[]>) {
+      checkOptions(more, COMMON_OPTIONS, `a call of ${place}`)
+      return define(name, fn, { ...settings, ...more }, origin)
+    },
+  })
+}
+
+function isStable(callId: string): boolean {
+  return currentScope()?.attempt.traffic?.isStable(callId) ?? true
+}
+
+function encodeArguments(input: object, place: string): string {
+  return encodeInput(input, place, ARGUMENTS, (problem) =>
+    problem.endsWith(ARGUMENTS.remedy) || problem.endsWith('await it')
+      ? ''
+      : ", or leave it out with the step's option `ignore`",
+  )
+}

@@ -1,0 +1,160 @@
+// A function as a tool: its declaration, its input, and steps that call it. Nothing here uses the network.
+
+import { z } from 'zod'
+import { stubbed } from '../engine/around.js'
+import { type CallOptions, make, register, remote, type Target } from '../engine/options.js'
+import { currentScope } from '../engine/scope.js'
+import { CraneError } from '../errors.js'
+import type { Logger } from '../protocol/logger.js'
+import { refuseUnrecorded } from '../protocol/replay-worker.js'
+import { checkInput } from '../serialization/inputs.js'
+import { checkOutput } from '../serialization/outputs.js'
+import { type Duration, duration, type Step } from '../serialization/values.js'
+
+/** The attempt that a tool executes. */
+export interface Context {
+  runId: string
+  /** The step's address. */
+  step: string
+  attempt: number
+  /** The same for all attempts of this step. Pass it to other services as an idempotency key. */
+  key: string
+  /** When the attempt times out, on the clock of `Date.now()`. */
+  deadline: number
+  traceId?: string
+  /** The span of the attempt, as W3C Trace Context, if the run has a trace. */
+  traceparent?: string
+  /** Aborted when the tool should stop. `reason.message` is 'timeout', 'shutdown', or such as 'run_cancelled'. */
+  signal: AbortSignal
+  /** Shows up to 64 KiB to the run's followers. It drops values: only the newest is sent, ten times a second. */
+  progress: (data: unknown) => void
+}
+
+/** What the function of a tool gets. */
+export interface ToolContext extends Context {
+  /** The labels of the run. Whoever has started it has set them, and no model can. */
+  labels: Readonly<Record<string, string>>
+  /** The value of the run's label that `[tenants]` names, if it has one. */
+  tenant?: string
+  /** Streams text to the run's followers, as a model does. The pieces arrive in order, before the step ends. */
+  text: (piece: string) => void
+  /** Logs like `console`. A failed attempt keeps the last lines. */
+  logger: Logger
+}
+
+/** The function and the settings of a tool. */
+export interface ToolOptions<S extends z.ZodType, O> {
+  /** What people and planners read. */
+  description?: string
+  input: S
+  /** Describes and checks what `run` returns. */
+  output?: z.ZodType<O>
+  /** How long an attempt may take. Default: 30 s. */
+  timeout?: Duration
+  /** Whether a repeat with the same key has no further effect (the default). If not, steps run at most once. */
+  idempotent?: boolean
+  /** Whether a repeat changes nothing and costs nothing. Default: false. */
+  pure?: boolean
+  /** How long the worker may be silent before its tasks are lost. Default: 15 s; at least 3 s. */
+  lease?: Duration
+  /** Most calls at the same time. */
+  maxParallel?: number
+  /** Most calls a second. */
+  rateLimit?: number
+  /** Settings of the circuit breaker, as in the API. */
+  breaker?: Record<string, unknown>
+  run: (input: z.output<S>, context: Context) => O | Promise<O>
+}
+
+/** What `worker.tool` takes: `ToolOptions` whose function may use all of a `ToolContext`. */
+export interface ToolDefinition<S extends z.ZodType, O> extends Omit<ToolOptions<S, O>, 'run'> {
+  run: (input: z.output<S>, context: ToolContext) => O | Promise<O>
+}
+
+/** A tool's input in which any value may be an expression such as '${input.email}'. */
+export type StepInput<T> = { [K in keyof T]: StepInput<T[K]> | `${string}\${${string}` }
+
+/** More fields of a step, such as `timeout`, `retry`, `depends_on` or `for_each`. */
+export type StepOptions = Omit<Step, 'id' | 'tool' | 'input'>
+
+/** A function that plans and workflows can call. */
+export interface Tool<I, O> {
+  /** In a workflow, a recorded call that any worker may serve. Elsewhere it checks the input and calls the function. */
+  (input: I, context?: Context): Promise<O>
+  /** Returns a step that calls this tool. */
+  step(id: string, input: StepInput<I>, options?: StepOptions): Step
+  /** Returns a call of this tool for the `undo` of a step; '${output}' is the output of that step. */
+  asUndo(input: StepInput<I>): NonNullable<Step['undo']>
+  /** The body of `PUT /tools/{name}`. */
+  readonly declaration: Record<string, unknown>
+}
+
+/** A tool as `worker.tool` returns it. */
+export interface WorkerTool<I, O> extends Tool<I, O> {
+  /** Returns the tool with options for a call in a workflow. */
+  options(options: CallOptions<I>): (input: I) => Promise<O>
+}
+
+/** Returns a context for a call outside of a run. */
+export function testContext(): ToolContext {
+  const { signal } = new AbortController()
+  return {
+    runId: 'test',
+    step: 'test',
+    attempt: 1,
+    key: 'test/test/1',
+    deadline: Date.now() + 30_000,
+    signal,
+    progress() {},
+    labels: {},
+    text() {},
+    logger: console,
+  }
+}
+
+/** Makes a tool of a function and its settings. */
+export function defineTool<S extends z.ZodType, O>(
+  name: string,
+  options: ToolDefinition<S, O>,
+): WorkerTool<z.input<S>, O> {
+  const { input, output, run, description = name, timeout, lease, maxParallel, rateLimit, ...rest } = options
+  if (!(input instanceof z.core.$ZodType)) {
+    throw new CraneError(`invalid input schema of tool "${name}"; use z.object({ ... }) of zod 4, which may be empty`)
+  }
+  const plain = async (value: z.input<S>, given?: Context) => {
+    refuseUnrecorded(`tool "${name}"`)
+    const context = given && 'text' in given ? (given as ToolContext) : { ...testContext(), ...given }
+    const result = await stubbed('tool', name, run)(await checkInput(input, value), context)
+    return output ? checkOutput(output, result) : result
+  }
+  const recorded = (value: z.input<S>, options?: CallOptions<z.input<S>>): Promise<O> => {
+    const scope = currentScope()
+    return scope ? make(scope, () => remote(target, value, options)) : plain(value)
+  }
+  const call = (value: z.input<S>, context?: Context) =>
+    typeof context === 'object' ? plain(value, context) : recorded(value)
+  const schema = z.toJSONSchema(input, { io: 'input', unrepresentable: 'any' })
+  const target = register(call, {
+    kind: 'tool',
+    name,
+    output,
+    isPure: options.pure,
+    schema: schema as Target['schema'],
+  })
+  const tool: WorkerTool<z.input<S>, O> = Object.assign(call, {
+    options: (options: CallOptions<z.input<S>>) => (value: z.input<S>) => recorded(value, options),
+    asUndo: (input: unknown) => ({ tool: name, input }) as NonNullable<Step['undo']>,
+    step: (id: string, input: unknown, more?: StepOptions) => ({ id, tool: name, input, ...more }) as Step,
+    declaration: {
+      ...rest,
+      description,
+      input_schema: schema,
+      output_schema: output && z.toJSONSchema(output, { unrepresentable: 'any' }),
+      timeout: duration(timeout),
+      lease: duration(lease),
+      max_parallel: maxParallel,
+      rate_limit: rateLimit,
+    },
+  })
+  return tool
+}
