@@ -1,11 +1,9 @@
 // The errors that the SDK throws, and those that tools throw.
 
 import type { Duration, Run } from './serialization/values.js'
+import { CraneError, Permanent } from './support/base-errors.js'
 
-/** Thrown by a tool to fail its step without another attempt. */
-export class Permanent extends Error {
-  override name = 'Permanent'
-}
+export { CraneError, Permanent }
 
 /** Thrown by a tool that may have had its effect. Its step fails with `outcome_unknown` and is not repeated. */
 export class OutcomeUnknown extends Error {
@@ -21,11 +19,6 @@ export class Transient extends Error {
     super(message, options)
     this.retryAfter = options.retryAfter
   }
-}
-
-/** The base of all errors that the SDK throws. */
-export class CraneError extends Error {
-  override name = 'CraneError'
 }
 
 /**

@@ -1,9 +1,9 @@
 // Chat passes, for clients and for workflows.
 
 import { type Callee, checkOptions, namesOf } from '../engine/options.js'
+import { outsideOfSteps } from '../engine/scope.js'
 import { ApiError, CraneError } from '../errors.js'
 import type { Transport } from '../http/transport.js'
-import { outsideOfSteps } from '../model-proxy/unrecorded-io.js'
 import { decode } from '../serialization/decode.js'
 import { type ChatPass, type Duration, duration } from '../serialization/values.js'
 import { withTenant } from './starter.js'

@@ -1,7 +1,6 @@
-// What comes between a call and the function of its step or tool: a worker's `aroundStep`, and the stubs of tests.
+// What comes between a call and the function of its step or tool: a worker's `aroundStep`.
 
 import { CraneError, Permanent } from '../errors.js'
-import { currentScope, currentTool } from './scope.js'
 
 /** The attempt of a step or a tool that `aroundStep` wraps. */
 export interface StepInfo {
@@ -15,28 +14,6 @@ export interface StepInfo {
 
 /** Wraps each attempt. It must call `run` once, whose result counts whatever it returns itself. */
 export type AroundStep = (run: () => Promise<unknown>, step: StepInfo) => unknown
-
-type AnyFunction = (...args: never[]) => unknown
-
-/** What the runs of a test's server call in place of the function of a step or a tool. */
-export interface Stub {
-  kind: 'step' | 'tool'
-  /** Unlike the function, this stays the same when its module is executed again. */
-  name: string
-  server: { url: string }
-  replacement: AnyFunction
-}
-
-/** The stubs of the tests' open servers, the oldest first. */
-export const stubs = new Set<Stub>()
-
-/** Returns the function, or its stub if the calling code belongs to a run of that stub's server. */
-export function stubbed<F extends AnyFunction>(kind: Stub['kind'], name: string, fn: F): F {
-  if (!stubs.size) return fn
-  const url = (currentScope()?.attempt.surroundings ?? currentTool())?.nodes.configured[0]?.url
-  const stub = [...stubs].findLast((one) => one.kind === kind && one.name === name && one.server.url === url)
-  return (stub?.replacement ?? fn) as F
-}
 
 /** Calls `body` inside of `around`, at most once. */
 export async function wrapped(

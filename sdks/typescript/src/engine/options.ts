@@ -2,13 +2,10 @@
 
 import { inspect } from 'node:util'
 import type { z } from 'zod'
-import { Permanent } from '../errors.js'
 import { encode, type Rules } from '../serialization/encode.js'
 import { type Approvers, type Duration, duration } from '../serialization/values.js'
 import type { Request } from './call.js'
-import { canonical, identityOf } from './identity.js'
-import { lenientReader } from './lenient-outputs.js'
-import { reader } from './recorded-outputs.js'
+import { canonical } from './identity.js'
 import type { Scope } from './scope.js'
 import { misused } from './warnings.js'
 
@@ -158,34 +155,6 @@ export function make<T>(scope: Scope, build: () => Request): Promise<T> {
   } catch (error) {
     return Promise.reject(error)
   }
-}
-
-/** The request for a call of a tool, a workflow or a plan. */
-export function remote(target: Target, input: unknown = {}, options: CallOptions<never> = {}): Request {
-  const { kind, name } = target
-  const place = `${kind} "${name}"`
-  if (target.hasThread) throw onlyStart(name)
-  checkOptions(options, CALL_OPTIONS, `a call of ${place}`)
-  checkApprovers(options, place)
-  const json = encodeInput(input, place)
-  return {
-    kind,
-    target: name,
-    name: options.name,
-    identity: identityOf(input, target.defaults ?? new Map()),
-    members: members(kind, name, json, options, undoOf(options.undo, input, [input], place)),
-    keeps: options.ifChanged === 'keep',
-    isGuarded: !target.isPure,
-    isChild: options.child,
-    signal: options.signal,
-    read: target.isChecked ? reader(target.output, place) : lenientReader({ what: place, schema: target.output }),
-  }
-}
-
-/** The error of a run that would wait for a turn of this workflow. */
-export function onlyStart(name: string): Error {
-  const problem = `workflow "${name}" is a thread's, so a workflow can only start it`
-  return misused(new Permanent(`${problem}, or two threads could wait for each other; use ${name}.start(...)`))
 }
 
 /** The members of a call's JSON. */

@@ -1,8 +1,8 @@
 // What a function tells the node in a rehearsal: its declaration, and how far it has got whenever it is quiet.
 
 import { workers } from '../discovery/workers.js'
+import { outside } from '../support/context.js'
 import { stepNames } from './origins.js'
-import { outside } from './scope.js'
 
 const QUIET_MS = 1_000
 const TICK_MS = 100

@@ -1,10 +1,11 @@
 // Where code runs: in the function of a workflow, in the body of a step, in a tool, or elsewhere.
 
-import { AsyncLocalStorage } from 'node:async_hooks'
+import type { Caller, CallerContext } from '../http/caller.js'
 import type { Nodes } from '../http/nodes.js'
 import type { Way } from '../http/transfers.js'
 import type { Task } from '../protocol/messages.js'
 import type { Text } from '../protocol/text-sender.js'
+import { storage } from '../support/context.js'
 import type { Attempt } from './attempt.js'
 import type { Call } from './call.js'
 import { hash } from './identity.js'
@@ -12,7 +13,7 @@ import type { Arrivals } from './order.js'
 import type { Origin } from './origins.js'
 import type { Start } from './wire.js'
 
-const storage = new AsyncLocalStorage<Scope | InTool | undefined>()
+const KEYLESS_CALLS = ['cancel_run', 'stop_thread', 'set_thread_state']
 
 /** The way of a tool to its node, and its whole task. */
 type InTool = Way & { nodes: Nodes; calling: Task; isOver(): boolean }
@@ -111,6 +112,13 @@ export class Scope {
     this.#taken.add(id)
   }
 
+  /** The scope as the requests of its code see it. */
+  caller(): Caller {
+    const { attempt, call } = this
+    const mayRepeat = !!call && KEYLESS_CALLS.includes(call.request.target) && !this.isAtMostOnce
+    return { nodes: attempt.surroundings.nodes, isOver: () => this.isOver || attempt.isClosed, mayRepeat }
+  }
+
   /** Calls a function, whose calls belong to this scope. */
   run<T>(fn: () => T): T {
     return storage.run(this, fn)
@@ -126,22 +134,12 @@ export function currentScope(): Scope | undefined {
 /** The node and the task of the tool that the calling code belongs to, if that is tracked. */
 export function currentTool(): InTool | undefined {
   const store = storage.getStore()
-  return store instanceof Scope ? undefined : store
-}
-
-/** Whether the calling code belongs to a workflow or to a tool that is served beside workflows. */
-export function isInTask(): boolean {
-  return storage.getStore() !== undefined
+  return store instanceof Scope ? undefined : (store as InTool | undefined)
 }
 
 /** Calls the function of a tool. */
 export function inTool<T>(way: InTool, fn: () => T): T {
-  return storage.run(way, fn)
-}
-
-/** Calls a function that starts something which outlives the calling workflow. */
-export function outside<T>(fn: () => T): T {
-  return isInTask() ? storage.run(undefined, fn) : fn()
+  return storage.run({ ...way, caller: () => way } satisfies CallerContext, fn)
 }
 
 /** What has to be loaded before the first function of a workflow starts. */
@@ -152,3 +150,9 @@ export const bursts = new Set<Promise<unknown>>()
 
 /** How many reasons this process has to serve workflows now. */
 export const serving = { count: 0 }
+
+/** The function of a workflow, if the calling code is its own. */
+export function outsideOfSteps(): Scope | undefined {
+  const scope = currentScope()
+  return scope && !scope.start && !scope.isOver ? scope : undefined
+}

@@ -2,6 +2,7 @@
 
 import type { z } from 'zod'
 import { CraneError, Permanent } from '../errors.js'
+import type { Handover, Interrupted, ThreadId } from '../protocol/messages.js'
 import { decode } from '../serialization/decode.js'
 import { encode } from '../serialization/encode.js'
 import { withFiles } from '../serialization/file-values.js'
@@ -16,35 +17,6 @@ import { misused, warn } from './warnings.js'
 const STATE_BYTES = 16 * 2 ** 20
 const STATE_LEVELS = 64
 const MOST_WATCHED = 8
-
-/** Names a thread among those of its tenant. */
-export interface ThreadId {
-  readonly name: string
-  readonly key: string
-}
-
-/** A message that no completed turn has got, with what was done for it. Its values are plain JSON. */
-export interface Interrupted {
-  run_id: string
-  workflow: string
-  input: Record<string, unknown>
-  /** It is 'completed' if a turn has taken the message, and has ended without reading it. */
-  status: 'failed' | 'cancelled' | 'completed'
-  error: string | null
-  /** The turn that had taken it. */
-  joined: string | null
-  created_at: string
-  /** The calls that have finished. Large values are left out. */
-  steps: { step: string; name: string; input?: unknown; output?: unknown; undone: boolean }[]
-  /** The calls that may or may not have had their effect. */
-  unknown: { step: string; name: string; input?: unknown }[]
-}
-
-/** What the task of a turn has about its thread. */
-export interface Handover extends ThreadId {
-  state?: unknown
-  interrupted?: Interrupted[]
-}
 
 /** What one attempt of the function does with its thread. */
 export class Turn {

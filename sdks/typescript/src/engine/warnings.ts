@@ -1,8 +1,9 @@
 // Warnings: what a replay may not repeat. Each goes to the worker's log, and with the next entry to the run.
 
+import { outside } from '../support/context.js'
 import { usersPlace } from '../support/frames.js'
 import { hidden } from '../support/redaction.js'
-import { currentScope, outside, type Scope } from './scope.js'
+import { currentScope, type Scope } from './scope.js'
 
 /** The kinds of warnings. */
 export const KINDS = [

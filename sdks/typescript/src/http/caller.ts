@@ -1,11 +1,9 @@
 // The requests that the code of a task sends to its worker's server outlast an outage, for as long as the task lasts.
 
-import { currentScope, currentTool } from '../engine/scope.js'
+import { storage } from '../support/context.js'
 import type { Request } from './endpoint.js'
 import type { Nodes } from './nodes.js'
 import { isOfCrane, isOutage } from './outages.js'
-
-const KEYLESS_CALLS = ['cancel_run', 'stop_thread', 'set_thread_state']
 
 /** The code of a task. */
 export interface Caller {
@@ -15,13 +13,17 @@ export interface Caller {
   mayRepeat?: boolean
 }
 
+/** What the context of a workflow or a tool tells the requests of its code. */
+export interface CallerContext {
+  caller(): Caller
+}
+
+/** Is told of each request of Crane's client, before it is sent. */
+export const clientObserver: { onRequest?: () => void } = {}
+
 /** The task that the calling code belongs to. */
 export function caller(): Caller | undefined {
-  const scope = currentScope()
-  if (!scope) return currentTool()
-  const { attempt, call } = scope
-  const mayRepeat = !!call && KEYLESS_CALLS.includes(call.request.target) && !scope.isAtMostOnce
-  return { nodes: attempt.surroundings.nodes, isOver: () => scope.isOver || attempt.isClosed, mayRepeat }
+  return (storage.getStore() as CallerContext | undefined)?.caller()
 }
 
 /** Whether a task waits for the end of this failure. Crane's own refusals, such as a full quota, are not waited out. */

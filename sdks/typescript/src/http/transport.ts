@@ -2,9 +2,8 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ApiError, isRetryable, StaleToken, Unreachable } from '../errors.js'
-import { reportClient } from '../model-proxy/unrecorded-io.js'
 import { encode } from '../serialization/encode.js'
-import { type Caller, caller, outlasts } from './caller.js'
+import { type Caller, caller, clientObserver, outlasts } from './caller.js'
 import { backoff, Endpoint, type Response } from './endpoint.js'
 import { askCrane, isForeign } from './outages.js'
 
@@ -43,7 +42,7 @@ export class Transport {
   /** Returns a successful response. Repeats only what cannot take effect twice. */
   async request(method: string, path: string, call: Call = {}): Promise<Response> {
     const { data, yaml, key, repeat, signal, timeoutMs = REQUEST_MS } = call
-    reportClient()
+    clientObserver.onRequest?.()
     const headers: Record<string, string> = {}
     if (key !== undefined) headers['idempotency-key'] = key
     if (yaml !== undefined) headers['content-type'] = 'application/yaml'

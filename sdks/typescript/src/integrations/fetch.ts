@@ -5,10 +5,11 @@
 
 import { STATUS_CODES } from 'node:http'
 import { buffer } from 'node:stream/consumers'
-import { currentScope, outside, type Scope } from '../engine/scope.js'
+import { currentScope, type Scope } from '../engine/scope.js'
 import { Relay } from '../model-proxy/relay.js'
 import { mayBeForModel } from '../model-proxy/routes.js'
 import { FRAMES } from '../model-proxy/unrecorded-io.js'
+import { outside } from '../support/context.js'
 import { callers } from '../support/frames.js'
 
 const DISPATCHER = Symbol.for('undici.globalDispatcher.1')

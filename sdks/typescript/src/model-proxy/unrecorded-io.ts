@@ -2,8 +2,9 @@
 
 import { subscribe } from 'node:diagnostics_channel'
 import http from 'node:http'
-import { currentScope, type Scope } from '../engine/scope.js'
+import { outsideOfSteps, type Scope } from '../engine/scope.js'
 import { warn } from '../engine/warnings.js'
+import { clientObserver } from '../http/caller.js'
 import { ownAgents } from '../http/endpoint.js'
 import { callers, fileOf, isForeign, usersPlace } from '../support/frames.js'
 import { mayBeForModel, ownRoute } from './routes.js'
@@ -18,6 +19,8 @@ const HARMLESS = new RegExp(`/node_modules/(${HARMLESS_PACKAGES.join('|')})|/pro
 
 /** How many frames lead from the user's code to a request, at most. `fetch` has many of its own. */
 export const FRAMES = 80
+
+clientObserver.onRequest = reportClient
 
 let isWatching = false
 
@@ -51,7 +54,7 @@ export function reportRequest(scope: Scope, target: string, frames: NodeJS.CallS
 }
 
 /** Warns of a request of Crane's own client, if a workflow's own code makes it. */
-export function reportClient(): void {
+function reportClient(): void {
   const scope = outsideOfSteps()
   const advice = "use the methods of a run's handle, which are recorded, or move it into a step"
   if (scope) report(scope, "Crane's client", callers(reportClient, FRAMES), advice)
@@ -61,10 +64,4 @@ function report(scope: Scope, what: string, frames: NodeJS.CallSite[], advice = 
   if (frames.some((frame) => HARMLESS.test(fileOf(frame).replaceAll('\\', '/')))) return
   const problem = `makes a request with ${what} at ${usersPlace(frames)}, which each replay makes again`
   warn(scope, 'unrecorded_io', `the workflow's own code ${problem}; ${advice}`)
-}
-
-/** The function of a workflow, if the calling code is its own. */
-export function outsideOfSteps(): Scope | undefined {
-  const scope = currentScope()
-  return scope && !scope.start && !scope.isOver ? scope : undefined
 }

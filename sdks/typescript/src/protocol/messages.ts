@@ -1,6 +1,5 @@
 // The JSON of `POST /work`, and the messages between the tools' thread and the session's thread.
 
-import type { Handover } from '../engine/turn.js'
 import type { Connection } from '../http/endpoint.js'
 import { hidden } from '../support/redaction.js'
 
@@ -174,4 +173,33 @@ export function shortened(failure: Failure): Failure {
 export function sendable(message: string): string {
   // The buffer replaces half a surrogate pair, which the server would refuse.
   return Buffer.from(hidden(message).slice(0, MESSAGE_CHARACTERS)).toString()
+}
+
+/** Names a thread among those of its tenant. */
+export interface ThreadId {
+  readonly name: string
+  readonly key: string
+}
+
+/** A message that no completed turn has got, with what was done for it. Its values are plain JSON. */
+export interface Interrupted {
+  run_id: string
+  workflow: string
+  input: Record<string, unknown>
+  /** It is 'completed' if a turn has taken the message, and has ended without reading it. */
+  status: 'failed' | 'cancelled' | 'completed'
+  error: string | null
+  /** The turn that had taken it. */
+  joined: string | null
+  created_at: string
+  /** The calls that have finished. Large values are left out. */
+  steps: { step: string; name: string; input?: unknown; output?: unknown; undone: boolean }[]
+  /** The calls that may or may not have had their effect. */
+  unknown: { step: string; name: string; input?: unknown }[]
+}
+
+/** What the task of a turn has about its thread. */
+export interface Handover extends ThreadId {
+  state?: unknown
+  interrupted?: Interrupted[]
 }

@@ -1,8 +1,8 @@
 // Sends the text that tools and steps stream to `POST /work/text`, in its order and without loss.
 
 import { inspect } from 'node:util'
-import { outside } from '../engine/scope.js'
 import type { Nodes } from '../http/nodes.js'
+import { outside } from '../support/context.js'
 import type { Task } from './messages.js'
 
 // JSON needs up to six bytes for a character.

@@ -1,7 +1,7 @@
 // Checks the input of a call, and explains why it is refused.
 
 import type { z } from 'zod'
-import { Permanent } from '../errors.js'
+import { Permanent } from '../support/base-errors.js'
 import { notJson } from './input-schemas.js'
 import { fits, parseExactly } from './numbers.js'
 import { at, type Path, replaced } from './paths.js'

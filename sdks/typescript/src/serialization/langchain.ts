@@ -4,7 +4,7 @@
 
 import { createRequire } from 'node:module'
 import { resolve } from 'node:path'
-import { outside } from '../engine/scope.js'
+import { outside } from '../support/context.js'
 
 type Fields = Record<string, unknown>
 type Class = new (...args: unknown[]) => object

@@ -2,7 +2,7 @@
 
 import { inspect } from 'node:util'
 import type { z } from 'zod'
-import { Permanent } from '../errors.js'
+import { Permanent } from '../support/base-errors.js'
 import { hidesContent, isPlain, typeName } from './content.js'
 import { encode } from './encode.js'
 import { sentence } from './inputs.js'

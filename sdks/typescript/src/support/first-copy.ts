@@ -1,22 +1,17 @@
 // A bundler or a hot reload can load the SDK several times in one process. Each copy then hands out the functions and
 // classes of the first, so that there is one default worker, and each step finds the workflow that calls it.
 
-import type * as index from '../index.js'
-import type * as testing from '../testing.js'
-
-/** That of the package. Copies of different versions share nothing. */
+/** The version of the package. Copies of different versions share nothing. */
 export const VERSION = '0.1.0'
 
 const FIRST: unique symbol = Symbol.for(`crane-runtime@${VERSION}`)
 
-type Exports = typeof index & typeof testing
-
-const holder = globalThis as { [FIRST]?: Exports }
+const holder = globalThis as { [FIRST]?: unknown }
 
 /** Whether another copy was loaded before this one. */
 export const isLaterCopy = FIRST in holder
 
 /** Returns what the first copy exports. */
-export function firstCopy(own: Exports): Exports {
-  return (holder[FIRST] ??= own)
+export function firstCopy<Exports>(own: Exports): Exports {
+  return (holder[FIRST] ??= own) as Exports
 }

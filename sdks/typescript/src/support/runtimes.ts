@@ -1,6 +1,6 @@
 // What the SDK has to know of the runtimes and frameworks that it lives in.
 
-import { CraneError } from '../errors.js'
+import { CraneError } from './base-errors.js'
 
 export const isBun = !!process.versions.bun
 export const isDeno = !!process.versions.deno

@@ -4,10 +4,12 @@ import type { z } from 'zod'
 import type { Client } from '../client/client.js'
 import { checkOptions } from '../engine/options.js'
 import type { Recorded } from '../engine/recorded-outputs.js'
-import type { Workflow, WorkflowOptions } from '../workflow/definition.js'
+import type { WorkflowOptions } from '../workflow/definition.js'
 import type { ToolDefinition, WorkerTool } from '../workflow/tool.js'
-import { checkServing, checkTypes } from './settings.js'
-import { links, type NoInput, type Running, Worker, type WorkerOptions } from './worker.js'
+import type { Running } from './serving.js'
+import { checkServing, checkTypes, type WorkerOptions } from './settings.js'
+import { links, type NoInput, Worker } from './worker.js'
+import type { Workflow } from './workflow.js'
 
 const SETTINGS = Object.keys({
   ...{ server: 0, token: 0, proxy: 0, dataDir: 0, name: 0, slots: 0, workflowSlots: 0, graceMs: 0, version: 0 },

@@ -2,10 +2,11 @@
 
 import type { Client, FollowOptions, StreamOptions } from '../client/client.js'
 import { brief, type Errand, recording, recordRequest } from '../client/recorded-requests.js'
-import { onlyStart } from '../engine/options.js'
-import { currentScope, isInTask, outside } from '../engine/scope.js'
+import { currentScope } from '../engine/scope.js'
 import { ApiError } from '../errors.js'
 import type { Event, FollowLink, Run, RunSummary, TextEvent } from '../serialization/values.js'
+import { isInTask, outside } from '../support/context.js'
+import { onlyStart } from '../workflow/remote.js'
 
 /**
  * A run that has been started. Every method of `Client` takes it in place of an id.

@@ -9,12 +9,12 @@ import { keeping, type Logger } from '../protocol/logger.js'
 import { type Command, explain, invalidOutput, type Outcome, sendable, shortened } from '../protocol/messages.js'
 import type { Task } from '../protocol/messages.js'
 import { Text, type Texts } from '../protocol/text-sender.js'
+import type { ToolContext } from '../protocol/tool-context.js'
 import { trace } from '../protocol/traces.js'
 import { isVerdict, verdict } from '../protocol/verdicts.js'
 import { encode } from '../serialization/encode.js'
 import { encodeOutput, InvalidOutput } from '../serialization/outputs.js'
 import { LONGEST_TIMER_MS } from '../support/wakeup.js'
-import type { ToolContext } from '../workflow/tool.js'
 
 const PROGRESS_BYTES = 64 * 1024
 

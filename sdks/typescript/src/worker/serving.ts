@@ -4,8 +4,9 @@
 // tasks, and leaves when its steps have ended.
 
 import { interrupted } from '../discovery/embedded.js'
-import { outside, serving } from '../engine/scope.js'
+import { serving } from '../engine/scope.js'
 import { CraneError } from '../errors.js'
+import { outside } from '../support/context.js'
 
 const SIGNALS = ['SIGTERM', 'SIGINT'] as const
 // The next `run` of a script finds the worker still there.
@@ -223,4 +224,10 @@ export class Borrowed extends Serving {
     }
     if (this.#isReplaced()) this.giveBack()
   }
+}
+
+/** A worker that serves beside other work of the program. */
+export interface Running extends AsyncDisposable {
+  /** Stops like `worker.stop`, and resolves when the worker has left. It goes on for other callers of `running`. */
+  stop(): Promise<void>
 }

@@ -1,19 +1,54 @@
-// The checks of a worker's settings, and what follows from them.
+// A worker's settings, their checks, and what follows from them.
 
 import { hostname } from 'node:os'
 import { parse } from 'node:path'
 import { inspect } from 'node:util'
+import type { AroundStep } from '../engine/around.js'
 import type { StayLimits } from '../engine/stays.js'
-import { CraneError } from '../errors.js'
-import { endpoints } from '../http/endpoint.js'
+import { CraneError, type ErrorClass } from '../errors.js'
+import { type Connection, endpoints } from '../http/endpoint.js'
 import { LEVELS, type Logger } from '../protocol/logger.js'
-import { milliseconds } from '../serialization/values.js'
+import { type Duration, milliseconds } from '../serialization/values.js'
 import { checkVersion } from './code-version.js'
-import type { WorkerOptions } from './worker.js'
 
 // Each request names all held tasks, and must have room for a result beside them.
 const MAX_SLOTS = 1_000
 const MAX_WORKFLOW_SLOTS = 4_000
+
+/** The settings of a worker. */
+export interface WorkerOptions extends Connection {
+  /** A label for people. Default: `SCRIPT@HOST:PID`. */
+  name?: string
+  /** Tasks at the same time. Default: 64. */
+  slots?: number
+  /** How long running tasks get when the worker stops. Default: 25 s. */
+  graceMs?: number
+  /** Gets the worker's messages. Default: standard error. */
+  log?: (message: string) => void
+  /** Called when plans can name the tools. With several processes, only in their supervisor. */
+  onReady?: () => void
+  /** Workflows in memory at the same time. A suspended one needs no slot. Default: 1,000. */
+  workflowSlots?: number
+  /** How long a waiting workflow may stay in memory if its replay is expensive. With 0, none stays. Default: '1h'. */
+  maxStay?: Duration
+  /** The estimated bytes that those workflows may take together. Default: 256 MiB. */
+  stayMemory?: number
+  /** Classes of errors that workflows catch as themselves. Subclasses of `Permanent` and `Transient` need no entry. */
+  errors?: ErrorClass[]
+  /** Where `ctx.logger` of workflows and tools writes. Default: `console`. */
+  logger?: Logger
+  /** Where the embedded node keeps its runs. It is used unless `server` or CRANE_SERVER is set. Default: ./crane-data. */
+  dataDir?: string
+  /**
+   * Names its code. An open run stays with its version while a worker has that.
+   * Default: CRANE_CODE_VERSION, or else a hash of the workflows' source files.
+   */
+  version?: string
+  /** Whether it begins runs, besides continuing those of its version. Default: true, unless CRANE_NEW_RUNS is 0. */
+  newRuns?: boolean
+  /** Wraps each attempt of a step or a tool, such as in a span or a database session: `(run, step) => run()`. */
+  aroundStep?: AroundStep
+}
 
 const isString = (value: unknown) => typeof value === 'string'
 const isFunction = (value: unknown) => typeof value === 'function'

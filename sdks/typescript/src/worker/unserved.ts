@@ -1,8 +1,8 @@
 // Warns of a run that `start` has left on the embedded node, where nothing would ever begin it.
 
-import { outside } from '../engine/scope.js'
 import { type Connection, endpoints, path } from '../http/endpoint.js'
 import { Transport } from '../http/transport.js'
+import { outside } from '../support/context.js'
 
 // A script that goes on to await the result, or to serve, has done so by then.
 const PATIENCE_MS = 2_000

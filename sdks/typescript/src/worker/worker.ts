@@ -2,64 +2,21 @@
 
 import type { z } from 'zod'
 import type { Client } from '../client/client.js'
-import type { AroundStep } from '../engine/around.js'
 import { checkOptions } from '../engine/options.js'
 import type { Recorded } from '../engine/recorded-outputs.js'
-import type { ErrorClass } from '../errors.js'
-import type { Connection } from '../http/endpoint.js'
-import type { Logger } from '../protocol/logger.js'
 import { unreachable } from '../serialization/input-schemas.js'
-import type { Duration } from '../serialization/values.js'
 import { definingFrame } from '../support/frames.js'
 import { Definer } from '../support/reloads.js'
 import { isBuilding } from '../support/runtimes.js'
-import { callable, defineWorkflow, type Workflow, type WorkflowOptions } from '../workflow/definition.js'
+import { defineWorkflow, type WorkflowOptions } from '../workflow/definition.js'
 import { defineTool, type Tool, type ToolDefinition, type WorkerTool } from '../workflow/tool.js'
 import { Link } from './core.js'
 import type { Defined } from './definitions.js'
+import type { Running } from './serving.js'
+import type { WorkerOptions } from './settings.js'
+import { callable, type Workflow } from './workflow.js'
 
 export type NoInput = z.ZodObject<Record<never, never>>
-
-/** The settings of a worker. */
-export interface WorkerOptions extends Connection {
-  /** A label for people. Default: `SCRIPT@HOST:PID`. */
-  name?: string
-  /** Tasks at the same time. Default: 64. */
-  slots?: number
-  /** How long running tasks get when the worker stops. Default: 25 s. */
-  graceMs?: number
-  /** Gets the worker's messages. Default: standard error. */
-  log?: (message: string) => void
-  /** Called when plans can name the tools. With several processes, only in their supervisor. */
-  onReady?: () => void
-  /** Workflows in memory at the same time. A suspended one needs no slot. Default: 1,000. */
-  workflowSlots?: number
-  /** How long a waiting workflow may stay in memory if its replay is expensive. With 0, none stays. Default: '1h'. */
-  maxStay?: Duration
-  /** The estimated bytes that those workflows may take together. Default: 256 MiB. */
-  stayMemory?: number
-  /** Classes of errors that workflows catch as themselves. Subclasses of `Permanent` and `Transient` need no entry. */
-  errors?: ErrorClass[]
-  /** Where `ctx.logger` of workflows and tools writes. Default: `console`. */
-  logger?: Logger
-  /** Where the embedded node keeps its runs. It is used unless `server` or CRANE_SERVER is set. Default: ./crane-data. */
-  dataDir?: string
-  /**
-   * Names its code. An open run stays with its version while a worker has that.
-   * Default: CRANE_CODE_VERSION, or else a hash of the workflows' source files.
-   */
-  version?: string
-  /** Whether it begins runs, besides continuing those of its version. Default: true, unless CRANE_NEW_RUNS is 0. */
-  newRuns?: boolean
-  /** Wraps each attempt of a step or a tool, such as in a span or a database session: `(run, step) => run()`. */
-  aroundStep?: AroundStep
-}
-
-/** A worker that serves beside other work of the program. */
-export interface Running extends AsyncDisposable {
-  /** Stops like `worker.stop`, and resolves when the worker has left. It goes on for other callers of `running`. */
-  stop(): Promise<void>
-}
 
 /** The link of each worker, for `configure` and the testing kit. */
 export const links = new WeakMap<Worker, Link>()

@@ -1,26 +1,20 @@
-// A function as a workflow: its declaration, and the ways to call and to start it.
+// A function as a workflow: its declaration, and the code that an attempt runs.
 
 import { z } from 'zod'
-import type { RunRef } from '../client/client.js'
-import { type ChatPassOptions, passRequest } from '../client/passes.js'
-import { recording } from '../client/recorded-requests.js'
-import type { Thread, ThreadScope } from '../client/thread-handles.js'
 import type { Attempt } from '../engine/attempt.js'
 import type { Code } from '../engine/call.js'
 import { keepOutput } from '../engine/lenient-outputs.js'
-import { type Budget, budgetOf, CALL_OPTIONS, type Callee, type CallOptions, checkOptions } from '../engine/options.js'
-import { make, namesOf, onlyStart, register, remote, type Target } from '../engine/options.js'
+import { type Budget, budgetOf, type Callee, type CallOptions, checkOptions, namesOf } from '../engine/options.js'
 import { rebuild } from '../engine/recorded-outputs.js'
-import { bursts, currentScope, isInTask, outside, preparation } from '../engine/scope.js'
+import { bursts, preparation } from '../engine/scope.js'
 import { watchTimers } from '../engine/timers.js'
 import { KINDS, type WarningKind } from '../engine/warnings.js'
 import { CraneError, Permanent } from '../errors.js'
 import { loadClasses, preloadClasses } from '../serialization/langchain.js'
-import { type ChatPass, type Delay, type Duration, duration, milliseconds } from '../serialization/values.js'
-import type { Priority } from '../serialization/values.js'
+import { type Delay, type Duration, duration, milliseconds, type Priority } from '../serialization/values.js'
+import { outside } from '../support/context.js'
 import { isLaterCopy } from '../support/first-copy.js'
 import { adoptCaller } from '../support/frames.js'
-import type { Handle } from '../worker/run-handles.js'
 import { Flow } from './flow.js'
 
 if (!isLaterCopy) watchTimers()
@@ -107,30 +101,18 @@ export interface RunOptions extends Delay {
 }
 
 /** The input may be left out if it has no required field. */
-type Arguments<I> = Record<string, never> extends I ? [input?: I] : [input: I]
+export type InputArguments<I> = Record<string, never> extends I ? [input?: I] : [input: I]
 
-/** A workflow as far as its runs go. */
+/** A workflow as far as its runs go. worker/workflow adds the methods that return handles. */
 export interface Runnable<I, O> {
   /** Calls it from another workflow, as part of the same run. */
-  (...input: Arguments<I>): Promise<O>
+  (...input: InputArguments<I>): Promise<O>
   /** Starts a run and returns its result, or throws `RunFailed`. Meanwhile this process serves its workflows. */
-  run(...input: Arguments<I>): Promise<O>
-  /** Starts a run, which is on disk when the promise resolves. In a workflow's own code, that is recorded. */
-  start(...input: Arguments<I>): Promise<Handle<O>>
-  /** Returns the handle of an earlier run of this workflow. */
-  handle(run: RunRef): Promise<Handle<O>>
+  run(...input: InputArguments<I>): Promise<O>
   /** Returns the workflow with options for a run, or for a call from another workflow. */
   options(options: RunOptions & CallOptions<I>): this
   /** The body of `PUT /tools/{name}`. */
   readonly declaration: Record<string, unknown>
-}
-
-/** A durable function. */
-export interface Workflow<I, O> extends Runnable<I, O> {
-  /** Returns one of its threads, by the value of the key. Throws if it has no option `thread`. */
-  thread(key: string | number, scope?: ThreadScope): Thread
-  /** Returns a pass by which a browser chats with one of its threads. */
-  chatPass(options?: ChatPassOptions<I>): Promise<ChatPass>
 }
 
 /** A workflow as its worker sees it. */
@@ -144,20 +126,10 @@ export interface Definition {
   code(attempt: Attempt): Code
 }
 
-/** Starts the runs of a worker's workflows. */
-export interface Starter {
-  run(definition: Definition, input: unknown, options: RunOptions): Promise<unknown>
-  start(definition: Definition, input: unknown, options: RunOptions): Promise<Handle<unknown>>
-  handle(definition: Definition, run: RunRef): Promise<Handle<unknown>>
-  thread(name: string, key: string | number, scope: ThreadScope): Thread
-  chatPass(definition: Definition, request: object): Promise<ChatPass>
-}
-
 type Settings = WorkflowOptions<z.ZodType, unknown> & { output?: z.ZodType }
 
 const SETTINGS =
   'run input output description strict match quiet schedule hook concurrency thread budget timeout lease'.split(' ')
-const RUN_OPTIONS = ['key', 'labels', 'priority', 'budget', 'timeout', 'delay', 'at']
 
 /** Checks the settings of a workflow. */
 export function defineWorkflow(name: string, settings: Settings): Definition {
@@ -246,70 +218,4 @@ function threadOf(name: string, { thread, concurrency }: Settings): WorkflowThre
   }
   milliseconds(thread.keep, `option keep of the thread of ${place}`)
   return { ...thread, keep: duration(thread.keep), confirm: namesOf(thread.confirm, `confirm of ${place}`) }
-}
-
-/** Returns the function that stands for a workflow in programs. */
-export function callable(
-  definition: Definition,
-  starter: () => Starter,
-  options: RunOptions & CallOptions = {},
-): Workflow<unknown, unknown> {
-  const { name, output, thread, declaration } = definition
-  const place = `workflow "${name}"`
-  const checked = (input: unknown) => {
-    if (definition.hasInput || !Object.keys(input ?? {}).length) return input
-    throw new TypeError(`${place} declares no input, so it would not get this one; add input: z.object({ ... })`)
-  }
-  const call = (input?: unknown): Promise<unknown> => {
-    const scope = currentScope()
-    if (scope) return make(scope, () => remote(target, checked(input), options))
-    return Promise.reject(new CraneError(`${place} is called outside of a workflow; use .run(input) or .start(input)`))
-  }
-  const check = (method: string) => {
-    checkOptions(options, RUN_OPTIONS, `a run of ${place}`)
-    if (thread && method === 'run' && isInTask()) throw onlyStart(name)
-    const scope = currentScope()
-    if (!scope || scope.start || (method === 'start' && recording())) return
-    throw new CraneError(
-      `.${method}() of ${place} inside a workflow would start another run at each replay; ` +
-        'call the workflow itself, with .options({ child: true }) for a run of its own, or start it in a step',
-    )
-  }
-  const target = register(call, {
-    kind: 'workflow',
-    name,
-    output,
-    hasThread: !!thread,
-    schema: declaration.input_schema as Target['schema'],
-  })
-  Object.defineProperty(call, 'name', { value: name })
-  return Object.assign(call, {
-    declaration,
-    handle: (run: RunRef) => starter().handle(definition, run),
-    thread(key: string | number, scope: ThreadScope = {}) {
-      if (thread) return starter().thread(thread, key, scope)
-      throw new CraneError(`${place} has no threads; declare it with the option \`thread\``)
-    },
-    async chatPass(more: ChatPassOptions = {}) {
-      const unused = Object.keys(options).find((one) => one !== 'labels')
-      if (unused) {
-        const advice = "set a budget or a timeout in the workflow's settings"
-        throw new TypeError(`"${unused}" is not an option of a chat pass, which takes only labels; ${advice}`)
-      }
-      const labels = { ...options.labels, ...more.labels }
-      return starter().chatPass(definition, passRequest(name, { ...more, labels }))
-    },
-    async run(input: unknown = {}) {
-      check('run')
-      return starter().run(definition, checked(input), options)
-    },
-    async start(input: unknown = {}) {
-      check('start')
-      return starter().start(definition, checked(input), options)
-    },
-    options(more: RunOptions & CallOptions) {
-      checkOptions(more, [...new Set([...RUN_OPTIONS, ...CALL_OPTIONS])], place)
-      return callable(definition, starter, { ...options, ...more })
-    },
-  })
 }

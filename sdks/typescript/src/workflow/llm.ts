@@ -2,12 +2,12 @@
 
 import type { z } from 'zod'
 import type { Request } from '../engine/call.js'
-import { type AnyTool, CALL_OPTIONS, type CallOptions, checkOptions, onlyStart, remote } from '../engine/options.js'
-import { targetOf } from '../engine/options.js'
+import { type AnyTool, CALL_OPTIONS, type CallOptions, checkOptions, targetOf } from '../engine/options.js'
 import { reader } from '../engine/recorded-outputs.js'
-import type { ThreadId } from '../engine/turn.js'
+import type { ThreadId } from '../protocol/messages.js'
 import type { FileValue } from '../serialization/file-values.js'
 import { type Approvers, type Duration, duration, type Step } from '../serialization/values.js'
+import { onlyStart, remote } from './remote.js'
 import type { StepOptions } from './tool.js'
 import { jsonSchema } from './waits.js'
 

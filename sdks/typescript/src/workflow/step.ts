@@ -1,7 +1,7 @@
 // Any function as a recorded step, which runs in the process of the workflow that calls it.
 
 import type { z } from 'zod'
-import { stubbed, wrapped } from '../engine/around.js'
+import { wrapped } from '../engine/around.js'
 import type { Request } from '../engine/call.js'
 import { Watch } from '../engine/changes.js'
 import { canonical, type Ignored, inputOf, refuseInstance, sortArguments } from '../engine/identity.js'
@@ -15,6 +15,7 @@ import { CraneError } from '../errors.js'
 import { isReplayWorker, refuseUnrecorded } from '../protocol/replay-worker.js'
 import { decode } from '../serialization/decode.js'
 import { milliseconds } from '../serialization/values.js'
+import { stubbed } from './stubs.js'
 
 /** The settings of a step. `A` are its arguments. */
 export interface StepSettings<A extends unknown[]> extends Omit<CommonOptions<A>, 'name' | 'signal'> {

@@ -1,46 +1,16 @@
 // A function as a tool: its declaration, its input, and steps that call it. Nothing here uses the network.
 
 import { z } from 'zod'
-import { stubbed } from '../engine/around.js'
-import { type CallOptions, make, register, remote, type Target } from '../engine/options.js'
+import { type CallOptions, make, register, type Target } from '../engine/options.js'
 import { currentScope } from '../engine/scope.js'
 import { CraneError } from '../errors.js'
-import type { Logger } from '../protocol/logger.js'
 import { refuseUnrecorded } from '../protocol/replay-worker.js'
+import type { Context, ToolContext } from '../protocol/tool-context.js'
 import { checkInput } from '../serialization/inputs.js'
 import { checkOutput } from '../serialization/outputs.js'
 import { type Duration, duration, type Step } from '../serialization/values.js'
-
-/** The attempt that a tool executes. */
-export interface Context {
-  runId: string
-  /** The step's address. */
-  step: string
-  attempt: number
-  /** The same for all attempts of this step. Pass it to other services as an idempotency key. */
-  key: string
-  /** When the attempt times out, on the clock of `Date.now()`. */
-  deadline: number
-  traceId?: string
-  /** The span of the attempt, as W3C Trace Context, if the run has a trace. */
-  traceparent?: string
-  /** Aborted when the tool should stop. `reason.message` is 'timeout', 'shutdown', or such as 'run_cancelled'. */
-  signal: AbortSignal
-  /** Shows up to 64 KiB to the run's followers. It drops values: only the newest is sent, ten times a second. */
-  progress: (data: unknown) => void
-}
-
-/** What the function of a tool gets. */
-export interface ToolContext extends Context {
-  /** The labels of the run. Whoever has started it has set them, and no model can. */
-  labels: Readonly<Record<string, string>>
-  /** The value of the run's label that `[tenants]` names, if it has one. */
-  tenant?: string
-  /** Streams text to the run's followers, as a model does. The pieces arrive in order, before the step ends. */
-  text: (piece: string) => void
-  /** Logs like `console`. A failed attempt keeps the last lines. */
-  logger: Logger
-}
+import { remote } from './remote.js'
+import { stubbed } from './stubs.js'
 
 /** The function and the settings of a tool. */
 export interface ToolOptions<S extends z.ZodType, O> {

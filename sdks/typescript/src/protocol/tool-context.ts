@@ -1,0 +1,34 @@
+// What a tool knows about the attempt that it executes.
+
+import type { Logger } from './logger.js'
+
+/** The attempt that a tool executes. */
+export interface Context {
+  runId: string
+  /** The step's address. */
+  step: string
+  attempt: number
+  /** The same for all attempts of this step. Pass it to other services as an idempotency key. */
+  key: string
+  /** When the attempt times out, on the clock of `Date.now()`. */
+  deadline: number
+  traceId?: string
+  /** The span of the attempt, as W3C Trace Context, if the run has a trace. */
+  traceparent?: string
+  /** Aborted when the tool should stop. `reason.message` is 'timeout', 'shutdown', or such as 'run_cancelled'. */
+  signal: AbortSignal
+  /** Shows up to 64 KiB to the run's followers. It drops values: only the newest is sent, ten times a second. */
+  progress: (data: unknown) => void
+}
+
+/** What the function of a tool gets. */
+export interface ToolContext extends Context {
+  /** The labels of the run. Whoever has started it has set them, and no model can. */
+  labels: Readonly<Record<string, string>>
+  /** The value of the run's label that `[tenants]` names, if it has one. */
+  tenant?: string
+  /** Streams text to the run's followers, as a model does. The pieces arrive in order, before the step ends. */
+  text: (piece: string) => void
+  /** Logs like `console`. A failed attempt keeps the last lines. */
+  logger: Logger
+}
