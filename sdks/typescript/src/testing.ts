@@ -19,7 +19,7 @@ import { refuseOnWindows } from './support/runtimes.js'
 import { usedWorkers } from './worker/default.js'
 import type { Serving } from './worker/serving.js'
 import type { Brief } from './worker/summaries.js'
-import { links, type Worker } from './worker/worker.js'
+import { cores, type Worker } from './worker/worker.js'
 import type { StepFunction } from './workflow/step.js'
 import { type Stub, stubs } from './workflow/stubs.js'
 import { testContext, type Tool } from './workflow/tool.js'
@@ -108,9 +108,9 @@ export class Server {
 
   /** Serves a worker's tools and workflows for this server, and resolves when runs can name them. */
   async attach(worker: Worker, { replay = false }: { replay?: boolean } = {}): Promise<void> {
-    const link = links.get(worker)!
-    const serving = link.serveTest(this.url, replay, { raise: (run) => this.#raise(run), closed: this.#closed.signal })
-    if (link.workflows.size) this.#flows ??= { token: link.options.token }
+    const core = cores.get(worker)!
+    const serving = core.serveTest(this.url, replay, { raise: (run) => this.#raise(run), closed: this.#closed.signal })
+    if (core.workflows.size) this.#flows ??= { token: core.options.token }
     this.#workers.push(serving)
     await serving.ready
   }

@@ -1,7 +1,8 @@
 // What a workflow's own code does with other runs and threads, as calls. Inside a step, these stay plain requests.
 
+import { make } from '../engine/calls.js'
 import { canonical, hash } from '../engine/identity.js'
-import { encodeInput, make, members } from '../engine/options.js'
+import { encodeInput, members } from '../engine/options.js'
 import { currentScope, type Scope } from '../engine/scope.js'
 import { decode } from '../serialization/decode.js'
 import { encode } from '../serialization/encode.js'
@@ -17,7 +18,7 @@ export type Verb =
 const DETAILS = ['plan', 'prompt', 'replay', 'outcome_checks', 'unmatched_calls', 'unrecorded_tools', 'unused_signals']
 
 /** The attempt of the step that makes a request. */
-export interface Errand {
+export interface RequestAttempt {
   /** The same in each attempt, in the characters of a header. */
   key: string
   attempt: number
@@ -30,7 +31,7 @@ export interface Errand {
 /** The scope of the calling code, if its requests about runs are recorded. */
 export function recording(): Scope | undefined {
   const scope = currentScope()
-  return scope && !scope.start && !scope.isOver && !scope.attempt.record.isOnOldGround ? scope : undefined
+  return scope && !scope.start && !scope.isOver && !scope.attempt.record.usesLegacyRules ? scope : undefined
 }
 
 /** Makes a request once for the run. `read` gets the recorded JSON of what it has returned. */
@@ -38,7 +39,7 @@ export function recordRequest<T>(
   scope: Scope,
   target: Verb,
   input: object,
-  request: (errand: Errand) => Promise<unknown>,
+  request: (inStep: RequestAttempt) => Promise<unknown>,
   { read = (output) => output, signal }: { read?: (output: unknown) => unknown; signal?: AbortSignal } = {},
 ): Promise<T> {
   const pure = READS.some((one) => one === target)
@@ -47,7 +48,7 @@ export function recordRequest<T>(
   const run = () => {
     const own = currentScope()!
     return request({
-      input: decode(json) as Errand['input'],
+      input: decode(json) as RequestAttempt['input'],
       key: hash(own.start!.key),
       attempt: own.start!.attempt,
       signal: own.signal,
@@ -72,7 +73,7 @@ export function recordRequest<T>(
     body: { run, write, isIdempotent, timeoutMs: undefined, fn: undefined, self: undefined, onlyWaits: pure },
   }))
   // Like a plain request, it has its effect even if the function returns without awaiting it.
-  if (!pure) scope.errands = Promise.all([scope.errands, Promise.prototype.then.call(promise, ignore, ignore)])
+  if (!pure) scope.runRequests = Promise.all([scope.runRequests, Promise.prototype.then.call(promise, ignore, ignore)])
   return promise
 }
 

@@ -11,7 +11,7 @@ import { decode } from '../serialization/decode.js'
 import type { Run, ThreadSummary, ThreadView, Turn } from '../serialization/values.js'
 import { isInTask, outside } from '../support/context.js'
 import type { RunRef } from './client.js'
-import { brief, type Errand, recording, recordRequest, type Verb } from './recorded-requests.js'
+import { brief, recording, recordRequest, type RequestAttempt, type Verb } from './recorded-requests.js'
 import { callingTask, privateKey } from './starter.js'
 
 const PAGE = 100
@@ -107,7 +107,7 @@ export class Thread {
     checkOptions(options, ['turn'], `erase of thread "${this.name}"`)
     const turn = typeof options.turn === 'object' ? options.turn.run_id : options.turn
     const send = (ask: Ask) => ask<Run>('POST', ['erase'], { turn })
-    return this.#request('erase', { turn }, async (ask, errand) => kept(await send(ask), errand))
+    return this.#request('erase', { turn }, async (ask, inStep) => kept(await send(ask), inStep))
   }
 
   /**
@@ -119,16 +119,16 @@ export class Thread {
     const exact = exactJson(state ?? null)
     const input = { state: exact === undefined ? state : decode(exact) }
     const wait = isInTask() ? undefined : STATE_WAIT
-    return this.#request('state', input, async (ask, errand) => {
-      const call = { data: { state: (errand?.input ?? input).state }, key: errand?.key ?? privateKey() }
-      return kept(await ask<Run>('PUT', ['state'], { wait }, call), errand)
+    return this.#request('state', input, async (ask, inStep) => {
+      const call = { data: { state: (inStep?.input ?? input).state }, key: inStep?.key ?? privateKey() }
+      return kept(await ask<Run>('PUT', ['state'], { wait }, call), inStep)
     })
   }
 
   #request<J, T = J>(
     verb: keyof typeof VERBS,
     input: object,
-    send: (ask: Ask, errand?: Errand) => Promise<J>,
+    send: (ask: Ask, inStep?: RequestAttempt) => Promise<J>,
     read: (json: J) => T | Promise<T> = (json) => json as unknown as T,
   ): Promise<T> {
     const { name, key } = this
@@ -140,7 +140,7 @@ export class Thread {
     const scope = recording()
     if (!scope) return outside(() => send(ask)).then(read)
     const named = { thread: name, key, tenant: this.#tenant, ...input }
-    return recordRequest(scope, VERBS[verb], named, (errand) => send(ask, errand), { read: (one) => read(one as J) })
+    return recordRequest(scope, VERBS[verb], named, (inStep) => send(ask, inStep), { read: (one) => read(one as J) })
   }
 }
 
@@ -174,8 +174,8 @@ export async function listThreads(transport: Transport, filter: ThreadFilter): P
   return threads
 }
 
-function kept(run: Run, errand: Errand | undefined): Run {
-  return errand ? brief(run) : run
+function kept(run: Run, inStep: RequestAttempt | undefined): Run {
+  return inStep ? brief(run) : run
 }
 
 async function json<T>(transport: Transport, method: string, target: string, call?: Call): Promise<T> {

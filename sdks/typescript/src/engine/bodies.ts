@@ -9,8 +9,9 @@ import { isVerdict, verdict } from '../protocol/verdicts.js'
 import { isSignal } from '../serialization/langchain.js'
 import { InvalidOutput } from '../serialization/outputs.js'
 import { LONGEST_TIMER_MS } from '../support/wakeup.js'
-import { type Attempt, forgotten } from './attempt.js'
+import type { Attempt } from './attempt.js'
 import { type Call, type Code, nameOf } from './call.js'
+import { forgotten } from './calls.js'
 import { Arrivals } from './order.js'
 import { details, isCutSignal, passedOn } from './recorded-errors.js'
 import { Scope } from './scope.js'
@@ -188,7 +189,7 @@ export class Bodies {
   async #run(scope: Scope, code: Code): Promise<void> {
     try {
       const value = await scope.run(code.run)
-      if (scope.errands) await scope.errands
+      if (scope.runRequests) await scope.runRequests
       const ignored = scope.waits.find((call) => call.isForgotten)
       if (ignored) throw forgotten(ignored)
       if (!scope.start) this.attempt.turn?.review()
@@ -201,7 +202,7 @@ export class Bodies {
         this.#keepLate(scope, { output })
       }
     } catch (error) {
-      if (scope.errands) await scope.errands
+      if (scope.runRequests) await scope.runRequests
       if (scope.text?.sent) await this.#awaitText(scope)
       if (!scope.isOver && !this.attempt.isClosed) this.fail(scope, error)
       // A step that stops at the signal has no result.
@@ -226,7 +227,7 @@ export class Bodies {
       if (call.end ? call.end.error : call.hasFailed) checkLateFailure(call)
       else if ('output' in outcome && call.isNew && !call.isSent && call.request.kind !== 'wait') warnOfDropped(call)
     }
-    this.attempt.leave(scope)
+    this.attempt.calls.leave(scope)
   }
 
   #stepFailure(scope: Scope, error: unknown): Failure {

@@ -2,9 +2,10 @@
 
 import { AsyncResource } from 'node:async_hooks'
 import type { Change } from '../mutations/assignments.js'
+import type { Equals } from './call-ids.js'
 import type { Watch } from './changes.js'
 import type { Origin } from './origins.js'
-import type { Equals, Scope } from './scope.js'
+import type { Scope } from './scope.js'
 import type { Item } from './wire.js'
 
 const CALL = Symbol('call')

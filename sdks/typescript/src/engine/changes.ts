@@ -62,7 +62,7 @@ export class Watch {
     }
     if (!this.#snapshot) {
       this.#recorded = call.changes ?? []
-      this.#make(call, this.#shoot(call))
+      this.#make(call, this.#capture(call))
     }
     this.given.restore(call, () => [...running].some(({ scope }) => this.#shares(call, scope.call!)))
   }
@@ -117,9 +117,9 @@ export class Watch {
     this.#warn(call, `${problem}; ${IN_TURN}`)
   }
 
-  #shoot(call: Call): Snapshot {
+  #capture(call: Call): Snapshot {
     try {
-      return (this.#snapshot = new Snapshot(this.roots, this.given.stillOf(this.roots)))
+      return (this.#snapshot = new Snapshot(this.roots, this.given.flatSnapshotOf(this.roots)))
     } catch (error) {
       this.#warn(call, `has arguments whose changes cannot be seen (${String(error)})`)
       return (this.#snapshot = new Snapshot(new Map()))
@@ -128,10 +128,10 @@ export class Watch {
 
   /** Ends an attempt that had copies. Returns the earlier changes, which the new snapshot already contains. */
   #handBack(call: Call): Change[] {
-    const before = this.#snapshot!.shots
-    const { shots } = this.#shoot(call)
+    const before = this.#snapshot!.snapshots
+    const { snapshots } = this.#capture(call)
     // A framework's context is not copied.
-    for (const [at, shot] of before.entries()) if (!shot[0].startsWith('args[')) shots[at] = shot
+    for (const [at, snapshot] of before.entries()) if (!snapshot[0].startsWith('args[')) snapshots[at] = snapshot
     try {
       const [path] = this.given.handBack()
       const problem = `changes ${path}, and so replaces what other code has put there since the call`

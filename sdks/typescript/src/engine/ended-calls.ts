@@ -3,7 +3,7 @@
 import type { Call } from './call.js'
 
 /** A binary heap by `seq`. */
-export class Order {
+export class EndedCalls {
   readonly #calls: Call[] = []
 
   get size(): number {

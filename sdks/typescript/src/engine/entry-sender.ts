@@ -16,7 +16,7 @@ const TIMEOUT_MS = 15_000
 const BYTES_PER_MS = 100
 
 /** Who has sent an entry. */
-export interface Sender {
+export interface EntrySource {
   /** Whether the entry need not be repeated. */
   readonly isOver: boolean
   answered(answer: Answer): void
@@ -24,9 +24,9 @@ export interface Sender {
   refused(error: Error): void
 }
 
-interface Letter {
+interface QueuedEntry {
   json: string
-  sender: Sender
+  source: EntrySource
   delays: number
   isAlone?: boolean
   /** Where its next try goes. Another node may reach the run that one cannot. */
@@ -34,8 +34,8 @@ interface Letter {
 }
 
 /** Sends each entry until it is answered or refused. */
-export class Channel {
-  #queue: Letter[] = []
+export class EntrySender {
+  #queue: QueuedEntry[] = []
   #open = 0
   #isScheduled = false
   readonly #head: string
@@ -47,8 +47,8 @@ export class Channel {
     this.#head = `{"session":${JSON.stringify(session)},"entries":[`
   }
 
-  send(json: string, sender: Sender): void {
-    this.#post({ json, sender, delays: 0 })
+  send(json: string, source: EntrySource): void {
+    this.#post({ json, source, delays: 0 })
   }
 
   /** Closes the connections. */
@@ -56,8 +56,8 @@ export class Channel {
     this.nodes.close()
   }
 
-  #post(letter: Letter): void {
-    this.#queue.push(letter)
+  #post(entry: QueuedEntry): void {
+    this.#queue.push(entry)
     this.#schedule()
   }
 
@@ -67,12 +67,12 @@ export class Channel {
     // The other functions that have become idle in this turn of the event loop join the request.
     setImmediate(() => {
       this.#isScheduled = false
-      this.#queue = this.#queue.filter(({ sender }) => !sender.isOver)
+      this.#queue = this.#queue.filter(({ source }) => !source.isOver)
       while (this.#queue.length && this.#open < OPEN_REQUESTS) void this.#exchange(this.#take())
     })
   }
 
-  #take(): Letter[] {
+  #take(): QueuedEntry[] {
     let [count, bytes] = [0, 0]
     for (const { json, isAlone } of this.#queue) {
       bytes += Buffer.byteLength(json) + 1
@@ -82,10 +82,10 @@ export class Channel {
     return this.#queue.splice(0, count)
   }
 
-  async #exchange(letters: Letter[]): Promise<void> {
-    const detour = letters.find(({ detour }) => detour)?.detour
+  async #exchange(entries: QueuedEntry[]): Promise<void> {
+    const detour = entries.find(({ detour }) => detour)?.detour
     const node = detour ?? this.nodes.current
-    const body = `${this.#head}${letters.map(({ json }) => json).join(',')}]}`
+    const body = `${this.#head}${entries.map(({ json }) => json).join(',')}]}`
     const timeoutMs = TIMEOUT_MS + Math.floor(body.length / BYTES_PER_MS)
     // Behind a load balancer, only another connection leads to another node.
     const headers = detour && { connection: 'close' }
@@ -95,38 +95,38 @@ export class Channel {
     try {
       const response = await node.request(request)
       answers = (decode(response.body) as { entries: Answer[] }).entries
-      if (!Array.isArray(answers) || answers.length !== letters.length) throw unrecognized(node, response.status)
+      if (!Array.isArray(answers) || answers.length !== entries.length) throw unrecognized(node, response.status)
       this.nodes.succeeded(node)
     } catch (error) {
       answers = []
-      await this.#failed(letters, error as Error, node, request)
+      await this.#failed(entries, error as Error, node, request)
     }
     this.#open--
     this.#schedule()
     for (const [index, answer] of answers.entries()) {
-      const letter = letters[index]!
-      if (answer.status !== 'later') letter.sender.answered(answer)
-      else void this.#putOff(letter, node)
+      const entry = entries[index]!
+      if (answer.status !== 'later') entry.source.answered(answer)
+      else void this.#putOff(entry, node)
     }
   }
 
-  async #putOff(letter: Letter, node: Endpoint): Promise<void> {
-    ;[letter.detour] = await Promise.all([this.nodes.following(node), sleep(backoff(letter.delays++))])
-    this.#post(letter)
+  async #putOff(entry: QueuedEntry, node: Endpoint): Promise<void> {
+    ;[entry.detour] = await Promise.all([this.nodes.following(node), sleep(backoff(entry.delays++))])
+    this.#post(entry)
   }
 
-  async #failed(letters: Letter[], error: Error, node: Endpoint, request: Request): Promise<void> {
-    if (letters.every(({ sender }) => sender.isOver)) return
+  async #failed(entries: QueuedEntry[], error: Error, node: Endpoint, request: Request): Promise<void> {
+    if (entries.every(({ source }) => source.isOver)) return
     if (error instanceof ApiError && !isOutage(error, request)) {
       // One bad entry refuses the whole request.
-      if (letters.length === 1) return letters[0]!.sender.refused(error)
-      for (const letter of letters) letter.isAlone = true
+      if (entries.length === 1) return entries[0]!.source.refused(error)
+      for (const entry of entries) entry.isAlone = true
     } else {
-      const delays = 1 + Math.max(...letters.map(({ delays }) => delays))
+      const delays = 1 + Math.max(...entries.map(({ delays }) => delays))
       const detour = await this.nodes.again(node, error, delays)
       // A firewall may dislike only one of them.
-      for (const one of letters) Object.assign(one, { delays, detour, isAlone: one.isAlone || isForeign(error) })
+      for (const one of entries) Object.assign(one, { delays, detour, isAlone: one.isAlone || isForeign(error) })
     }
-    this.#queue.push(...letters)
+    this.#queue.push(...entries)
   }
 }

@@ -6,7 +6,7 @@
 
 import { Permanent } from '../errors.js'
 import { Copies, Held } from '../mutations/copies.js'
-import type { Still } from '../mutations/flat-snapshot.js'
+import type { FlatSnapshot } from '../mutations/flat-snapshot.js'
 import type { Path } from '../serialization/packing.js'
 import { type Call, nameOf } from './call.js'
 import { warn } from './warnings.js'
@@ -43,9 +43,9 @@ export class Given {
   }
 
   /** The content of these roots, if they are just the held ones, plain and unchanged. */
-  stillOf(roots: Map<string, unknown>): Still | undefined {
-    const { still, roots: held } = this.#held
-    return [...roots].every(([name, value]) => held.get(name) === value) && still?.isIntact ? still : undefined
+  flatSnapshotOf(roots: Map<string, unknown>): FlatSnapshot | undefined {
+    const { flat, roots: held } = this.#held
+    return [...roots].every(([name, value]) => held.get(name) === value) && flat?.isIntact ? flat : undefined
   }
 
   /** Prepares `args` for the next attempt. `isShared` tells whether a running step has some of the objects. */

@@ -8,7 +8,7 @@ import type { Command, Task } from '../protocol/messages.js'
 import type { Texts } from '../protocol/text-sender.js'
 import type { Attempt, Holder, Surroundings } from './attempt.js'
 import type { Code } from './call.js'
-import type { Channel } from './entry-sender.js'
+import type { EntrySender } from './entry-sender.js'
 import { Execution } from './execution.js'
 import { type StayLimits, Stays } from './stays.js'
 import { watchRejections } from './unawaited.js'
@@ -45,7 +45,7 @@ export class Host implements Surroundings, Holder {
 
   constructor(
     workflows: Workflows,
-    readonly channel: Channel,
+    readonly entrySender: EntrySender,
     readonly texts: Texts,
     readonly send: (command: Command) => void,
     readonly onIdle: () => void,
@@ -76,11 +76,11 @@ export class Host implements Surroundings, Holder {
   }
 
   get nodes(): Nodes {
-    return this.channel.nodes
+    return this.entrySender.nodes
   }
 
-  logUnrecorded({ task: { tool, run_id }, quiet }: Attempt, names: string[]): void {
-    if (quiet.includes('unrecorded_tools')) return
+  logUnrecorded({ task: { tool, run_id }, settings }: Attempt, names: string[]): void {
+    if (settings.quiet.includes('unrecorded_tools')) return
     for (const name of names) {
       const key = `${tool} ${name}`
       if (this.#unrecorded.has(key) || this.#unrecorded.size >= MOST_UNRECORDED) continue
@@ -132,7 +132,7 @@ export class Host implements Surroundings, Holder {
       execution.stop('shutdown', true)
       void execution.returned.then(() => --this.#leftovers || this.onIdle())
     }
-    this.channel.close()
+    this.entrySender.close()
   }
 
   /** The task has ended, or has to be released. */

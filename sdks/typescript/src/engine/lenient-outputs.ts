@@ -55,7 +55,7 @@ export function lenientReader(source: Source): (json: unknown) => unknown {
   if (!source.schema)
     return source.mayPack ? (json) => (isPacked(json) ? unpacked(json.$packed) : withFiles(json)) : withFiles
   const strict = reader(source.schema, source.what)
-  return (json) => (currentScope()?.attempt.record.isOnOldGround ? strict(json) : readOrWarn(json, source))
+  return (json) => (currentScope()?.attempt.record.usesLegacyRules ? strict(json) : readOrWarn(json, source))
 }
 
 /** The JSON from which `exactValue` builds the same value, if there is one. It is packed only if it must be. */

@@ -6,7 +6,6 @@ import { encode, type Rules } from '../serialization/encode.js'
 import { type Approvers, type Duration, duration } from '../serialization/values.js'
 import type { Request } from './call.js'
 import { canonical } from './identity.js'
-import type { Scope } from './scope.js'
 import { misused } from './warnings.js'
 
 /** How often a call is tried, with the fields that plans have. */
@@ -145,15 +144,6 @@ export function checkApprovers(
   if (isObject) checkOptions(approvers, ['groups', 'not_submitter'], `the approvers of ${place}`)
   if (!isObject || !Array.isArray(approvers.groups ?? []) || !(approvers.groups?.length || approvers.not_submitter)) {
     throw new TypeError(`invalid approvers of ${place}; use { groups: ['NAME'] }, { not_submitter: true } or both`)
-  }
-}
-
-/** Makes a call. A request that cannot be built rejects the promise, as in an async function. */
-export function make<T>(scope: Scope, build: () => Request): Promise<T> {
-  try {
-    return scope.attempt.make(scope, build()) as Promise<T>
-  } catch (error) {
-    return Promise.reject(error)
   }
 }
 

@@ -55,7 +55,7 @@ export class Arrivals {
   #begun = 0
   readonly #present = new Map<string, Arrival>()
   #mostPresent = 16
-  readonly #ripe = new Set<Arrival>()
+  readonly #pending = new Set<Arrival>()
   readonly #counts = new Map<string, number>()
   /** The notes that the replay has not passed, the next one last. */
   readonly #noted: (Note & { seq: number })[] = []
@@ -101,7 +101,7 @@ export class Arrivals {
   get holdsCalls(): boolean {
     const next = this.#noted.at(-1)
     if (!next) return false
-    if (this.#ripe.size || this.#requests.size) return true
+    if (this.#pending.size || this.#requests.size) return true
     return this.#isDue(next) && (!!next.rival || !!this.#find(next))
   }
 
@@ -141,9 +141,9 @@ export class Arrivals {
 
   /** The time of an arrival has come. Returns whether it may be delivered at once; if not, it waits for its turn. */
   arrive(arrival: Arrival): boolean {
-    if (!this.isReplaying && !this.#ripe.size && !this.#isContended(arrival)) return !!this.#letThrough(arrival)
+    if (!this.isReplaying && !this.#pending.size && !this.#isContended(arrival)) return !!this.#letThrough(arrival)
     this.#present.set(keyOf(arrival), arrival)
-    this.#ripe.add(arrival)
+    this.#pending.add(arrival)
     this.scope.attempt.wake()
     return false
   }
@@ -164,7 +164,7 @@ export class Arrivals {
     const next = this.#noted.at(-1)
     const noted = next && this.#ready(next)
     if (noted) return this.#letPass(noted)
-    for (const one of this.#ripe) {
+    for (const one of this.#pending) {
       if (one.isCancelled()) this.#remove(one)
       else if (!next) return this.#isContended(one) ? this.#note(one) : this.#letThrough(one)
       else if (one.request ? one.request < next.oldest && !this.#names.has(one.name) : !this.#isContended(one)) {
@@ -176,10 +176,10 @@ export class Arrivals {
 
   /** How much longer the next note may hold the scope up, if it does. `holdsEnd` is whether an end waits. */
   patienceMs(holdsEnd: boolean): number | undefined {
-    const { record, traffic, unsent } = this.scope.attempt
+    const { record, traffic, calls } = this.scope.attempt
     const next = this.#noted.at(-1)
-    const holdsCall = () => this.holdsCalls && [...unsent].some(({ scope }) => scope === this.scope)
-    if (!next || !(holdsEnd || this.#ripe.size || holdsCall())) return (this.#heldSince = undefined)
+    const holdsCall = () => this.holdsCalls && [...calls.unsent].some(({ scope }) => scope === this.scope)
+    if (!next || !(holdsEnd || this.#pending.size || holdsCall())) return (this.#heldSince = undefined)
     const now = performance.now()
     if ((this.#asking.size || traffic?.isWorking) && !this.#find(next)) this.#heldSince = now
     return Math.max((this.#heldSince ??= now), record.claimedAt, traffic?.activeAt ?? 0) + this.#patience - now
@@ -193,7 +193,7 @@ export class Arrivals {
     this.#heldSince = undefined
     if (found && (found.request || this.#hasMetRival(next))) return this.#letPass(found)
     // The timer belongs to new code, and the noted one may still come.
-    if (found && this.#ripe.has(found)) return this.#letThrough(found)
+    if (found && this.#pending.has(found)) return this.#letThrough(found)
     this.#noted.pop()
     if (next.number && next.rival && this.scope.attempt.hasRules) {
       const id = `${this.scope.id ?? ''}/${next.name.slice(0, 40).replace(/[^ -~]/g, '?')}/${next.number}`
@@ -229,7 +229,7 @@ export class Arrivals {
     this.scope.attempt.arrivals.delete(this)
     this.scope.arrivals = undefined
     if (!this.scope.isOver) for (const timer of this.timers()) timer.abandon?.()
-    for (const one of this.#ripe) one.deliver()
+    for (const one of this.#pending) one.deliver()
   }
 
   #load(row: Row): void {
@@ -306,7 +306,7 @@ export class Arrivals {
 
   #remove(arrival: Arrival): Arrival {
     if (this.#present.get(keyOf(arrival)) === arrival) this.#present.delete(keyOf(arrival))
-    this.#ripe.delete(arrival)
+    this.#pending.delete(arrival)
     this.#requests.delete(arrival.request)
     return arrival
   }

@@ -6,10 +6,11 @@
 import { usersPlace } from '../support/frames.js'
 import { Definer } from '../support/reloads.js'
 import type { Attempt } from './attempt.js'
+import type { Equals } from './call-ids.js'
 import type { Call, Request } from './call.js'
 import { hash } from './identity.js'
 import type { Recording } from './record.js'
-import type { Equals, Scope } from './scope.js'
+import type { Scope } from './scope.js'
 import { warn } from './warnings.js'
 
 const MOST_NAMES = 10_000
@@ -54,7 +55,7 @@ export function freeId(scope: Scope, equals: Equals, origin: Origin): string {
   const at = skipped.findIndex((id) => record.unreached.has(id) && !origin.isOthers(record, id))
   if (at >= 0) return skipped.splice(at, 1)[0]!
   for (;;) {
-    const id = scope.next(equals)
+    const id = scope.ids.next(equals)
     if (!origin.isOthers(record, id)) return id
     skipped.push(id)
   }
@@ -69,10 +70,10 @@ export function noteOrigin(attempt: Attempt, id: string, origin: Origin): void {
 }
 
 /** The guarded calls without those that only share their name with new ones, which would count as changed. */
-export function withoutNamesakes({ record, isStrict }: Attempt, calls: Call[]): Iterable<string> {
+export function withoutNamesakes({ record, settings }: Attempt, calls: Call[]): Iterable<string> {
   const { guarded } = record
   if (!guarded.size || !calls.some(({ request }) => (request.origin?.namesakes.size ?? 0) > 1)) return guarded
-  if (isStrict || calls.some(({ request }) => request.body?.isIdempotent === false)) return guarded
+  if (settings.isStrict || calls.some(({ request }) => request.body?.isIdempotent === false)) return guarded
   return [...guarded].filter((id) => {
     const { target, seq, error } = record.get(id)!
     const alike = calls.filter(({ request }) => request.target === target)

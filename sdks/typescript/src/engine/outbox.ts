@@ -4,6 +4,7 @@ import type { LateResult } from '../protocol/messages.js'
 import type { Call } from './call.js'
 
 const ENTRY_BYTES = 900_000
+const MOST_UNRECORDED = 1_000
 const LISTS = ['warnings', 'results', 'values', 'cancel', 'calls', 'unrecorded'] as const
 
 /** A result of a step. */
@@ -29,6 +30,28 @@ export type Piece =
   | { list: 'values' | 'cancel' | 'proxy' | 'unrecorded' | 'warnings'; json: string }
   | { list: 'calls'; json: string; call: Call }
   | { list: 'end'; json: string }
+
+/** What one attempt has to tell the node, besides its calls. */
+export class Outbox {
+  /** Results, values and cancellations, which go before any call. */
+  pieces: Piece[] = []
+  /** The pieces of the entry that is on its way. */
+  sending: readonly Piece[] = []
+  #unrecorded: Set<string> | undefined
+
+  push(piece: Piece): void {
+    this.pieces.push(piece)
+  }
+
+  /** Reports the address of a model that was called past the node. Returns whether the address is new. */
+  addUnrecorded(address: string): boolean {
+    const reported = (this.#unrecorded ??= new Set())
+    if (reported.has(address) || reported.size >= MOST_UNRECORDED) return false
+    reported.add(address)
+    this.push({ list: 'unrecorded', json: JSON.stringify(address) })
+    return true
+  }
+}
 
 /** One message of a function. It takes pieces until it is full; the first one always fits. */
 export class Entry {

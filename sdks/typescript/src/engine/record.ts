@@ -36,7 +36,7 @@ export class Recording {
   #candidates: Map<string, Candidates> | undefined
 
   /** Whether the function repeats what it has done under the first rules, and so must behave as it did then. */
-  get isOnOldGround(): boolean {
+  get usesLegacyRules(): boolean {
     return this.made < this.older
   }
 

@@ -7,30 +7,15 @@ import type { Task } from '../protocol/messages.js'
 import type { Text } from '../protocol/text-sender.js'
 import { storage } from '../support/context.js'
 import type { Attempt } from './attempt.js'
+import { CallIds } from './call-ids.js'
 import type { Call } from './call.js'
-import { hash } from './identity.js'
 import type { Arrivals } from './order.js'
-import type { Origin } from './origins.js'
 import type { Start } from './wire.js'
 
 const KEYLESS_CALLS = ['cancel_run', 'stop_thread', 'set_thread_state']
 
 /** The way of a tool to its node, and its whole task. */
 type InTool = Way & { nodes: Nodes; calling: Task; isOver(): boolean }
-
-/** The calls of a scope that have the same content. */
-export interface Equals {
-  hash: string
-  count: number
-  /** How many of them are open. */
-  open: number
-  /** The function, the `this` and the origin of the latest one, if it is a step. */
-  fn?: unknown
-  self?: unknown
-  origin?: Origin
-  /** The ids that were left for other functions of the same name. */
-  skipped?: string[]
-}
 
 /** The function of a workflow, or one attempt of a step. Occurrences count within it. */
 export class Scope {
@@ -45,7 +30,7 @@ export class Scope {
   /** What its code has ended with, if it has thrown. */
   thrown: unknown
   /** Its requests about other runs, which end before it does. */
-  errands: Promise<unknown> | undefined
+  runRequests: Promise<unknown> | undefined
   /** The latest call whose end it has got. */
   last: Call | undefined
   arrivals: Arrivals | undefined
@@ -59,8 +44,7 @@ export class Scope {
   logged: string[] | undefined
   /** Whether it is, or runs inside, a step that is not idempotent. */
   readonly isAtMostOnce: boolean
-  readonly #equals = new Map<string, Equals>()
-  #taken: Set<string> | undefined
+  #ids: CallIds | undefined
   #controller: AbortController | undefined
   #abortReason: Error | undefined
 
@@ -77,7 +61,12 @@ export class Scope {
     return this.start?.id
   }
 
-  /** Made on first use, since that costs more than a quick step. */
+  /** The ids of its calls. Most steps make none. */
+  get ids(): CallIds {
+    return (this.#ids ??= new CallIds(this.id))
+  }
+
+  /** The signal is made on first use, since that costs more than a quick step. */
   get signal(): AbortSignal {
     this.#controller ??= new AbortController()
     if (this.#abortReason) this.#controller.abort(this.#abortReason)
@@ -88,28 +77,6 @@ export class Scope {
   abort(reason: string): void {
     this.#abortReason ??= Object.assign(new Error(reason), { name: 'AbortError' })
     this.run(() => this.#controller?.abort(this.#abortReason))
-  }
-
-  /** Returns the calls so far with this target, label and canonical input. */
-  equals(target: string, name: string | undefined, identity: string): Equals {
-    const key = hash(`${JSON.stringify([this.id, target, name])}${identity}`)
-    let equals = this.#equals.get(key)
-    if (!equals) this.#equals.set(key, (equals = { hash: key, count: 0, open: 0 }))
-    return equals
-  }
-
-  /** Returns the id of the next occurrence. */
-  next(equals: Equals): string {
-    for (;;) {
-      const id = `${equals.hash}.${++equals.count}`
-      if (!this.#taken?.has(id)) return id
-    }
-  }
-
-  /** Notes that a call with other content has taken this id. */
-  take(id: string): void {
-    this.#taken ??= new Set()
-    this.#taken.add(id)
   }
 
   /** The scope as the requests of its code see it. */

@@ -17,14 +17,14 @@ export interface StayLimits {
 }
 
 /** A function that may stay. */
-export interface Guest {
+export interface Evictable {
   /** Makes it leave as a cheap one would. */
   evict(): void
 }
 
 /** The functions of one worker that stay. */
 export class Stays {
-  readonly #guests = new Map<Guest, { ms: number; bytes: number }>()
+  readonly #executions = new Map<Evictable, { ms: number; bytes: number }>()
   #bytes = 0
 
   constructor(readonly limits: StayLimits) {}
@@ -39,31 +39,31 @@ export class Stays {
   }
 
   /** Counts a function in. While memory is short, the one that saves the least for its size has to leave. */
-  add(guest: Guest, { cost: { ms, bytes } }: Attempt): void {
-    this.#guests.set(guest, { ms, bytes })
+  add(execution: Evictable, { cost: { ms, bytes } }: Attempt): void {
+    this.#executions.set(execution, { ms, bytes })
     this.#bytes += bytes
     while (this.#bytes > this.limits.stayMemory) {
-      let [worst, least] = [guest, Infinity]
-      for (const [one, { ms, bytes }] of this.#guests) if (ms / bytes < least) [worst, least] = [one, ms / bytes]
+      let [worst, least] = [execution, Infinity]
+      for (const [one, { ms, bytes }] of this.#executions) if (ms / bytes < least) [worst, least] = [one, ms / bytes]
       this.#evict(worst)
     }
   }
 
-  remove(guest: Guest): void {
-    this.#bytes -= this.#guests.get(guest)?.bytes ?? 0
-    this.#guests.delete(guest)
+  remove(execution: Evictable): void {
+    this.#bytes -= this.#executions.get(execution)?.bytes ?? 0
+    this.#executions.delete(execution)
   }
 
   /** All of so many slots are taken. Only the most expensive functions stay, in a share of them. */
   thin(slots: number): void {
     const most = Math.floor(slots * SHARE_OF_SLOTS)
-    if (this.#guests.size <= most) return
-    const all = [...this.#guests].sort(([, one], [, other]) => other.ms - one.ms)
-    for (const [guest] of all.slice(most)) this.#evict(guest)
+    if (this.#executions.size <= most) return
+    const all = [...this.#executions].sort(([, one], [, other]) => other.ms - one.ms)
+    for (const [execution] of all.slice(most)) this.#evict(execution)
   }
 
-  #evict(guest: Guest): void {
-    this.remove(guest)
-    guest.evict()
+  #evict(execution: Evictable): void {
+    this.remove(execution)
+    execution.evict()
   }
 }

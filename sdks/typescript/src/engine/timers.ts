@@ -40,7 +40,7 @@ class Timer implements Arrival {
   readonly handle: NodeJS.Timeout
   due = 0
   readonly #fire: () => void
-  #state: 'set' | 'ripe' | 'fired' = 'fired'
+  #state: 'set' | 'pending' | 'fired' = 'fired'
 
   constructor(
     readonly setter: Setter,
@@ -87,12 +87,12 @@ class Timer implements Arrival {
   }
 
   #expire(): void {
-    if (this.#state === 'ripe') return
+    if (this.#state === 'pending') return
     // `refresh` has started it again.
     if (this.#state === 'fired') this.#set()
     const arrivals = this.#arrivals
     if (!arrivals || arrivals.arrive(this)) return this.#run()
-    this.#state = 'ripe'
+    this.#state = 'pending'
     if (!arrivals.isFull) return
     const problem = `timers such as the one at ${placeOf(this.setter.frame)} fire too often to be recorded`
     warn(arrivals.scope, 'local_timer', `${problem}; ${ADVICE}`)

@@ -35,8 +35,8 @@ export class Traffic {
       key_sha256: createHash('sha256').update(key).digest('hex'),
       started_ms: attempt.startedAt,
       utc_offset_s: -60 * new Date().getTimezoneOffset(),
-      exact: attempt.match === 'exact',
-      conversation: (attempt.hasRules && attempt.match === 'conversation') || undefined,
+      exact: attempt.settings.match === 'exact',
+      conversation: (attempt.hasRules && attempt.settings.match === 'conversation') || undefined,
     }
     attempt.outbox.push({ list: 'proxy', json: JSON.stringify(opening).slice(1, -1) })
     attempt.wake()
@@ -102,8 +102,8 @@ export class Traffic {
   }
 
   #isAhead(): boolean {
-    const { isClosed, outbox, sending } = this.attempt
-    return !isClosed && (outbox.some(mustPrecede) || sending.some(mustPrecede))
+    const { isClosed, outbox } = this.attempt
+    return !isClosed && (outbox.pieces.some(mustPrecede) || outbox.sending.some(mustPrecede))
   }
 }
 

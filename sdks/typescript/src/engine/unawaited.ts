@@ -79,7 +79,7 @@ function onUnhandled(error: unknown, promise: Promise<unknown>): void {
     const owner = scope.isOver ? attempt.root : scope
     scopes.set(promise, owner)
     ;(owner.unhandled ??= new Map()).set(promise, call)
-  } else if (!attempt.isClosed && !attempt.isReplaying) {
+  } else if (!attempt.isClosed && !attempt.calls.isReplaying) {
     const { tool, run_id } = attempt.task
     attempt.surroundings.log(
       `warning: nothing awaits a failed promise in workflow ${tool} of run ${run_id}: ${inspect(error)}`,

@@ -89,7 +89,7 @@ export class Unsent {
 
 /** Gives a run a warning. The message says what was seen, where, and what to do, and is the same for one place. */
 export function warn({ attempt, start }: Scope, kind: WarningKind, text: string, step?: string): void {
-  if (attempt.isClosed || attempt.quiet.includes(kind)) return
+  if (attempt.isClosed || attempt.settings.quiet.includes(kind)) return
   const message = hidden(text).slice(0, MESSAGE_CHARACTERS).toWellFormed()
   attempt.surroundings.shown.log(attempt.task.run_id, { kind, message })
   if (!attempt.hasRules) return

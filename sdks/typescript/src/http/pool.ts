@@ -21,9 +21,9 @@ interface Exchange {
 
 /** The connections to one address. Each carries one request at a time. */
 export class Pool {
-  readonly all = new Set<Line>()
+  readonly all = new Set<PooledConnection>()
   /** The latest one is last. */
-  readonly idle: Line[] = []
+  readonly idle: PooledConnection[] = []
 
   constructor(
     readonly url: URL,
@@ -35,20 +35,20 @@ export class Pool {
   send(text: string, timeoutMs: number, signal?: AbortSignal): Promise<Reader> {
     if (signal?.aborted) return Promise.reject(new Unreachable(this.place, aborted(signal), false))
     while (this.idle.at(-1)?.isStale) this.idle.pop()!.fail()
-    const line = this.idle.pop() ?? new Line(this)
+    const connection = this.idle.pop() ?? new PooledConnection(this)
     return new Promise((resolve, reject) =>
-      line.send(text, { reader: new Reader(), timeoutMs, resolve, reject }, signal),
+      connection.send(text, { reader: new Reader(), timeoutMs, resolve, reject }, signal),
     )
   }
 
   /** Closes all connections, which fails their requests. */
   close(): void {
-    for (const line of this.all) line.fail()
+    for (const connection of this.all) connection.fail()
   }
 }
 
 /** One connection. Its socket has one timer for all requests, which each read and write starts again. */
-class Line {
+class PooledConnection {
   readonly #socket: Socket
   #exchange: Exchange | undefined
   #signal: AbortSignal | undefined

@@ -1,7 +1,7 @@
 // Makes a recorded change again. Each is an assignment, so making it twice is harmless.
 
 import { pack, type Packing, type Path, unpack } from '../serialization/packing.js'
-import type { Comparison, Shot } from './snapshots.js'
+import type { Comparison, ObjectSnapshot } from './snapshots.js'
 
 /**
  * How a replay finds an object, which keeps its identity since other code may refer to it: its place before the step,
@@ -38,7 +38,7 @@ export interface Change {
 
 /** Makes the changes of one call in the values with these names. `before` has their snapshot from before the first. */
 export class Assignments {
-  #shots: Map<string, [Shot, Path]> | undefined
+  #snapshots: Map<string, [ObjectSnapshot, Path]> | undefined
 
   constructor(
     readonly roots: Map<string, object>,
@@ -60,8 +60,8 @@ export class Assignments {
 
   #original(at: unknown, mark?: string): object | undefined {
     if (mark === undefined) return get(...find({ at }, this.roots))
-    this.#shots ??= new Map([...this.before.origins].map((one) => [JSON.stringify(pack(one[1], one[1])), one]))
-    const found = this.#shots.get(JSON.stringify(at))
+    this.#snapshots ??= new Map([...this.before.origins].map((one) => [JSON.stringify(pack(one[1], one[1])), one]))
+    const found = this.#snapshots.get(JSON.stringify(at))
     return found && this.before.mark(...found) === mark ? found[0].value : undefined
   }
 }

@@ -2,12 +2,12 @@
 
 import { hasPrivateState, isPlain } from '../serialization/content.js'
 import { dotted, fieldsOf, isRecord, type Path } from '../serialization/packing.js'
-import { type Content, Still } from './flat-snapshot.js'
+import { type Content, FlatSnapshot } from './flat-snapshot.js'
 
 /** What each container in some arguments holds now. `originals` is for arguments that are copies themselves. */
 export class Held {
   /** Set if the arguments are plain data. */
-  readonly still: Still | undefined
+  readonly flat: FlatSnapshot | undefined
   #containers: Map<object, { content: Content; path: Path }> | undefined
   /** The instances that cannot be built again, such as a buffer, with their JSON. */
   readonly #others = new Map<object, { json: string; path: Path }>()
@@ -17,8 +17,8 @@ export class Held {
     readonly isIgnored: (path: Path) => boolean,
     readonly originals = new Map<unknown, unknown>(),
   ) {
-    this.still = Still.of(roots.values())
-    if (!this.still) void this.containers
+    this.flat = FlatSnapshot.of(roots.values())
+    if (!this.flat) void this.containers
   }
 
   /** Plain data gets these only when they are needed. */
@@ -31,7 +31,7 @@ export class Held {
 
   /** Whether any part is no longer as it was. */
   get hasChanged(): boolean {
-    if (this.still?.isIntact) return false
+    if (this.flat?.isIntact) return false
     for (const [value, { content, path }] of this.containers)
       if (!isSame(content, this.recorded(value, path))) return true
     return this.lost !== undefined
@@ -52,11 +52,11 @@ export class Held {
 
   #hold(value: unknown, path: Path): void {
     if (typeof value !== 'object' || !value || this.containers.has(value)) return
-    if (!this.still && !isContainer(value)) {
+    if (!this.flat && !isContainer(value)) {
       if ('toJSON' in value) this.#others.set(value, { json: JSON.stringify(value), path })
       return
     }
-    const content = this.recorded(value, path, this.still?.contentOf(value))
+    const content = this.recorded(value, path, this.flat?.contentOf(value))
     this.containers.set(value, { content, path })
     for (const [key, one] of content.entries()) if (typeof one === 'object') this.#hold(one, [...path, key])
   }

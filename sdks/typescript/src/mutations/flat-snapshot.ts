@@ -9,18 +9,18 @@ const DEEPEST = 64
 export type Content = Map<unknown, unknown> | unknown[]
 
 /** The content of some values, at any depth. No getter of a literal is called. */
-export class Still {
+export class FlatSnapshot {
   /** Where each container begins in `#flat`. */
   readonly #starts = new Map<object, number>()
   /** For each container: its size, and then its items, or its names and values in turn. */
   readonly #flat: unknown[] = []
 
   /** Nothing if the values contain any other object, or a getter. */
-  static of(values: Iterable<unknown>): Still | undefined {
-    const still = new Still()
+  static of(values: Iterable<unknown>): FlatSnapshot | undefined {
+    const flat = new FlatSnapshot()
     try {
-      for (const value of values) if (!still.#add(value, 0)) return undefined
-      return still
+      for (const value of values) if (!flat.#add(value, 0)) return undefined
+      return flat
     } catch {
       // A proxy has thrown. The general way reports that.
       return undefined

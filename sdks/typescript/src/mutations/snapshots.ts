@@ -5,14 +5,14 @@ import { types } from 'node:util'
 import { isPlain, typeName } from '../serialization/content.js'
 import { dotted, fieldsOf, isRecord, pack, type Packing, type Path, Unpackable } from '../serialization/packing.js'
 import type { Change, Origin } from './assignments.js'
-import { Still } from './flat-snapshot.js'
+import { FlatSnapshot } from './flat-snapshot.js'
 
 // The endings by which the node recognizes credentials.
 const CREDENTIAL =
   /(accesskey|apikey|authorization|cookie|credentials?|passphrase|passwd|password|privatekey|secret|secretkey|token)$/
 
 /** A container with what it held at one moment, or a date or a buffer with its stamp. Others stand for themselves. */
-export class Shot {
+export class ObjectSnapshot {
   /** The JSON of an instance with `toJSON`, which may show more than its fields do. */
   json: string | undefined
 
@@ -27,63 +27,63 @@ export class Snapshot {
   /** The prototypes of its instances, by the names of their classes. */
   readonly classes = new Map<string, object>()
   readonly #seen = new Map<object, unknown>()
-  readonly #still: Still | undefined
-  #shots: [string, unknown][] | undefined
+  readonly #flat: FlatSnapshot | undefined
+  #snapshots: [string, unknown][] | undefined
 
   constructor(
     readonly roots: Map<string, object>,
-    still = Still.of(roots.values()),
+    flat = FlatSnapshot.of(roots.values()),
   ) {
-    this.#still = still
-    if (!this.#still) void this.shots
+    this.#flat = flat
+    if (!this.#flat) void this.snapshots
   }
 
   /** Plain data gets these only when they are needed. */
-  get shots(): [string, unknown][] {
-    return (this.#shots ??= [...this.roots].map(([name, value]) => [name, this.#shoot(value, true)]))
+  get snapshots(): [string, unknown][] {
+    return (this.#snapshots ??= [...this.roots].map(([name, value]) => [name, this.#capture(value, true)]))
   }
 
-  /** The containers in it with their shots. Each is looked into only once. */
+  /** The containers in it with their snapshots. Each is looked into only once. */
   get seen(): Map<object, unknown> {
-    void this.shots
+    void this.snapshots
     return this.#seen
   }
 
-  /** Whether it is known without any shots that nothing has changed. */
+  /** Whether it is known without any snapshots that nothing has changed. */
   get isIntact(): boolean {
-    return !this.#shots && !!this.#still?.isIntact
+    return !this.#snapshots && !!this.#flat?.isIntact
   }
 
-  #shoot(value: unknown, isRoot = false): unknown {
+  #capture(value: unknown, isRoot = false): unknown {
     if (typeof value !== 'object' || value === null) return value
     if (!this.#seen.has(value)) this.#seen.set(value, value).set(value, this.#open(value, isRoot))
     return this.#seen.get(value)
   }
 
   #open(value: object, isRoot: boolean): unknown {
-    const earlier = this.#still?.contentOf(value)
+    const earlier = this.#flat?.contentOf(value)
     if (earlier instanceof Map) return this.#withMembers(value, earlier)
-    if (value instanceof Date || isBuffer(value)) return new Shot(value, stampOf(value))
+    if (value instanceof Date || isBuffer(value)) return new ObjectSnapshot(value, stampOf(value))
     if (Array.isArray(value) || value instanceof Set) {
-      return new Shot(
+      return new ObjectSnapshot(
         value,
-        Array.from(earlier ?? value, (item) => this.#shoot(item)),
+        Array.from(earlier ?? value, (item) => this.#capture(item)),
       )
     }
     const isInstance = !isPlain(value) && !(value instanceof Map)
     const isOpen = !isInstance || isRoot || isRecord(value)
     if (!isOpen && !('toJSON' in value && !Object.keys(value).length)) return value
-    const shot = this.#withMembers(value, membersOf(value))
+    const snapshot = this.#withMembers(value, membersOf(value))
     if (isInstance) {
       this.classes.set(value.constructor?.name, Object.getPrototypeOf(value) as object)
-      shot.json = jsonOf(value)
+      snapshot.json = jsonOf(value)
     }
-    return shot
+    return snapshot
   }
 
-  #withMembers(value: object, members: Map<unknown, unknown>): Shot {
-    for (const [key, item] of members) if (typeof item === 'object') members.set(key, this.#shoot(item))
-    return new Shot(value, members)
+  #withMembers(value: object, members: Map<unknown, unknown>): ObjectSnapshot {
+    for (const [key, item] of members) if (typeof item === 'object') members.set(key, this.#capture(item))
+    return new ObjectSnapshot(value, members)
   }
 }
 
@@ -96,12 +96,12 @@ export class Comparison implements Packing {
   /** How many differences it has met, stored or not. */
   #met = 0
   #hasDisplaced = false
-  #origins: Map<Shot, Path> | undefined
-  readonly #looked = new Set<Shot>()
-  readonly #unchanged = new Map<Shot, boolean>()
+  #origins: Map<ObjectSnapshot, Path> | undefined
+  readonly #looked = new Set<ObjectSnapshot>()
+  readonly #unchanged = new Map<ObjectSnapshot, boolean>()
   /** Where each container was first met that the snapshot does not have. */
   #new: Map<object, Path> | undefined
-  #marks: Map<Shot, string> | undefined
+  #marks: Map<ObjectSnapshot, string> | undefined
 
   constructor(
     readonly snapshot: Snapshot,
@@ -111,42 +111,42 @@ export class Comparison implements Packing {
   /** Collects them. */
   compare(): this {
     if (this.snapshot.isIntact) return this
-    for (const [name, shot] of this.snapshot.shots) this.#look(shot, [name])
+    for (const [name, snapshot] of this.snapshot.snapshots) this.#look(snapshot, [name])
     // What has left its place is changed there first, the innermost before the others.
-    for (const [shot, at] of this.#hasDisplaced ? this.origins : []) {
+    for (const [snapshot, at] of this.#hasDisplaced ? this.origins : []) {
       const count = this.changes.length
       this.#new = undefined
-      this.#look(shot, at)
+      this.#look(snapshot, at)
       if (this.changes.length === count) continue
-      this.changes.unshift(...this.changes.splice(count).map((change) => ({ ...change, if: this.#origin(shot) })))
+      this.changes.unshift(...this.changes.splice(count).map((change) => ({ ...change, if: this.#origin(snapshot) })))
       this.places.unshift(...this.places.splice(count))
     }
     return this
   }
 
   /** Where each container of the snapshot was, unless it is never stored. */
-  get origins(): Map<Shot, Path> {
+  get origins(): Map<ObjectSnapshot, Path> {
     if (this.#origins) return this.#origins
-    const origins = new Map<Shot, Path>()
-    const visit = (shot: unknown, at: Path) => {
-      if (!(shot instanceof Shot) || origins.has(shot)) return
-      origins.set(shot, at)
-      for (const [key, item] of this.#stored(shot, at)) visit(item, [...at, key])
+    const origins = new Map<ObjectSnapshot, Path>()
+    const visit = (snapshot: unknown, at: Path) => {
+      if (!(snapshot instanceof ObjectSnapshot) || origins.has(snapshot)) return
+      origins.set(snapshot, at)
+      for (const [key, item] of this.#stored(snapshot, at)) visit(item, [...at, key])
     }
-    for (const [name, shot] of this.snapshot.shots) visit(shot, [name])
+    for (const [name, snapshot] of this.snapshot.snapshots) visit(snapshot, [name])
     return (this.#origins = origins)
   }
 
-  /** A checksum of what a shot holds, by which a replay recognizes the object. */
-  mark(shot: unknown, at: Path): string {
-    if (!(shot instanceof Shot)) return Object(shot) === shot ? typeof shot : String(shot)
+  /** A checksum of what a snapshot holds, by which a replay recognizes the object. */
+  mark(snapshot: unknown, at: Path): string {
+    if (!(snapshot instanceof ObjectSnapshot)) return Object(snapshot) === snapshot ? typeof snapshot : String(snapshot)
     const marks = (this.#marks ??= new Map())
-    if (!marks.has(shot)) {
-      const inside = this.#stored(shot, at).map(([key, item]) => [String(key), this.mark(item, [...at, key])])
-      const text = JSON.stringify(typeof shot.inside === 'number' ? shot.inside : inside)
-      marks.set(shot, createHash('sha256').update(text).digest('base64url').slice(0, 6))
+    if (!marks.has(snapshot)) {
+      const inside = this.#stored(snapshot, at).map(([key, item]) => [String(key), this.mark(item, [...at, key])])
+      const text = JSON.stringify(typeof snapshot.inside === 'number' ? snapshot.inside : inside)
+      marks.set(snapshot, createHash('sha256').update(text).digest('base64url').slice(0, 6))
     }
-    return marks.get(shot)!
+    return marks.get(snapshot)!
   }
 
   keeps(holder: object, path: Path, value: unknown): boolean {
@@ -169,19 +169,19 @@ export class Comparison implements Packing {
     return mayHoldText && CREDENTIAL.test(name.toLowerCase().replace(/[^a-z]/g, '')) ? 'credential' : undefined
   }
 
-  #stored({ value, inside }: Shot, at: Path): [unknown, unknown][] {
+  #stored({ value, inside }: ObjectSnapshot, at: Path): [unknown, unknown][] {
     if (!(inside instanceof Map)) return Array.isArray(inside) ? [...inside.entries()] : []
     return [...inside].filter(([key, item]) => Object(key) !== key && !this.#hiding(value, [...at, key], item))
   }
 
-  #look(shot: unknown, at: Path): void {
-    if (!(shot instanceof Shot)) return
-    if (this.#looked.has(shot)) return void (this.#met += Number(!this.#isEqual(shot, shot.value)))
-    this.#looked.add(shot)
-    const [{ value, inside, json }, met] = [shot, this.#met]
+  #look(snapshot: unknown, at: Path): void {
+    if (!(snapshot instanceof ObjectSnapshot)) return
+    if (this.#looked.has(snapshot)) return void (this.#met += Number(!this.#isEqual(snapshot, snapshot.value)))
+    this.#looked.add(snapshot)
+    const [{ value, inside, json }, met] = [snapshot, this.#met]
     if (inside instanceof Map) this.#lookAtMembers(value, inside, at)
     else if (Array.isArray(inside)) this.#lookAtItems(value as Iterable<unknown>, inside, at)
-    else if (!this.#isEqual(shot, value)) this.#lookAtStamp(value, at)
+    else if (!this.#isEqual(snapshot, value)) this.#lookAtStamp(value, at)
     if (json !== undefined && met === this.#met && json !== jsonOf(value)) {
       this.lost.push(`${dotted(at, true)} has changed in a way that its fields do not show`)
     }
@@ -198,17 +198,17 @@ export class Comparison implements Packing {
     const now = membersOf(holder)
     for (const key of before.keys()) {
       if (now.has(key)) continue
-      this.#hasDisplaced ||= before.get(key) instanceof Shot
+      this.#hasDisplaced ||= before.get(key) instanceof ObjectSnapshot
       this.#met++
       if (this.keeps(holder, [...at, key], null)) this.#add([...at, key], holder, key, () => ({ remove: true }))
     }
     for (const [key, value] of now) {
       const old = before.get(key)
-      this.#hasDisplaced ||= old instanceof Shot && old.value !== value
+      this.#hasDisplaced ||= old instanceof ObjectSnapshot && old.value !== value
       if (before.has(key) && this.#isEqual(old, value)) continue
       this.#met++
       if (!this.keeps(holder, [...at, key], value)) continue
-      if (old instanceof Shot && old.value === value) this.#look(old, [...at, key])
+      if (old instanceof ObjectSnapshot && old.value === value) this.#look(old, [...at, key])
       else this.#assign(holder, old, value, [...at, key])
     }
     if (haveSameKeys(before, now) || !(isPlain(holder) || holder instanceof Map)) return
@@ -224,7 +224,7 @@ export class Comparison implements Packing {
     for (; from < Math.min(before.length, now.length); from++) {
       const [old, item] = [before[from], now[from]]
       if (Object.is(old, item)) continue
-      const isKept = old instanceof Shot && old.value === item
+      const isKept = old instanceof ObjectSnapshot && old.value === item
       this.#hasDisplaced ||= !isKept
       if (isKept) this.#look(old, [...at, from])
       else if (now.length === before.length && Array.isArray(holder)) this.#assign(holder, null, item, [...at, from])
@@ -237,7 +237,7 @@ export class Comparison implements Packing {
   }
 
   #assign(holder: object, old: unknown, value: unknown, at: Path): void {
-    const before = old instanceof Shot && Array.isArray(old.value) ? (old.inside as unknown[]) : []
+    const before = old instanceof ObjectSnapshot && Array.isArray(old.value) ? (old.inside as unknown[]) : []
     const from = before.length
     // A new array that begins like the old one, as from `[...old, item]`, costs only what it adds.
     const isLonger =
@@ -274,28 +274,28 @@ export class Comparison implements Packing {
   #same(value: unknown, at: Path, keys: Path): [unknown, ...Origin][] {
     if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return []
     const [old, first, place] = [this.snapshot.seen.get(value), this.#new?.get(value), [...at, ...keys]]
-    if (old instanceof Shot && this.origins.has(old)) return [[pack(keys, at), ...this.#origin(old)]]
+    if (old instanceof ObjectSnapshot && this.origins.has(old)) return [[pack(keys, at), ...this.#origin(old)]]
     if (first) return [[pack(keys, at), pack(first, at)]]
     ;(this.#new ??= new Map()).set(value, place)
-    const inside = this.#stored(new Shot(value, Array.isArray(value) ? value : membersOf(value)), place)
+    const inside = this.#stored(new ObjectSnapshot(value, Array.isArray(value) ? value : membersOf(value)), place)
     return inside.flatMap(([key, item]) => this.#same(item, at, [...keys, key]))
   }
 
-  #origin(shot: Shot): Origin {
-    const at = this.origins.get(shot)!
-    return [pack(at, at), this.mark(shot, at)]
+  #origin(snapshot: ObjectSnapshot): Origin {
+    const at = this.origins.get(snapshot)!
+    return [pack(at, at), this.mark(snapshot, at)]
   }
 
-  /** Whether a value has the content of a shot, and nothing in it that has come from another place. */
+  /** Whether a value has the content of a snapshot, and nothing in it that has come from another place. */
   #isEqual(old: unknown, value: unknown): boolean {
-    if (!(old instanceof Shot)) return Object.is(old, value)
+    if (!(old instanceof ObjectSnapshot)) return Object.is(old, value)
     if (typeof value !== 'object' || value === null) return false
     if (old.value !== value) return !this.snapshot.seen.has(value) && this.#hasContent(old, value)
     if (!this.#unchanged.has(old)) this.#unchanged.set(old, this.#hasContent(old, value))
     return this.#unchanged.get(old)!
   }
 
-  #hasContent({ value: original, inside, json }: Shot, value: object): boolean {
+  #hasContent({ value: original, inside, json }: ObjectSnapshot, value: object): boolean {
     if (Object.getPrototypeOf(value) !== Object.getPrototypeOf(original)) return false
     if (typeof inside === 'number') return Object.is(inside, stampOf(value))
     if (Array.isArray(inside)) {

@@ -10,7 +10,7 @@ import { Session } from './session.js'
 
 const PARENT_MS = 500
 
-interface Shift {
+interface SessionState {
   session?: Session
   /** The tool or workflow whose declaration is on its way. */
   declaring?: string
@@ -18,17 +18,17 @@ interface Shift {
   send(notice: Notice): void
 }
 
-/** Does what an instance commands. Several instances may follow each other. */
+/** Does what a service commands. Several services may follow each other. */
 export function obey(port: MessagePort): void {
-  let shift: Shift
+  let state: SessionState
   port.on('message', (command: Command) => {
-    if (command.type === 'start') shift = start(command.setup, port)
-    else if (shift.session) handle(shift.session, command, shift.send)
+    if (command.type === 'start') state = start(command.setup, port)
+    else if (state.session) handle(state.session, command, state.send)
   })
 }
 
-function start(setup: Setup, port: MessagePort): Shift {
-  const own: Shift = {
+function start(setup: Setup, port: MessagePort): SessionState {
+  const own: SessionState = {
     isOver: false,
     send(notice) {
       if (!own.isOver) port.postMessage(notice)
@@ -49,7 +49,7 @@ function start(setup: Setup, port: MessagePort): Shift {
   return own
 }
 
-function handle(session: Session, command: Command, send: Shift['send']): void {
+function handle(session: Session, command: Command, send: SessionState['send']): void {
   switch (command.type) {
     case 'finish':
       return session.finish(command.task, command)
@@ -72,7 +72,7 @@ function handle(session: Session, command: Command, send: Shift['send']): void {
   }
 }
 
-async function serve(setup: Setup, own: Shift): Promise<void> {
+async function serve(setup: Setup, own: SessionState): Promise<void> {
   const { send } = own
   // A process whose event loop is blocked does not see the pipe to its parent close.
   if (setup.parent) setInterval(() => process.ppid === setup.parent || process.kill(process.pid, 'SIGKILL'), PARENT_MS)
@@ -107,6 +107,6 @@ async function serve(setup: Setup, own: Shift): Promise<void> {
   const terms = (version ? ` with code version ${version}` : '') + (refusesNewRuns ? ', taking no new runs' : '')
   if (!setup.isQuiet) nodes.log(`serving ${served} for ${nodes.current.url}${terms}`)
   send({ type: 'ready' })
-  // Without any, another worker of this program has the workflows, or a later instance will.
+  // Without any, another worker of this program has the workflows, or a later service will.
   if (tools.length) await session.run()
 }

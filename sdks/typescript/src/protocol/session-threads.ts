@@ -6,7 +6,7 @@ import { isBun, isWatchedByBun } from '../support/runtimes.js'
 import { obey } from './commands.js'
 import type { Command, Notice } from './messages.js'
 
-/** The end that an instance has of the way to its session. */
+/** The end that a service has of the way to its session. */
 export interface Thread {
   on(event: 'message', listener: (notice: Notice) => void): unknown
   on(event: 'error', listener: (error: Error) => void): unknown

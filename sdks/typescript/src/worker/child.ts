@@ -16,7 +16,7 @@ export interface Role {
 }
 
 /** A message from the parent: 1 lets running tasks end, and more cuts them off. */
-export interface Order {
+export interface StopCommand {
   stops: number
 }
 
@@ -48,7 +48,7 @@ export async function serveAsChild(start: () => Served): Promise<never> {
     const stop = (wanted = 0) => {
       for (; stops < wanted; stops++) served.stop()
     }
-    process.on('message', (order: Partial<Order> | null) => stop(order?.stops))
+    process.on('message', (order: Partial<StopCommand> | null) => stop(order?.stops))
     // A terminal or a service manager signals all processes, and the parent passes the same signal on as an order.
     for (const signal of ['SIGTERM', 'SIGINT']) process.on(signal, () => stop(1))
     await served.ready

@@ -8,7 +8,7 @@ import type { WorkflowOptions } from '../workflow/definition.js'
 import type { ToolDefinition, WorkerTool } from '../workflow/tool.js'
 import type { Running } from './serving.js'
 import { checkServing, checkTypes, type WorkerOptions } from './settings.js'
-import { links, type NoInput, Worker } from './worker.js'
+import { cores, type NoInput, Worker } from './worker.js'
 import type { Workflow } from './workflow.js'
 
 const SETTINGS = Object.keys({
@@ -20,7 +20,7 @@ let made: Worker | undefined
 
 /** The default worker, if it has something to serve. */
 export function usedWorkers(): Worker[] {
-  return made && (made.tools.size || links.get(made)!.workflows.size) ? [made] : []
+  return made && (made.tools.size || cores.get(made)!.workflows.size) ? [made] : []
 }
 
 /** The worker that `workflow`, `tool`, `configure`, `serve` and `running` use. */
@@ -54,10 +54,10 @@ export function tool<S extends z.ZodType, O>(name: string, options: ToolDefiniti
 export function configure(options: WorkerOptions): void {
   checkOptions(options, SETTINGS, 'configure')
   checkTypes(options)
-  const link = links.get(defaultWorker())!
-  const settings = { ...link.options, ...options }
+  const core = cores.get(defaultWorker())!
+  const settings = { ...core.options, ...options }
   checkServing(settings)
-  link.configure(settings)
+  core.configure(settings)
 }
 
 /** Serves until SIGTERM or Ctrl-C. With several `processes`, the program is started again for each. */

@@ -5,7 +5,7 @@ import { type ChildProcess, fork } from 'node:child_process'
 import { inspect } from 'node:util'
 import { ApiError, CraneError } from '../errors.js'
 import { Wakeup } from '../support/wakeup.js'
-import { type Order, type Report, type Role, ROLE } from './child.js'
+import { type Report, type Role, ROLE, type StopCommand } from './child.js'
 
 const PAUSE_MS = { first: 100, longest: 30_000 }
 // A process that has served this long is replaced without a longer pause.
@@ -25,8 +25,8 @@ export interface Family {
   onReady(): void
 }
 
-/** The place of one process, and of those that replace it. */
-interface Place {
+/** The slot of one process, and of those that replace it. */
+interface Slot {
   child?: ChildProcess
   readyAt?: number
   isReplacement?: boolean
@@ -49,24 +49,24 @@ export function checkProcesses(count: number): void {
 export class Processes {
   /** No function runs in the parent. */
   readonly isIdle = true
-  readonly #places: Place[]
+  readonly #slots: Slot[]
   readonly #changed = new Wakeup()
   #stops = 0
   #isReady = false
   #error: Error | undefined
 
   constructor(readonly family: Family) {
-    this.#places = Array.from({ length: family.count }, () => ({ pauseMs: PAUSE_MS.first }))
+    this.#slots = Array.from({ length: family.count }, () => ({ pauseMs: PAUSE_MS.first }))
   }
 
   /** Keeps the processes running until `stop`, and resolves when all have ended. */
   async serve(graceMs: number): Promise<void> {
-    if (!this.#stops) for (const place of this.#places) this.#start(place)
-    const isOver = () => this.#places.every(({ child }) => !child)
+    if (!this.#stops) for (const slot of this.#slots) this.#start(slot)
+    const isOver = () => this.#slots.every(({ child }) => !child)
     await this.#changed.until(() => this.#stops > 0)
     await this.#changed.until(() => isOver() || this.#stops > 1, graceMs)
     await this.#changed.until(isOver, LEAVING_MS)
-    for (const { child } of this.#places) {
+    for (const { child } of this.#slots) {
       if (child?.kill('SIGKILL')) this.family.log(`process ${child.pid} of the worker does not stop, and is killed`)
     }
     await this.#changed.until(isOver)
@@ -76,55 +76,55 @@ export class Processes {
   /** Begins to stop, or hurries. */
   stop(stops = this.#stops + 1): void {
     this.#stops = Math.max(this.#stops, stops)
-    for (const { child, readyAt, timer } of this.#places) {
+    for (const { child, readyAt, timer } of this.#slots) {
       clearTimeout(timer)
       // The order fails for a process that is ending anyway.
-      if (child?.connected) child.send({ stops: this.#stops } satisfies Order, () => {})
+      if (child?.connected) child.send({ stops: this.#stops } satisfies StopCommand, () => {})
       // The program may still be far from reading orders.
       if (readyAt === undefined) child?.kill('SIGTERM')
     }
     this.#changed.notify()
   }
 
-  #start(place: Place): void {
+  #start(slot: Slot): void {
     const env = { ...VARIABLES, [ROLE]: JSON.stringify(this.family.role()) }
     const [script, ...args] = process.argv.slice(1)
     const child = fork(script!, args, { cwd: DIRECTORY, env, stdio: ['ignore', 'inherit', 'inherit', 'ipc'] })
     let error: Error | undefined
-    place.child = child
+    slot.child = child
     child.on('error', (cause) => (error ??= new CraneError(`cannot start a process of the worker: ${cause.message}`)))
     child.on('message', (message: { crane?: Report } | null) => {
       const report = message?.crane
-      if (report?.type === 'ready') this.#onReady(place)
+      if (report?.type === 'ready') this.#onReady(slot)
       else if (report?.type === 'stop') this.stop(report.stops)
       else if (report?.type === 'failed') error = rebuilt(report)
     })
     child.on('close', (code, signal) => {
-      this.#onEnd(place, `process ${child.pid} of the worker has ended with ${signal ?? `status ${code}`}`, error)
+      this.#onEnd(slot, `process ${child.pid} of the worker has ended with ${signal ?? `status ${code}`}`, error)
     })
   }
 
-  #onReady(place: Place): void {
-    place.readyAt = performance.now()
-    if (this.#isReady || this.#places.some(({ readyAt }) => readyAt === undefined)) return
+  #onReady(slot: Slot): void {
+    slot.readyAt = performance.now()
+    if (this.#isReady || this.#slots.some(({ readyAt }) => readyAt === undefined)) return
     this.#isReady = true
     this.family.onReady()
   }
 
-  #onEnd(place: Place, ending: string, error?: Error): void {
-    const { readyAt, isReplacement } = place
-    place.child = place.readyAt = undefined
+  #onEnd(slot: Slot, ending: string, error?: Error): void {
+    const { readyAt, isReplacement } = slot
+    slot.child = slot.readyAt = undefined
     this.#changed.notify()
     if (this.#stops) return
-    if (readyAt === undefined && !(isReplacement && this.#places.some((other) => other.readyAt !== undefined))) {
+    if (readyAt === undefined && !(isReplacement && this.#slots.some((other) => other.readyAt !== undefined))) {
       this.#error = error ?? new CraneError(`${ending} before it could serve; its own output says why`)
       return this.stop()
     }
-    if (readyAt !== undefined && performance.now() > readyAt + HEALTHY_MS) place.pauseMs = PAUSE_MS.first
-    this.family.log(`${ending}${error ? ` (${error.message})` : ''}; another starts in ${place.pauseMs / 1000}s`)
-    place.isReplacement = true
-    place.timer = setTimeout(() => this.#start(place), place.pauseMs)
-    place.pauseMs = Math.min(2 * place.pauseMs, PAUSE_MS.longest)
+    if (readyAt !== undefined && performance.now() > readyAt + HEALTHY_MS) slot.pauseMs = PAUSE_MS.first
+    this.family.log(`${ending}${error ? ` (${error.message})` : ''}; another starts in ${slot.pauseMs / 1000}s`)
+    slot.isReplacement = true
+    slot.timer = setTimeout(() => this.#start(slot), slot.pauseMs)
+    slot.pauseMs = Math.min(2 * slot.pauseMs, PAUSE_MS.longest)
   }
 }
 

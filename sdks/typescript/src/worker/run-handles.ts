@@ -1,7 +1,7 @@
 // A run of a workflow, as the program that has started it sees it.
 
 import type { Client, FollowOptions, StreamOptions } from '../client/client.js'
-import { brief, type Errand, recording, recordRequest } from '../client/recorded-requests.js'
+import { brief, recording, recordRequest, type RequestAttempt } from '../client/recorded-requests.js'
 import { currentScope } from '../engine/scope.js'
 import { ApiError } from '../errors.js'
 import type { Event, FollowLink, Run, RunSummary, TextEvent } from '../serialization/values.js'
@@ -43,7 +43,7 @@ export class Handle<O> {
     if (this.#turnOf && isInTask()) return Promise.reject(onlyStart(this.#turnOf))
     const [scope, wait, read] = [recording(), this.#wait, this.#read]
     if (!scope) return unrecorded(() => wait(signal)).then(read)
-    return recordRequest(scope, 'result_run', { run: this.runId }, (errand) => wait(errand.signal), { read, signal })
+    return recordRequest(scope, 'result_run', { run: this.runId }, (inStep) => wait(inStep.signal), { read, signal })
   }
 
   /** Yields the run's events and the text of its models, in one order, until the run ends. */
@@ -60,8 +60,8 @@ export class Handle<O> {
   /** Sends the signal that `ctx.signal(name)` waits for. Signals with the same `key` count once. */
   signal(name: string, data?: unknown, options?: { key?: string }): Promise<RunSummary> {
     const key = options?.key
-    const send = (errand?: Errand) =>
-      this.#client.signal(this, name, errand ? errand.input.data : data, { key: key ?? errand?.key })
+    const send = (inStep?: RequestAttempt) =>
+      this.#client.signal(this, name, inStep ? inStep.input.data : data, { key: key ?? inStep?.key })
     return this.#request('signal', { name, data, key }, send)
   }
 
@@ -72,10 +72,10 @@ export class Handle<O> {
 
   /** Cancels the run, whose undos then run. */
   cancel(): Promise<Run> {
-    return this.#request('cancel', {}, (errand) =>
+    return this.#request('cancel', {}, (inStep) =>
       this.#client.cancel(this).catch((error: unknown) => {
         // If the worker was lost after it had cancelled the run, the step's next attempt finds that run ended.
-        if (error instanceof ApiError && error.status === 409 && (errand?.attempt ?? 1) > 1) return this.get()
+        if (error instanceof ApiError && error.status === 409 && (inStep?.attempt ?? 1) > 1) return this.get()
         throw error
       }),
     )
@@ -84,11 +84,11 @@ export class Handle<O> {
   #request<R extends Run | RunSummary>(
     verb: 'get' | 'signal' | 'cancel',
     input: object,
-    send: (errand?: Errand) => Promise<R>,
+    send: (inStep?: RequestAttempt) => Promise<R>,
   ): Promise<R> {
     const scope = recording()
     if (!scope) return unrecorded(send)
-    return recordRequest(scope, `${verb}_run`, { run: this.runId, ...input }, (errand) => send(errand).then(brief))
+    return recordRequest(scope, `${verb}_run`, { run: this.runId, ...input }, (inStep) => send(inStep).then(brief))
   }
 }
 

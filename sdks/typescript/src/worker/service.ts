@@ -1,6 +1,6 @@
 // One start of a worker: the session's thread, the tools' runner, the workflows, and the order in which they stop.
 
-import { Channel } from '../engine/entry-sender.js'
+import { EntrySender } from '../engine/entry-sender.js'
 import { Host, type Workflows } from '../engine/host.js'
 import { ApiError } from '../errors.js'
 import { endpoints } from '../http/endpoint.js'
@@ -16,14 +16,14 @@ import { Runner, type Tools } from './runner.js'
 const CLEANUP_MS = 1_000
 const QUIET_MS = 250
 
-/** The functions that an instance calls. */
+/** The functions that a service calls. */
 export type Hooks = Pick<Tools, 'call' | 'isIdempotent' | 'errors' | 'logger' | 'log'> & {
   workflows: Workflows
   onReady?: () => void
 }
 
 /** A started worker. */
-export class Instance {
+export class Service {
   readonly #thread = takeThread()
   readonly #runner: Runner
   readonly #host: Host | undefined
@@ -50,7 +50,7 @@ export class Instance {
     const texts = (this.#texts = new Texts(nodes, setup.session, hooks.log))
     this.#runner = new Runner({ ...hooks, slots: setup.slots, texts, send, onIdle })
     if (!setup.workflowSlots) return
-    this.#host = new Host(hooks.workflows, new Channel(nodes, setup.session), texts, send, onIdle)
+    this.#host = new Host(hooks.workflows, new EntrySender(nodes, setup.session), texts, send, onIdle)
   }
 
   /** Runs tasks until `stop`. Running ones then get `graceMs`, or the time until a second `stop`. */

@@ -1,6 +1,6 @@
 // One time of serving, which can be stopped before its server is even known.
 //
-// When the definitions or the settings change meanwhile, a new instance declares them. The old one then takes no more
+// When the definitions or the settings change meanwhile, a new service declares them. The old one then takes no more
 // tasks, and leaves when its steps have ended.
 
 import { interrupted } from '../discovery/embedded.js'
@@ -29,7 +29,7 @@ export interface Offer {
   /** The tools and workflows. */
   names: Set<string>
   hasWorkflows: boolean
-  /** An instance goes on for as long as these stay the same. */
+  /** A service goes on for as long as these stay the same. */
   terms: unknown[]
   graceMs: number
   start(onReady: () => void): Promise<Started>
@@ -44,10 +44,10 @@ export class Serving {
   signal: NodeJS.Signals | undefined
   readonly #offer: () => Offer
   #served: Offer
-  /** The instance that takes tasks. */
+  /** The service that takes tasks. */
   #current: Started | undefined
-  readonly #instances = new Set<Started>()
-  /** How many instances start or serve. */
+  readonly #services = new Set<Started>()
+  /** How many services start or serve. */
   #open = 0
   #end!: (failure?: Promise<never>) => void
   #failure: { error: unknown } | undefined
@@ -73,7 +73,7 @@ export class Serving {
 
   /** Whether all functions have returned. */
   get isIdle(): boolean {
-    return [...this.#instances].every(({ isIdle }) => isIdle)
+    return [...this.#services].every(({ isIdle }) => isIdle)
   }
 
   get isStopping(): boolean {
@@ -100,7 +100,7 @@ export class Serving {
   stop(): void {
     this.#stops++
     this.hold(true)
-    for (const instance of this.#instances) instance.stop()
+    for (const service of this.#services) service.stop()
   }
 
   /** Sets whether it keeps the process alive, once it is ready. */
@@ -132,28 +132,28 @@ export class Serving {
 
   #start(offer: Offer): Promise<void> {
     if (offer.hasWorkflows) this.#count()
-    let instance: Started | undefined
+    let service: Started | undefined
     let onReady!: () => void
     const declared = new Promise<void>((resolve) => (onReady = resolve)).then(() => {
       this.#current?.retire?.()
-      ;[this.#current, this.#served] = [instance, offer]
+      ;[this.#current, this.#served] = [service, offer]
       this.hold(this.#isHeld)
     })
     const serve = async () => {
       this.#open++
       try {
-        this.#instances.add((instance = await offer.start(onReady)))
-        for (let stop = 0; stop < this.#stops; stop++) instance.stop()
-        await instance.serve(offer.graceMs)
+        this.#services.add((service = await offer.start(onReady)))
+        for (let stop = 0; stop < this.#stops; stop++) service.stop()
+        await service.serve(offer.graceMs)
       } catch (error) {
-        if (!this.#current || this.#current === instance) {
+        if (!this.#current || this.#current === service) {
           this.#failure ??= { error }
           this.stop()
         }
         throw error
       } finally {
         // One whose tool hangs must still count as busy.
-        if (instance?.isIdle) this.#instances.delete(instance)
+        if (service?.isIdle) this.#services.delete(service)
         // The processes of a worker also stop by themselves.
         if (!--this.#open) {
           this.#stops ||= 1

@@ -127,3 +127,8 @@ export function defaultName(): string {
   const script = Buffer.from(parse(process.argv[1] ?? 'node').name).toString('utf8', 0, 48)
   return `${script}@${hostname().slice(0, 64)}:${process.pid}`
 }
+
+/** Whether Crane has started this process with `--work`. */
+export function isWorkProcess(): boolean {
+  return process.env.CRANE_WORK === '1'
+}

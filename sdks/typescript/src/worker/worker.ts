@@ -10,7 +10,7 @@ import { Definer } from '../support/reloads.js'
 import { isBuilding } from '../support/runtimes.js'
 import { defineWorkflow, type WorkflowOptions } from '../workflow/definition.js'
 import { defineTool, type Tool, type ToolDefinition, type WorkerTool } from '../workflow/tool.js'
-import { Link } from './core.js'
+import { WorkerCore } from './core.js'
 import type { Defined } from './definitions.js'
 import type { Running } from './serving.js'
 import type { WorkerOptions } from './settings.js'
@@ -18,30 +18,30 @@ import { callable, type Workflow } from './workflow.js'
 
 export type NoInput = z.ZodObject<Record<never, never>>
 
-/** The link of each worker, for `configure` and the testing kit. */
-export const links = new WeakMap<Worker, Link>()
+/** The core of each worker, for `configure` and the testing kit. */
+export const cores = new WeakMap<Worker, WorkerCore>()
 
 /** Serves functions as tools and as workflows. */
 export class Worker {
   constructor(options: WorkerOptions = {}) {
-    links.set(this, new Link(options))
+    cores.set(this, new WorkerCore(options))
   }
 
   /** Its settings. */
   get options(): WorkerOptions {
-    return this.#link.options
+    return this.#core.options
   }
 
   /** The tools by name. */
   get tools(): Map<string, Tool<never, unknown>> {
-    return this.#link.tools
+    return this.#core.tools
   }
 
   /** Makes a function a tool. */
   tool<S extends z.ZodType, O>(name: string, options: ToolDefinition<S, O>): WorkerTool<z.input<S>, O> {
     const tool = defineTool(name, options)
     this.#define({ kind: 'tool', name, tool, definer: new Definer() })
-    for (const problem of unreachable(options.input)) this.#link.log(`warning: tool "${name}": ${problem}`)
+    for (const problem of unreachable(options.input)) this.#core.log(`warning: tool "${name}": ${problem}`)
     return tool
   }
 
@@ -62,12 +62,12 @@ export class Worker {
     const workflow = defineWorkflow(name, options)
     const frame = definingFrame(Worker.prototype.workflow)
     this.#define({ kind: 'workflow', name, workflow, frame, definer: new Definer() })
-    return callable(workflow, () => this.#link)
+    return callable(workflow, () => this.#core.starter)
   }
 
   /** Returns a client of the server that the workflows run on, and starts the embedded node if that is the one. */
   client(): Promise<Client> {
-    return this.#link.client()
+    return this.#core.client()
   }
 
   /**
@@ -76,7 +76,7 @@ export class Worker {
    * Without `server` and CRANE_SERVER it uses the embedded node.
    */
   running(): Promise<Running> {
-    return this.#link.running()
+    return this.#core.running()
   }
 
   /**
@@ -89,7 +89,7 @@ export class Worker {
    */
   async run(options: { processes?: number } = {}): Promise<void> {
     checkOptions(options, ['processes'], 'worker.run')
-    await this.#link.serveUntilSignal(options.processes)
+    await this.#core.serveUntilSignal(options.processes)
   }
 
   /**
@@ -98,19 +98,19 @@ export class Worker {
    * Waits for a server that is unreachable. Throws `ApiError` if the server refuses the token or a declaration.
    */
   async serve(): Promise<void> {
-    if (!isBuilding()) await this.#link.serve().done
+    if (!isBuilding()) await this.#core.serve().done
   }
 
   /** Takes no more tasks, and releases those that do not end within `graceMs`. A second call releases them now. */
   stop(): void {
-    this.#link.stop()
+    this.#core.stop()
   }
 
-  get #link(): Link {
-    return links.get(this)!
+  get #core(): WorkerCore {
+    return cores.get(this)!
   }
 
   #define(defined: Defined): void {
-    links.set(this, this.#link.define(defined))
+    cores.set(this, this.#core.define(defined))
   }
 }

@@ -158,12 +158,11 @@ export function defineWorkflow(name: string, settings: Settings): Definition {
   const parse = (json: unknown, problem = 'invalid input: ') =>
     rebuild(input, json ?? {}, problem).catch((error: Error) => Promise.reject(new Permanent(error.message)))
   const write = (value: unknown) => keepOutput(value, { what: `workflow "${name}"`, schema: output, isLast: true })
+  const parseMessage = (json: unknown) => parse(json, 'invalid input of a message in the inbox: ')
+  const forAttempts = { match, isStrict: !!strict, quiet, parseMessage }
   adoptCaller()
   const begin = async (attempt: Attempt) => {
-    attempt.match = match
-    attempt.isStrict = !!strict
-    attempt.quiet = quiet
-    attempt.parseMessage = (json) => parse(json, 'invalid input of a message in the inbox: ')
+    attempt.settings = forAttempts
     if (preparation.run) await (preparation.done ??= outside(preparation.run))
     // A state is read and set without `await`, and may have the values of LangChain.
     const loading = thread ? loadClasses() : preloadClasses()

@@ -4,7 +4,8 @@ import { randomUUID } from 'node:crypto'
 import { z } from 'zod'
 import type { Attempt } from '../engine/attempt.js'
 import { Call, type Request } from '../engine/call.js'
-import { type CallOptions, make, type Target, targetOf } from '../engine/options.js'
+import { make } from '../engine/calls.js'
+import { type CallOptions, type Target, targetOf } from '../engine/options.js'
 import type { Recorded } from '../engine/recorded-outputs.js'
 import { currentScope, type Scope } from '../engine/scope.js'
 import { Turn } from '../engine/turn.js'
@@ -82,7 +83,7 @@ export class Flow<M = unknown> {
 
   /** Whether a replay is repeating code that an earlier attempt has run. The body of a step never is. */
   get replaying(): boolean {
-    return this.#scope === this.#attempt.root && this.#attempt.isReplaying
+    return this.#scope === this.#attempt.root && this.#attempt.calls.isReplaying
   }
 
   /** Logs like `console`, but is silent while the function is replayed. */
@@ -133,7 +134,7 @@ export class Flow<M = unknown> {
   inbox(options: InboxOptions = {}): Promise<M[]> {
     return this.#make(() => {
       Turn.of(this.#attempt, 'ctx.inbox')
-      return inbox(options, this.#attempt.parseMessage)
+      return inbox(options, this.#attempt.settings.parseMessage)
     })
   }
 
@@ -215,7 +216,7 @@ export class Flow<M = unknown> {
     } finally {
       const reason = Object.assign(new Error('the call has lost a race'), { name: 'AbortError' })
       for (const promise of calls) {
-        for (let call = Call.of(promise); call; call = call.successor) call.scope.attempt.cancel(call, reason)
+        for (let call = Call.of(promise); call; call = call.successor) call.scope.attempt.calls.cancel(call, reason)
       }
     }
   }

@@ -3,11 +3,12 @@
 import type { z } from 'zod'
 import { wrapped } from '../engine/around.js'
 import type { Request } from '../engine/call.js'
+import { make } from '../engine/calls.js'
 import { Watch } from '../engine/changes.js'
 import { canonical, type Ignored, inputOf, refuseInstance, sortArguments } from '../engine/identity.js'
 import { keepOutput, lenientReader } from '../engine/lenient-outputs.js'
 import { checkApprovers, checkOptions, COMMON_OPTIONS, type CommonOptions, encodeInput } from '../engine/options.js'
-import { make, members, stepNames, undoOf } from '../engine/options.js'
+import { members, stepNames, undoOf } from '../engine/options.js'
 import { Origin } from '../engine/origins.js'
 import { reader, type Recorded, writeOutput } from '../engine/recorded-outputs.js'
 import { currentScope, type Scope, serving } from '../engine/scope.js'
@@ -108,7 +109,7 @@ function define(name: string, fn: AnyFunction, settings: Settings, origin?: Orig
   let usesThis: boolean | undefined
 
   function request({ attempt }: Scope, self: unknown, args: unknown[]): Request {
-    const sorted = sortArguments(fn, args, ignore, attempt.record.isOnOldGround)
+    const sorted = sortArguments(fn, args, ignore, attempt.record.usesLegacyRules)
     const input = inputOf(sorted, ignore, isStable)
     // To the person who approves a call, the id from a framework's context would look like an argument.
     const json = encodeArguments(needsApproval ? inputOf(sorted, ignore, () => false) : input, place)

@@ -65,7 +65,7 @@ function asStep(store: object, name: string, method: Method, pure: boolean): Met
     const scope = currentScope()
     // A method that another one calls is part of that one's step.
     const isInner = scope?.call?.request.target.startsWith('store_')
-    if (!scope || isInner || scope.attempt.record.isOnOldGround) return method.apply(store, args)
+    if (!scope || isInner || scope.attempt.record.usesLegacyRules) return method.apply(store, args)
     return made(...args).then(({ value }) => value)
   }
 }

@@ -1,7 +1,8 @@
 // A function as a tool: its declaration, its input, and steps that call it. Nothing here uses the network.
 
 import { z } from 'zod'
-import { type CallOptions, make, register, type Target } from '../engine/options.js'
+import { make } from '../engine/calls.js'
+import { type CallOptions, register, type Target } from '../engine/options.js'
 import { currentScope } from '../engine/scope.js'
 import { CraneError } from '../errors.js'
 import { refuseUnrecorded } from '../protocol/replay-worker.js'

@@ -2,8 +2,9 @@
 
 import { z } from 'zod'
 import { Call, type Request } from '../engine/call.js'
+import { make } from '../engine/calls.js'
 import { canonical } from '../engine/identity.js'
-import { checkApprovers, checkOptions, make, members } from '../engine/options.js'
+import { checkApprovers, checkOptions, members } from '../engine/options.js'
 import { reader } from '../engine/recorded-outputs.js'
 import type { Scope } from '../engine/scope.js'
 import { warn } from '../engine/warnings.js'
@@ -134,7 +135,7 @@ export function untilFit(scope: Scope, build: () => Request): Promise<unknown> {
     const request = build()
     const passOver = (error: Error) => {
       const call = Call.of(promise)!
-      if (call.isCancelled || scope.attempt.record.isOnOldGround) throw error
+      if (call.isCancelled || scope.attempt.record.usesLegacyRules) throw error
       const problem = `has dropped a signal that fails a check of its schema, and waits anew (${error?.message})`
       warn(scope, 'unfit_signal', `the wait for ${request.target.slice('signal:'.length)} ${problem}`, call.step)
       const next = untilFit(scope, build)

@@ -1,0 +1,364 @@
+// The calls of one attempt: their match with the record, and the order in which their ends are handed over.
+
+import { CraneError, Permanent } from '../errors.js'
+import { decode } from '../serialization/decode.js'
+import { encode } from '../serialization/encode.js'
+import { isSignal, renewInterrupt } from '../serialization/langchain.js'
+import type { Attempt } from './attempt.js'
+import type { Equals } from './call-ids.js'
+import { Call, type Request } from './call.js'
+import { sizeOf } from './cost.js'
+import { EndedCalls } from './ended-calls.js'
+import { checkNamesake, freeId, noteOrigin } from './origins.js'
+import type { Result } from './outbox.js'
+import { rebuildError } from './recorded-errors.js'
+import type { Scope } from './scope.js'
+import { checkLateFailure, noteFailure, review } from './unawaited.js'
+import { misused } from './warnings.js'
+import type { Item } from './wire.js'
+
+// A larger output is more likely to be refused, and gains little from sharing a request.
+const AHEAD_CHARACTERS = 100_000
+
+/** What keeps a function from ending: its own steps, calls elsewhere, only waits, or nothing that Crane knows of. */
+export type Activity = 'steps' | 'calls' | 'waits' | 'none'
+
+/** The calls that a function has made and still awaits. */
+export class Calls {
+  /** The calls that the node must be told of. */
+  readonly unsent = new Set<Call>()
+  readonly #awaited = new Map<string, Call>()
+  readonly #ended = new EndedCalls()
+  /** Waits that were followed by another call. */
+  #passed: Call[] = []
+  /** The scopes that have ended in this turn, and may have left errors behind. */
+  #left: Scope[] = []
+  /** The value `rules`, which is stored with the first new call. */
+  #rules: object | undefined
+  /** How many awaited calls are neither steps, waits nor child runs. */
+  #elsewhere = 0
+  /** Whether a call has been added or has ended during this attempt. */
+  #hasNews = false
+
+  constructor(readonly attempt: Attempt) {}
+
+  /** Whether the function is still going through what an earlier attempt has done. */
+  get isReplaying(): boolean {
+    return !this.#hasNews && (this.attempt.record.unreached.size > 0 || this.#ended.size > 0)
+  }
+
+  get activity(): Activity {
+    if (this.attempt.bodies.isWorking || (this.attempt.traffic?.isWorking && !this.attempt.outcome)) return 'steps'
+    return this.#elsewhere ? 'calls' : this.#awaited.size ? 'waits' : 'none'
+  }
+
+  /** Reads the rules of the record, before the function starts. */
+  begin(): void {
+    this.#rules = this.attempt.record.readRules()
+  }
+
+  /** Makes a call. The promise of an abandoned function is never settled, so no `catch` or `finally` of it runs. */
+  make(scope: Scope, request: Request): Promise<unknown> {
+    if (this.attempt.isClosed) {
+      this.attempt.overdue.halt(scope)
+      return new Promise(() => {})
+    }
+    if (scope.isOver && scope.start) throw lateError(scope, request.target)
+    request.signal?.throwIfAborted()
+    const equals = scope.ids.equals(request.target, request.name, request.identity)
+    const { body, origin } = request
+    if (body) checkTwins(scope, equals, request)
+    const id = origin && origin.namesakes.size > 1 ? freeId(scope, equals, origin) : scope.ids.next(equals)
+    const call = new Call(scope, request, equals, id)
+    const item = this.attempt.record.claim(id)
+    if (!scope.start) this.attempt.record.made++
+    this.attempt.cost.calls++
+    this.attempt.wake()
+    if (scope.isOver) return call.promise
+    if (!item && this.#rules) this.attempt.remember('rules', this.#rules)
+    if (!item && origin) noteOrigin(this.attempt, id, origin)
+    if (request.mustBeAwaited) scope.waits.push(call)
+    else if (request.kind !== 'wait' && scope.waits.length) this.#passed = this.#passed.concat(scope.waits.splice(0))
+    equals.open++
+    scope.open.add(call)
+    if (isElsewhere(call)) this.#elsewhere++
+    this.#match(call, item)
+    if (request.signal) this.#cancelOn(request.signal, call)
+    return call.promise
+  }
+
+  /** Ends a wait, or a call that has not started. The function stops waiting for any other call. */
+  cancel(call: Call, reason: unknown): void {
+    call.isCancelled = true
+    if (this.attempt.isClosed || !call.scope.open.has(call)) return
+    this.attempt.bodies.leave(call)
+    this.#withdraw(call)
+    call.fail(reason)
+    this.attempt.wake()
+  }
+
+  /** Ends a scope, whose code has returned or thrown. Its open calls are never settled. */
+  leave(scope: Scope): void {
+    scope.isOver = true
+    for (const call of scope.open) this.#withdraw(call)
+    if (scope.id) this.attempt.record.leave(scope.id)
+    if (!scope.id || scope.failed.length || scope.unhandled) this.#left.push(scope)
+    scope.arrivals?.close()
+    this.attempt.wake()
+  }
+
+  /** Hands over the awaited call that ended first, or else an arrival. Returns whether the function has work. */
+  handOver(): boolean {
+    if (this.#passed.length) {
+      for (const call of this.#passed.splice(0)) {
+        if (call.isForgotten) this.attempt.bodies.fail(call.scope, forgotten(call))
+      }
+    }
+    if (this.#left.length) this.#left.splice(0).forEach(review)
+    for (let call = this.#ended.first; call; call = this.#ended.first) {
+      const { scope, request } = call
+      const isOpen = scope.open.has(call)
+      if ((isOpen || call.changes) && scope.arrivals?.letsPass(call) === false) break
+      this.#ended.pop()
+      // A call that nothing awaits any more still has its changes made.
+      if (!scope.isOver) request.body?.watch?.settle(call)
+      if (!isOpen) continue
+      this.#settle(call)
+      return true
+    }
+    return this.attempt.arrivals.size > 0 && this.#deliver()
+  }
+
+  #deliver(): boolean {
+    for (const arrivals of this.attempt.arrivals) {
+      const arrival = arrivals.take()
+      arrival?.deliver()
+      if (arrival) return true
+    }
+    return false
+  }
+
+  /** Gives up a note that has held a replay up for too long. Returns when to look again, if one holds it up. */
+  tend(): number | undefined {
+    let soonest: number | undefined
+    for (const arrivals of this.attempt.arrivals) {
+      const left = arrivals.patienceMs(this.#ended.first?.scope === arrivals.scope)
+      if (left === undefined) continue
+      if (left <= 0) arrivals.giveUp()?.deliver()
+      soonest = Math.min(soonest ?? left, left)
+    }
+    return soonest
+  }
+
+  /** Puts the notes of arrivals into the outbox, ahead of the calls that may depend on them. */
+  flushNotes(): void {
+    const sendable = [...this.unsent].filter(({ scope }) => !scope.arrivals?.holdsCalls)
+    for (const call of sendable) if (call.isNew) call.scope.arrivals?.sends(call)
+    const isNeeded = sendable.length > 0 || this.attempt.outbox.pieces.length > 0
+    for (const arrivals of this.attempt.arrivals) arrivals.flush(isNeeded)
+  }
+
+  /** Moves the results of steps to the outbox. Returns whether the function has got one ahead of the record. */
+  collect(): boolean {
+    for (const { call, start, scope, outcome, changes } of this.attempt.bodies.takeFinished()) {
+      const { id, attempt } = start
+      const isUnique = call.request.body?.isIdempotent === false
+      const head = `{"id":"${id}","attempt":${attempt}${changes ? `,"changes":${changes}` : ''}`
+      const result: Result = { list: 'results', id, attempt, isUnique, changes, json: '' }
+      result.late = this.attempt.bodies.asLate(scope, outcome)
+      this.attempt.outbox.push(result)
+      call.hasFailed = 'failure' in outcome
+      if ('failure' in outcome) {
+        if (call.scope.isOver) checkLateFailure(call)
+        result.json = `${head},"error":${encode(outcome.failure, 'error')}}`
+        continue
+      }
+      result.output = outcome.output
+      result.isAhead = !isUnique && outcome.output.length < AHEAD_CHARACTERS && this.#isAlone(call)
+      result.json = `${head},"output":${outcome.output}${result.isAhead ? ',"ahead":true' : ''}}`
+      if (!result.isAhead) continue
+      this.#close(call)
+      this.attempt.root.last = call
+      this.attempt.cost.resultBytes += outcome.output.length
+      call.succeed(decode(outcome.output))
+      return true
+    }
+    return false
+  }
+
+  /** Lets new calls take the place of unreached ones, where they may. Returns whether any has. */
+  substitute(): boolean {
+    let hasTaken = false
+    for (const call of this.attempt.record.unreached.size ? [...this.unsent] : []) {
+      const { target, name, keeps } = call.request
+      const id =
+        call.isNew &&
+        !call.scope.arrivals?.holdsCalls &&
+        this.attempt.record.substitute(call.scope.id, target, name, keeps)
+      if (!id) continue
+      this.unsent.delete(call)
+      this.#awaited.delete(call.id)
+      call.id = id
+      call.scope.ids.take(id)
+      this.#match(call, this.attempt.record.claim(id))
+      hasTaken = true
+    }
+    return hasTaken
+  }
+
+  /** The node has stored this call. */
+  added(call: Call): void {
+    const { target, name, isGuarded } = call.request
+    const parent = call.scope.id
+    if (call.isNew && parent) this.attempt.record.add({ id: call.id, parent, target, name, guarded: isGuarded })
+    this.#hasNews ||= call.isNew
+    this.attempt.cost.hasGrown ||= call.isNew
+    call.isNew = false
+  }
+
+  /** The node has not stored this call. */
+  returned(call: Call): void {
+    call.isSent = !call.isNew
+    if (call.scope.open.has(call)) this.unsent.add(call)
+  }
+
+  /** Fails a call that the node will never take. */
+  refuse(call: Call, message: string): void {
+    if (!call.scope.open.has(call)) return
+    this.#close(call)
+    call.fail(rebuildError(call.request.target, { kind: 'invalid_input', message }, []))
+  }
+
+  /** Applies a change of the record. Returns whether an awaited call has ended. */
+  update(change: Item, results: Map<string, Result>): boolean {
+    const call = this.#awaited.get(change.id)
+    if (change.same && (call || this.attempt.record.get(change.id))) {
+      const { output = 'null', changes } = results.get(change.id) ?? {}
+      change.output = decode(output)
+      change.changes = changes ? (decode(changes) as Item['changes']) : undefined
+    }
+    const item = this.attempt.record.update(change)
+    if (!call || call.end) return false
+    if (item.seq !== undefined) this.#end(call, item)
+    // A step is sent when it is ready.
+    else if (item.again && !call.request.body) this.unsent.add(call)
+    this.#hasNews ||= item.seq !== undefined
+    return item.seq !== undefined
+  }
+
+  /** This step would start if it were sent. */
+  ready(id: string): void {
+    const call = this.#awaited.get(id)
+    if (!call || call.end || this.attempt.bodies.has(id)) return
+    this.unsent.add(call)
+  }
+
+  #settle(call: Call): void {
+    const { scope, request } = call
+    const { error, step = request.target, output = null, seq = 0 } = call.end!
+    this.#close(call)
+    this.attempt.cost.resultBytes += sizeOf(output)
+    if ((scope.last?.end?.seq ?? 0) <= seq && !scope.arrivals?.isAside(call)) scope.last = call
+    // The next attempt of a step gets the outputs of its calls again, and this one may change them.
+    if (!error) return call.succeed(scope.id && typeof output === 'object' ? structuredClone(output) : output)
+    const rebuilt = rebuildError(step, error, this.attempt.surroundings.errors)
+    if (isSignal(rebuilt) && !call.hasRun) call.context?.runInAsyncScope(renewInterrupt, undefined, rebuilt)
+    noteFailure(call, rebuilt)
+    call.fail(rebuilt)
+  }
+
+  #match(call: Call, item: Item | undefined): void {
+    this.#awaited.set(call.id, call)
+    call.isNew = !item
+    call.step = item?.step
+    call.changes = item?.changes
+    call.isSent = !!item && (!item.again || !!call.request.body)
+    if (item?.seq !== undefined) this.#end(call, item)
+    else if (!item || item.again || call.request.body) this.unsent.add(call)
+  }
+
+  #end(call: Call, item: Item): void {
+    call.end = item
+    call.step ??= item.step
+    call.changes = item.changes
+    this.unsent.delete(call)
+    this.#ended.push(call)
+  }
+
+  /** Whether no other end can come before that of this step, and no other body would outlive a replay. */
+  #isAlone(call: Call): boolean {
+    if (this.attempt.surroundings.replays || this.#awaited.size > 1 || this.attempt.bodies.size) return false
+    if (this.attempt.traffic?.isExposed || this.attempt.root.arrivals?.isReplaying) return false
+    return !call.end && this.attempt.root.open.has(call)
+  }
+
+  #withdraw(call: Call): void {
+    if (call.isSent && (!call.end || call.request.takesMessages) && !this.attempt.bodies.has(call.id))
+      this.attempt.outbox.push({ list: 'cancel', json: `"${call.id}"` })
+    this.#close(call)
+    if (call.request.body?.onlyWaits) this.attempt.bodies.stop(call)
+  }
+
+  #close(call: Call): void {
+    call.equals.open--
+    call.scope.open.delete(call)
+    this.#awaited.delete(call.id)
+    this.unsent.delete(call)
+    if (isElsewhere(call)) this.#elsewhere--
+    if (call.scope === this.attempt.root && !this.attempt.bodies.has(call.id)) this.attempt.record.forget(call.id)
+  }
+
+  #cancelOn(signal: AbortSignal, call: Call): void {
+    const cancel = () => this.cancel(call, signal.reason)
+    const release = () => signal.removeEventListener('abort', cancel)
+    signal.addEventListener('abort', cancel)
+    void Promise.prototype.then.call(call.promise, release, release)
+  }
+}
+
+/** Makes a call. A request that cannot be built rejects the promise, as in an async function. */
+export function make<T>(scope: Scope, build: () => Request): Promise<T> {
+  try {
+    return scope.attempt.calls.make(scope, build()) as Promise<T>
+  } catch (error) {
+    return Promise.reject(error)
+  }
+}
+
+function isElsewhere({ request }: Call): boolean {
+  return request.kind !== 'step' && request.kind !== 'wait' && !request.isChild
+}
+
+/** Refuses a step that a replay could confuse with an earlier one. */
+function checkTwins(scope: Scope, equals: Equals, request: Request): void {
+  const { target, name, body, origin, remedy } = request
+  if (equals.count) {
+    const isToldApart = origin && equals.origin && origin.hash !== equals.origin.hash
+    const differs = equals.self !== body?.self ? 'on another object' : ''
+    const overlaps = equals.open && equals.fn !== body?.fn ? 'at the same time with another closure' : ''
+    if ((differs || overlaps) && name === undefined && !isToldApart) {
+      const problem = `is called with equal arguments ${differs || overlaps}, so a replay could swap the results`
+      const advice = remedy ?? 'pass what differs as an argument, or give each call a name with .options({ name })'
+      throw misused(new TypeError(`step "${target}" ${problem}; ${advice}`), scope)
+    }
+    checkNamesake(scope, equals, request)
+  }
+  equals.fn = body?.fn
+  equals.self = body?.self
+  equals.origin = origin
+}
+
+/** The error of code that has gone on without its wait. */
+export function forgotten({ request }: Call): Error {
+  const [method, signal] = request.target.replace('approval', 'approve').split(':')
+  return new Permanent(
+    `the workflow has gone on without waiting for ctx.${method}(${signal ? `'${signal}'` : ''}); ` +
+      `put \`await\` before it${request.takesMessages ? '' : ', or pass { background: true } if you await it later'}`,
+  )
+}
+
+/** The error of code that goes on after its step or its attempt has ended. */
+export function lateError(scope: Scope, what: string): Error {
+  const place = scope.start ? `step ${scope.start.step}` : `this attempt of workflow ${scope.attempt.task.tool}`
+  return new CraneError(`${what} is called after ${place} has ended; await all work before you return`)
+}

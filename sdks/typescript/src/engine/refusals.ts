@@ -1,0 +1,42 @@
+// What the node's refusal of an entry means for an attempt.
+
+import { Permanent } from '../errors.js'
+import { invalid } from '../protocol/messages.js'
+import { encode } from '../serialization/encode.js'
+import type { Attempt } from './attempt.js'
+import type { Piece } from './outbox.js'
+import { warn } from './warnings.js'
+
+/** Returns the pieces of a refused entry to the attempt, which sends them again. */
+export function putBack(attempt: Attempt, pieces: Piece[]): void {
+  for (const piece of pieces) if (piece.list === 'calls') attempt.calls.returned(piece.call)
+  attempt.outbox.pieces = [...pieces.filter(({ list }) => list !== 'calls' && list !== 'end'), ...attempt.outbox.pieces]
+}
+
+/** Puts a failure in the place of a piece that the node refuses. Returns whether there is one. */
+export function replaceRefused(attempt: Attempt, piece: Piece, reason: string, replay: () => void): boolean {
+  if (piece.list === 'calls') attempt.calls.refuse(piece.call, `cannot send the call: ${reason}`)
+  else if (piece.list === 'warnings') return true
+  else if (piece.list === 'results' && piece.changes) {
+    // The step has had its effect, and must not fail for its changes.
+    const json = piece.json.replace(`,"changes":${piece.changes}`, '')
+    attempt.outbox.pieces.unshift({ ...piece, json, changes: undefined })
+    const problem = `a step makes changes that a replay will lack, since they cannot be sent (${reason})`
+    warn(attempt.root, 'unrecorded_change', `${problem}; let it return the new values`)
+  } else if (piece.list === 'end' && 'output' in attempt.outcome!) {
+    attempt.outcome = { failure: invalid(`cannot send it: ${reason}`, false) }
+  } else if (piece.list === 'results' && piece.output !== undefined) {
+    const { id, attempt: number, isUnique } = piece
+    const json = encode({ id, attempt: number, error: invalid(`cannot send it: ${reason}`, isUnique) }, 'result')!
+    if (piece.isAhead) {
+      attempt.outbox.pieces = []
+      replay()
+    }
+    attempt.outbox.pieces.unshift({ list: 'results', json, id, attempt: number, isUnique })
+  } else if (piece.list === 'end') return false
+  else if (piece.list === 'proxy' || piece.list === 'unrecorded') {
+    const problem = `cannot use the model proxy of the node, which may need an upgrade: ${reason}`
+    attempt.bodies.fail(attempt.root, new Permanent(problem))
+  } else attempt.bodies.fail(attempt.root, new Permanent(`cannot record what the workflow has done: ${reason}`))
+  return true
+}

@@ -1,0 +1,178 @@
+// Starts the runs of a worker's workflows, and makes their handles.
+
+import type { RunRef } from '../client/client.js'
+import { sendPass } from '../client/passes.js'
+import { recording, recordRequest, type RequestAttempt } from '../client/recorded-requests.js'
+import { privateKey } from '../client/starter.js'
+import { Thread, type ThreadScope } from '../client/thread-handles.js'
+import { currentScope } from '../engine/scope.js'
+import { ApiError, Permanent } from '../errors.js'
+import { endpoints, path } from '../http/endpoint.js'
+import { Transport } from '../http/transport.js'
+import { isReplayWorker } from '../protocol/replay-worker.js'
+import type { ChatPass } from '../serialization/values.js'
+import { isInTask, outside } from '../support/context.js'
+import { refuseInBuild } from '../support/runtimes.js'
+import type { Definition, RunOptions } from '../workflow/definition.js'
+import { refuseEarlyRun } from './child.js'
+import type { WorkerCore } from './core.js'
+import { Handle } from './run-handles.js'
+import { readResult } from './run-result.js'
+import { explainKey, headerKey, isDeclared, note, openRunAdvice, runWithSameFiles, submission } from './runs.js'
+import type { ServerAccess } from './server-access.js'
+import { isWorkProcess } from './settings.js'
+import type { Brief } from './summaries.js'
+import type { Starter } from './workflow.js'
+
+// A short run ends within the request that starts it.
+const FIRST_WAIT_MS = 250
+
+/** What `run`, `start`, `handle`, `thread` and `chatPass` of a workflow do. */
+export class RunStarter implements Starter {
+  #workOnly: Promise<never> | undefined
+
+  constructor(readonly core: WorkerCore) {}
+
+  async run(definition: Definition, input: unknown, options: RunOptions): Promise<unknown> {
+    if (isReplayWorker()) return this.#serveReplays(definition)
+    refuseInBuild(`a run of "${definition.name}"`)
+    const isScript = !isInTask() && !this.core.test
+    if (isScript) refuseEarlyRun(definition.name)
+    if (isScript && isWorkProcess() && (this.#workOnly || !this.core.own)) {
+      // The code behind this call expects a result, and so it must not run.
+      return (this.#workOnly ??= this.core.serveUntilSignal().then(() => process.exit()))
+    }
+    const isNoted = isScript && !this.core.own && options.key === undefined
+    const server = await this.core.connect()
+    const { embedded } = server
+    const notes = isNoted ? embedded : undefined
+    const nextKey = () => headerKey(options) ?? (notes ? note(notes, definition, input, options) : privateKey())
+    const [firstKey, calledAt, isTurn] = [nextKey(), Date.now(), !!definition.thread]
+    return this.core.whileServing(definition, async () => {
+      const mayJoin = notes?.resumed
+      // Any script may serve a turn, or one that was stopped would hold up the whole thread.
+      const more = { workerGroup: isTurn ? undefined : embedded?.group, wait: mayJoin ? undefined : FIRST_WAIT_MS }
+      const submit = (key: string) =>
+        server.summaries.submit({ ...submission(definition, input, options), ...more, key }).catch((error: unknown) => {
+          const earlier = mayJoin ? runWithSameFiles(error, input) : undefined
+          return earlier ? server.summaries.get(earlier) : explainKey(error, options)
+        })
+      // The same words are a new message once their turn has ended. A person can give up a run with an unknown outcome.
+      const isOver = async (run: Brief) =>
+        isTurn
+          ? Date.parse(run.created_at) < notes!.attachedAt && Date.parse(run.completed_at ?? '') <= calledAt
+          : run.status === 'failed' && (await server.client.get(run)).outcomes_checked
+      let run = await submit(firstKey)
+      while (mayJoin && (await isOver(run))) run = await submit(nextKey())
+      if (mayJoin && Date.parse(run.created_at) < notes.attachedAt) {
+        this.core.log(
+          `joining run ${run.run_id} of ${definition.name}, which this script had started before it was stopped`,
+        )
+        notes.mentioned.add(run.run_id)
+      } else if (mayJoin && !isTurn) {
+        const { flag } = server.questions.place
+        for (const advice of await openRunAdvice(server.connection, notes, definition.name, flag)) this.core.log(advice)
+      }
+      const result = await this.core.results.wait(server, definition, run, {
+        shows: true,
+        notes: isTurn ? undefined : notes,
+      })
+      return readResult(definition, result)
+    })
+  }
+
+  start(definition: Definition, input: unknown, options: RunOptions): Promise<Handle<unknown>> {
+    const scope = recording()
+    if (!scope) return this.#start(definition, input, options)
+    const start = async ({ key, input: recorded }: RequestAttempt) =>
+      (await this.#start(definition, recorded.input, { ...options, key: options.key ?? key })).runId
+    const read = async (runId: unknown) => this.#handle(await this.core.connect(), definition, runId as string)
+    return recordRequest(scope, 'start_run', { workflow: definition.name, input, key: options.key }, start, { read })
+  }
+
+  async #start(definition: Definition, input: unknown, options: RunOptions): Promise<Handle<unknown>> {
+    if (isReplayWorker()) return this.#serveReplays(definition)
+    refuseInBuild(`a run of "${definition.name}"`)
+    if (!isInTask() && !this.core.test) refuseEarlyRun(definition.name)
+    definition = this.#latest(definition)
+    const server = await this.core.connect()
+    const submit = () =>
+      server.summaries.submit({ ...submission(definition, input, options), key: headerKey(options) ?? privateKey() })
+    const run = await this.#onceDeclared(server, definition, submit).catch((error) => explainKey(error, options))
+    return this.#handle(server, definition, run.run_id, run)
+  }
+
+  async chatPass(definition: Definition, request: object): Promise<ChatPass> {
+    refuseInBuild(`a chat with "${definition.name}"`)
+    const server = await this.core.connect()
+    return this.#onceDeclared(server, this.#latest(definition), () => sendPass(server.summaries.transport, request))
+  }
+
+  /** The caller may have kept the workflow of an earlier execution of its module. */
+  #latest(definition: Definition): Definition {
+    return this.core.workflows.get(definition.name) ?? definition
+  }
+
+  /** Sends a request that names a workflow, which the server may not know yet. */
+  async #onceDeclared<T>(
+    { connection, embedded }: ServerAccess,
+    definition: Definition,
+    send: () => Promise<T>,
+  ): Promise<T> {
+    const declare = () =>
+      new Transport(endpoints(connection), 15_000).request('PUT', path('tools', definition.name), {
+        data: definition.declaration,
+        repeat: true,
+      })
+    const served = this.core.serving
+    // A worker that serves only for `run` declares, too, and may still be sending an earlier definition.
+    await (served?.ready ?? this.core.borrowed?.ready.catch(() => {}))
+    // The declarations on a shared server belong to its workers, which may run newer code than this process.
+    if (embedded && !served && !this.core.declared.has(definition)) {
+      await declare()
+      this.core.declared.add(definition)
+    }
+    const response = await send().catch(async (error: unknown) => {
+      if (!(error instanceof ApiError) || ![404, 422].includes(error.status)) throw error
+      // Another caller may have declared it since the refusal.
+      if (!(await isDeclared(connection, definition.name))) await declare().catch(() => Promise.reject(error))
+      return send()
+    })
+    if (embedded) await this.core.unserved.check(connection, definition.name, () => this.core.isServing)
+    return response
+  }
+
+  async handle(definition: Definition, run: RunRef): Promise<Handle<unknown>> {
+    const server = await this.core.connect()
+    const runId = typeof run === 'string' ? run : run.run_id
+    if (recording())
+      return this.#handle(server, definition, (await this.#handle(server, definition, runId).get()).run_id)
+    const found = await outside(() => server.summaries.get(runId))
+    return this.#handle(server, definition, found.run_id, currentScope() ? undefined : found)
+  }
+
+  thread(name: string, key: string | number, scope: ThreadScope): Thread {
+    return new Thread(name, key, scope, async () => (await this.core.connect()).summaries.transport)
+  }
+
+  /** Takes the place of `run` and `start` in a replay worker. The code behind them expects a run, so it must not go on. */
+  #serveReplays({ name }: Definition): Promise<never> {
+    const scope = currentScope()
+    if (!scope)
+      return (this.#workOnly ??= (this.core.own?.done ?? this.core.serveUntilSignal()).then(() => process.exit()))
+    const problem = `a replay cannot start a run of "${name}"; start it in a step, which the record answers`
+    scope.attempt.bodies.fail(scope, new Permanent(problem))
+    return new Promise(() => {})
+  }
+
+  #handle(server: ServerAccess, definition: Definition, runId: string, known?: Brief): Handle<unknown> {
+    const wait = (signal?: AbortSignal) => {
+      const result = async () =>
+        this.core.results.wait(server, definition, known ?? (await server.summaries.get(runId)), { signal })
+      // An embedded node may have no other worker.
+      return server.embedded ? this.core.whileServing(definition, result) : result()
+    }
+    const turnOf = definition.thread && definition.name
+    return new Handle(runId, server.client, wait, (json) => readResult(definition, json), turnOf)
+  }
+}
