@@ -2,6 +2,7 @@
 
 import type { Duration, Run } from './serialization/values.js'
 import { CraneError, Permanent } from './support/base-errors.js'
+import { printable } from './support/redaction.js'
 
 export { CraneError, Permanent }
 
@@ -131,7 +132,9 @@ export class ApiError extends CraneError {
     const { error_type, detail, details } = parse(body)
     const more = (details?.errors ?? []).filter((error) => !detail.includes(error.message))
     super(
-      [`${detail} (${status} ${error_type})`, ...more.map((error) => `  ${error.path}: ${error.message}`)].join('\n'),
+      printable(
+        [`${detail} (${status} ${error_type})`, ...more.map((error) => `  ${error.path}: ${error.message}`)].join('\n'),
+      ),
     )
     this.errorType = error_type
     this.detail = detail
@@ -149,7 +152,7 @@ function parse(body: string): ErrorBody {
   } catch {
     // Proxies respond with pages of their own.
   }
-  return { error_type: 'http_error', detail: body.slice(0, 200).replace(/\s+/g, ' ') }
+  return { error_type: 'http_error', detail: printable(body.slice(0, 200)).replace(/\s+/g, ' ') }
 }
 
 /** Whether the same request may succeed later. */

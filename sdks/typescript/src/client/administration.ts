@@ -1,8 +1,7 @@
 // The client's methods for a server with many customers: tenants, caps, subscriptions and hooks.
 
-import { path, query } from '../http/endpoint.js'
+import { jsonOf, path, query } from '../http/endpoint.js'
 import type { Call, Transport } from '../http/transport.js'
-import { decode } from '../serialization/decode.js'
 import { encode } from '../serialization/encode.js'
 import { type Cap, type Duration, duration, type HookResponse, type RefusedHook } from '../serialization/values.js'
 import type { Run, Subscription, Tenant } from '../serialization/values.js'
@@ -160,15 +159,15 @@ export abstract class Administration {
     let before: string | undefined
     while (items.length < most) {
       const page = query({ ...filter, before, limit: Math.min(most - items.length, PAGE) })
-      const { body, headers } = await this.#transport.request('GET', target + page)
-      items.push(...(decode(body) as T[]))
-      before = headers['x-next']?.toString()
+      const response = await this.#transport.request('GET', target + page)
+      items.push(...(jsonOf(response) as T[]))
+      before = response.headers['x-next']?.toString()
       if (!before) break
     }
     return items
   }
 
   async #json<T>(method: string, target: string, call?: Call): Promise<T> {
-    return decode((await this.#transport.request(method, target, call)).body) as T
+    return jsonOf(await this.#transport.request(method, target, call)) as T
   }
 }

@@ -3,7 +3,7 @@
 import { randomUUID } from 'node:crypto'
 import { declarationsFor } from '../discovery/workers.js'
 import { ApiError } from '../errors.js'
-import { type Connection, endpoints, path, query, type Response } from '../http/endpoint.js'
+import { type Connection, endpoints, jsonOf, path, query, type Response } from '../http/endpoint.js'
 import { download, type Source, type UploadOptions } from '../http/transfers.js'
 import { type Call, Transport } from '../http/transport.js'
 import { decode } from '../serialization/decode.js'
@@ -268,10 +268,10 @@ export class Client extends Administration {
     let cursor = before && runId(before)
     do {
       const page = query({ ...filter, limit: limit - runs.length, before: cursor }, labels)
-      const { body, headers } = await this.#search(page)
-      runs.push(...(decode(body) as Run[]))
+      const response = await this.#search(page)
+      runs.push(...(jsonOf(response) as Run[]))
       // With `paused`, a request reads a bounded number of runs, so a short page may not be the last.
-      cursor = headers['x-next']?.toString()
+      cursor = response.headers['x-next']?.toString()
     } while (cursor && runs.length < limit)
     return runs
   }
@@ -373,9 +373,9 @@ export class Client extends Administration {
     let before: string | undefined
     do {
       const page = query({ kind, before, limit: Math.min(limit - waits.length, 100) }, labels)
-      const { body, headers } = await this.#transport.request('GET', `/waits${page}`)
-      waits.push(...(decode(body) as OpenWait[]))
-      before = headers['x-next']?.toString()
+      const response = await this.#transport.request('GET', `/waits${page}`)
+      waits.push(...(jsonOf(response) as OpenWait[]))
+      before = response.headers['x-next']?.toString()
     } while (before && waits.length < limit)
     return waits
   }
@@ -461,9 +461,9 @@ export class Client extends Administration {
     const schedules: Schedule[] = []
     let before: string | undefined
     do {
-      const { body, headers } = await this.#transport.request('GET', `/schedules${query({ before, limit: 100 })}`)
-      schedules.push(...(decode(body) as Schedule[]))
-      before = headers['x-next']?.toString()
+      const response = await this.#transport.request('GET', `/schedules${query({ before, limit: 100 })}`)
+      schedules.push(...(jsonOf(response) as Schedule[]))
+      before = response.headers['x-next']?.toString()
     } while (before)
     return schedules
   }
@@ -550,7 +550,7 @@ export class Client extends Administration {
   }
 
   async #json<T>(method: string, path: string, call?: Call): Promise<T> {
-    return decode((await this.#transport.request(method, path, call)).body) as T
+    return jsonOf(await this.#transport.request(method, path, call)) as T
   }
 }
 

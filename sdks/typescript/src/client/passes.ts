@@ -3,8 +3,8 @@
 import { type Callee, checkOptions, namesOf } from '../engine/options.js'
 import { outsideOfSteps } from '../engine/scope.js'
 import { ApiError, CraneError } from '../errors.js'
+import { jsonOf } from '../http/endpoint.js'
 import type { Transport } from '../http/transport.js'
-import { decode } from '../serialization/decode.js'
 import { type ChatPass, type Duration, duration } from '../serialization/values.js'
 import { withTenant } from './starter.js'
 
@@ -53,7 +53,7 @@ export function passRequest(workflow: string, options: ChatPassOptions): object 
 /** Has the node make a pass. It stores nothing, so the request can always be repeated. */
 export async function sendPass(transport: Transport, data: object): Promise<ChatPass> {
   try {
-    return decode((await transport.request('POST', '/passes', { data, repeat: true })).body) as ChatPass
+    return jsonOf(await transport.request('POST', '/passes', { data, repeat: true })) as ChatPass
   } catch (error) {
     if (error instanceof ApiError && error.details.path === '/api/v1/passes') {
       error.message += '\n  this node is too old for chat passes; upgrade it'

@@ -106,7 +106,7 @@ async function labelsOfRun(transport: Transport, error: unknown): Promise<Labels
   const isReused = error instanceof ApiError && error.status === 409 && /idempotency-key/i.test(error.detail)
   if (!isReused || typeof error.details.run_id !== 'string') return undefined
   return transport.request('GET', `${path('runs', error.details.run_id)}?view=summary`).then(
-    ({ body }) => (JSON.parse(body) as { labels?: Labels }).labels ?? {},
+    ({ json = {} }) => (json as { labels?: Labels }).labels ?? {},
     (problem: unknown) => (problem instanceof ApiError ? undefined : Promise.reject(problem)),
   )
 }

@@ -5,7 +5,7 @@ import type { z } from 'zod'
 import { exactJson, exactValue } from '../engine/lenient-outputs.js'
 import { checkOptions } from '../engine/options.js'
 import { rebuild } from '../engine/recorded-outputs.js'
-import { path, query } from '../http/endpoint.js'
+import { jsonOf, path, query } from '../http/endpoint.js'
 import type { Call, Transport } from '../http/transport.js'
 import { decode } from '../serialization/decode.js'
 import type { Run, ThreadSummary, ThreadView, Turn } from '../serialization/values.js'
@@ -179,5 +179,5 @@ function kept(run: Run, inStep: RequestAttempt | undefined): Run {
 }
 
 async function json<T>(transport: Transport, method: string, target: string, call?: Call): Promise<T> {
-  return decode((await transport.request(method, target, call)).body) as T
+  return jsonOf(await transport.request(method, target, call)) as T
 }

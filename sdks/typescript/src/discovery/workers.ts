@@ -1,6 +1,7 @@
 // The workers of this process. Files find their server by them, and a plan the tools that it needs.
 
 import type { Connection } from '../http/endpoint.js'
+import { withoutCredentials } from '../support/redaction.js'
 
 type Declared = ReadonlyMap<string, { declaration: Record<string, unknown> }>
 
@@ -39,7 +40,7 @@ export function declarationsFor(plan: string, servers: string[]): Map<string, Re
   const called = new Set([...calls].map(([, name]) => name))
   const found = new Map<string, Record<string, unknown>>()
   for (const { options, tools, workflows } of workers().reverse()) {
-    const own = options.server?.split(',').map((url) => url.trim().replace(/\/+$/, ''))
+    const own = options.server?.split(',').map((url) => withoutCredentials(url).trim().replace(/\/+$/, ''))
     if (options.server && !own?.some((url) => servers.includes(url))) continue
     for (const [name, { declaration }] of tools) if (words.has(name)) found.set(name, declaration)
     for (const [name, { declaration }] of workflows) if (called.has(name)) found.set(name, declaration)

@@ -2,10 +2,9 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ApiError } from '../errors.js'
-import { backoff, type Endpoint, type Request } from '../http/endpoint.js'
+import { backoff, type Endpoint, jsonOf, type Request } from '../http/endpoint.js'
 import type { Nodes } from '../http/nodes.js'
 import { isForeign, isOutage, unrecognized } from '../http/outages.js'
-import { decode } from '../serialization/decode.js'
 import type { Answer } from './wire.js'
 
 const REQUEST_BYTES = 990_000
@@ -94,7 +93,7 @@ export class EntrySender {
     this.#open++
     try {
       const response = await node.request(request)
-      answers = (decode(response.body) as { entries: Answer[] }).entries
+      answers = (jsonOf(response) as { entries: Answer[] }).entries
       if (!Array.isArray(answers) || answers.length !== entries.length) throw unrecognized(node, response.status)
       this.nodes.succeeded(node)
     } catch (error) {

@@ -5,7 +5,10 @@ import http from 'node:http'
 import https from 'node:https'
 import { Readable } from 'node:stream'
 import { ApiError, CraneError, StaleToken, Unreachable, Unrecognized } from '../errors.js'
+import { decode } from '../serialization/decode.js'
+import { printable, withoutCredentials } from '../support/redaction.js'
 import { isBun } from '../support/runtimes.js'
+import { basicAuthorization, splitServers } from './address.js'
 import { addErrors } from './bun.js'
 import { CONNECT_MS, IDLE_MS, Pool } from './pool.js'
 import { HttpProxy } from './proxy.js'
@@ -14,8 +17,7 @@ import { defaultToken, TokenFile } from './token-file.js'
 // Tracers listen here. While one does, it gets to see all requests.
 const traced = channel('http.client.request.start')
 
-// Only the beginning, since each caller parses the body in its own way.
-const JSON_OR_NOTHING = /^\s*(?:[[{"\d-]|true|false|null|$)/
+const JSON_OR_NOTHING = /^\s*(?:[[{"]|$)/
 
 /** The agents of the SDK's own requests. */
 export const ownAgents = new WeakSet<object>()
@@ -48,7 +50,15 @@ export interface Request {
 export interface Response {
   status: number
   body: string
+  /** The decoded body. The status 204 has none. */
+  json?: unknown
   headers: Record<string, string | string[] | undefined>
+}
+
+/** Returns the decoded body of a response that must have one. */
+export function jsonOf({ status, json }: Response): unknown {
+  if (json !== undefined) return json
+  throw new Unrecognized(`the response with status ${status} has no body; check CRANE_SERVER and any proxy on the way`)
 }
 
 /** Joins segments to a path, each one escaped. */
@@ -65,14 +75,16 @@ export function backoff(failures: number): number {
 export function endpoints({ server, token, proxy }: Connection): Endpoint[] {
   const urls = server || process.env.CRANE_SERVER || 'http://127.0.0.1:8080'
   const through = (proxy ?? process.env.CRANE_PROXY ?? '').trim()
-  return urls.split(',').map((url) => new Endpoint(url, token, through ? new HttpProxy(through) : undefined))
+  return splitServers(urls).map((url) => new Endpoint(url, token, through ? new HttpProxy(through) : undefined))
 }
 
 /** A node's address, the token for it, and kept-alive connections. Requests throw `ApiError` or `Unreachable`. */
 export class Endpoint {
+  /** The address without a user and a password. */
   readonly url: string
   readonly token: string | TokenFile
   readonly isTls: boolean
+  readonly #basic: string | undefined
   readonly #agent: http.Agent
   readonly #pool: Pool | undefined
   /** What errors name. */
@@ -83,11 +95,9 @@ export class Endpoint {
     token?: string | TokenFile,
     readonly proxy?: HttpProxy,
   ) {
-    this.url = server.trim().replace(/\/+$/, '')
+    this.url = withoutCredentials(server)
+    this.#basic = basicAuthorization(new URL(server))
     this.token = token instanceof TokenFile ? token : (token?.trim() ?? defaultToken())
-    if (!/^https?:\/\//.test(this.url) || !URL.canParse(this.url)) {
-      throw new CraneError(`invalid server "${this.url}"; use a URL such as http://127.0.0.1:8080`)
-    }
     if (typeof this.token === 'string' && /[^\t -~\x80-\xff]/.test(this.token)) {
       throw new CraneError('invalid token: it has a character that no header can have; check `token` or CRANE_TOKEN')
     }
@@ -97,11 +107,10 @@ export class Endpoint {
     const url = new URL(this.url)
     this.#agent = proxy?.agent(url, options) ?? new (this.isTls ? https : http).Agent(options)
     ownAgents.add(this.#agent)
-    // A password in the address is for a proxy in front of the node.
-    this.#pool = proxy || url.username || url.password ? undefined : new Pool(url, this.#place)
+    this.#pool = proxy ? undefined : new Pool(url, this.#place)
   }
 
-  /** Returns the whole response, which is JSON or empty. */
+  /** Returns the whole response, which is JSON unless its status is 204. */
   async request(request: Request): Promise<Response> {
     const { method, path, body = '', timeoutMs, signal } = request
     if (!this.#pool || typeof body !== 'string' || traced.hasSubscribers) {
@@ -124,9 +133,11 @@ export class Endpoint {
   /** Returns the body piece by piece, or nothing for the status 204. */
   async stream(request: Request): Promise<AsyncIterable<string> | undefined> {
     const response = await this.open(request)
-    if (response.statusCode === 200) return this.#pieces<string>(response.setEncoding('utf8'))
-    await this.#read(response)
-    return undefined
+    const isStream = response.statusCode === 200 && response.headers['content-type']?.includes('text/event-stream')
+    if (isStream) return this.#pieces<string>(response.setEncoding('utf8'))
+    const whole = await this.#read(response)
+    if (whole.status === 204) return undefined
+    throw this.#unrecognized(whole, 'a stream of events')
   }
 
   /** Returns the bytes of a successful response piece by piece. */
@@ -164,6 +175,11 @@ export class Endpoint {
       request.on('error', (error) =>
         reject(error instanceof ApiError ? error : new Unreachable(this.#place, error, sent)),
       )
+      // Without a listener, this response would end the request without any event.
+      request.on('upgrade', (_, socket) => {
+        socket.destroy()
+        reject(new Unreachable(this.#place, new Error('the response switches to another protocol')))
+      })
       if (isBun) addErrors(request, timeoutMs, signal)
       if (typeof body !== 'object' || body instanceof Uint8Array) return void request.end(body)
       const stream = () => {
@@ -184,6 +200,7 @@ export class Endpoint {
     const all: Record<string, string> = { 'content-type': 'application/json', ...headers }
     const { token } = this
     if (token && !isAnonymous) all.authorization = `Bearer ${token instanceof TokenFile ? token.read() : token}`
+    if (!token && this.#basic) all.authorization ??= this.#basic
     return all
   }
 
@@ -193,18 +210,32 @@ export class Endpoint {
   }
 
   #checked(response: Response): Response {
-    const { 'content-encoding': encoding = 'identity', 'content-type': type = 'text' } = response.headers
-    const isEncoded = encoding !== 'identity' && response.body !== ''
-    if (!isEncoded && JSON_OR_NOTHING.test(response.body)) return response
-    const what = isEncoded ? `Content-Encoding ${encoding}` : `${type} ${JSON.stringify(response.body.slice(0, 100))}`
-    throw new Unrecognized(
-      `${this.#place} has answered with ${what} instead of plain JSON; check CRANE_SERVER and any proxy on the way`,
-    )
+    if (response.status === 204) return response
+    if (encodingOf(response)) throw this.#unrecognized(response, 'plain JSON')
+    try {
+      response.json = decode(response.body)
+      return response
+    } catch {
+      if (!JSON_OR_NOTHING.test(response.body)) throw this.#unrecognized(response, 'plain JSON')
+      // A body that ends with its connection shows in no other way that it was cut off.
+      const cause = new Error(`the response with status ${response.status} is not Crane's, or is cut off`)
+      throw new Unreachable(this.#place, Object.assign(cause, { code: 'HPE_INVALID' }))
+    }
+  }
+
+  #unrecognized(response: Response, wanted: string): Error {
+    const [encoding, type = 'text'] = [encodingOf(response), response.headers['content-type']]
+    const what = encoding ? `Content-Encoding ${encoding}` : `${type} ${JSON.stringify(response.body.slice(0, 100))}`
+    const advice = 'check CRANE_SERVER and any proxy on the way'
+    return new Unrecognized(`${this.#place} has answered with ${printable(what)} instead of ${wanted}; ${advice}`)
   }
 
   #refusal({ status, body, headers }: Response): Error {
     if (status < 400 && headers.location) {
-      return new ApiError(status, `${this.#place} redirects to ${headers.location}; check CRANE_SERVER`)
+      return new ApiError(
+        status,
+        `${this.#place} redirects to ${withoutCredentials(String(headers.location))}; check CRANE_SERVER`,
+      )
     }
     const isStale = status === 401 && this.token instanceof TokenFile && this.token.wasAccepted
     const error = new (isStale ? StaleToken : ApiError)(status, body, Number(headers['retry-after']) * 1000 || 0)
@@ -232,6 +263,10 @@ export class Endpoint {
       throw new Unreachable(this.#place, error as Error)
     }
   }
+}
+
+function encodingOf({ body, headers: { 'content-encoding': encoding = 'identity' } }: Response): string | undefined {
+  return body && encoding !== 'identity' ? String(encoding) : undefined
 }
 
 /** A query string with the parameters that have a value, and `label` for each label. */

@@ -57,17 +57,12 @@ export function unrecognized({ url }: Endpoint, status: number): Unreachable {
   return new Unreachable(url, new Error(`the response with status ${status} is not Crane's`))
 }
 
-function fits({ method, path }: Request, { status, body, headers }: Response): boolean {
+function fits({ method, path }: Request, { status, body, json, headers }: Response): boolean {
   const route = `${method} ${path.split('?')[0]}`
   const member = MEMBERS.find(([, routes]) => routes.test(route))?.[0]
   if (status === 204) return !member && method !== 'GET'
-  try {
-    const value = Object(JSON.parse(body)) as object
-    if (member) return member in value
-    if (path.startsWith('/work/')) return method === 'GET' && body.length > FETCHED_CHARACTERS
-    // The result of a run has no form of its own. Each response of a node has this header.
-    return 'x-content-type-options' in headers
-  } catch {
-    return false
-  }
+  if (member) return member in Object(json)
+  if (path.startsWith('/work/')) return method === 'GET' && body.length > FETCHED_CHARACTERS
+  // The result of a run has no form of its own. Each response of a node has this header.
+  return 'x-content-type-options' in headers
 }

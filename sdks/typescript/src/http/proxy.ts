@@ -2,10 +2,10 @@
 
 import http from 'node:http'
 import https from 'node:https'
-import { unescape } from 'node:querystring'
 import type { Duplex } from 'node:stream'
 import { urlToHttpOptions } from 'node:url'
 import { ApiError, CraneError, Unreachable } from '../errors.js'
+import { basicAuthorization } from './address.js'
 
 // For two connections: to the proxy, and from there to the node.
 const TUNNEL_MS = 6_000
@@ -25,14 +25,11 @@ export class HttpProxy {
       )
     }
     const url = new URL(text)
-    const { username, password } = url
+    const basic = basicAuthorization(url)
     url.username = url.password = ''
     this.origin = url.origin
     this.#address = { hostname: urlToHttpOptions(url).hostname, port: url.port || 80 }
-    if (username || password) {
-      this.#headers['proxy-authorization'] =
-        `Basic ${Buffer.from(unescape(`${username}:${password}`)).toString('base64')}`
-    }
+    if (basic) this.#headers['proxy-authorization'] = basic
   }
 
   /** Returns the agent for the requests to a node. */

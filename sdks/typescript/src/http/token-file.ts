@@ -48,7 +48,10 @@ export function defaultToken(): string | TokenFile {
 }
 
 function tokenIn(path: string): string {
-  const token = readFileSync(path, 'utf8').trim()
+  const bytes = readFileSync(path)
+  // Windows PowerShell writes UTF-16. `trim` also removes a byte order mark.
+  if (bytes[0] === 0xfe && bytes[1] === 0xff && bytes.length % 2 === 0) bytes.swap16()
+  const token = bytes.toString(bytes[0] === 0xff && bytes[1] === 0xfe ? 'utf16le' : 'utf8').trim()
   if (!/^[!-~]+$/.test(token)) throw new Error(token ? 'it must hold one word of visible ASCII' : 'it is empty')
   return token
 }

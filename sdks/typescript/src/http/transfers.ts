@@ -62,7 +62,7 @@ export async function upload({ nodes, task }: Way, source: Source, options: Uplo
     const request = { method: 'POST', path: target, headers, body, timeoutMs: SILENCE_MS }
     try {
       const response = await askCrane(node, request)
-      const value = JSON.parse(response.body) as FileValue
+      const value = response.json as FileValue
       remember(value.$file.id, digest.digest('hex'))
       return value
     } catch (error) {
@@ -82,7 +82,7 @@ export async function* download({ nodes, task }: Way, id: string): AsyncGenerato
     const request = { method: 'GET', path: target, headers, timeoutMs: SILENCE_MS }
     try {
       const { status, pieces, headers: got } = await node.bytes(request)
-      const isForeign = task && !got['content-disposition']
+      const isForeign = !got['content-disposition']
       // A proxy may ignore the range.
       let position = status === 206 ? received : 0
       for await (const piece of pieces) {

@@ -117,7 +117,7 @@ export class Transport {
   #nodeFor(task: Caller | undefined, failures: number): Endpoint {
     const { url, token, proxy } = this.current
     const found = task && failures % 2 ? task.nodes.current.url : url
-    return found === url ? this.current : new Endpoint(found, token, proxy)
+    return this.nodes.find((node) => node.url === found) ?? new Endpoint(found, token, proxy)
   }
 
   /** Moves to the next node if this one is away. */

@@ -1,7 +1,7 @@
 // One start of a worker in the session's thread: it declares the tools, and then connects a session to the tools' thread.
 
 import type { MessagePort } from 'node:worker_threads'
-import { ApiError, embeddedUrls } from '../errors.js'
+import { ApiError, embeddedUrls, Unrecognized } from '../errors.js'
 import { endpoints, path } from '../http/endpoint.js'
 import { Nodes } from '../http/nodes.js'
 import { Ledger } from './ledger.js'
@@ -39,6 +39,8 @@ function start(setup: Setup, port: MessagePort): SessionState {
     // An error loses its class on the way between threads.
     if (error instanceof ApiError) {
       own.send({ type: 'refused', status: error.status, body: error.body, declaring: own.declaring })
+    } else if (error instanceof Unrecognized) {
+      own.send({ type: 'unrecognized', message: error.message })
     } else if (!own.isOver) {
       // Unlike a rejection, this ends the thread under any flags.
       setImmediate(() => {

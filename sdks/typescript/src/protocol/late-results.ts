@@ -94,7 +94,7 @@ export class Late {
       const answer = await askCrane(node, request)
       // Without a body, only this header marks the answer as Crane's. Otherwise the task is held until its `stop`.
       if (!result && answer.headers['x-request-id']) this.forget(task)
-      if (result && !(JSON.parse(answer.body) as { kept: boolean }).kept && !result.mayBeRecorded)
+      if (result && !(answer.json as { kept: boolean }).kept && !result.mayBeRecorded)
         logUnkept(this.nodes.log, result.once, 'its run is gone, or does not need it')
     } catch (error) {
       // The node has yet to record the end of the attempt.

@@ -134,6 +134,7 @@ export type Notice =
   | { type: 'nodes'; urls: string[] }
   | { type: 'log'; message: string }
   | { type: 'refused'; status: number; body: string; declaring?: string }
+  | { type: 'unrecognized'; message: string }
   | { type: 'settled' }
   | { type: 'closed' }
 

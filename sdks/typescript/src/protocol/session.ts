@@ -218,8 +218,8 @@ export class Session {
     const request = { method: 'POST', path: '/work', body: batch.body, headers: this.ledger.headers, timeoutMs }
     let response: WorkResponse
     try {
-      const { status, body } = await node.request(request)
-      response = decode(body) as WorkResponse
+      const { status, json } = await node.request(request)
+      response = json as WorkResponse
       if (typeof response?.heartbeat_ms !== 'number') throw unrecognized(node, status)
     } catch (error) {
       const status = error instanceof ApiError && !isOutage(error, request) ? error.status : 0

@@ -84,7 +84,7 @@ export async function openRunAdvice(
   const target = `/runs?view=summary&limit=${MENTIONED_RUNS}&${new URLSearchParams(filter)}`
   // The new run has begun, and must not be left for the sake of a hint.
   const runs = await new Transport(endpoints(connection), 15_000).request('GET', target).then(
-    ({ body }) => JSON.parse(body) as RunSummary[],
+    ({ json = [] }) => json as RunSummary[],
     () => [],
   )
   const ids = runs.map(({ run_id }) => run_id).filter((id) => !mentioned.has(id))

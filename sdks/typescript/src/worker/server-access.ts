@@ -5,6 +5,7 @@ import { clients } from '../client/starter.js'
 import type { Embedded } from '../discovery/embedded.js'
 import { type Connection, endpoints } from '../http/endpoint.js'
 import { Transport } from '../http/transport.js'
+import { withoutCredentials } from '../support/redaction.js'
 import type { WorkerOptions } from './settings.js'
 import { type Brief, Summaries } from './summaries.js'
 import { Questions, word } from './terminal.js'
@@ -37,7 +38,9 @@ export function accessTo(
   // Tools can reach this one only through `client`.
   clients.areUsed = areUsed
   const { dataDir } = worker.options
-  const flag = embedded ? dataDir && ` --data-dir ${word(dataDir)}` : server && ` --server ${word(server)}`
+  const flag = embedded
+    ? dataDir && ` --data-dir ${word(dataDir)}`
+    : server && ` --server ${word(withoutCredentials(server))}`
   const summaries = new Summaries(new Transport(endpoints(connection), 15_000), client)
   const place = { client, summaries, flag: flag ?? '', isPrivate: !!embedded || isTest, isTest }
   return { connection, client, summaries, embedded, isTest, questions: new Questions(place, worker.log) }

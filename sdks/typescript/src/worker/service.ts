@@ -2,7 +2,7 @@
 
 import { EntrySender } from '../engine/entry-sender.js'
 import { Host, type Workflows } from '../engine/host.js'
-import { ApiError } from '../errors.js'
+import { ApiError, Unrecognized } from '../errors.js'
 import { endpoints } from '../http/endpoint.js'
 import { Nodes } from '../http/nodes.js'
 import { logUnkept } from '../protocol/late-results.js'
@@ -130,6 +130,8 @@ export class Service {
         return this.hooks.log(notice.message)
       case 'refused':
         return this.#end(refusal(notice))
+      case 'unrecognized':
+        return this.#end(new Unrecognized(notice.message))
       case 'settled':
         this.#isSettled = true
         return this.#changed.notify()

@@ -9,6 +9,7 @@ import { CraneError, type ErrorClass } from '../errors.js'
 import { type Connection, endpoints } from '../http/endpoint.js'
 import { LEVELS, type Logger } from '../protocol/logger.js'
 import { type Duration, milliseconds } from '../serialization/values.js'
+import { withoutCredentials } from '../support/redaction.js'
 import { checkVersion } from './code-version.js'
 
 // Each request names all held tasks, and must have room for a result beside them.
@@ -98,7 +99,9 @@ export function checkServing(options: WorkerOptions): void {
     throw new TypeError(`invalid graceMs ${inspect(graceMs)}; use a number of milliseconds, such as 25_000`)
   }
   if (!server) return
-  if (typeof server !== 'string') throw new TypeError(`invalid server ${inspect(server)}; use a URL as a string`)
+  if (typeof server !== 'string') {
+    throw new TypeError(`invalid server ${withoutCredentials(String(server))}; use a URL as a string`)
+  }
   for (const endpoint of endpoints(options)) endpoint.close()
 }
 

@@ -4,9 +4,8 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Client, Submission } from '../client/client.js'
 import { start } from '../client/starter.js'
 import { ApiError, isRetryable, StaleToken } from '../errors.js'
-import { backoff, path, query } from '../http/endpoint.js'
+import { backoff, jsonOf, path, query } from '../http/endpoint.js'
 import type { Call, Transport } from '../http/transport.js'
-import { decode } from '../serialization/decode.js'
 import { duration, isPayload, type Run, type RunSummary } from '../serialization/values.js'
 
 const ENDED = ['completed', 'failed', 'cancelled']
@@ -82,6 +81,6 @@ export class Summaries {
   }
 
   async #json(method: string, target: string, call?: Call): Promise<Brief> {
-    return decode((await this.transport.request(method, target, call)).body) as Brief
+    return jsonOf(await this.transport.request(method, target, call)) as Brief
   }
 }

@@ -21,7 +21,7 @@ export class Unserved {
     this.#checked.add(name)
     // The run has begun, and must not be left for the sake of a hint.
     const workers = await new Transport(endpoints(connection), 0).request('GET', path('tools', name)).then(
-      ({ body }) => (JSON.parse(body) as { workers?: number }).workers,
+      ({ json = {} }) => (json as { workers?: number }).workers,
       () => undefined,
     )
     if (workers !== 0 || isServed()) return
