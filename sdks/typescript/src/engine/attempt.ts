@@ -13,12 +13,12 @@ import { Calls, lateError } from './calls.js'
 import { Cost } from './cost.js'
 import { Arrivals } from './order.js'
 import { Outbox } from './outbox.js'
-import type { Overdue } from './overdue.js'
+import { Overdue } from './overdue.js'
 import { Recording } from './record.js'
 import { Scope } from './scope.js'
 import type { Traffic } from './traffic.js'
 import type { Turn } from './turn.js'
-import type { Shown, Unsent } from './warnings.js'
+import { type Shown, Unsent } from './warnings.js'
 import type { Start } from './wire.js'
 
 /** What an attempt needs from its worker. */
@@ -87,6 +87,8 @@ export class Attempt {
   context: unknown
   /** What it does with its thread, from the first use. */
   turn: Turn | undefined
+  /** Each function removes a listener from a signal. */
+  #listeners: Set<() => void> | undefined
 
   constructor(
     readonly task: Task,
@@ -148,6 +150,18 @@ export class Attempt {
     this.bodies.runStep(call, start)
   }
 
+  /** Listens to a signal, which may outlive the run, until the attempt is closed or the returned function is called. */
+  onAbort(signal: AbortSignal, listener: () => void): () => void {
+    const remove = () => {
+      signal.removeEventListener('abort', listener)
+      this.#listeners?.delete(remove)
+    }
+    if (this.isClosed) return remove
+    signal.addEventListener('abort', listener)
+    ;(this.#listeners ??= new Set()).add(remove)
+    return remove
+  }
+
   /** Abandons the function. */
   close(reason: string): void {
     this.isClosed = true
@@ -158,5 +172,22 @@ export class Attempt {
     this.bodies.abandon(reason)
     for (const arrivals of this.arrivals) arrivals.close()
     this.traffic?.release()
+    this.#listeners?.forEach((remove) => remove())
+    this.root.ref.release(emptyRoot(withoutValues(this.task), this.surroundings))
+  }
+}
+
+function withoutValues(task: Task): Task {
+  const { workflow } = task
+  const thread = workflow?.thread && { name: workflow.thread.name, key: workflow.thread.key }
+  return { ...task, input: undefined, workflow: { ...workflow, thread } }
+}
+
+/** Returns a function that makes the root scope of a closed attempt without calls. */
+function emptyRoot(task: Task, surroundings: Attempt['surroundings']): () => Scope {
+  return () => {
+    const attempt = new Attempt(task, surroundings, () => {}, new Unsent(), new Overdue(() => {}))
+    attempt.isClosed = true
+    return attempt.root
   }
 }

@@ -14,7 +14,7 @@ import { type Call, type Code, nameOf } from './call.js'
 import { forgotten } from './calls.js'
 import { Arrivals } from './order.js'
 import { details, isCutSignal, passedOn } from './recorded-errors.js'
-import { Scope } from './scope.js'
+import { releaseStep, Scope } from './scope.js'
 import { checkLateFailure, warnOfDropped } from './unawaited.js'
 import { warn } from './warnings.js'
 import type { Start } from './wire.js'
@@ -158,6 +158,7 @@ export class Bodies {
       this.attempt.overdue.add(scope)
       // Aborting a step that only waits would run its `catch` and `finally` at a suspension.
       if (reason !== 'suspended' || call.request.body?.onlyWaits) scope.abort(reason)
+      releaseStep(scope)
     }
     if (reason !== 'suspended') this.attempt.root.abort(reason)
   }
@@ -228,6 +229,7 @@ export class Bodies {
       else if ('output' in outcome && call.isNew && !call.isSent && call.request.kind !== 'wait') warnOfDropped(call)
     }
     this.attempt.calls.leave(scope)
+    if (step) releaseStep(scope)
   }
 
   #stepFailure(scope: Scope, error: unknown): Failure {

@@ -309,9 +309,7 @@ export class Calls {
   }
 
   #cancelOn(signal: AbortSignal, call: Call): void {
-    const cancel = () => this.cancel(call, signal.reason)
-    const release = () => signal.removeEventListener('abort', cancel)
-    signal.addEventListener('abort', cancel)
+    const release = this.attempt.onAbort(signal, () => this.cancel(call, signal.reason))
     void Promise.prototype.then.call(call.promise, release, release)
   }
 }

@@ -44,9 +44,9 @@ export class Scope {
   logged: string[] | undefined
   /** Whether it is, or runs inside, a step that is not idempotent. */
   readonly isAtMostOnce: boolean
+  readonly ref: ScopeRef = new ScopeRef(this)
   #ids: CallIds | undefined
   #controller: AbortController | undefined
-  #abortReason: Error | undefined
 
   constructor(
     readonly attempt: Attempt,
@@ -69,39 +69,83 @@ export class Scope {
   /** The signal is made on first use, since that costs more than a quick step. */
   get signal(): AbortSignal {
     this.#controller ??= new AbortController()
-    if (this.#abortReason) this.#controller.abort(this.#abortReason)
+    if (this.ref.abortReason !== undefined) this.abort(this.ref.abortReason)
     return this.#controller.signal
   }
 
   /** Tells the scope's code to stop. */
   abort(reason: string): void {
-    this.#abortReason ??= Object.assign(new Error(reason), { name: 'AbortError' })
-    this.run(() => this.#controller?.abort(this.#abortReason))
-  }
-
-  /** The scope as the requests of its code see it. */
-  caller(): Caller {
-    const { attempt, call } = this
-    const mayRepeat = !!call && KEYLESS_CALLS.includes(call.request.target) && !this.isAtMostOnce
-    return { nodes: attempt.surroundings.nodes, isOver: () => this.isOver || attempt.isClosed, mayRepeat }
+    const message = (this.ref.abortReason ??= reason)
+    this.run(() => this.#controller?.abort(Object.assign(new Error(message), { name: 'AbortError' })))
   }
 
   /** Calls a function, whose calls belong to this scope. */
   run<T>(fn: () => T): T {
-    return storage.run(this, fn)
+    return storage.run(this.ref, fn)
   }
+}
+
+/**
+ * What the asynchronous context holds of a scope.
+ *
+ * Each timer, socket and promise keeps the context in which it was made, and may outlive its run by hours. So the
+ * reference becomes weak when the scope ends. Code that runs after the scope was collected gets an empty one that has
+ * ended in the same way, and so still cannot run a step.
+ */
+export class ScopeRef implements CallerContext {
+  /** Why the scope's code was told to stop. */
+  abortReason: string | undefined
+  #scope: Scope | undefined
+  #ended: { weak: WeakRef<Scope>; isOver: boolean; rebuild(): Scope } | undefined
+
+  constructor(scope: Scope) {
+    this.#scope = scope
+  }
+
+  get scope(): Scope {
+    return this.#scope ?? this.#ended!.weak.deref() ?? this.#rebuild()
+  }
+
+  /** Lets the scope be collected. `rebuild` returns an empty one, and must not refer to the original. */
+  release(rebuild: () => Scope): void {
+    if (this.#scope) this.#ended = { weak: new WeakRef(this.#scope), isOver: this.#scope.isOver, rebuild }
+    this.#scope = undefined
+  }
+
+  /** The scope as the requests of its code see it. */
+  caller(): Caller {
+    const { scope } = this
+    const { attempt, call } = scope
+    const mayRepeat = !!call && KEYLESS_CALLS.includes(call.request.target) && !scope.isAtMostOnce
+    return { nodes: attempt.surroundings.nodes, isOver: () => scope.isOver || attempt.isClosed, mayRepeat }
+  }
+
+  #rebuild(): Scope {
+    const ended = this.#ended!
+    const scope = ended.rebuild()
+    scope.isOver = ended.isOver
+    scope.ref.abortReason = this.abortReason
+    ended.weak = new WeakRef(scope)
+    return scope
+  }
+}
+
+/** Lets the scope of a step be collected, once it has ended or is abandoned. */
+export function releaseStep({ ref, attempt, start }: Scope): void {
+  const root = attempt.root.ref
+  ref.release(() => new Scope(root.scope.attempt, undefined, start))
 }
 
 /** The scope of the calling code, if that belongs to a workflow. */
 export function currentScope(): Scope | undefined {
   const store = storage.getStore()
-  return store instanceof Scope ? store : undefined
+  return store instanceof ScopeRef ? store.scope : undefined
 }
 
 /** The node and the task of the tool that the calling code belongs to, if that is tracked. */
 export function currentTool(): InTool | undefined {
   const store = storage.getStore()
-  return store instanceof Scope ? undefined : (store as InTool | undefined)
+  return store instanceof ScopeRef ? undefined : (store as InTool | undefined)
 }
 
 /** Calls the function of a tool. */

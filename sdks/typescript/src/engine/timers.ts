@@ -8,11 +8,11 @@ import module from 'node:module'
 import timers, { type TimerOptions } from 'node:timers'
 import promises from 'node:timers/promises'
 import { promisify } from 'node:util'
-import { callers, ownerOf, placeOf } from '../support/frames.js'
+import { callers, ownerOf, placeOf, type Position, positionOf } from '../support/frames.js'
 import { isBun, isDeno } from '../support/runtimes.js'
 import type { Attempt } from './attempt.js'
 import { type Arrival, Arrivals } from './order.js'
-import { currentScope, type Scope } from './scope.js'
+import { currentScope, type ScopeRef } from './scope.js'
 import { warn } from './warnings.js'
 
 // A timer that is further away does not keep a function in memory.
@@ -23,10 +23,10 @@ type Schedule = (callback: (...args: unknown[]) => void, delay?: number, ...args
 
 /** Who has set a timer. */
 interface Setter {
-  scope: Scope
-  /** That of the user's function. */
+  ref: ScopeRef
+  /** The name of the user's function. */
   name: string
-  frame: NodeJS.CallSite
+  frame: Position
 }
 
 const { setTimeout: plainTimeout, clearTimeout: plainClear } = timers
@@ -74,7 +74,7 @@ class Timer implements Arrival {
   }
 
   get #arrivals(): Arrivals | undefined {
-    const { scope } = this.setter
+    const { scope } = this.setter.ref
     // The handle of a faked timer does not show whether it was cleared.
     const isOrdered = !scope.isOver && !scope.attempt.isClosed && '_onTimeout' in Object(this.handle)
     return isOrdered ? Arrivals.of(scope) : undefined
@@ -116,7 +116,7 @@ export function dropTimers(attempt: Attempt): void {
   for (const timer of timersOf(attempt)) {
     const why = isFar(timer) ? 'it is more than an hour away' : 'the worker could not keep it, as for lack of slots'
     const problem = `may never fire: the function was suspended, since ${why}`
-    warn(timer.setter.scope, 'local_timer', `the timer at ${placeOf(timer.setter.frame)} ${problem}; ${ADVICE}`)
+    warn(timer.setter.ref.scope, 'local_timer', `the timer at ${placeOf(timer.setter.frame)} ${problem}; ${ADVICE}`)
   }
 }
 
@@ -210,7 +210,11 @@ function setterOf(hook: (...args: never[]) => unknown, delay: unknown, isOver?: 
   if (!frame || owner !== 'user') return undefined
   // The executor of a new promise is a part of the function around it.
   const isExecutor = frames[at + 1]?.getFunctionName() === 'Promise'
-  return { scope, frame, name: frames[isExecutor ? at + 2 : at]?.getFunctionName() || 'an anonymous function' }
+  return {
+    ref: scope.ref,
+    frame: positionOf(frame),
+    name: frames[isExecutor ? at + 2 : at]?.getFunctionName() || 'an anonymous function',
+  }
 }
 
 function* timersOf(attempt: Attempt): Generator<Timer> {

@@ -78,10 +78,8 @@ async function fetched(
   const request = new Request(input, init)
   const signal = init?.signal ?? request.signal
   const body = Buffer.from(await request.arrayBuffer())
-  const abort = () => relay.abort(signal.reason)
-  const release = () => signal.removeEventListener('abort', abort)
   signal.throwIfAborted()
-  signal.addEventListener('abort', abort)
+  const release = scope.attempt.onAbort(signal, () => relay.abort(signal.reason))
   const isRelayed = await relay.send(url, request.headers, body).catch((error: unknown) => {
     release()
     throw error

@@ -5,6 +5,8 @@ import { fileURLToPath } from 'node:url'
 import { isBun } from './runtimes.js'
 
 type Frame = NodeJS.CallSite
+/** The part of a frame that says where its code is. */
+export type Position = Pick<Frame, 'getFileName' | 'getLineNumber' | 'getColumnNumber'>
 type Owner = 'user' | 'package' | 'sdk' | 'node'
 
 // In a bundle this is the whole file, so that none of the SDK's frames counts as the user's.
@@ -37,7 +39,7 @@ export function definingFrame(method: (...args: never[]) => unknown): Frame | un
   return first && ownerOf(first) === 'sdk' && /[\\/]default\.\w+$/.test(fileOf(first)) ? second : first
 }
 
-export function fileOf(frame: Frame): string {
+export function fileOf(frame: Position): string {
   return frame.getFileName() ?? ''
 }
 
@@ -66,14 +68,20 @@ export function isForeign(frame: Frame): boolean {
   return ['user', 'package'].includes(ownerOf(frame))
 }
 
+/** Copies the position of a frame. The frame itself keeps its function, and all variables around that, in memory. */
+export function positionOf(frame: Frame): Position {
+  const [file, line, column] = [frame.getFileName(), frame.getLineNumber(), frame.getColumnNumber()]
+  return { getFileName: () => file, getLineNumber: () => line, getColumnNumber: () => column }
+}
+
 /** The file and the line in the source. */
-export function placeOf(frame: Frame): string {
+export function placeOf(frame: Position): string {
   const { file, line } = sourceOf(frame) ?? { file: fileOf(frame), line: frame.getLineNumber() ?? 1 }
   return `${file.startsWith('file:') ? fileURLToPath(file) : file}:${line}`
 }
 
 /** What a source map says of a frame. */
-export function sourceOf(frame: Frame): { file: string; line: number } | undefined {
+export function sourceOf(frame: Position): { file: string; line: number } | undefined {
   const [line, column] = [frame.getLineNumber() ?? 1, frame.getColumnNumber() ?? 1]
   const entry = module.findSourceMap?.(fileOf(frame))?.findEntry(line - 1, column - 1)
   return entry && 'originalSource' in entry ? { file: entry.originalSource, line: entry.originalLine + 1 } : undefined

@@ -89,6 +89,8 @@ export class Runner {
     // Streamed text has to reach the node before the result that ends its attempt.
     if (job.text?.sent && !job.isCancelled) await job.text.sent
     this.#jobs.delete(job.task.task)
+    // A timer or a socket that the tool has left behind keeps its task.
+    job.task.input = undefined
     this.tools.send({ type: 'finish', task: job.task.task, ...outcome })
     const next = this.#queue.shift()
     if (next) void this.#run(next)
