@@ -5,7 +5,7 @@ import { Handle } from '../../../dist/worker/run-handles.js'
 import { Arrivals } from '../../../dist/engine/order.js'
 import { Watch } from '../../../dist/engine/changes.js'
 import { Origin } from '../../../dist/engine/origins.js'
-import { outside } from '../../../dist/engine/scope.js'
+import { outside } from '../../../dist/support/context.js'
 import { Unsent } from '../../../dist/engine/warnings.js'
 
 const [{ add }, { signal }] = [Unsent.prototype, Handle.prototype]
