@@ -2,7 +2,6 @@
 
 import type { ErrorClass } from '../errors.js'
 import type { Nodes } from '../http/nodes.js'
-import { watchRequests } from '../model-proxy/unrecorded-io.js'
 import type { Logger } from '../protocol/logger.js'
 import type { Command, Task } from '../protocol/messages.js'
 import type { Texts } from '../protocol/text-sender.js'
@@ -11,7 +10,6 @@ import type { Code } from './call.js'
 import type { EntrySender } from './entry-sender.js'
 import { Execution } from './execution.js'
 import { type StayLimits, Stays } from './stays.js'
-import { watchRejections } from './unawaited.js'
 import type { Shown } from './warnings.js'
 
 /** What the workflows of a worker are, and how they run. */
@@ -61,8 +59,6 @@ export class Host implements Surroundings, Holder {
     this.definition = workflows.definition
     this.stays = new Stays(workflows)
     this.#slots = workflows.slots
-    watchRejections()
-    watchRequests()
   }
 
   /** Whether no code of a workflow runs. */

@@ -1,15 +1,12 @@
 // The timers that the user's own code sets in a workflow. They keep its function in memory, and get a place among the
 // `arrivals` of their scope. Those of installed packages are only noted, and do not outlast a suspension.
-//
-// Outside of a workflow, each hook only calls what it has replaced.
 
 import { AsyncResource } from 'node:async_hooks'
-import module from 'node:module'
 import timers, { type TimerOptions } from 'node:timers'
 import promises from 'node:timers/promises'
-import { promisify } from 'node:util'
+import type { Invocation } from '../support/callables.js'
 import { callers, ownerOf, placeOf, type Position, positionOf } from '../support/frames.js'
-import { isBun, isDeno } from '../support/runtimes.js'
+import { isBun } from '../support/runtimes.js'
 import type { Attempt } from './attempt.js'
 import { type Arrival, Arrivals } from './order.js'
 import { currentScope, type ScopeRef } from './scope.js'
@@ -19,7 +16,8 @@ import { warn } from './warnings.js'
 const LONGEST_MS = 3_600_000
 const ADVICE = 'use ctx.sleep, or the `timeout` of a wait or a step'
 
-type Schedule = (callback: (...args: unknown[]) => void, delay?: number, ...args: unknown[]) => NodeJS.Timeout
+/** `setTimeout` or `setInterval`. */
+export type SetTimer = (callback: (...args: unknown[]) => void, delay?: number, ...args: unknown[]) => NodeJS.Timeout
 
 /** Who has set a timer. */
 interface Setter {
@@ -31,6 +29,8 @@ interface Setter {
 
 const { setTimeout: plainTimeout, clearTimeout: plainClear } = timers
 const plainPause = promises.setTimeout
+/** In Bun: the handles of the workflows' timers. */
+const handles = new WeakSet<object>()
 
 /** One timer. Its handle is Node's own, so that clearing it works as ever. */
 class Timer implements Arrival {
@@ -44,7 +44,7 @@ class Timer implements Arrival {
 
   constructor(
     readonly setter: Setter,
-    schedule: Schedule,
+    schedule: SetTimer,
     readonly delay: number | undefined,
     fire: () => void,
     readonly repeats = false,
@@ -52,6 +52,7 @@ class Timer implements Arrival {
     this.name = setter.name
     this.#fire = AsyncResource.bind(fire)
     this.handle = schedule(() => this.#expire(), delay)
+    if (isBun) handles.add(Object(this.handle))
     this.#set()
   }
 
@@ -120,60 +121,42 @@ export function dropTimers(attempt: Attempt): void {
   }
 }
 
-/** Sets the hooks. That cannot wait for a worker, since programs keep the functions, as `promisify` does. */
-export function watchTimers(): void {
-  for (const [name, repeats] of [
-    ['setTimeout', false],
-    ['setInterval', true],
-  ] as const) {
-    const isSame = globalThis[name] === timers[name]
-    Object.assign(timers, { [name]: hooked(timers[name], repeats) })
-    Object.assign(globalThis, { [name]: isSame ? timers[name] : hooked(globalThis[name], repeats) })
-  }
-  promises.setTimeout = pause as typeof plainPause
-  const { scheduler } = promises
-  const [wait, timeout] = [scheduler.wait.bind(scheduler), AbortSignal.timeout.bind(AbortSignal)]
-  scheduler.wait = function hook(delay: number, options?: TimerOptions): Promise<void> {
-    const setter = setterOf(hook, delay)
-    return setter ? paused(setter, delay, undefined, options) : wait(delay, options)
-  }
-  AbortSignal.timeout = function hook(delay: number): AbortSignal {
-    const setter = Number.isInteger(delay) && delay >= 0 && setterOf(hook, delay)
-    if (!setter) return timeout(delay)
-    const controller = new AbortController()
-    const abort = () => controller.abort(new DOMException('The operation was aborted due to timeout', 'TimeoutError'))
-    new Timer(setter, plainTimeout, delay, abort).handle.unref()
-    return controller.signal
-  }
-  if (isBun) for (const name of ['clearTimeout', 'clearInterval'] as const) globalThis[name] = timers[name] = clear
-  // Only Node can change what was imported by name.
-  if (!isDeno) module.syncBuiltinESMExports()
+/** Takes a call of `setTimeout`, or of `setInterval` if it `repeats`. */
+export function onSchedule({ original, self, args, wrapper }: Invocation<SetTimer>, repeats: boolean): NodeJS.Timeout {
+  const [callback, delay, ...rest] = args
+  const isOver = () => !!(handle as { _destroyed?: boolean })._destroyed
+  const setter = typeof callback === 'function' && setterOf(wrapper, delay, isOver)
+  const handle: NodeJS.Timeout = setter
+    ? new Timer(setter, original.bind(self), delay, () => callback.apply(handle, rest), repeats).handle
+    : original.apply(self, args)
+  return handle
 }
 
-/** Clears a timer, and leaves the trace of that which Node leaves and Bun does not. */
-function clear(handle: Parameters<typeof plainClear>[0]): void {
-  plainClear(handle)
-  if ('_onTimeout' in Object(handle)) Object.assign(handle!, { _onTimeout: null })
+/** Takes a call of the `setTimeout` that returns a promise, if the user's code makes it. */
+export function onPause({ args: [delay, value, options], wrapper }: Invocation): unknown {
+  const setter = setterOf(wrapper, delay)
+  return setter && paused(setter, delay, value, options)
 }
 
-function hooked(plain: Schedule, repeats: boolean): Schedule {
-  const hook: Schedule = (callback, delay, ...args) => {
-    const isOver = () => !!(handle as { _destroyed?: boolean })._destroyed
-    const setter = typeof callback === 'function' && setterOf(hook, delay, isOver)
-    const handle: NodeJS.Timeout = setter
-      ? new Timer(setter, plain, delay, () => callback.apply(handle, args), repeats).handle
-      : plain(callback, delay, ...args)
-    return handle
-  }
-  const members: PropertyDescriptorMap = { ...Object.getOwnPropertyDescriptors(plain) }
-  delete members.prototype
-  if (promisify.custom in members) members[promisify.custom] = { value: pause, enumerable: true }
-  return Object.defineProperties(hook, members)
+/** Takes a call of `scheduler.wait`, if the user's code makes it. */
+export function onSchedulerWait({ args: [delay, options], wrapper }: Invocation): unknown {
+  const setter = setterOf(wrapper, delay)
+  return setter && paused(setter, delay, undefined, options)
 }
 
-function pause<T>(delay?: number, value?: T, options?: TimerOptions): Promise<T> {
-  const setter = setterOf(pause, delay)
-  return setter ? paused(setter, delay, value as T, options) : plainPause(delay, value, options)
+/** Takes a call of `AbortSignal.timeout`, if the user's code makes it. */
+export function onSignalTimeout({ args: [delay], wrapper }: Invocation<typeof AbortSignal.timeout>): unknown {
+  const setter = Number.isInteger(delay) && delay >= 0 && setterOf(wrapper, delay)
+  if (!setter) return undefined
+  const controller = new AbortController()
+  const abort = () => controller.abort(new DOMException('The operation was aborted due to timeout', 'TimeoutError'))
+  new Timer(setter, plainTimeout, delay, abort).handle.unref()
+  return controller.signal
+}
+
+/** Gives a workflow's timer the trace of clearing that Node leaves and Bun does not. */
+export function markCleared(handle: object | undefined): void {
+  if (handle && handles.has(handle) && '_onTimeout' in handle) handle._onTimeout = null
 }
 
 function paused<T>(setter: Setter, delay: number | undefined, value: T, options: TimerOptions = {}): Promise<T> {
@@ -186,7 +169,8 @@ function paused<T>(setter: Setter, delay: number | undefined, value: T, options:
       resolve(value)
     })
     const abort = () => {
-      clear(handle)
+      plainClear(handle)
+      markCleared(handle)
       // It rejects with Node's own error.
       resolve(plainPause(delay, value, options))
     }

@@ -1,7 +1,7 @@
 // Looks at the failed calls of a scope that has ended: whether its code has handled them, and has got their classes.
 
 import { inspect } from 'node:util'
-import { isBun, isWatchedByBun } from '../support/runtimes.js'
+import { isBun } from '../support/runtimes.js'
 import { type Call, nameOf } from './call.js'
 import { lostClass } from './recorded-errors.js'
 import { currentScope, type Scope } from './scope.js'
@@ -11,8 +11,8 @@ const ADVICE = 'await it; the rule no-floating-promises of typescript-eslint fin
 
 /** The scope of each promise that has failed with the error of a call while nothing handled it. */
 const scopes = new WeakMap<object, Scope>()
+const claimed = new WeakSet<object>()
 const calls = new WeakMap<object, Call>()
-let isWatching = false
 
 /** Notes the error that a call is rejected with. */
 export function noteFailure(call: Call, error: Error): void {
@@ -42,18 +42,6 @@ export function review(scope: Scope): void {
   }
 }
 
-/** Starts to hear of rejections that nothing handles. */
-export function watchRejections(): void {
-  if (isWatching) return
-  isWatching = true
-  process.on('unhandledRejection', onUnhandled)
-  process.on('rejectionHandled', (...given: object[]) => {
-    // Deno gives the error first.
-    const promise = given.at(-1)!
-    scopes.get(promise)?.unhandled?.delete(promise)
-  })
-}
-
 function warnOfUnhandled(call: Call): void {
   const problem = 'has failed, and nothing has handled its error'
   warn(call.scope, 'unawaited', `a call of ${nameOf(call.request)} ${problem}; ${ADVICE}`, call.step)
@@ -61,18 +49,14 @@ function warnOfUnhandled(call: Call): void {
 
 /**
  * A branch of a workflow can fail while the function awaits another one. Node would end the process for that, and
- * with it all other workflows, again at each replay. The rejections of other code have their usual effect.
+ * with it all other workflows, again at each replay. Returns whether the rejection is a workflow's.
  */
-function onUnhandled(error: unknown, promise: Promise<unknown>): void {
+export function claimRejection(error: unknown, promise: Promise<unknown>): boolean {
   const call = calls.get(error as object)
   // Bun does not call this in the context of the promise.
   const scope = currentScope() ?? (isBun ? call?.scope : undefined)
-  if (!scope) {
-    if (process.listenerCount('unhandledRejection') > 1) return
-    // Bun would show it, and wait for the next edit.
-    if (isWatchedByBun()) return console.error(error)
-    throw error
-  }
+  if (!scope) return false
+  claimed.add(promise)
   const { attempt } = scope
   if (call) {
     // A step's promise may be handled by the function, after the step has ended.
@@ -85,4 +69,11 @@ function onUnhandled(error: unknown, promise: Promise<unknown>): void {
       `warning: nothing awaits a failed promise in workflow ${tool} of run ${run_id}: ${inspect(error)}`,
     )
   }
+  return true
+}
+
+/** Notes that a rejection has got a handler after all. Returns whether it is a workflow's. */
+export function claimHandled(promise: object): boolean {
+  scopes.get(promise)?.unhandled?.delete(promise)
+  return claimed.has(promise)
 }

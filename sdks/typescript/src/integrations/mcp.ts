@@ -7,9 +7,10 @@ import type { Request } from '../engine/call.js'
 import { make } from '../engine/calls.js'
 import { canonical } from '../engine/identity.js'
 import { encodeInput, members } from '../engine/options.js'
-import { currentScope } from '../engine/scope.js'
+import type { Scope } from '../engine/scope.js'
 import { OutcomeUnknown, Permanent } from '../errors.js'
 import { isReplayWorker, refuseUnrecorded } from '../protocol/replay-worker.js'
+import type { Invocation } from '../support/callables.js'
 
 const MODULES = ['@modelcontextprotocol/sdk/client/index.js', '@modelcontextprotocol/client']
 const MOST_PAGES = 100
@@ -45,33 +46,29 @@ class McpError extends Permanent {
   override name = 'McpError'
 }
 
-const patched = new WeakSet<object>()
 const hints = new WeakMap<McpClient, Map<string, Hints>>()
 
-/** Patches a class of clients. */
-export function patchMcp(clientClass: McpClientClass): void {
-  const prototype = clientClass.prototype as McpClient | undefined
-  if (typeof prototype?.callTool !== 'function') {
-    throw new TypeError("invalid mcp of instrument; pass the class Client of MCP's SDK, and not an instance")
-  }
-  if (patched.has(prototype)) return
-  patched.add(prototype)
-  const plain = prototype.callTool
-  prototype.callTool = async function (this: McpClient, params, ...rest) {
-    const scope = currentScope()
-    const call = () => plain.call(this, params, ...rest)
-    if (!scope) {
-      refuseUnrecorded(`MCP tool "${params.name}"`)
-      return call()
-    }
-    // A replay gets every result from the record, so it need not ask the server for hints.
-    const known = isReplayWorker() ? {} : await hintsOf(this, params.name)
-    return make(scope, () => request(this, params, known, call))
-  }
+/** The classes of clients that `instrument` was given or has found, until they are patched. */
+export const mcpClasses = new Set<McpClientClass>()
+
+/** Makes a call of `callTool` a step. */
+export async function onCallTool(
+  { original, self, args }: Invocation<McpClient['callTool']>,
+  scope: Scope,
+): Promise<unknown> {
+  const [client, params] = [self as McpClient, args[0]]
+  // A replay gets every result from the record, so it need not ask the server for hints.
+  const known = isReplayWorker() ? {} : await hintsOf(client, params.name)
+  return make(scope, () => request(client, params, known, () => original.apply(client, args)))
 }
 
-/** Patches the SDK wherever the program or this package finds it. A module cannot be patched without loading it. */
-export async function patchInstalledMcp(): Promise<void> {
+/** Rejects a call outside of a workflow in a replay worker, which must have no effects. */
+export function refuseInReplayWorker({ args }: Invocation<McpClient['callTool']>): Promise<void> | undefined {
+  return isReplayWorker() ? Promise.resolve(`MCP tool "${args[0].name}"`).then(refuseUnrecorded) : undefined
+}
+
+/** Adds the classes that the program or this package can import. A module cannot be patched without loading it. */
+export async function findMcpClasses(): Promise<void> {
   const require = createRequire(resolve(process.argv[1] ?? 'index.js'))
   const attempts = MODULES.flatMap((name) => [
     () => import(name),
@@ -86,7 +83,7 @@ export async function patchInstalledMcp(): Promise<void> {
   ])
   for (const attempt of attempts) {
     const { Client } = ((await attempt().catch(() => undefined)) ?? {}) as { Client?: McpClientClass }
-    if (Client) patchMcp(Client)
+    if (Client) mcpClasses.add(Client)
   }
 }
 

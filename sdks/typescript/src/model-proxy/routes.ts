@@ -96,3 +96,9 @@ function query({ search }: URL): string {
     .filter((pair) => pair && !pair.startsWith('key='))
   return kept.length ? `?${kept.join('&')}` : ''
 }
+
+/** The URL of a request, if it may be one for a model. */
+export function candidateUrl(method: string | undefined, target: string): URL | undefined {
+  const url = method?.toUpperCase() === 'POST' && URL.canParse(target) ? new URL(target) : undefined
+  return url && mayBeForModel(url) ? url : undefined
+}

@@ -1,11 +1,8 @@
 // Notices requests that a workflow's own code makes outside of every step, and that a replay therefore repeats.
 
-import { subscribe } from 'node:diagnostics_channel'
-import http from 'node:http'
 import { outsideOfSteps, type Scope } from '../engine/scope.js'
 import { warn } from '../engine/warnings.js'
 import { clientObserver } from '../http/caller.js'
-import { ownAgents } from '../http/endpoint.js'
 import { callers, fileOf, isForeign, usersPlace } from '../support/frames.js'
 import { mayBeForModel, ownRoute } from './routes.js'
 
@@ -21,28 +18,6 @@ const HARMLESS = new RegExp(`/node_modules/(${HARMLESS_PACKAGES.join('|')})|/pro
 export const FRAMES = 80
 
 clientObserver.onRequest = reportClient
-
-let isWatching = false
-
-/** Watches `fetch`, and `node:http` and `node:https`, on which most other clients build. */
-export function watchRequests(): void {
-  if (isWatching) return
-  isWatching = true
-  subscribe('undici:request:create', function hook(message) {
-    const scope = outsideOfSteps()
-    const { origin, path } = (message as { request: { origin: unknown; path: string } }).request
-    if (scope) reportRequest(scope, String(origin).replace(/\/$/, '') + path, callers(hook, FRAMES))
-  })
-  type Adding = (this: http.Agent, request: http.ClientRequest, ...more: unknown[]) => unknown
-  const prototype = http.Agent.prototype as http.Agent & { addRequest: Adding }
-  const add = prototype.addRequest
-  prototype.addRequest = function hook(request, ...more) {
-    const scope = !ownAgents.has(this) && outsideOfSteps()
-    const host = scope && (request.getHeader('host') ?? request.host)
-    if (scope) reportRequest(scope, `${request.protocol}//${host}${request.path}`, callers(hook, FRAMES))
-    return add.call(this, request, ...more)
-  }
-}
 
 /** Warns of a request for this URL, if the scope is the function itself and the frames are not those of a logger. */
 export function reportRequest(scope: Scope, target: string, frames: NodeJS.CallSite[]): void {

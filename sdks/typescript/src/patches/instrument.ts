@@ -1,15 +1,10 @@
 // Makes the agents of other frameworks durable: their requests to models go through the node's model proxy.
-//
-//   instrument/fetch    the hooks in `fetch`; `routes` tells which of its requests are for a model
-//   instrument/relay    carries one request to the node and its answer back, across failures of the node
-//   instrument/escapes  warns of the requests outside of steps that go elsewhere, also without `instrument`
-//   instrument/mcp      each `callTool` of the MCP client as a step
-//   workflow/traffic    the state that the requests of one attempt share
 
 import { checkOptions } from '../engine/options.js'
 import { preparation } from '../engine/scope.js'
-import { patchFetch } from '../integrations/fetch.js'
-import { type McpClientClass, patchInstalledMcp, patchMcp } from '../integrations/mcp.js'
+import { findMcpClasses, mcpClasses, type McpClientClass } from '../integrations/mcp.js'
+import { install } from './install.js'
+import { PATCHES, WHEN } from './table.js'
 
 /** The options of `instrument`. */
 export interface InstrumentOptions {
@@ -25,7 +20,15 @@ export interface InstrumentOptions {
  */
 export function instrument(options: InstrumentOptions = {}): void {
   checkOptions(options, ['mcp'], 'instrument')
-  patchFetch()
-  if (options.mcp) patchMcp(options.mcp)
-  preparation.run ??= patchInstalledMcp
+  if (options.mcp && typeof options.mcp.prototype?.callTool !== 'function') {
+    throw new TypeError("invalid mcp of instrument; pass the class Client of MCP's SDK, and not an instance")
+  }
+  if (options.mcp) mcpClasses.add(options.mcp)
+  install(WHEN.instrumented)
+  preparation.run ??= async () => {
+    await findMcpClasses()
+    // By now the program may also have another dispatcher. A `fetch` that it has set since, such as a mock, is left alone.
+    const libraries = PATCHES.filter(({ targets }) => !targets.includes('fetch'))
+    install(WHEN.instrumented, libraries)
+  }
 }

@@ -13,5 +13,7 @@ export const isLaterCopy = FIRST in holder
 
 /** Returns what the first copy exports. */
 export function firstCopy<Exports>(own: Exports): Exports {
-  return (holder[FIRST] ??= own) as Exports
+  // A frozen global object takes no member, and then each copy stands alone.
+  if (!(FIRST in holder)) Reflect.set(holder, FIRST, own)
+  return (holder[FIRST] ?? own) as Exports
 }

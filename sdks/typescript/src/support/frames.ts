@@ -18,14 +18,14 @@ const PACKAGE = /^.*[\\/]node_modules[\\/](?:@[^\\/]+[\\/])?[^\\/]+/
 
 const applications = new Set<string>()
 
-/** The callers of a running function, the nearest first. */
+/** The callers of a running function, the nearest first. There are none if `Error` is frozen. */
 export function callers(above: (...args: never[]) => unknown, most: number): Frame[] {
   const { prepareStackTrace, stackTraceLimit } = Error
+  if (!Reflect.set(Error, 'prepareStackTrace', (_: Error, frames: Frame[]) => frames)) return []
   const holder: { stack?: unknown } = {}
   try {
     // Bun also counts the frames that are left out.
     Error.stackTraceLimit = isBun ? most + 4 : most
-    Error.prepareStackTrace = (_, frames) => frames
     Error.captureStackTrace(holder, above)
     return Array.isArray(holder.stack) ? holder.stack : []
   } finally {

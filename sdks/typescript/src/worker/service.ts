@@ -5,6 +5,7 @@ import { Host, type Workflows } from '../engine/host.js'
 import { ApiError, Unrecognized } from '../errors.js'
 import { endpoints } from '../http/endpoint.js'
 import { Nodes } from '../http/nodes.js'
+import { installForWorker } from '../patches/install.js'
 import { logUnkept } from '../protocol/late-results.js'
 import type { Command, Notice, Setup, Task } from '../protocol/messages.js'
 import { isReplayWorker, strayTask } from '../protocol/replay-worker.js'
@@ -55,6 +56,11 @@ export class Service {
 
   /** Runs tasks until `stop`. Running ones then get `graceMs`, or the time until a second `stop`. */
   async serve(graceMs: number): Promise<void> {
+    const undoPatches = this.#host && installForWorker(this.hooks.log)
+    await this.#serve(graceMs).finally(undoPatches)
+  }
+
+  async #serve(graceMs: number): Promise<void> {
     await this.#until(() => this.#stops > 0 || this.#isRetired)
     this.#send({ type: 'drain' })
     this.#host?.drain()

@@ -7,9 +7,9 @@ import { keepOutput } from '../engine/lenient-outputs.js'
 import { type Budget, budgetOf, type Callee, type CallOptions, checkOptions, namesOf } from '../engine/options.js'
 import { rebuild } from '../engine/recorded-outputs.js'
 import { bursts, preparation } from '../engine/scope.js'
-import { watchTimers } from '../engine/timers.js'
 import { KINDS, type WarningKind } from '../engine/warnings.js'
 import { CraneError, Permanent } from '../errors.js'
+import { installAtImport, warnOfSkipped } from '../patches/install.js'
 import { loadClasses, preloadClasses } from '../serialization/langchain.js'
 import { type Delay, type Duration, duration, milliseconds, type Priority } from '../serialization/values.js'
 import { outside } from '../support/context.js'
@@ -17,7 +17,7 @@ import { isLaterCopy } from '../support/first-copy.js'
 import { adoptCaller } from '../support/frames.js'
 import { Flow } from './flow.js'
 
-if (!isLaterCopy) watchTimers()
+if (!isLaterCopy) installAtImport()
 
 /** When the runs of a workflow start, with the fields that stored plans have. */
 export interface WorkflowSchedule {
@@ -164,6 +164,7 @@ export function defineWorkflow(name: string, settings: Settings): Definition {
   const begin = async (attempt: Attempt) => {
     attempt.settings = forAttempts
     if (preparation.run) await (preparation.done ??= outside(preparation.run))
+    warnOfSkipped(attempt.root)
     // A state is read and set without `await`, and may have the values of LangChain.
     const loading = thread ? loadClasses() : preloadClasses()
     if (loading) await loading

@@ -16,6 +16,7 @@ import { CraneError } from '../errors.js'
 import { isReplayWorker, refuseUnrecorded } from '../protocol/replay-worker.js'
 import { decode } from '../serialization/decode.js'
 import { milliseconds } from '../serialization/values.js'
+import { copyMarks } from '../support/callables.js'
 import { stubbed } from './stubs.js'
 
 /** The settings of a step. `A` are its arguments. */
@@ -87,7 +88,7 @@ export function step(name: string, fn: AnyFunction, settings: Settings = {}): St
   if (settings.replay !== undefined && settings.replay !== 'enter') {
     throw new TypeError(`invalid replay "${settings.replay}" of step "${name}"; use 'enter', or leave it out`)
   }
-  return define(name, fn, settings, currentScope() ? undefined : new Origin(name, fn))
+  return copyMarks(define(name, fn, settings, currentScope() ? undefined : new Origin(name, fn)), fn)
 }
 
 function define(name: string, fn: AnyFunction, settings: Settings, origin?: Origin): StepFunction<unknown[], unknown> {
@@ -178,7 +179,7 @@ function define(name: string, fn: AnyFunction, settings: Settings, origin?: Orig
     function: fn,
     options(more: CommonOptions<unknown[]>) {
       checkOptions(more, COMMON_OPTIONS, `a call of ${place}`)
-      return define(name, fn, { ...settings, ...more }, origin)
+      return copyMarks(define(name, fn, { ...settings, ...more }, origin), call)
     },
   })
 }

@@ -2,6 +2,7 @@
 
 import { checkOptions } from '../engine/options.js'
 import { currentScope } from '../engine/scope.js'
+import { copyMarks } from '../support/callables.js'
 import { step } from './step.js'
 
 type Method = (...args: unknown[]) => Promise<unknown>
@@ -50,7 +51,7 @@ export function recorded<T extends object>(store: T, methods: StoreMethods<T> = 
   }
   for (const name of [...reads, ...writes]) {
     if (replaced.has(all[name]!)) continue
-    const value = asStep(store, name, all[name]!, !writes.includes(name))
+    const value = copyMarks(asStep(store, name, all[name]!, !writes.includes(name)), all[name]!)
     replaced.add(value)
     Object.defineProperty(store, name, { value, writable: true, configurable: true })
   }

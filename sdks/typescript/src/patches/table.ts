@@ -1,0 +1,206 @@
+// All that the SDK changes in a process. Importing this file changes nothing; `install` does, and the manual lists it.
+
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
+import http from 'node:http'
+import timers from 'node:timers'
+import promises from 'node:timers/promises'
+import { markCleared, onPause, onSchedule, onSchedulerWait, onSignalTimeout, type SetTimer } from '../engine/timers.js'
+import type { WarningKind } from '../engine/warnings.js'
+import { onFetch } from '../integrations/fetch.js'
+import { mcpClasses, onCallTool, refuseInReplayWorker } from '../integrations/mcp.js'
+import { onHttpRequest } from '../integrations/node-http.js'
+import { globalDispatchers, onDispatch, onUndiciRequest } from '../integrations/undici.js'
+import type { Invocation } from '../support/callables.js'
+import { isBun, isDeno } from '../support/runtimes.js'
+import { watchRejections } from './rejections.js'
+import { wrap } from './wrap.js'
+
+/** The moments at which patches are installed, in the manual's words. */
+export const WHEN = {
+  imported: 'from the import on',
+  served: 'once a worker has served workflows',
+  serving: 'while a worker serves workflows',
+  instrumented: 'after `instrument()`',
+}
+
+/** One change of the process. */
+export interface Patch {
+  targets: string[]
+  when: string
+  reason: string
+  /** Whether it replaces something. Otherwise it uses an official hook. */
+  replaces: boolean
+  /** The warning that each run gets if the patch does not fit. Only patches that record have one. */
+  warning?: WarningKind
+  /**
+   * Makes the change, or throws. It may be called again, and returns how to undo a change for `WHEN.serving`.
+   * It is missing where the change belongs to one object, such as a child process, which makes and undoes it.
+   */
+  install?(): (() => void) | void
+}
+
+const [MAJOR = 0, MINOR = 0] = process.versions.node.split('.').map(Number)
+// The older channel `http.client.request.start` is told too late to see who has made the request.
+const HAS_HTTP_CHANNEL = !isBun && !isDeno && (MAJOR >= 24 || (MAJOR === 22 && MINOR >= 12))
+
+/** The table of patches. */
+export const PATCHES: Patch[] = [
+  {
+    targets: [
+      'setTimeout',
+      'setInterval',
+      'timers.setTimeout',
+      'timers.setInterval',
+      'timers/promises.setTimeout',
+      'timers/promises.scheduler.wait',
+    ],
+    when: WHEN.imported,
+    reason:
+      "A workflow's own timers keep it in memory, and fire in the recorded order in a replay. " +
+      'Programs keep these functions before a worker starts, as with `promisify(setTimeout)`.',
+    replaces: true,
+    warning: 'local_timer',
+    install() {
+      const promisified = { inWorkflow: onPause }
+      for (const holder of [timers, globalThis]) {
+        wrap<SetTimer>(holder, 'setTimeout', { inWorkflow: (call) => onSchedule(call, false), promisified })
+        wrap<SetTimer>(holder, 'setInterval', { inWorkflow: (call) => onSchedule(call, true) })
+      }
+      wrap(promises, 'setTimeout', promisified)
+      wrap(promises.scheduler, 'wait', { inWorkflow: onSchedulerWait })
+    },
+  },
+  {
+    targets: ['AbortSignal.timeout'],
+    when: WHEN.imported,
+    reason: "The timeout of a workflow's own signal is ordered like its other timers. Programs can keep it, too.",
+    replaces: true,
+    warning: 'local_timer',
+    install: () => wrap(AbortSignal, 'timeout', { inWorkflow: onSignalTimeout }),
+  },
+  {
+    targets: ['clearTimeout', 'clearInterval', 'timers.clearTimeout', 'timers.clearInterval'],
+    when: WHEN.imported,
+    reason: "Only in Bun, which does not show whether a workflow's timer was cleared.",
+    replaces: true,
+    warning: 'local_timer',
+    install() {
+      const mark = ({ args }: Invocation) => markCleared(args[0])
+      for (const holder of isBun ? [timers, globalThis] : []) {
+        for (const name of ['clearTimeout', 'clearInterval']) wrap(holder, name, { inWorkflow: mark, elsewhere: mark })
+      }
+    },
+  },
+  {
+    targets: ['Error.prepareStackTrace', 'Error.stackTraceLimit'],
+    when: WHEN.imported,
+    reason: 'They are set while the SDK reads the stack to tell your code from that of packages, and restored at once.',
+    replaces: false,
+    warning: 'local_timer',
+    install() {
+      if (Object.isFrozen(Error)) throw new TypeError('Error is frozen')
+    },
+  },
+  {
+    targets: ["globalThis[Symbol.for('crane-runtime@VERSION')]"],
+    when: WHEN.imported,
+    reason: 'Copies of the SDK that a bundler or a hot reload has loaded share one default worker.',
+    replaces: false,
+  },
+  {
+    targets: ['AsyncLocalStorage'],
+    when: 'from the first task on',
+    reason: "A step finds the workflow that calls it. Before Node 24, this switches on Node's async hooks.",
+    replaces: false,
+  },
+  {
+    targets: listeners('unhandledRejection', 'rejectionHandled', 'uncaughtExceptionMonitor'),
+    when: WHEN.served,
+    reason:
+      'A failed promise of a workflow does not end the process, even after its worker has stopped. ' +
+      'Other rejections have the effect that `--unhandled-rejections` gives them.',
+    replaces: false,
+    install: watchRejections,
+  },
+  {
+    targets: ["subscribe('undici:request:create')"],
+    when: WHEN.serving,
+    reason: 'A `fetch` outside of steps gives the warning `unrecorded_io`.',
+    replaces: false,
+    install: () => watchChannel('undici:request:create', onUndiciRequest),
+  },
+  {
+    targets: ["subscribe('http.client.request.created')"],
+    when: WHEN.serving,
+    reason: 'A request of `node:http` outside of steps gives the warning `unrecorded_io`.',
+    replaces: false,
+    install: () => (HAS_HTTP_CHANNEL ? watchChannel('http.client.request.created', onHttpRequest) : undefined),
+  },
+  {
+    targets: ['http.Agent.prototype.addRequest'],
+    when: WHEN.serving,
+    reason: 'It stands in for that diagnostics channel before Node 22.12, and in Node 23, Bun and Deno.',
+    replaces: true,
+    install() {
+      if (HAS_HTTP_CHANNEL) return undefined
+      return wrap(http.Agent.prototype, 'addRequest', { inWorkflow: ({ args }) => onHttpRequest(args[0]!) })
+    },
+  },
+  {
+    targets: ['fetch'],
+    when: WHEN.instrumented,
+    reason: "A workflow's requests to models go through the node, which records them.",
+    replaces: true,
+    warning: 'unrecorded_io',
+    install: () => wrap(globalThis, 'fetch', { inWorkflow: onFetch }),
+  },
+  {
+    targets: ['undici.getGlobalDispatcher().dispatch'],
+    when: WHEN.instrumented,
+    reason: 'Requests to models are also recorded if a client has kept the original `fetch`, or uses undici.',
+    replaces: true,
+    warning: 'unrecorded_io',
+    install: () => globalDispatchers().forEach((one) => wrap(one, 'dispatch', { inWorkflow: onDispatch })),
+  },
+  {
+    targets: ['mcp.Client.prototype.callTool'],
+    when: WHEN.instrumented,
+    reason: 'Each call of an MCP tool in a workflow is a step. A replay worker refuses the calls outside of workflows.',
+    replaces: true,
+    warning: 'unrecorded_io',
+    install() {
+      for (const one of mcpClasses) {
+        mcpClasses.delete(one)
+        wrap(one.prototype, 'callTool', { inWorkflow: onCallTool, elsewhere: refuseInReplayWorker })
+      }
+    },
+  },
+  {
+    targets: listeners('SIGTERM', 'SIGINT', 'beforeExit'),
+    when: "while `serve()`, `worker.run()` or a workflow's `run()` serves",
+    reason: 'Running steps get time to end, and the worker leaves in order. `running()` adds none of these.',
+    replaces: false,
+  },
+  {
+    targets: listeners('exit'),
+    when: "with the embedded node or a test's server",
+    reason: 'The node ends with the program, and runs that no process serves are reported.',
+    replaces: false,
+  },
+  {
+    targets: listeners('message', 'disconnect'),
+    when: 'in the processes that the option `processes` starts',
+    reason: 'Each process stops when its parent says so, or is gone.',
+    replaces: false,
+  },
+]
+
+function listeners(...events: string[]): string[] {
+  return events.map((event) => `process.on('${event}')`)
+}
+
+function watchChannel<R>(name: string, onRequest: (request: R) => void): () => void {
+  const listener = (message: unknown) => onRequest((message as { request: R }).request)
+  subscribe(name, listener)
+  return () => unsubscribe(name, listener)
+}
