@@ -349,7 +349,7 @@ describe('a program', options, () => {
     const sdk = import.meta.resolve('crane-runtime')
     const code = `
       import { Client, workflow } from '${sdk}'
-      import { Transport } from '${new URL('../transport.js', sdk)}'
+      import { Transport } from '${new URL('../http/transport.js', sdk)}'
       const { request } = Transport.prototype
       let sent = 0
       Transport.prototype.request = async function (method, path, call) {
