@@ -78,11 +78,13 @@ it('skips the patches that do not fit, and warns the run of those that record', 
     program(`
     Object.freeze(AbortSignal)
     delete globalThis.fetch
+    const [key, dispatch] = [Symbol.for('undici.globalDispatcher.2'), () => {}]
+    globalThis[key] = new Proxy({}, { get: () => dispatch })
     ;(await import('crane-runtime')).instrument()
     const { result, warnings } = await run(() => 'done')
     console.log(result, ...warnings.map(({ kind }) => kind).sort())`),
   )
-  assert.equal(stdout, 'done local_timer unrecorded_io\n', stderr)
+  assert.equal(stdout, 'done local_timer unrecorded_io unrecorded_io\n', stderr)
   assert.match(stderr, /warning: cannot patch AbortSignal.timeout: .*read-only.*warning: cannot patch fetch/s)
 })
 

@@ -27,7 +27,7 @@ export function instrument(options: InstrumentOptions = {}): void {
   install(WHEN.instrumented)
   preparation.run ??= async () => {
     await findMcpClasses()
-    // By now the program may also have another dispatcher. A `fetch` that it has set since, such as a mock, is left alone.
+    // By now the program may have another dispatcher. A `fetch` that it has set since, such as a mock, stays.
     const libraries = PATCHES.filter(({ targets }) => !targets.includes('fetch'))
     install(WHEN.instrumented, libraries)
   }

@@ -20,10 +20,16 @@ export function wrap<F extends Callable>(holder: object, name: string, hooks: Ho
   const original: unknown = Reflect.get(holder, name)
   if (typeof original !== 'function') throw new TypeError(`${name} is not a function`)
   const wrapper = wrapperOf(original as F, hooks)
-  if (!Reflect.set(holder, name, wrapper)) throw new TypeError(`${name} is read-only`)
+  const own = Object.getOwnPropertyDescriptor(holder, name)
+  const restore = () => (own ? Reflect.defineProperty(holder, name, own) : Reflect.deleteProperty(holder, name))
+  // A proxy, such as a composed dispatcher of undici, takes the wrapper and goes on returning its own function.
+  if (!Reflect.set(holder, name, wrapper) || (wrapper !== original && Reflect.get(holder, name) === original)) {
+    restore()
+    throw new TypeError(`${name} is read-only`)
+  }
   return () => {
     // A library that has wrapped the method since then keeps its own wrapper.
-    if (Reflect.get(holder, name) === wrapper) Reflect.set(holder, name, original)
+    if (Reflect.get(holder, name) === wrapper) restore()
   }
 }
 
