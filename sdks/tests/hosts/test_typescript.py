@@ -25,7 +25,9 @@ def install(project: Project, *folders: str) -> None:
             shutil.copy2(source, target)
 
     for folder in folders:
-        shutil.copytree(os.environ[folder], project.folder / "node_modules", True, None, link, dirs_exist_ok=True)
+        # A new link changes a file's status, which would restart the watcher of a test that shares the file.
+        copy = shutil.copy2 if folders == ("SDK_NODE_MODULES",) else link
+        shutil.copytree(os.environ[folder], project.folder / "node_modules", True, None, copy, dirs_exist_ok=True)
     project.variables |= {"PORT": str(project.port), "NO_COLOR": "1"}
     project.variables |= dict.fromkeys(["DO_NOT_TRACK", "DENO_NO_UPDATE_CHECK", "NEXT_TELEMETRY_DISABLED"], "1")
 

@@ -84,6 +84,7 @@ export class Endpoint {
   readonly url: string
   readonly token: string | TokenFile
   readonly isTls: boolean
+  readonly #server: string
   readonly #basic: string | undefined
   readonly #agent: http.Agent
   readonly #pool: Pool | undefined
@@ -96,6 +97,7 @@ export class Endpoint {
     readonly proxy?: HttpProxy,
   ) {
     this.url = withoutCredentials(server)
+    this.#server = server.trim().replace(/\/+$/, '')
     this.#basic = basicAuthorization(new URL(server))
     this.token = token instanceof TokenFile ? token : (token?.trim() ?? defaultToken())
     if (typeof this.token === 'string' && /[^\t -~\x80-\xff]/.test(this.token)) {
@@ -108,6 +110,11 @@ export class Endpoint {
     this.#agent = proxy?.agent(url, options) ?? new (this.isTls ? https : http).Agent(options)
     ownAgents.add(this.#agent)
     this.#pool = proxy ? undefined : new Pool(url, this.#place)
+  }
+
+  /** The address with its user and password, for another client. No message may show it. */
+  get urlWithCredentials(): string {
+    return this.#server
   }
 
   /** Returns the whole response, which is JSON unless its status is 204. */

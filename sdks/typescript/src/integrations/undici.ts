@@ -2,6 +2,7 @@
 
 import { STATUS_CODES } from 'node:http'
 import { buffer } from 'node:stream/consumers'
+import { types } from 'node:util'
 import { outsideOfSteps, type Scope } from '../engine/scope.js'
 import { Relay } from '../model-proxy/relay.js'
 import { candidateUrl } from '../model-proxy/routes.js'
@@ -41,11 +42,25 @@ interface ControlledHandler {
 
 type Dispatch = (request: Dispatched, handler: Handler | ControlledHandler, ...rest: unknown[]) => boolean
 
+/** For each dispatcher that `patchable` has registered, the object with its `dispatch`. */
+const holders = new WeakMap<object, object>()
+
 /** The global dispatchers, one for each version of their interface. Bun and Deno have none. */
 export function globalDispatchers(): object[] {
   // Node makes its dispatcher when it loads its `fetch`.
   new Headers()
-  return DISPATCHERS.flatMap((key) => (Reflect.get(globalThis, key) as object | undefined) ?? [])
+  return DISPATCHERS.flatMap((key) => patchable(key) ?? [])
+}
+
+/** A composed dispatcher is a proxy that ignores a new `dispatch`, so one that takes it is registered in its place. */
+function patchable(key: symbol): object | undefined {
+  const dispatcher = Reflect.get(globalThis, key) as { dispatch: Dispatch } | undefined
+  if (!dispatcher || !types.isProxy(dispatcher)) return dispatcher
+  if (holders.has(dispatcher)) return holders.get(dispatcher)
+  const holder = { dispatch: dispatcher.dispatch }
+  const outer = new Proxy(dispatcher, { get: (inner, name) => Reflect.get(name === 'dispatch' ? holder : inner, name) })
+  holders.set(outer, holder)
+  return Reflect.set(globalThis, key, outer) ? holder : dispatcher
 }
 
 /** Warns of a request that a workflow's own code makes. */

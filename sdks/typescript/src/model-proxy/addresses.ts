@@ -43,7 +43,7 @@ function address(caller: string): string {
   }
   const traffic = Traffic.of(scope.attempt)
   traffic.isExposed = true
-  const { url } = scope.attempt.surroundings.nodes.current
+  const { url, urlWithCredentials } = scope.attempt.surroundings.nodes.current
   givenOut.add(url)
-  return `${url}/api/v1${traffic.address(scope)}`
+  return `${urlWithCredentials}/api/v1${traffic.address(scope)}`
 }

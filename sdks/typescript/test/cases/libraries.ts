@@ -21,10 +21,11 @@ function replayed(fn: () => Promise<unknown>): Promise<unknown> {
   })
 }
 
-for (const name of ['undici-old', 'undici']) {
+for (const name of ['undici-old', 'undici', 'undici-old composed', 'undici composed']) {
   it(`records the requests of ${name}`, async () => {
-    const undici = require(name)
-    undici.setGlobalDispatcher(new undici.Agent())
+    const undici = require(name.split(' ')[0]!)
+    const agent = new undici.Agent()
+    undici.setGlobalDispatcher(name.endsWith('composed') ? agent.compose(undici.interceptors.retry()) : agent)
     instrument()
     const url = `${model.url}/chat/completions`
     const body = JSON.stringify({ model: 'm', stream: true, messages: [{ role: 'user', content: name }] })

@@ -1,6 +1,6 @@
 // Calls that must not be repeated, for outages: the twin of sdks/tests/workflows/apps/paying.py.
 
-import { current, File, Permanent, step } from 'crane-runtime'
+import { current, Permanent, step } from 'crane-runtime'
 import { z } from 'zod'
 import { passage, settings, worker, write } from './world.js'
 
@@ -28,29 +28,10 @@ const ways = {
   }),
 }
 
-const copy = worker.tool('copy', {
-  ...once,
-  input,
-  timeout: '300s',
-  run: async ({ text }) => String(await (await File.fromBytes(Buffer.from(text), 'text')).read()),
-})
-
 worker.workflow('paying', {
   lease,
   input: z.object({ way: z.enum(['step', 'tool', 'blocking']), receipt: z.string(), timeout: z.string() }),
   run: ({ way, receipt, timeout }) => ways[way].options({ timeout })({ receipt }),
-})
-
-const other = worker.workflow('paying_other', { lease, run: (_, ctx) => ctx.signal('go') })
-
-worker.workflow('paying_all', {
-  lease,
-  input,
-  async run({ text }) {
-    const started = await other.start()
-    await started.signal('go', 'went')
-    return [(await copy({ text })) === text, await copy({ text: 'small' }), await started.result()]
-  },
 })
 
 worker.workflow('paying_more', { lease, run: () => void worker.tool('added', { input, run: () => null }) })
