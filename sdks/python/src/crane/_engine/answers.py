@@ -61,7 +61,9 @@ def apply(execution: "Execution", entry: Entry, answer: dict[str, Any]) -> None:
 def _read(execution: "Execution", answer: dict[str, Any]) -> None:
     attempt = execution.attempt
     items = answer.get("record", ())
-    may_start_over = wants_replay = attempt.host.replays or attempt.is_outdated
+    own, host = attempt.definition, attempt.host
+    # The workflow may have been defined again since the attempt began.
+    may_start_over = wants_replay = host.replays or own is not host.hosting.workflows.maps[0].get(own.name, own)
     for item in items:
         if "error" in item:
             may_start_over = True

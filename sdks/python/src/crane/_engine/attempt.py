@@ -29,7 +29,7 @@ from .traffic import Traffic
 from .turn import State
 
 if TYPE_CHECKING:
-    from .host import Host
+    from .host import Definition, Host
 
 # A larger output is more likely to be stored in another form, which would start the function over.
 _AHEAD_BYTES = 256 * 1024
@@ -38,31 +38,10 @@ _AHEAD_BYTES = 256 * 1024
 class Attempt:
     """The state of one function. A task has another attempt after the status `replay`, and in the testing kit."""
 
-    __slots__ = (
-        "__weakref__",
-        "_end",
-        "_woken",
-        "calls",
-        "definition",
-        "exchange",
-        "has_rules",
-        "host",
-        "is_over",
-        "orders",
-        "outbox",
-        "progress",
-        "record",
-        "root",
-        "state",
-        "task",
-        "timers",
-        "traffic",
-    )
-
     def __init__(self, host: "Host", task: dict[str, Any], n: int = 0) -> None:
         self.host = host
         self.task = task
-        self.definition = host.hosting.workflows[task["tool"]]
+        self.definition: Definition = host.hosting.workflows[task["tool"]]
         self.has_rules: bool = "rules" in task["workflow"]
         """Whether the node takes warnings and changes."""
         self.state = State(thread) if (thread := task["workflow"].get("thread")) else None
@@ -83,11 +62,6 @@ class Attempt:
     def is_replaying(self) -> bool:
         """Whether the function is passing code that an earlier attempt has passed."""
         return not self.progress.is_live and bool(self.record.unreached or self.calls.ended)
-
-    @property
-    def is_outdated(self) -> bool:
-        """Whether the workflow has been defined again since the attempt began."""
-        return self.definition is not self.host.hosting.workflows[self.task["tool"]]
 
     @property
     def takes_overdue(self) -> bool:

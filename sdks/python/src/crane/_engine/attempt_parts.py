@@ -17,8 +17,6 @@ if TYPE_CHECKING:
 class Calls:
     """The calls of an attempt, by how far they have got."""
 
-    __slots__ = ("bodies", "by_id", "ended", "fresh", "open", "unawaited", "unread")
-
     def __init__(self) -> None:
         self.unawaited: dict[int, Note] = {}
         """The calls whose coroutines nothing has awaited so far."""
@@ -46,8 +44,6 @@ class Calls:
 class Exchange:
     """The conversation of an attempt with the node, which has one entry at a time."""
 
-    __slots__ = ("entry", "has_withheld", "is_reading", "is_urgent")
-
     def __init__(self) -> None:
         self.entry: Entry | None = None
         """The entry that is on its way."""
@@ -61,8 +57,6 @@ class Exchange:
 
 class Progress:
     """How far the function of an attempt has got."""
-
-    __slots__ = ("changes", "ends", "is_live", "result_bytes", "scheduled_at", "started_at")
 
     def __init__(self) -> None:
         self.started_at = time.time()
@@ -80,8 +74,6 @@ class Progress:
 
 class Timers:
     """The timers of asyncio that were set in an attempt."""
-
-    __slots__ = ("of_packages", "of_user", "prune_at")
 
     def __init__(self) -> None:
         self.of_user: list[Timer] = []

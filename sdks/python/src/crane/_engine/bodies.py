@@ -5,7 +5,7 @@ import contextvars
 import logging
 import sys
 from concurrent.futures import Future
-from typing import Any, cast
+from typing import Any
 
 from pydantic_core import from_json
 
@@ -31,6 +31,7 @@ from .warnings import standing, warn
 log = logging.getLogger("crane")
 
 _Outcome = bytes | dict[str, Any]
+_HAS_EAGER_TASKS = sys.version_info >= (3, 12)
 
 
 def begin(attempt: Attempt) -> None:
@@ -177,13 +178,15 @@ def start_task(call: Call, scope: Scope) -> None:
         return
     host = scope.attempt.host
     loop = host.loop if call.waiter.is_ordered else asyncio.get_running_loop()
-    task: asyncio.Task[None]
-    if sys.version_info >= (3, 12):
-        task = asyncio.Task(_await_body(call, scope), loop=loop, context=call.body.context.copy(), eager_start=True)
+    new_task: Any = asyncio.Task
+    task: Any
+    if _HAS_EAGER_TASKS:
+        task = new_task(_await_body(call, scope), loop=loop, context=call.body.context.copy(), eager_start=True)
     elif loop is host.loop:
-        task = cast(Any, host.idle.at_once(False, call.body.context.run, asyncio.Task, _await_body(call, scope)))
+        run: Any = call.body.context.run
+        task = host.idle.at_once(False, run, new_task, _await_body(call, scope))
     else:
-        task = call.body.context.run(asyncio.Task, _await_body(call, scope))
+        task = call.body.context.run(new_task, _await_body(call, scope))
     if not task.done():
         scope.task = task
         if scope.is_closed:

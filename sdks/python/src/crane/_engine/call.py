@@ -16,38 +16,40 @@ if TYPE_CHECKING:
 
 
 class Waiter:
-    """How the caller waits for a call. The defaults belong to the class, so that making one costs little."""
+    """How the caller waits for a call."""
 
-    future: "asyncio.Future[None] | None" = None
-    """What the caller awaits, unless it blocks."""
-    is_ordered = False
-    """Whether the caller awaits the call on the worker's loop, and so gets its end in the recorded order."""
-    is_inline = False
-    """Whether the caller's own thread runs the body."""
-    due_body: Scope | None = None
-    """The attempt of the body that the caller's thread has to run next."""
-    holds_loop = False
-    """Whether the worker's event loop stands still until the call has ended."""
-    is_watched = False
-    """Whether the caller waits for the call, which it need not do after `ctx.start`."""
-    is_cancelled = False
+    def __init__(self) -> None:
+        self.future: asyncio.Future[None] | None = None
+        """What the caller awaits, unless it blocks."""
+        self.is_ordered = False
+        """Whether the caller awaits the call on the worker's loop, and so gets its end in the recorded order."""
+        self.is_inline = False
+        """Whether the caller's own thread runs the body."""
+        self.due_body: Scope | None = None
+        """The attempt of the body that the caller's thread has to run next."""
+        self.holds_loop = False
+        """Whether the worker's event loop stands still until the call has ended."""
+        self.is_watched = False
+        """Whether the caller waits for the call, which it need not do after `ctx.start`."""
+        self.is_cancelled = False
 
 
 class Body:
     """The code of a step, and how its latest attempt in this process has ended. Other calls leave it empty."""
 
-    function: Callable[[], Any] | None = None
-    """The step's function with its arguments."""
-    is_async = False
-    context: contextvars.Context | None = None
-    """The caller's variables, for a body that runs in another task or thread."""
-    written: bytes | None = None
-    """The encoded output."""
-    read_back: tuple[bytes, Any] | None = None
-    """An output with the value that it gives, if that is known already."""
-    raised: BaseException | None = None
-    changed: bytes | None = None
-    """The encoded changes of the arguments."""
+    def __init__(self) -> None:
+        self.function: Callable[[], Any] | None = None
+        """The step's function with its arguments."""
+        self.is_async = False
+        self.context: contextvars.Context | None = None
+        """The caller's variables, for a body that runs in another task or thread."""
+        self.written: bytes | None = None
+        """The encoded output."""
+        self.read_back: tuple[bytes, Any] | None = None
+        """An output with the value that it gives, if that is known already."""
+        self.raised: BaseException | None = None
+        self.changed: bytes | None = None
+        """The encoded changes of the arguments."""
 
 
 @dataclass(slots=True)
@@ -65,29 +67,6 @@ class Hidden:
 
 class Call:
     """One call that a scope makes: what identifies it, and how far the node has got with it."""
-
-    __slots__ = (
-        "body",
-        "changes",
-        "digest",
-        "error",
-        "form",
-        "hidden",
-        "id",
-        "is_ahead",
-        "is_sent",
-        "is_settled",
-        "long_integer",
-        "members",
-        "origin",
-        "output",
-        "returns",
-        "scope",
-        "seq",
-        "step",
-        "waiter",
-        "watch",
-    )
 
     def __init__(self, scope: Scope, form: "Form", digest: str, members: bytes, returns: "Returns") -> None:
         self.scope = scope

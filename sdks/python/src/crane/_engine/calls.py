@@ -78,9 +78,10 @@ async def wait(call: Call) -> Any:
     attempt = call.scope.attempt
     host = attempt.host
     loop = asyncio.get_running_loop()
-    call.waiter.future = future = loop.create_future()
-    call.waiter.is_watched = True
-    call.waiter.is_ordered = loop is host.loop
+    waiter = call.waiter
+    waiter.future = future = loop.create_future()
+    waiter.is_watched = True
+    waiter.is_ordered = is_ordered = loop is host.loop
     if call.body.function:
         call.body.context = contextvars.copy_context()
     elif call.scope.holds_loop:
@@ -88,12 +89,12 @@ async def wait(call: Call) -> Any:
     if call.hidden:
         check_twins(call)
     idle = host.idle
-    is_last = call.waiter.is_ordered and idle.last_task is not None and idle.last_task is asyncio.current_task(loop)
+    is_last = is_ordered and idle.last_task is not None and idle.last_task is asyncio.current_task(loop)
     with host.lock:
         is_sent = attempt.make(call, is_last)
     if is_sent:
         idle.watched.pop(attempt, None)
-    elif call.waiter.is_ordered:
+    elif is_ordered:
         idle.watch(attempt)
     try:
         await future
@@ -102,9 +103,9 @@ async def wait(call: Call) -> Any:
             call.watch.leave(call)
         with host.lock:
             attempt.withdraw(call)
-            if not call.waiter.is_ordered:
+            if not is_ordered:
                 attempt.push()
-        if call.waiter.is_ordered:
+        if is_ordered:
             host.idle.watch(attempt)
         raise
     return result(call)

@@ -5,7 +5,8 @@ import contextvars
 import logging
 import threading
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections import ChainMap
+from collections.abc import Callable, Sequence
 from concurrent.futures import Future
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -73,7 +74,8 @@ class Definition(Protocol):
 class Hosting:
     """How a session serves workflows."""
 
-    workflows: Mapping[str, Definition]
+    workflows: ChainMap[str, Any]
+    """Each `Definition`: first the worker's present ones, then those with which the session has begun."""
     slots: int
     replays: bool = False
     """Whether each function starts over after each of its calls, for tests."""

@@ -56,31 +56,6 @@ class Abandoned(asyncio.CancelledError):
 class Scope:
     """The function, or the body of a step. Equal calls are counted within one scope."""
 
-    __slots__ = (
-        "attempt",
-        "call",
-        "changes",
-        "counts",
-        "deadline",
-        "holds_loop",
-        "id",
-        "is_closed",
-        "is_working",
-        "key",
-        "last",
-        "logged",
-        "number",
-        "open",
-        "order",
-        "outer_loop",
-        "outcome",
-        "running",
-        "step",
-        "task",
-        "text",
-        "twins",
-    )
-
     def __init__(self, attempt: "Attempt", call: "Call | None", start: dict[str, Any]) -> None:
         self.attempt = attempt
         self.call = call

@@ -3,10 +3,7 @@
 `http.client` does not work with asyncio, and its parser costs more than all the rest of a quick task.
 """
 
-import re
-
 _LINE_BYTES = 64 * 1024
-_WHOLE = re.compile(rb"HTTP/1\.1 200 (?:.*\n(?!\r))+?content-length: (\d+)\r\n")
 
 
 def whole_body(data: bytes) -> bytes | None:
@@ -15,8 +12,9 @@ def whole_body(data: bytes) -> bytes | None:
     That is the usual case, and `Response` takes several times as long for it. If the response ends the connection, the
     next read shows that.
     """
-    found, body = _WHOLE.match(data), data.partition(b"\r\n\r\n")[2]
-    return body if found and body and len(body) == int(found[1]) else None
+    head, _, body = data.partition(b"\r\n\r\n")
+    is_whole = data.find(b"\ncontent-length: %d\r" % len(body), 0, len(head) + 1) > 0
+    return body if is_whole and body and head.startswith(b"HTTP/1.1 200 ") else None
 
 
 class Response:

@@ -22,7 +22,7 @@ from .._mutations.snapshots import LEAVES
 from .._protocol import replay_worker
 from .._support.callables import Described, marks, signature
 from .._support.reloads import Made
-from .stubs import stubbed
+from .stubs import stubbed, stubs
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -215,7 +215,7 @@ class LocalStep:
         parameters, args = source.parameters, self._bound + args
         if form.input_head and not kwargs and (input := parameters.encode_scalars(args)):
             call = Call(scope, form, digest(scope.id, form.stem, input[1]), form.input_head + input[0], source.returns)
-            call.body.function = functools.partial(stubbed(source), *args)
+            call.body.function = functools.partial(stubbed(source) if stubs else source.function, *args)
             call.body.is_async, call.origin, owner = source.is_async, source.origin, source.owner
         else:
             given = parameters.bind(args, kwargs)
