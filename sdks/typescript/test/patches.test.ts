@@ -79,13 +79,38 @@ it('skips the patches that do not fit, and warns the run of those that record', 
     Object.freeze(AbortSignal)
     delete globalThis.fetch
     const [key, dispatch] = [Symbol.for('undici.globalDispatcher.2'), () => {}]
-    globalThis[key] = new Proxy({}, { get: () => dispatch })
+    globalThis[key] = Object.freeze({ dispatch })
     ;(await import('crane-runtime')).instrument()
     const { result, warnings } = await run(() => 'done')
     console.log(result, ...warnings.map(({ kind }) => kind).sort())`),
   )
   assert.equal(stdout, 'done local_timer unrecorded_io unrecorded_io\n', stderr)
   assert.match(stderr, /warning: cannot patch AbortSignal.timeout: .*read-only.*warning: cannot patch fetch/s)
+})
+
+it('warns no more of a patch that fits later', async () => {
+  const { stdout, stderr } = await execute(
+    program(`
+    const [{ instrument }, kept] = [await import('crane-runtime'), fetch]
+    delete globalThis.fetch
+    instrument()
+    globalThis.fetch = kept
+    instrument()
+    console.log((await run(() => 'done')).warnings?.length ?? 0)`),
+  )
+  assert.equal(stdout, '0\n', stderr)
+})
+
+it("reports the application's rejections when two versions have served", async () => {
+  const { stdout, stderr } = await execute(
+    program(`
+    await run(() => 'done')
+    ;(await import(new URL('../patches/rejections.js?other', import.meta.resolve('crane-runtime')))).watchRejections()
+    process.on('uncaughtException', ({ message }) => console.log(message))
+    Promise.reject(new Error('seen'))
+    await new Promise(setImmediate)`),
+  )
+  assert.equal(stdout, 'seen\n', stderr)
 })
 
 const REJECTIONS = `

@@ -5,13 +5,13 @@ import type { ErrorClass } from '../errors.js'
 import type { Nodes } from '../http/nodes.js'
 import type { Logger } from '../protocol/logger.js'
 import type { Command, Task } from '../protocol/messages.js'
-import type { Texts } from '../protocol/text-sender.js'
+import type { TextSender } from '../protocol/text-sender.js'
 import type { AroundStep } from './around.js'
 import { Bodies, type Outcome } from './bodies.js'
 import type { Call, Code } from './call.js'
 import { Calls, lateError } from './calls.js'
 import { Cost } from './cost.js'
-import { Arrivals } from './order.js'
+import { Order } from './order.js'
 import { Outbox } from './outbox.js'
 import { Overdue } from './overdue.js'
 import { Recording } from './record.js'
@@ -41,7 +41,7 @@ export interface Surroundings {
 /** What an attempt needs from the session that holds its task. */
 export interface Holder {
   readonly nodes: Nodes
-  readonly texts: Texts
+  readonly texts: TextSender
   /** Whether the worker stops. */
   readonly isDraining: boolean
   send(command: Command): void
@@ -75,7 +75,7 @@ export class Attempt {
   readonly startedAt = Date.now()
   settings = UNKNOWN_SETTINGS
   /** The arrivals of each open scope that has any. */
-  readonly arrivals = new Set<Arrivals>()
+  readonly arrivals = new Set<Order>()
   /** Its requests to the model proxy, if it has any. */
   traffic: Traffic | undefined
   /** How the function has ended. */
@@ -112,7 +112,7 @@ export class Attempt {
   /** Starts the function. */
   begin(code: Code): void {
     this.calls.begin()
-    Arrivals.load(this.root)
+    Order.load(this.root)
     this.bodies.runFunction(code)
   }
 

@@ -12,7 +12,7 @@ import { LONGEST_TIMER_MS } from '../support/wakeup.js'
 import type { Attempt } from './attempt.js'
 import { type Call, type Code, nameOf } from './call.js'
 import { forgotten } from './calls.js'
-import { Arrivals } from './order.js'
+import { Order } from './order.js'
 import { details, isCutSignal, passedOn } from './recorded-errors.js'
 import { releaseStep, Scope } from './scope.js'
 import { checkLateFailure, warnOfDropped } from './unawaited.js'
@@ -94,7 +94,7 @@ export class Bodies {
     call.step = start.step
     call.hasRun = true
     if (body.onlyWaits && !call.scope.open.has(call)) return this.stop(call)
-    Arrivals.load(step.scope)
+    Order.load(step.scope)
     body.watch?.begin(call, this.#steps.values())
     const { timeoutMs } = body
     if (timeoutMs !== undefined && timeoutMs <= LONGEST_TIMER_MS) {

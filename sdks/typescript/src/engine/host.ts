@@ -4,7 +4,7 @@ import type { ErrorClass } from '../errors.js'
 import type { Nodes } from '../http/nodes.js'
 import type { Logger } from '../protocol/logger.js'
 import type { Command, Task } from '../protocol/messages.js'
-import type { Texts } from '../protocol/text-sender.js'
+import type { TextSender } from '../protocol/text-sender.js'
 import type { Attempt, Holder, Surroundings } from './attempt.js'
 import type { Code } from './call.js'
 import type { EntrySender } from './entry-sender.js'
@@ -44,7 +44,7 @@ export class Host implements Surroundings, Holder {
   constructor(
     workflows: Workflows,
     readonly entrySender: EntrySender,
-    readonly texts: Texts,
+    readonly texts: TextSender,
     readonly send: (command: Command) => void,
     readonly onIdle: () => void,
   ) {

@@ -46,7 +46,7 @@ interface Note {
 type Row = [string | null, string, number, number, number, number, string | boolean] | string
 
 /** The arrivals and the notes of one scope. */
-export class Arrivals {
+export class Order {
   /** The member `missed` of entries, once the replay has not met a timer that has decided a race. */
   missed: string | undefined
   readonly #requests = new Set<number>()
@@ -77,14 +77,14 @@ export class Arrivals {
   }
 
   /** Those of an open scope, which are made at the first need. */
-  static of(scope: Scope): Arrivals {
-    return (scope.arrivals ??= new Arrivals(scope))
+  static of(scope: Scope): Order {
+    return (scope.arrivals ??= new Order(scope))
   }
 
   /** Reads the notes of a scope that begins, if it has any. */
   static load(scope: Scope): void {
     const { record } = scope.attempt
-    if (record.hasNotes && record.get(valueId(scope, 1))) Arrivals.of(scope)
+    if (record.hasNotes && record.get(valueId(scope, 1))) Order.of(scope)
   }
 
   /** Whether it has notes that it has not passed. */

@@ -9,7 +9,7 @@ import { storage } from '../support/context.js'
 import type { Attempt } from './attempt.js'
 import { CallIds } from './call-ids.js'
 import type { Call } from './call.js'
-import type { Arrivals } from './order.js'
+import type { Order } from './order.js'
 import type { Start } from './wire.js'
 
 const KEYLESS_CALLS = ['cancel_run', 'stop_thread', 'set_thread_state']
@@ -33,7 +33,7 @@ export class Scope {
   runRequests: Promise<unknown> | undefined
   /** The latest call whose end it has got. */
   last: Call | undefined
-  arrivals: Arrivals | undefined
+  arrivals: Order | undefined
   /** How many of its steps have a body that runs. */
   bodies = 0
   isOver = false

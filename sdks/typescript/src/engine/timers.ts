@@ -8,7 +8,7 @@ import type { Invocation } from '../support/callables.js'
 import { callers, ownerOf, placeOf, type Position, positionOf } from '../support/frames.js'
 import { isBun } from '../support/runtimes.js'
 import type { Attempt } from './attempt.js'
-import { type Arrival, Arrivals } from './order.js'
+import { type Arrival, Order } from './order.js'
 import { currentScope, type ScopeRef } from './scope.js'
 import { warn } from './warnings.js'
 
@@ -74,11 +74,11 @@ class Timer implements Arrival {
     })
   }
 
-  get #arrivals(): Arrivals | undefined {
+  get #arrivals(): Order | undefined {
     const { scope } = this.setter.ref
     // The handle of a faked timer does not show whether it was cleared.
     const isOrdered = !scope.isOver && !scope.attempt.isClosed && '_onTimeout' in Object(this.handle)
-    return isOrdered ? Arrivals.of(scope) : undefined
+    return isOrdered ? Order.of(scope) : undefined
   }
 
   #set(): void {

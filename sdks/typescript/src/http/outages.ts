@@ -1,6 +1,7 @@
 // Tells Crane's answers from those of whatever stands in front of it. To a worker, the others are an outage.
 
 import { ApiError, isRetryable, Unreachable, Unrecognized } from '../errors.js'
+import { printable } from '../support/redaction.js'
 import type { Endpoint, Request, Response } from './endpoint.js'
 
 // No usual proxy refuses a smaller request for its size.
@@ -16,6 +17,7 @@ const MEMBERS = Object.entries({
   $file: /^POST \/files$/,
   run_id: /^(POST \/runs(\/.+\/signals\/.+)?|(GET|DELETE) \/runs\/[^/]+)$/,
 })
+const LISTS = /^GET \/(caps|runs|schedules|subscriptions|tenants|waits|workers)$/
 
 /** Whether Crane itself has answered with this error. */
 export function isOfCrane(error: unknown): error is ApiError {
@@ -45,24 +47,30 @@ export function isOutage(error: unknown, request: Request): boolean {
   return isRetryable(error) || isForeign(error) || error instanceof Unrecognized
 }
 
-/** Sends a request once. Throws `Unreachable` for a success that does not have the form of Crane's. */
-export async function askCrane(node: Endpoint, request: Request): Promise<Response> {
+/**
+ * Sends a request once. Throws `Unreachable` for a success that does not have the form of Crane's.
+ *
+ * A task `needsHeader` where the form tells nothing. A client may be behind a gateway that removes headers.
+ */
+export async function askCrane(node: Endpoint, request: Request, needsHeader = true): Promise<Response> {
   const response = await node.request(request)
-  if (!fits(request, response)) throw unrecognized(node, response.status)
+  if (!fits(request, response, needsHeader)) throw unrecognized(node, response.status)
   return response
 }
 
 /** The error for a success that is not Crane's. */
-export function unrecognized({ url }: Endpoint, status: number): Unreachable {
-  return new Unreachable(url, new Error(`the response with status ${status} is not Crane's`))
+export function unrecognized({ url }: Endpoint, status: number, encoding = ''): Unreachable {
+  const kind = encoding && ` (Content-Encoding ${printable(encoding)})`
+  return new Unreachable(url, new Error(`the response with status ${status} is not Crane's${kind}`))
 }
 
-function fits({ method, path }: Request, { status, body, json, headers }: Response): boolean {
+function fits({ method, path }: Request, { status, body, json, headers }: Response, needsHeader: boolean): boolean {
   const route = `${method} ${path.split('?')[0]}`
   const member = MEMBERS.find(([, routes]) => routes.test(route))?.[0]
   if (status === 204) return !member && method !== 'GET'
   if (member) return member in Object(json)
   if (path.startsWith('/work/')) return method === 'GET' && body.length > FETCHED_CHARACTERS
+  if (LISTS.test(route)) return Array.isArray(json)
   // The result of a run has no form of its own. Each response of a node has this header.
-  return 'x-content-type-options' in headers
+  return 'x-content-type-options' in headers || !needsHeader
 }

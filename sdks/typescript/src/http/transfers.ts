@@ -82,7 +82,8 @@ export async function* download({ nodes, task }: Way, id: string): AsyncGenerato
     const request = { method: 'GET', path: target, headers, timeoutMs: SILENCE_MS }
     try {
       const { status, pieces, headers: got } = await node.bytes(request)
-      const isForeign = !got['content-disposition']
+      const encoding = String(got['content-encoding'] ?? '').replace('identity', '')
+      const isForeign = !got['content-disposition'] || encoding !== ''
       // A proxy may ignore the range.
       let position = status === 206 ? received : 0
       for await (const piece of pieces) {
@@ -93,7 +94,7 @@ export async function* download({ nodes, task }: Way, id: string): AsyncGenerato
         ;[received, failed] = [position, retries(nodes)]
         yield fresh
       }
-      if (isForeign) throw unrecognized(node, status)
+      if (isForeign) throw unrecognized(node, status, encoding)
       return
     } catch (error) {
       await failed(node, error, request)

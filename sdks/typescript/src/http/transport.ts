@@ -52,7 +52,7 @@ export class Transport {
     for (let failures = 0; ; failures++) {
       const node = this.#nodeFor(task, failures)
       try {
-        return await (task ? askCrane(node, request) : node.request(request))
+        return await askCrane(node, request, Boolean(task))
       } catch (error) {
         signal?.throwIfAborted()
         const isUnsent = error instanceof Unreachable && !error.sent

@@ -13,7 +13,7 @@ import type { IncomingMessage } from 'node:http'
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
 import type { Attempt } from '../engine/attempt.js'
 import { forgotten, lateError } from '../engine/calls.js'
-import { type Arrival, Arrivals } from '../engine/order.js'
+import { type Arrival, Order } from '../engine/order.js'
 import type { Scope } from '../engine/scope.js'
 import { type Exit, Traffic } from '../engine/traffic.js'
 import { ApiError, CraneError, Unreachable } from '../errors.js'
@@ -63,7 +63,7 @@ export class Relay {
   #step = ''
   #isStream = false
   /** Set while the request has a place in that order. */
-  #arrivals: Arrivals | undefined
+  #arrivals: Order | undefined
   #number = 0
   /** What it has in common with equal requests. */
   #twin = ''
@@ -86,7 +86,7 @@ export class Relay {
    */
   async send(url: URL, headers: Iterable<[string, string]>, body: Buffer): Promise<boolean> {
     const { scope } = this
-    if (!scope.isOver && !scope.attempt.isClosed) this.#number = (this.#arrivals = Arrivals.of(scope)).beginRequest()
+    if (!scope.isOver && !scope.attempt.isClosed) this.#number = (this.#arrivals = Order.of(scope)).beginRequest()
     try {
       const listed = await this.#providers()
       const route = ownRoute(url, listed) ?? configuredRoute(url, listed)

@@ -19,6 +19,7 @@ export function install(when: string, patches = PATCHES): (() => void)[] {
     .filter((patch) => patch.when === when)
     .flatMap((patch) => {
       try {
+        skipped.delete(patch)
         return patch.install?.() ?? []
       } catch (error) {
         skipped.set(patch, `cannot patch ${patch.targets[0]}: ${(error as Error).message}`)

@@ -9,19 +9,26 @@ import { isBun, isDeno, isWatchedByBun } from '../support/runtimes.js'
 const EVENT = 'unhandledRejection'
 /** A rejection with this reason announces that the next one is for Node itself. */
 const STEP_ASIDE = Symbol('the next rejection is not of a workflow')
+/** The member of the SDK's listener that has, for each version, the function that claims its rejections. */
+const CLAIM = Symbol.for('crane-runtime.claimRejection')
+const claims = new Set([claimRejection])
 const FLAGS = [process.env.NODE_OPTIONS, ...process.execArgv].join(' ')
 const MODE = [...FLAGS.matchAll(/--unhandled[-_]rejections[= "]+([\w-]+)/g)].at(-1)?.[1] ?? 'throw'
 
 /** Adds the listeners, unless they are there. They come first, and so still count one that was added with `once`. */
 export function watchRejections(): void {
-  if (!process.listeners(EVENT).includes(onUnhandled)) process.prependListener(EVENT, onUnhandled)
+  // Two versions share one listener, since each would take the other's for that of the application.
+  const shared = process.listeners(EVENT).find((listener) => CLAIM in listener)
+  if (shared) (Reflect.get(shared, CLAIM) as typeof claims).add(claimRejection)
+  else process.prependListener(EVENT, Object.assign(onUnhandled, { [CLAIM]: claims }))
   if (!process.listeners('rejectionHandled').includes(onHandled)) process.prependListener('rejectionHandled', onHandled)
 }
 
 function onUnhandled(error: unknown, promise: Promise<unknown>): void {
   if (error === STEP_ASIDE) {
     process.off(EVENT, onUnhandled).once('uncaughtExceptionMonitor', watchRejections)
-  } else if (!claimRejection(error, promise) && process.listenerCount(EVENT) === 1) actAsRuntime(error)
+  } else if (![...claims].some((claim) => claim(error, promise)) && process.listenerCount(EVENT) === 1)
+    actAsRuntime(error)
 }
 
 function actAsRuntime(error: unknown): void {

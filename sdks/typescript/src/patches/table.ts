@@ -73,7 +73,7 @@ export const PATCHES: Patch[] = [
   {
     targets: ['AbortSignal.timeout'],
     when: WHEN.imported,
-    reason: "The timeout of a workflow's own signal is ordered like its other timers. Programs can keep it, too.",
+    reason: "The timeout of a workflow's own signal is ordered like its other timers.",
     replaces: true,
     warning: 'local_timer',
     install: () => wrap(AbortSignal, 'timeout', { inWorkflow: onSignalTimeout }),
@@ -118,7 +118,8 @@ export const PATCHES: Patch[] = [
     when: WHEN.served,
     reason:
       'A failed promise of a workflow does not end the process, even after its worker has stopped. ' +
-      'Other rejections have the effect that `--unhandled-rejections` gives them.',
+      'Other rejections have the effect that `--unhandled-rejections` gives them. ' +
+      'With its mode `strict`, Node ends the process before any listener runs.',
     replaces: false,
     install: watchRejections,
   },
@@ -139,7 +140,7 @@ export const PATCHES: Patch[] = [
   {
     targets: ['http.Agent.prototype.addRequest'],
     when: WHEN.serving,
-    reason: 'It stands in for that diagnostics channel before Node 22.12, and in Node 23, Bun and Deno.',
+    reason: 'It warns of requests outside of steps where no hook does: before Node 22.12, in Node 23, Bun and Deno.',
     replaces: true,
     install() {
       if (HAS_HTTP_CHANNEL) return undefined
@@ -157,7 +158,9 @@ export const PATCHES: Patch[] = [
   {
     targets: ['undici.getGlobalDispatcher().dispatch'],
     when: WHEN.instrumented,
-    reason: 'Requests to models are also recorded if a client has kept the original `fetch`, or uses undici.',
+    reason:
+      'Requests to models are also recorded if a client has kept the original `fetch`, or uses undici. ' +
+      'A composed dispatcher cannot be changed, so a proxy for it becomes the global one.',
     replaces: true,
     warning: 'unrecorded_io',
     install: () => globalDispatchers().forEach((one) => wrap(one, 'dispatch', { inWorkflow: onDispatch })),
@@ -169,10 +172,16 @@ export const PATCHES: Patch[] = [
     replaces: true,
     warning: 'unrecorded_io',
     install() {
+      const misfits: unknown[] = []
       for (const one of mcpClasses) {
-        mcpClasses.delete(one)
-        wrap(one.prototype, 'callTool', { inWorkflow: onCallTool, elsewhere: refuseInReplayWorker })
+        try {
+          wrap(one.prototype, 'callTool', { inWorkflow: onCallTool, elsewhere: refuseInReplayWorker })
+          mcpClasses.delete(one)
+        } catch (error) {
+          misfits.push(error)
+        }
       }
+      if (misfits.length) throw misfits[0]
     },
   },
   {

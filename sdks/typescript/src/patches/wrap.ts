@@ -1,4 +1,4 @@
-// The only place where the SDK replaces a function of the runtime or of a library.
+// Replaces a function of the runtime or of a library.
 
 import { promisify } from 'node:util'
 import { currentScope, type Scope } from '../engine/scope.js'

@@ -24,7 +24,7 @@ export function logUnkept(log: (message: string) => void, once: string | undefin
 }
 
 /** The reports of one session. They take turns, so that none holds the others up. */
-export class Late {
+export class LateResults {
   readonly #waiting: Report[] = []
   readonly #sent = new Wakeup()
   #characters = 0

@@ -12,7 +12,7 @@ import type { Nodes } from '../http/nodes.js'
 import { isForeign, isOutage, unrecognized } from '../http/outages.js'
 import { decode } from '../serialization/decode.js'
 import { Wakeup } from '../support/wakeup.js'
-import { Late, logUnkept } from './late-results.js'
+import { LateResults, logUnkept } from './late-results.js'
 import type { Batch, Ledger } from './ledger.js'
 import { explain, failure, invalidOutput, type Notice, type Outcome, type Task, type WorkResponse } from './messages.js'
 
@@ -30,7 +30,7 @@ const INLINE_BYTES = 512 * 1024
 
 /** The connection of one worker to Crane. */
 export class Session {
-  readonly late: Late
+  readonly late: LateResults
   readonly #wakeAsker = new Wakeup()
   readonly #wakeReporter = new Wakeup()
   readonly #acknowledged = new Wakeup()
@@ -55,7 +55,7 @@ export class Session {
     readonly ledger: Ledger,
     readonly send: (notice: Notice) => void,
   ) {
-    this.late = new Late(nodes, (task) => ledger.stop(task))
+    this.late = new LateResults(nodes, (task) => ledger.stop(task))
   }
 
   /** Asks for tasks until the session is closed. Throws `ApiError` if the server refuses the token. */

@@ -24,7 +24,7 @@ export class Text {
 }
 
 /** The texts of one session. What arrives during a request joins the next one. */
-export class Texts {
+export class TextSender {
   readonly #waiting = new Set<Text>()
   #n = 0
   #isSending = false

@@ -8,7 +8,7 @@ import { describe } from '../protocol/causes.js'
 import { keeping, type Logger } from '../protocol/logger.js'
 import { type Command, explain, invalidOutput, type Outcome, sendable, shortened } from '../protocol/messages.js'
 import type { Task } from '../protocol/messages.js'
-import { Text, type Texts } from '../protocol/text-sender.js'
+import { Text, type TextSender } from '../protocol/text-sender.js'
 import type { ToolContext } from '../protocol/tool-context.js'
 import { trace } from '../protocol/traces.js'
 import { isVerdict, verdict } from '../protocol/verdicts.js'
@@ -37,7 +37,7 @@ export interface Tools {
   isIdempotent(tool: string): boolean
   errors: ErrorClass[]
   logger: Logger
-  texts: Texts
+  texts: TextSender
   send(command: Command): void
   log(message: string): void
   onIdle(): void

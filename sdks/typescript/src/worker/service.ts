@@ -10,7 +10,7 @@ import { logUnkept } from '../protocol/late-results.js'
 import type { Command, Notice, Setup, Task } from '../protocol/messages.js'
 import { isReplayWorker, strayTask } from '../protocol/replay-worker.js'
 import { explained, returnThread, takeThread } from '../protocol/session-threads.js'
-import { Texts } from '../protocol/text-sender.js'
+import { TextSender } from '../protocol/text-sender.js'
 import { Wakeup } from '../support/wakeup.js'
 import { Runner, type Tools } from './runner.js'
 
@@ -29,7 +29,7 @@ export class Service {
   readonly #runner: Runner
   readonly #host: Host | undefined
   readonly #nodes: Nodes
-  readonly #texts: Texts
+  readonly #texts: TextSender
   readonly #changed = new Wakeup()
   #stops = 0
   #isRetired = false
@@ -48,7 +48,7 @@ export class Service {
     const onIdle = () => (this.#stops || this.#isRetired) && this.#changed.notify()
     // Entries, text and files go out from this thread. The session's thread logs what is unreachable.
     const nodes = (this.#nodes = new Nodes(endpoints(setup), () => {}, true))
-    const texts = (this.#texts = new Texts(nodes, setup.session, hooks.log))
+    const texts = (this.#texts = new TextSender(nodes, setup.session, hooks.log))
     this.#runner = new Runner({ ...hooks, slots: setup.slots, texts, send, onIdle })
     if (!setup.workflowSlots) return
     this.#host = new Host(hooks.workflows, new EntrySender(nodes, setup.session), texts, send, onIdle)

@@ -26,7 +26,7 @@ from .outbox import Outbox, Result
 from .record import RULES, Item, Record
 from .scope import Abandoned, Scope
 from .traffic import Traffic
-from .turn import State
+from .turn import Turn
 
 if TYPE_CHECKING:
     from .host import Definition, Host
@@ -44,7 +44,7 @@ class Attempt:
         self.definition: Definition = host.hosting.workflows[task["tool"]]
         self.has_rules: bool = "rules" in task["workflow"]
         """Whether the node takes warnings and changes."""
-        self.state = State(thread) if (thread := task["workflow"].get("thread")) else None
+        self.state = Turn(thread) if (thread := task["workflow"].get("thread")) else None
         self.record = Record()
         self.outbox = Outbox(task["task"], self.record, n)
         self.exchange = Exchange()

@@ -72,7 +72,7 @@ class Interrupted:
     """Those that may or may not have had their effect."""
 
 
-class State:
+class Turn:
     """The state of a thread, as one attempt of a turn sees it."""
 
     def __init__(self, thread: dict[str, Any]) -> None:
@@ -170,7 +170,7 @@ def _untyped(value: object) -> tuple[bytes, str | None]:
     return numbers.as_stored(data), f"the state {problem}, which the next turn gets as JSON; {advice}"
 
 
-def state_of(attempt: "Attempt", user: str) -> State:
+def state_of(attempt: "Attempt", user: str) -> Turn:
     """The state of the running turn. `user` names what needs it."""
     if not attempt.state:
         name = attempt.definition.name

@@ -15,7 +15,7 @@ _latest: dict[object, object] = {}
 """The latest execution of each imported module."""
 
 
-class Made:
+class Definer:
     """Which execution of which module makes a definition of a function. It is created while that happens."""
 
     def __init__(self, function: Any) -> None:
@@ -43,12 +43,12 @@ class Made:
         """Frameworks copy tools, and a frame cannot be copied."""
         return vars(self) | {"_execution": None}
 
-    def repeats(self, earlier: "Made") -> bool:
+    def repeats(self, earlier: "Definer") -> bool:
         """Whether it is a later execution of the same file. A script may be imported again under another name."""
         is_same = (self._home, self._function) == (earlier._home, earlier._function)
         return is_same and self._execution is not earlier._execution
 
-    def reloads(self, earlier: "Made") -> bool:
+    def reloads(self, earlier: "Definer") -> bool:
         """Whether it is a later execution of the same module."""
         return self.identity == earlier.identity and self.repeats(earlier)
 

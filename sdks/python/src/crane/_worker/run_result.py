@@ -15,7 +15,7 @@ from .._http.endpoint import path
 from .._http.transport import Transport
 from .._serialization.values import duration, encode
 from .service import Service
-from .terminal import Prompts, explain_failure
+from .terminal import Questions, explain_failure
 
 if TYPE_CHECKING:
     from .._workflow.definition import Definition
@@ -45,7 +45,7 @@ class Outcome:
         self._destination = destination
         self._transport = transport
         self._deadline = math.inf if timeout is None else time.monotonic() + timeout
-        self._prompts: Prompts | None = None
+        self._prompts: Questions | None = None
         self.is_noted = False
         """Whether the next start of this script would join the run."""
         self.is_attended = bool(service and (service.is_implicit or service.replays or destination.node))
@@ -105,7 +105,7 @@ class Outcome:
     async def _follow(self, run: dict[str, Any]) -> dict[str, Any]:
         """Waits in short turns, between which it looks at the worker, the waits and the terminal."""
         run_id, service = run["run_id"], self._service
-        prompts = Prompts(run, service, self._destination, self._transport) if service and self.is_attended else None
+        prompts = Questions(run, service, self._destination, self._transport) if service and self.is_attended else None
         self._prompts = prompts
         after: int = 0 if prompts else run["seq"]
         pause = _FIRST_LOOK_SECONDS if prompts else _UNATTENDED_SECONDS

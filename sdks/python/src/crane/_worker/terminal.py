@@ -31,10 +31,10 @@ _OFFER_SECONDS = 2
 _PROMPTS = {"approval": "y or n, and a comment if you like: ", "ask": "answer: ", "diverged": ""}
 
 
-class Prompts:
+class Questions:
     """Follows the waits of one run, of its children, and of the turns of its thread that it waits for."""
 
-    _asking: "Prompts | None" = None
+    _asking: "Questions | None" = None
     """The terminal has one question at a time."""
 
     def __init__(self, run: dict[str, Any], service: Service, destination: Destination, transport: Transport) -> None:
@@ -87,7 +87,7 @@ class Prompts:
                 say(f"{_harmless(_describe(wait))}\n  {self._command(wait)}\n")
         if self._question:
             await self._read(self._question)
-        elif self._service.is_implicit and not Prompts._asking and _has_terminal():
+        elif self._service.is_implicit and not Questions._asking and _has_terminal():
             self._ask([wait for wait in waits if wait["kind"] in _PROMPTS])
         return self._question is not None
 
@@ -98,12 +98,12 @@ class Prompts:
 
     def _ask(self, waits: list[_Wait]) -> None:
         if waits:
-            Prompts._asking, self._question = self, waits[0]
+            Questions._asking, self._question = self, waits[0]
             prompt = _PROMPTS[waits[0]["kind"]] or f"{' or '.join(_choices(waits[0]))}: "
             say(f"{waits[0]['step']}: {prompt}" if len(self._shown) > 1 else prompt)
 
     def _put_down(self, text: str = "") -> None:
-        Prompts._asking = self._question = None
+        Questions._asking = self._question = None
         say(text)
 
     async def _read(self, wait: _Wait) -> None:

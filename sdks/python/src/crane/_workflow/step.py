@@ -21,7 +21,7 @@ from .._engine.warnings import is_misuse, misused
 from .._mutations.snapshots import LEAVES
 from .._protocol import replay_worker
 from .._support.callables import Described, marks, signature
-from .._support.reloads import Made
+from .._support.reloads import Definer
 from .stubs import stubbed, stubs
 
 if TYPE_CHECKING:
@@ -36,7 +36,7 @@ S = TypeVar("S")
 _ADVICE = 'pass plain data, a model or a dataclass, or leave it out of the record with @crane.step(ignore=["NAME"])'
 _RUNS_LOOP = frozenset({"run", "run_sync", "run_until_complete", "result", "async_to_sync"})
 
-_defined: "dict[object, list[tuple[Made, weakref.ref[_Source]]]]" = {}
+_defined: "dict[object, list[tuple[Definer, weakref.ref[_Source]]]]" = {}
 """The steps of the latest execution of each module, by their name and their function's."""
 
 
@@ -100,7 +100,7 @@ def _replace_earlier(new: "LocalStep") -> None:
     function: Any = source.function
     if not inspect.isfunction(function) or not function.__qualname__.isidentifier():
         return
-    if not (made := Made(function)).is_in_own_module:
+    if not (made := Definer(function)).is_in_own_module:
         return
     key = (source.name, made.identity)
     known = [(one, step) for one, step in _defined.get(key, ()) if step()]

@@ -24,7 +24,7 @@ from .._serialization.outputs import Output
 from .._serialization.shapes import Layout, dotted
 from .._serialization.values import Approvers, Duration, duration, encode, present
 from .._support.callables import Described
-from .._support.reloads import Made
+from .._support.reloads import Definer
 from .remote import Remote
 from .stubs import stubbed
 
@@ -63,7 +63,7 @@ class Tool(Generic[P, R]):
         self.function = function
         self.name = name or described.name
         self.settings = settings
-        self.made = Made(function)
+        self.made = Definer(function)
         self.is_async: bool = described.is_async
         self.is_generator: bool = described.is_generator
         self.is_unbound_method: bool = described.is_unbound_method
