@@ -48,7 +48,7 @@ def state() -> State:
             found |= {(id(module), key): (f"{name}.{key}", id(one)) for key, one in members if callable(one)}
             for cls in (one for _, one in members if issubclass(type(one), type)):
                 # A method that a class only inherits can be patched on it, too.
-                for key, one in [*vars(cls.__base__ or cls).items(), *vars(cls).items()]:
+                for key, one in [*(cls.__base__ or cls).__dict__.items(), *cls.__dict__.items()]:
                     if callable(one) or issubclass(type(one), classmethod | property):
                         own = id(one) if key in vars(cls) else None
                         found[id(cls), key] = (f"{cls.__module__}.{cls.__qualname__}.{key}", own)
@@ -108,7 +108,7 @@ async def main() -> None:
             await flow.run_async()
             compare("instrumented", during(~When(0)))
     if "unlisted" in sys.argv:
-        vars(time)["sleep"] = print
+        time.__dict__["sleep"] = print
     compare("at the end", during(When.INSTRUMENTED))
     print(json.dumps(problems))
 

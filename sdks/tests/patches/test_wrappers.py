@@ -121,6 +121,26 @@ def test_removal_spares_the_patch_of_another_library():
     assert Library.fetch is plain
 
 
+def test_wrapper_keeps_what_is_special_about_its_original():
+    hint = "Unknown" if sys.version_info >= (3, 14) else "'Unknown'"
+    names: dict[str, Any] = {"mock": mock}
+    exec(f"class Own:\n  spy = mock.Mock()\n  def fetch(self, url: {hint} = 'a'): return url", names)
+    own = names["Own"]
+    Wrapper(own, "fetch", tagging, True, bool)
+    Wrapper(own, "spy", failing, False, bool)
+    own.fetch.__defaults__ = ("b",)
+    own().spy("c")
+    assert (own().fetch(), own.spy.call_args) == ("b", mock.call("c"))
+
+
+def test_worker_renews_a_patch_that_another_library_has_dropped():
+    crane.instrument()
+    ThreadPoolExecutor.submit = inspect.unwrap(ThreadPoolExecutor.submit)
+    (worker := crane.Worker()).workflow(call_by_keywords)
+    with crane.testing.server(worker):
+        assert type(vars(ThreadPoolExecutor)["submit"]) is Wrapper
+
+
 PROGRAM = """
 import importlib, sys, warnings
 import crane

@@ -62,5 +62,6 @@ if (process.argv[2] === 'worker') {
   instrument()
   await serve()
 } else {
-  for await (const line of createInterface(process.stdin)) console.log(JSON.stringify(await errors(...JSON.parse(line))))
+  for await (const line of createInterface(process.stdin))
+    console.log(JSON.stringify(await errors(...JSON.parse(line))))
 }

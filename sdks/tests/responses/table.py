@@ -5,6 +5,7 @@ from collections.abc import Callable, Mapping
 
 JSON = {"content-type": "application/json"}
 HTML = {"content-type": "text/html"}
+HINTS = b"HTTP/1.1 103 Early Hints\r\nlink: </a>\r\n\r\n"
 PAGE = b"<html>Please sign in \x1b]0;title\x07</html>"
 
 
@@ -56,6 +57,6 @@ SUCCESSES: dict[str, Callable[[int, Mapping[str, str], bytes], list[bytes]]] = {
     "in chunks": _chunked,
     "byte by byte, in capitals": _trickled,
     "without a length": lambda status, headers, body: [head(status, headers, "1.0"), body],
-    "after early hints": lambda *response: [b"HTTP/1.1 103 Early Hints\r\nlink: </a>\r\n\r\n", whole(*response)],
+    "after early hints": lambda status, headers, body: [HINTS, whole(status, headers, body)],
 }
 """Other ways to write the node's own response, all of which must work."""

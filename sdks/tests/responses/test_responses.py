@@ -22,8 +22,8 @@ from responses.table import FAILURES, SUCCESSES, whole
 
 PASSWORD = "open-sesame"
 POSTS = ("work", "work results", "work/calls", "work/calls results", "work/text", "files", "runs", "runs/signals/go")
-ROUTES = {f"POST /{one}" for one in (*POSTS, "proxy/-/openai/v1/chat/completions")}
-ROUTES |= {"GET /work/input", "PUT /work/output", "GET /files", "GET /runs"}
+TRANSFERS = {"GET /work/input", "PUT /work/output", "GET /files", "GET /runs"}
+ROUTES = TRANSFERS | {f"POST /{one}" for one in (*POSTS, "proxy/-/openai/v1/chat/completions")}
 
 
 class Gateway:

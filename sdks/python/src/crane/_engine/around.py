@@ -6,6 +6,7 @@ from contextlib import AbstractAsyncContextManager, AbstractContextManager, null
 from typing import Any, Protocol, TypeVar, cast
 
 from .._errors import Permanent
+from .._support.callables import signature
 
 T = TypeVar("T")
 
@@ -109,7 +110,7 @@ def _is_manager(value: object) -> bool:
 
 def _needs_nothing(function: Callable[..., object]) -> bool:
     try:
-        inspect.signature(function).bind()
+        signature(function).bind()
     except TypeError:
         return False
     except ValueError:

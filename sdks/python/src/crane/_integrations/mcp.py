@@ -1,7 +1,6 @@
 """Each `call_tool` of the official MCP client as a step, with the delivery that the tool's hints allow."""
 
 import functools
-import inspect
 import sys
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
@@ -18,6 +17,7 @@ from .._engine.scope import Scope, current
 from .._errors import OutcomeUnknown, Permanent
 from .._protocol import replay_worker
 from .._serialization.values import encode
+from .._support.callables import signature
 
 _HINTS = "_crane_hints"
 _CLASS = "$class"
@@ -44,7 +44,7 @@ async def call_tool(original: Any, session: Any, name: str, /, *args: Any, **kwa
     if (scope := current.get()) is None or pool_jobs.has_outlived(scope):
         replay_worker.refuse_unrecorded("a tool of an MCP server")
         return await original(session, name, *args, **kwargs)
-    given = inspect.signature(original).bind(session, name, *args, **kwargs).arguments
+    given = signature(original).bind(session, name, *args, **kwargs).arguments
     # A replay gets every result from the record, so it need not ask the server for hints.
     hints = {} if replay_worker.is_active() else await _hints(session, name)
     form = Form("step", name, _options(hints))

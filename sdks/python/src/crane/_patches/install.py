@@ -73,10 +73,11 @@ def _acquire(when: When, loop: asyncio.AbstractEventLoop | None) -> None:
                 except Exception as error:
                     _skip(row, row.targets[0], error)
         _publish_skipped()
-    for patch in _PATCHES:
-        for name in patch.modules if when in patch.when else ():
+        wanted = [patch for patch in _PATCHES if _holds(patch.when)]
+    for patch in wanted:
+        for name in patch.modules:
             if name == LOOP_CLASS:
-                if not isinstance(loop, asyncio.BaseEventLoop):
+                if loop and not isinstance(loop, asyncio.BaseEventLoop):
                     _apply(patch, type(loop).__name__, type(loop))
             elif sys.modules.get(name):
                 # This waits for another thread that is still importing the module.
@@ -111,7 +112,10 @@ def _on_imported(name: str, module: ModuleType) -> None:
 def _apply(patch: Patch, name: str, root: Any, is_fresh: bool = False) -> None:
     """Sets all hooks of a patch, or none. A module that `is_fresh` may have been reloaded, and has new classes then."""
     with _lock:
-        if not _holds(patch.when) or (id(root) in _wrappers.get(patch, ()) and not is_fresh):
+        earlier = _wrappers.get(patch, {}).get(id(root))
+        if earlier and any(wrapper.is_lost for wrapper in earlier):
+            _remove(earlier)
+        elif not _holds(patch.when) or (earlier is not None and not is_fresh):
             return
         wrappers: list[Wrapper] = []
         path = ""

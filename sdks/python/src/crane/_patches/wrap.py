@@ -5,8 +5,10 @@ import inspect
 import logging
 from collections.abc import Callable
 from inspect import Parameter
-from types import MethodType
+from types import FunctionType, MethodType
 from typing import Any, cast
+
+from .._support import callables
 
 log = logging.getLogger("crane")
 
@@ -43,6 +45,13 @@ class Wrapper:
         """Whether the hook is still called."""
         return self._applies is not _never
 
+    @property
+    def is_lost(self) -> bool:
+        """Whether the library's own function is back, as after the end of a mock that this wrapper had covered."""
+        owner, name, _ = self._site
+        present, home = owner.__dict__.get(name), getattr(owner, "__module__", owner.__name__)
+        return type(present) is FunctionType and present.__globals__.get("__name__") == home
+
     def remove(self) -> None:
         """Restores the original. If another library has wrapped this wrapper, it stays and only passes calls on."""
         self._applies, (owner, name, _) = _never, self._site
@@ -55,7 +64,9 @@ class Wrapper:
         return self._call_hook if self._applies() else self._original
 
     def __get__(self, instance: object, owner: type | None = None) -> Any:
-        return self if instance is None else MethodType(cast(Any, self), instance)
+        # A mock in the place of a method does not get the object.
+        is_bound = instance is not None and hasattr(type(cast(object, self._original)), "__get__")
+        return MethodType(cast(Any, self), instance) if is_bound else self
 
     @property
     def __class__(self) -> Any:  # pyright: ignore[reportIncompatibleMethodOverride]
@@ -63,6 +74,12 @@ class Wrapper:
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._original, name)
+
+    def __setattr__(self, name: str, value: object) -> None:
+        if name in ("__code__", "__defaults__", "__kwdefaults__"):
+            setattr(self._original, name, value)
+        else:
+            object.__setattr__(self, name, value)
 
     def __reduce__(self) -> str:
         return self.__qualname__
@@ -101,7 +118,7 @@ def _leading_parameters(hook: Hook, is_around: bool, target: Any) -> list[tuple[
     wanted = [one for one in inspect.signature(hook).parameters.values() if one.kind is one.POSITIONAL_ONLY][is_around:]
     leading = [(one.name, one.default) for one in wanted]
     try:
-        signature = inspect.signature(target)
+        signature = callables.signature(target)
     except ValueError:
         # A compiled function may have no signature.
         return leading

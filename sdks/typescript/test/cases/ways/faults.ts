@@ -2,14 +2,14 @@
 
 import { mock } from 'node:test'
 import { Handle } from '../../../dist/worker/run-handles.js'
-import { Arrivals } from '../../../dist/engine/order.js'
+import { Order } from '../../../dist/engine/order.js'
 import { Watch } from '../../../dist/engine/changes.js'
 import { Origin } from '../../../dist/engine/origins.js'
 import { outside } from '../../../dist/support/context.js'
 import { Unsent } from '../../../dist/engine/warnings.js'
 
 const [{ add }, { signal }] = [Unsent.prototype, Handle.prototype]
-const withoutNotes = () => mock.method(Arrivals.prototype, 'flush', () => {})
+const withoutNotes = () => mock.method(Order.prototype, 'flush', () => {})
 const FAULTS: Record<string, (() => unknown) | undefined> = {
   changes: () => mock.method(Watch.prototype, 'settle', () => {}),
   timer_notes: withoutNotes,

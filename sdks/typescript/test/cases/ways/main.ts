@@ -21,11 +21,11 @@ const program = workflow('', ({ run, body, fault = '' }) => {
 
 /** The worker counts as full, and so suspends a function that waits, unless it would have to drop a timer for that. */
 async function suspendSoon(): Promise<void> {
-  const { Arrivals } = await import('../../../dist/engine/order.js')
+  const { Order } = await import('../../../dist/engine/order.js')
   const { Host } = await import('../../../dist/engine/host.js')
   const { hasNearTimer } = await import('../../../dist/engine/timers.js')
-  const [attempts, { set }] = [new Set<Attempt>(), Arrivals.prototype]
-  Arrivals.prototype.set = function (timer) {
+  const [attempts, { set }] = [new Set<Attempt>(), Order.prototype]
+  Order.prototype.set = function (timer) {
     attempts.add(this.scope.attempt)
     set.call(this, timer)
   }
