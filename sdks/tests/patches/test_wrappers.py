@@ -128,9 +128,10 @@ def test_wrapper_keeps_what_is_special_about_its_original():
     own = names["Own"]
     Wrapper(own, "fetch", tagging, True, bool)
     Wrapper(own, "spy", failing, False, bool)
-    own.fetch.__defaults__ = ("b",)
+    with mock.patch.object(own.fetch, "__defaults__", ("b",)):
+        assert own().fetch() == "b"
     own().spy("c")
-    assert (own().fetch(), own.spy.call_args) == ("b", mock.call("c"))
+    assert (own().fetch(), own.spy.call_args) == ("a", mock.call("c"))
 
 
 def test_worker_renews_a_patch_that_another_library_has_dropped():

@@ -52,6 +52,7 @@ async function errors(run, file) {
     get: await errorOf(() => client.get(run)),
     list: await errorOf(() => client.list()),
     submit: await errorOf(() => client.submit({ steps: [{ id: 'a', tool: 'echo' }] })),
+    plan: await errorOf(() => client.plan('calculate 1 + 1')),
     events: await errorOf(() => client.events(run)),
     upload: await errorOf(() => client.upload(Buffer.from('content'), { name: 'a' })),
     download: await errorOf(() => client.download(file)),

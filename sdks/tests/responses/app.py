@@ -62,6 +62,7 @@ async def errors(run: str, file: Any) -> dict[str, str | None]:
         "get": lambda client: client.get(run),
         "list": lambda client: client.list(),
         "submit": lambda client: client.submit([{"id": "a", "tool": "echo"}]),
+        "plan": lambda client: client.plan("calculate 1 + 1"),
         "events": lambda client: client.events(run),
         "upload": lambda client: client.upload(b"content", name="a"),
         "download": lambda client: client.download(file),

@@ -60,7 +60,8 @@ export class Turn {
 
   setState(scope: Scope, value: unknown): void {
     if (scope.start) {
-      const problem = `cannot set the state inside step "${scope.call?.request.target}", which a replay does not run`
+      const step = scope.call?.request.target ?? scope.start.step
+      const problem = `cannot set the state inside step "${step}", which a replay does not run`
       throw misused(new Permanent(`${problem}; return the value, and set it in the workflow`), scope)
     }
     if (scope.isOver) {

@@ -66,7 +66,11 @@ export function unrecognized({ url }: Endpoint, status: number, encoding = ''): 
 
 function fits({ method, path }: Request, { status, body, json, headers }: Response, needsHeader: boolean): boolean {
   const route = `${method} ${path.split('?')[0]}`
-  const member = MEMBERS.find(([, routes]) => routes.test(route))?.[0]
+  // The answer to this query is a plan, and no run.
+  const member =
+    /[?&]plan=only/.test(path) && route === 'POST /runs'
+      ? 'steps'
+      : MEMBERS.find(([, routes]) => routes.test(route))?.[0]
   if (status === 204) return !member && method !== 'GET'
   if (member) return member in Object(json)
   if (path.startsWith('/work/')) return method === 'GET' && body.length > FETCHED_CHARACTERS

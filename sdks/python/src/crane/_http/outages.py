@@ -53,6 +53,8 @@ def recognized(
     """
     route = f"{method} {path.partition('?')[0]}"
     member = next((name for name, routes in _MEMBERS.items() if routes.fullmatch(route)), None)
+    if route == "POST /runs" and "plan=only" in path:
+        member = "steps"
     is_input = route.startswith("GET /work/")
     if response.status == 204 and not member and method != "GET":
         return None

@@ -12,6 +12,8 @@ from .._support import callables
 
 log = logging.getLogger("crane")
 
+_OF_ORIGINAL = ("__code__", "__defaults__", "__kwdefaults__")
+
 Hook = Callable[..., Any]
 """Its positional-only parameters get the target's first arguments, however the caller has passed them.
 
@@ -64,9 +66,10 @@ class Wrapper:
         return self._call_hook if self._applies() else self._original
 
     def __get__(self, instance: object, owner: type | None = None) -> Any:
-        # A mock in the place of a method does not get the object.
-        is_bound = instance is not None and hasattr(type(cast(object, self._original)), "__get__")
-        return MethodType(cast(Any, self), instance) if is_bound else self
+        # A mock in the place of a method does not get the object, so the hook's arguments would not fit.
+        if not hasattr(type(cast(object, self._original)), "__get__"):
+            return self._original
+        return self if instance is None else MethodType(cast(Any, self), instance)
 
     @property
     def __class__(self) -> Any:  # pyright: ignore[reportIncompatibleMethodOverride]
@@ -76,10 +79,10 @@ class Wrapper:
         return getattr(self._original, name)
 
     def __setattr__(self, name: str, value: object) -> None:
-        if name in ("__code__", "__defaults__", "__kwdefaults__"):
-            setattr(self._original, name, value)
-        else:
-            object.__setattr__(self, name, value)
+        setattr(self._original, name, value) if name in _OF_ORIGINAL else object.__setattr__(self, name, value)
+
+    def __delattr__(self, name: str) -> None:
+        delattr(self._original, name) if name in _OF_ORIGINAL else object.__delattr__(self, name)
 
     def __reduce__(self) -> str:
         return self.__qualname__

@@ -62,7 +62,7 @@ def _check(workflow: str) -> None:
     _doubted.pop(workflow, None)
 
 
-# `_place` has registered the end of the node before, so that comes later.
+# `embedded` has registered the end of the node before, so that comes later.
 @atexit.register
 def _check_all() -> None:
     for workflow in list(_doubted):
