@@ -76,7 +76,7 @@ it('shows no password of an invalid address', () => {
 it('reads a token file as Windows saves it, and prefers the token to a password', async (t) => {
   const folder = mkdtempSync(`${tmpdir()}/crane-`)
   t.after(() => (delete process.env.CRANE_TOKEN_FILE, rmSync(folder, { recursive: true })))
-  const { url, requests } = await serve(t, 'HTTP/1.1 200 OK\r\n\r\n{}')
+  const { url, requests } = await serve(t, 'HTTP/1.1 200 OK\r\n\r\n{"run_id":"a"}')
   const saved = (encoding: BufferEncoding) => Buffer.from('\ufeffword\r\n', encoding)
   for (const [index, bytes] of [saved('utf8'), saved('utf16le'), saved('utf16le').swap16()].entries()) {
     writeFileSync((process.env.CRANE_TOKEN_FILE = `${folder}/${index}`), bytes)
