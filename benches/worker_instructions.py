@@ -23,8 +23,8 @@ from quick import scaled  # pyright: ignore[reportUnknownVariableType]
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "sdks/python/src"))
 import crane
+from crane._engine import entry_sender, host
 from crane._protocol import session
-from crane._engine import host, entry_sender
 
 SHARE = float(scaled(1.0))  # pyright: ignore[reportUnknownArgumentType]
 STEPS = 10
