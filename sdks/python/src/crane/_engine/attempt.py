@@ -455,9 +455,8 @@ class Attempt:
         if (self.traffic and self.traffic.is_exposed) or (scope.order and scope.order.is_replaying):
             return False
         # In a replay, it would get this output only when it is idle.
-        return len(self.calls.open) == len(self.calls.bodies) == 1 and not (
-            call.waiter.is_ordered and self in host.idle.watched
-        )
+        calls = self.calls
+        return len(calls.open) == len(calls.bodies) == 1 and not (call.waiter.is_ordered and self in host.idle.watched)
 
     def _run_ahead(self, call: Call, scope: Scope, output: bytes) -> None:
         """Gives the only open call its output. Its result waits for the next entry."""

@@ -65,11 +65,11 @@ class Wrapper:
         # As a property, it has returned before Python makes the call.
         return self._call_hook if self._applies() else self._original
 
-    def __get__(self, instance: object, owner: type | None = None) -> Any:
+    def __get__(self: Any, instance: object, owner: type | None = None) -> Any:
         # A mock in the place of a method does not get the object, so the hook's arguments would not fit.
-        if not hasattr(type(cast(object, self._original)), "__get__"):
+        if not hasattr(self._original, "__get__"):
             return self._original
-        return self if instance is None else MethodType(cast(Any, self), instance)
+        return self if instance is None else MethodType(self, instance)
 
     @property
     def __class__(self) -> Any:  # pyright: ignore[reportIncompatibleMethodOverride]
