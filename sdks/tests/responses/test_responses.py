@@ -22,6 +22,8 @@ from responses.table import FAILURES, SUCCESSES, whole
 
 PASSWORD = "open-sesame"
 POSTS = ("work", "work results", "work/calls", "work/calls results", "work/text", "files", "runs", "runs/signals/go")
+# These fail a request three times in a row, which takes it through the pauses and the change of node.
+LASTING = ("login page", "foreign refusal", "redirect")
 TRANSFERS = {"GET /work/input", "PUT /work/output", "GET /files", "GET /runs"}
 ROUTES = TRANSFERS | {f"POST /{one}" for one in (*POSTS, "proxy/-/openai/v1/chat/completions")}
 
@@ -107,13 +109,15 @@ def test_worker_repeats_after_each_failure_and_takes_each_success(gateway: Gatew
             kind = re.sub(r"\?.*|/[^/?]{20,}", "", route) + (" results" if b'"results":[{' in body else "")
             seen[kind] += 1
             # The later requests use connections that have succeeded, and so the SDK's short ways.
-            is_hit = seen[kind] in (1, 5) and not (name == "too large" and len(body) > 8000)
+            hits = (1, 2, 3, 5) if name in LASTING else (1, 5)
+            is_hit = seen[kind] in hits and not (name == "too large" and len(body) > 8000)
             return response if is_hit else None
 
         proxy.answers = answer
         seen.clear()
         run_everything(name)
-        assert ROUTES <= set(seen), (name, seen)
+        least = 3 if name in LASTING else 1
+        assert ROUTES <= {kind for kind, count in seen.items() if count >= least}, (name, seen)
     proxy.answers = lambda _, __: None
     for name, proxy.rewrites in SUCCESSES.items():
         run_everything(name)

@@ -183,8 +183,8 @@ def start_task(call: Call, scope: Scope) -> None:
     if _HAS_EAGER_TASKS:
         task = new_task(_await_body(call, scope), loop=loop, context=call.body.context.copy(), eager_start=True)
     elif loop is host.loop:
-        run: Any = call.body.context.run
-        task = host.idle.at_once(False, run, new_task, _await_body(call, scope))
+        in_context: Any = call.body.context.run
+        task = host.idle.at_once(False, in_context, new_task, _await_body(call, scope))
     else:
         task = call.body.context.run(new_task, _await_body(call, scope))
     if not task.done():

@@ -131,6 +131,5 @@ def _leading_parameters(hook: Hook, is_around: bool, target: Any) -> list[tuple[
     is_reordered = any(own.name != other.name and own.name in signature.parameters for own, other in pairs)
     if is_reordered or (len(theirs) < len(wanted) and not takes_more):
         raise TypeError(f"it has the parameters ({', '.join(signature.parameters)})")
-    return [("" if one.kind is one.POSITIONAL_ONLY else one.name, one.default) for _, one in pairs] + leading[
-        len(pairs) :
-    ]
+    named = [("" if one.kind is one.POSITIONAL_ONLY else one.name, one.default) for _, one in pairs]
+    return named + leading[len(named) :]
