@@ -51,6 +51,20 @@ pub enum WarningKind {
     UnmatchedCalls,
     /// The state of a thread is near its limit.
     LargeState,
+    /// The function has read the clock, a random value or a database outside of every step.
+    UnrecordedRead,
+    /// A turn has set a state without fields that its typed read had dropped.
+    DroppedFields,
+    /// A replay has got another result than the one that a question was about.
+    ReplacedResult,
+    /// A key spells a parameter without an expression, so all runs share it.
+    ConstantKey,
+    /// Calls wait for each other's places under caps.
+    CrossedCaps,
+    /// A model's call of a tool was left without a result.
+    UnansweredCall,
+    /// An expression has done arithmetic on a text.
+    TextArithmetic,
 }
 
 impl WarningKind {
