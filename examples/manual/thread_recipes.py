@@ -5,15 +5,14 @@
 # prints: 3 changes of intro.md: a, b, c
 # prints: Are you still there, ada?
 # prints: kept 20 of 26, from question 4
-from dataclasses import dataclass, field
 from typing import Any
 
 import crane
+from pydantic import BaseModel
 
 
-@dataclass
-class Cart:
-    items: list[str] = field(default_factory=list[str])
+class Cart(BaseModel, extra="allow"):  # keeps the fields that another code version adds
+    items: list[str] = []
 
 
 @crane.workflow(thread={"name": "cart", "key": "${input.customer}"})

@@ -17,7 +17,7 @@ from typing import Any
 
 import pytest
 from kit import eventually
-from pydantic import BaseModel, SecretStr
+from pydantic import BaseModel, ConfigDict, SecretStr
 from scripted_model import Model
 
 import crane
@@ -572,3 +572,35 @@ def test_script_joins_only_an_open_turn_and_serves_those_of_others(tmp_path: Pat
 
     run("a.py", "yes", "wait", interrupts=True)
     assert json.loads(run(script, *again.split(), interrupts=False)) == said.split()
+
+
+@pytest.mark.parametrize(
+    ("extra", "action", "warns"),
+    [("ignore", "set", True), ("ignore", "read", False), ("ignore", "merge", False), ("allow", "set", False)],
+)
+def test_warns_of_fields_that_a_turn_erases(extra: Any, action: str, warns: bool):
+    class Order(BaseModel):
+        model_config = ConfigDict(extra=extra)
+        id: int
+
+    class Account(BaseModel):
+        model_config = ConfigDict(extra=extra)
+        orders: list[Order] = []
+
+    async def older(ctx: crane.Flow, _: str) -> None:
+        account = ctx.state(Account())
+        await pause()
+        if action == "set":
+            del account.orders[0]
+            ctx.set_state(account)
+        elif action == "merge":
+            ctx.set_state(ctx.state())
+
+    thread = awaiting.thread(key := new(older))
+    thread.set_state({"has_bonus": True, "orders": [{"id": 1, "refunded": True}, {"id": 2}]})
+    told = warned(awaiting.start(key, ""))
+    assert list(told) == ["dropped_fields"] * warns
+    if warns:
+        assert all(part in told["dropped_fields"] for part in ("state.has_bonus, state.orders[].refunded", '"allow"'))
+    if action == "set":
+        assert thread.get().state == {"orders": [{"id": 2}]} | ({} if warns else {"has_bonus": True})

@@ -20,8 +20,8 @@ from types import ModuleType
 from typing import Any
 
 LIBRARIES = """aiohttp agents concurrent.futures.thread django.db.backends.base.base dspy http.client httpx httpx2
-    langgraph.checkpoint.memory langgraph.graph langgraph.store.memory mcp.client.session pydantic.main
-    requests uvloop"""
+    langgraph.checkpoint.memory langgraph.graph langgraph.store.memory mcp.client.session psycopg
+    pydantic.main requests sqlalchemy uvloop"""
 
 State = dict[tuple[int, str], tuple[str, object]]
 """By the id of an owner and the name of its member: the full name, and the value."""
@@ -41,6 +41,8 @@ def state() -> State:
         "logging.basicConfig": [*logging.root.handlers, logging.root.level],
         "warnings.filters": [*warnings.filters],
     }
+    if monitoring := getattr(sys, "monitoring", None):
+        hooks["sys.monitoring"] = [(monitoring.get_tool(id), monitoring.get_events(id)) for id in range(6)]
     found: State = {(0, name): (name, value) for name, value in hooks.items()}
     for name, module in list(sys.modules.items()):
         if type(module) is ModuleType and name.partition(".")[0] not in ("crane", "__main__", "__mp_main__"):

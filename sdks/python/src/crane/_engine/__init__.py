@@ -13,6 +13,8 @@ How a call travels:
 What makes a replay the first attempt again, or gives `warnings`:
 
     changes, given       what a step changes in its arguments, and what others change in them before it starts
+    callers              which argument is the context of a framework
+    lost_changes, reads  what a step changes, and what the function reads, without a record
     order, arrivals      the place of `timers` and of the answers of models among the ends of calls
     origins              two functions with one step name
     turn                 what a turn of a thread gets and hands on

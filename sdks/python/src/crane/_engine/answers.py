@@ -122,7 +122,7 @@ def refused(attempt: Attempt, entry: Entry, reason: str) -> bool:
         outbox.restore(entry)
     elif entry.results and entry.results[0].changes:
         result, problem = entry.results[0], f"the changes of {entry.results[0].call.form.what} cannot be sent: {reason}"
-        warn(result.call.scope, "unrecorded_change", f"{problem}; let it return less, or list them in `ignore`")
+        warn(result.call.scope, "unrecorded_change", f"{problem}; let it return less, or list their paths in `ignore`")
         result.changes = None
         outbox.restore(entry)
     elif entry.results and not (result := entry.results[0]).is_replaced:

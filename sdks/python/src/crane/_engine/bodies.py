@@ -201,6 +201,8 @@ async def _await_body(call: Call, scope: Scope) -> None:
     attempt, variables = scope.attempt, contextvars.copy_context()
     if call.watch:
         call.watch.begin(call)
+    if call.body.unrecorded:
+        call.body.unrecorded.begin(call)
     try:
         assert call.body.function
         try:
@@ -236,6 +238,8 @@ def run(call: Call, scope: Scope, is_with_caller: bool) -> None:
     token, variables = current.set(scope), contextvars.copy_context()
     if call.watch:
         call.watch.begin(call)
+    if call.body.unrecorded:
+        call.body.unrecorded.begin(call)
     try:
         assert call.body.function
         try:
@@ -262,6 +266,8 @@ def _look_back(call: Call, scope: Scope, variables: contextvars.Context) -> None
         call.watch.end(scope)
     elif call.watch and scope.outcome is not None and not call.body.is_async:
         call.watch.outlive(call)
+    if call.body.unrecorded and not scope.is_closed:
+        call.body.unrecorded.end(call)
     try:
         # Contexts that nothing has touched are equal without a look at their values.
         if variables == contextvars.copy_context():

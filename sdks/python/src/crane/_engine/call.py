@@ -10,6 +10,7 @@ from .scope import Scope
 
 if TYPE_CHECKING:
     from .changes import Watch
+    from .lost_changes import Unrecorded
     from .options import Form
     from .origins import Origin
     from .recorded_outputs import Returns
@@ -50,6 +51,7 @@ class Body:
         self.raised: BaseException | None = None
         self.changed: bytes | None = None
         """The encoded changes of the arguments."""
+        self.unrecorded: Unrecorded | None = None
 
 
 @dataclass(slots=True)

@@ -5,14 +5,14 @@ The first two are stored beside its outcome, and made again wherever the record 
 
 import contextvars
 import sys
-from collections.abc import Iterator, Mapping
+from collections.abc import Container, Iterator, Mapping
 from contextlib import suppress
 from typing import Any
 
-from .._mutations import snapshots
+from .._mutations import contexts, snapshots
 from .._mutations.assignments import Assignments
 from .._mutations.copies import checksum, is_buffer
-from .._mutations.snapshots import LEAVES, Change, Comparison
+from .._mutations.snapshots import LEAVES, Change, Comparison, Snapshot
 from .._serialization import frameworks
 from .._serialization.plain import PlainSnapshot
 from .._serialization.values import encode_plain
@@ -60,6 +60,14 @@ class Watch:
         }
         return Watch(call, mutable, parameters) if mutable else None
 
+    @property
+    def watched(self) -> Container[int]:
+        """The ids of the objects whose changes it records."""
+        if self._plain:
+            return self._seen
+        values = [one.value for one in self._seen.values() if type(one) is Snapshot]
+        return {id(part) for one in values for part in (one.holders() if isinstance(one, frameworks.Keyed) else [one])}
+
     def begin(self, call: Call) -> None:
         """Takes the snapshots before the body first runs here, and goes on from where a failed attempt has ended."""
         attempt = call.scope.attempt
@@ -91,7 +99,9 @@ class Watch:
         comparison = self._compare()
         self._ended_with = comparison.changes
         for reason in list(dict.fromkeys(comparison.lost))[:4]:
-            self._warn(call, f"makes a change that a replay will lack: {reason}; return it, or list it in `ignore`")
+            self._warn(
+                call, f"makes a change that a replay will lack: {reason}; return it, or list that path in `ignore`"
+            )
         changes = comparison.changes
         # The counts of a framework's usage only add up.
         own = [one for one in changes if one["at"][1:2] != ["usage"]] if self._beside else ()
@@ -139,7 +149,8 @@ class Watch:
         before = self._snapshots or {}
         self._take_snapshots(call)
         # A framework's context is not copied.
-        self._snapshots = (self._snapshots or {}) | {at: snapshot for at, snapshot in before.items() if len(at) > 1}
+        kept = {at: snapshot for at, snapshot in before.items() if frameworks.is_supplied(self._arguments[at[0]])}
+        self._snapshots = (self._snapshots or {}) | kept
         try:
             if replaced := self.given.hand_back(call):
                 problem = f"changes {replaced[0]}, and so replaces what other code has put there since the call"
@@ -181,8 +192,12 @@ class Watch:
                 self._warn(call, f"has changed {change['path']}, which the replay cannot do again ({error!r})")
 
     def _holders(self) -> dict[str, Any]:
-        given = self._arguments.items()
-        return {name: dict(frameworks.state_of(one)) if frameworks.is_context(one) else one for name, one in given}
+        return {name: self._holder(name, value) for name, value in self._arguments.items()}
+
+    def _holder(self, name: str, value: object) -> object:
+        if (data := contexts.data_of(value, name, self._ignored)) is not None:
+            return data
+        return dict(frameworks.state_of(value)) if frameworks.is_context(value) else value
 
     def _present(self) -> Comparison:
         seen: dict[int, object] = {}
@@ -192,6 +207,9 @@ class Watch:
 
     def _roots(self, seen: dict[int, object]) -> Iterator[tuple[tuple[str, ...], object]]:
         for name, value in self._arguments.items():
+            if (data := contexts.data_of(value, name, self._ignored)) is not None:
+                yield (name,), data
+                continue
             if not frameworks.is_context(value):
                 if not frameworks.is_supplied(value):
                     yield (name,), value

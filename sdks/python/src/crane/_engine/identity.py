@@ -15,7 +15,7 @@ from pydantic import BaseModel, RootModel
 from pydantic_core import from_json, to_json
 
 from .._protocol.tool_context import Context
-from .._serialization.frameworks import context_member, is_supplied, is_whole_state
+from .._serialization.frameworks import Supplied, context_member, is_supplied, is_whole_state
 from .._serialization.values import encode, encode_plain
 from .scope import current
 from .warnings import misused
@@ -109,7 +109,7 @@ class Parameters:
                 continue
             if type(value) in EXACT:
                 input[name] = form = value
-            elif isinstance(value, Unlisted | Context):
+            elif isinstance(value, Unlisted | Context | Supplied):
                 continue
             else:
                 is_exact = False
@@ -138,8 +138,13 @@ class Parameters:
 
     def with_defaults(self, given: Mapping[str, Any]) -> dict[str, Any]:
         """The arguments that are part of the call, and the defaults that have a JSON form."""
-        defaults = {name: value for name, value in self.defaults.items() if name not in given and _has_json(value)}
-        return {name: value for name, value in {**given, **defaults}.items() if name not in self.ignored}
+        defaults = {name: value for name, value in self.defaults.items() if name not in given and has_json(value)}
+        both = {**given, **defaults}.items()
+        return {name: value for name, value in both if name not in self.ignored and type(value) is not Supplied}
+
+    def ignored_among(self, given: Mapping[str, Any]) -> dict[str, Any]:
+        """The arguments whose parameters are listed in `ignore`."""
+        return {name: value for name, value in given.items() if name in self.ignored and name != self.owner}
 
     def context_of(self, given: Mapping[str, Any]) -> str | None:
         """The member of the input that stands for a framework's context."""
@@ -245,10 +250,11 @@ def _json_form(value: object) -> Any:
     return from_json(encode(value))
 
 
-def _has_json(value: object) -> bool:
+def has_json(value: object) -> bool:
+    """Whether a value has a JSON form."""
     try:
         _json_form(value)
-    except ValueError:
+    except (ValueError, RecursionError):
         return False
     return True
 

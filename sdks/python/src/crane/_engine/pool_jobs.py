@@ -11,6 +11,7 @@ from collections.abc import Callable
 from typing import Any
 
 from .._support import frames
+from . import callers
 from .options import Form
 from .scope import Scope, current, hosts, running_loop
 from .warnings import warn
@@ -30,7 +31,8 @@ def submit(original: Any, pool: object, fn: Callable[..., Any], /, *args: Any, *
         return original(pool, fn, *args, **kwargs)
     is_awaited = frames.caller(2).f_code.co_name == "run_in_executor"
     blocks_loop = scope.holds_loop or (running_loop() is scope.attempt.host.loop and not is_awaited)
-    return original(pool, _run, scope, blocks_loop, functools.partial(fn, *args, **kwargs))
+    job = functools.partial(callers.run_job, callers.packages(), functools.partial(fn, *args, **kwargs))
+    return original(pool, _run, scope, blocks_loop, job)
 
 
 def _run(scope: Scope, blocks_loop: bool, job: Callable[[], Any]) -> Any:

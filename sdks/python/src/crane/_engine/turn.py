@@ -1,17 +1,19 @@
 """What a turn of a thread has beside its calls: the state that it got, the one that it sets, and open messages."""
 
 import functools
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
 from pydantic_core import from_json
 
-from .._serialization import numbers
+from .._serialization import dropped, numbers
 from .._serialization.defaults import copy_of
 from .._serialization.outputs import Unwritable
 from .._serialization.packing import fields
 from .._serialization.plain import nests_deeper, round_trip
+from .._serialization.shapes import Path, dotted
 from .._serialization.values import encode, encode_plain
 from . import lenient_outputs
 from .recorded_errors import without_retry
@@ -25,6 +27,7 @@ if TYPE_CHECKING:
 _MOST_BYTES = 16 * 2**20
 _MOST_LEVELS = 64
 _MOST_WATCHED = 8
+_MOST_NAMED = 8
 _PLAIN = (dict, list, str, int, float, bool, type(None))
 _BOTH_WAYS = (
     "cannot use ctx.set_state beside continue_=ctx.thread, which keeps the conversation in the state; "
@@ -86,6 +89,8 @@ class Turn:
         self._watched: list[tuple[object, bytes | None]] = []
         """The values that the function may take for the state, each with its JSON at that time."""
         self._is_conversation = False
+        self._dropped: set[Path] = set()
+        """The fields of the stored state that a typed read has left out, with 0 for every index."""
 
     @functools.cached_property
     def _recorded(self) -> bytes:
@@ -105,7 +110,11 @@ class Turn:
             problem = str(error).removeprefix("the output of ").replace(": output", ": state").partition(". It was")[0]
             advice = "give new fields a default, or read it without a type and convert it"
             raise without_retry(TypeError(f"{problem}; {advice}")) from None
-        self._watched = [*self._watched[1 - _MOST_WATCHED :], (value, _json(value))]
+        self._watched = [*self._watched[1 - _MOST_WATCHED :], (value, seen := _json(value))]
+        if self._hint is not Any and not self.new and data not in (b"null", seen):
+            with suppress(ValueError):
+                places = dropped.missing(self._given["state"], from_json(self._returns(self._hint).write(value)))
+                self._dropped |= {tuple(0 if isinstance(part, int) else part for part in path) for path in places}
         return value
 
     def write(self, scope: Scope, value: object, hint: Any) -> None:
@@ -138,6 +147,8 @@ class Turn:
         if any(_json(value) != before for value, before in self._watched):
             problem = "the state was changed in place and never set, so the next turn will not see that"
             warn(root, "unrecorded_change", f"{problem}; call ctx.set_state(...) after the last change")
+        if self._dropped and self.new and self.new != b"null":
+            report_dropped(root, self._dropped, from_json(self.new))
         return b',"state":' + self.new if self.new else b""
 
     def _returns(self, hint: Any) -> Returns:
@@ -156,6 +167,14 @@ class Turn:
             raise misused(TypeError(f"{self._what} {problem.replace('(output', '(state')}; {advice}"), scope) from None
         place = lenient_outputs.changed_place(value, back, ("state",))
         return data, place and f"{place} comes back changed; give ctx.state a type that describes it exactly"
+
+
+def report_dropped(scope: Scope, places: set[Path], state: object) -> None:
+    """Warns of the fields that a typed read has dropped, unless the new state has them all the same."""
+    if names := sorted(dotted(("state", *one)).replace("[0]", "[]") for one in places if not dropped.has(state, one)):
+        listed = ", ".join(names[:_MOST_NAMED]) + (" and more" if len(names) > _MOST_NAMED else "")
+        problem = f"the turn erases {listed}, which the type in ctx.state lacks and other code may need"
+        warn(scope, "dropped_fields", f'{problem}; use pydantic models with extra="allow", which keep unknown fields')
 
 
 def _untyped(value: object) -> tuple[bytes, str | None]:

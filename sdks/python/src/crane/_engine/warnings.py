@@ -28,6 +28,13 @@ Kind = Literal[
     "changed_prompt",
     "unrecorded_tools",
     "unmatched_calls",
+    "unrecorded_read",
+    "dropped_fields",
+    "replaced_result",
+    "constant_key",
+    "crossed_caps",
+    "unanswered_call",
+    "text_arithmetic",
 ]
 
 standing: list[str] = []

@@ -240,7 +240,7 @@ class Comparison:
         if self._ignored and dotted(tuple(part for part in path if isinstance(part, str))) in self._ignored:
             return ""
         may_hold_text = not isinstance(value, int | float | None)
-        if is_secret(value) or (may_hold_text and _is_credential(name)):
+        if is_secret(value) or (may_hold_text and is_credential(name)):
             return "may be a credential, which is never stored"
         is_temporary = name.startswith("temp:") and isinstance(holder, Keyed)
         return "is temporary, and so never stored" if is_temporary else None
@@ -280,5 +280,6 @@ def _is_itself(old: Any, value: Any) -> bool:
 
 
 @functools.lru_cache(maxsize=1024)
-def _is_credential(name: str) -> bool:
+def is_credential(name: str) -> bool:
+    """Whether a member with this name may hold a secret."""
     return bool(_CREDENTIAL.search(re.sub("[^a-z]", "", name.lower())))

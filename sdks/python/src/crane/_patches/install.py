@@ -25,6 +25,7 @@ log = logging.getLogger("crane")
 
 _PATCHES = [row for row in TABLE if isinstance(row, Patch)]
 _REGISTRATIONS = [row for row in TABLE if isinstance(row, Registration)]
+_LISTENERS = {name: row for row in _REGISTRATIONS for name in row.listeners}
 
 # No import happens under it, since an importing thread takes it while it holds its module's lock.
 _lock = threading.RLock()
@@ -83,6 +84,9 @@ def _acquire(when: When, loop: asyncio.AbstractEventLoop | None) -> None:
                 # This waits for another thread that is still importing the module.
                 with suppress(ImportError):
                     _apply(patch, name, importlib.import_module(name))
+    for name in filter(sys.modules.get, _LISTENERS):
+        with suppress(ImportError):
+            _listen(name, importlib.import_module(name))
 
 
 def _release(when: When, loop: asyncio.AbstractEventLoop) -> None:
@@ -107,6 +111,18 @@ def _on_imported(name: str, module: ModuleType) -> None:
     for patch in _PATCHES:
         if name in patch.modules:
             _apply(patch, name, module, is_fresh=True)
+    if name in _LISTENERS:
+        _listen(name, module)
+
+
+def _listen(name: str, module: ModuleType) -> None:
+    row = _LISTENERS[name]
+    with _lock:
+        try:
+            if isinstance(row.when, When) and _holds(row.when):
+                row.listeners[name](module)
+        except Exception as error:
+            _skip(row, row.targets[0], error)
 
 
 def _apply(patch: Patch, name: str, root: Any, is_fresh: bool = False) -> None:
@@ -162,7 +178,7 @@ def _renew_lock() -> None:
     _lock = threading.RLock()
 
 
-_finder = Finder({name for patch in _PATCHES for name in patch.modules}, _on_imported)
+_finder = Finder({name for patch in _PATCHES for name in patch.modules}.union(_LISTENERS), _on_imported)
 
 if hasattr(os, "register_at_fork"):
     os.register_at_fork(after_in_child=_renew_lock)

@@ -6,6 +6,7 @@ A function is replaced only where no official hook does the job. Those that come
     loop.set_task_factory    sees one loop, and a workflow without `async` may run its own
     warnings.showwarning     is not called for a warning that the application filters
     connection_created       comes from Django only after the database has accepted a connection
+    execute_wrapper          of Django belongs to one connection of one thread, which may be open already
     set_trace_provider       of OpenAI Agents would drop the processors that the application has registered
     transports, adapters     of HTTP clients belong to one client, and frameworks make their own
 """
@@ -14,12 +15,13 @@ import asyncio
 import enum
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
+from types import ModuleType
 
 from .._engine import idle, pool_jobs, timers
 from .._engine.scope import current
-from .._integrations import aiohttp, django, dspy, httpx, langgraph, mcp, openai_agents, requests
+from .._integrations import aiohttp, databases, django, dspy, httpx, langgraph, mcp, openai_agents, requests
 from .._model_proxy import unrecorded_io
-from . import abandoned_tasks, isolation, tasks
+from . import abandoned_tasks, isolation, monitoring, tasks
 from .wrap import Hook
 
 LOOP_CLASS = "type(loop)"
@@ -70,8 +72,11 @@ class Registration:
     replaces: bool = False
     """Whether it replaces a method of the loop, for lack of a hook."""
     records: When | None = None
+    listeners: Mapping[str, Callable[[ModuleType], None]] = field(default_factory=dict[str, Hook])
+    """By the name of a library, what registers with it once the program has imported it. It may be called again."""
 
 
+_QUERIES = "It warns of queries outside of steps."
 _ROUTED = When.WORKFLOWS | When.INSTRUMENTED
 _ROUTES = "It warns of requests outside of steps, and after `instrument()` sends those for models to the model proxy."
 
@@ -144,6 +149,19 @@ TABLE: tuple[Patch | Registration, ...] = (
         "It closes the database connections of steps and tools, and limits how many are opened at once.",
         before={"BaseDatabaseWrapper.connect": django.on_connect},
         applies=django.is_in_task,
+    ),
+    Patch(
+        ("django.db.backends.utils",),
+        When.WORKFLOWS,
+        _QUERIES,
+        before=dict.fromkeys(("CursorWrapper.execute", "CursorWrapper.executemany"), databases.on_query),
+    ),
+    Patch(
+        ("psycopg",),
+        When.WORKFLOWS,
+        _QUERIES,
+        # Every way to send a query begins with it, also that of a named cursor.
+        before=dict.fromkeys(("Cursor._start_query", "AsyncCursor._start_query"), databases.on_query),
     ),
     Patch(
         ("httpx", "httpx2"),
@@ -231,6 +249,20 @@ TABLE: tuple[Patch | Registration, ...] = (
         "They keep the tasks and threads of a suspended workflow from being reported as errors, and pass all else on.",
         abandoned_tasks.install,
         stays=True,
+    ),
+    Registration(
+        ("sys.monitoring",),
+        When.WORKFLOWS,
+        "From Python 3.12 on, it warns if a workflow reads the clock, random values or sqlite3 outside of steps. It "
+        "takes the tool id 4 or 3, which debuggers and coverage leave free. Only those calls become slower.",
+        monitoring.install,
+    ),
+    Registration(
+        ("sqlalchemy.event.listen",),
+        When.WORKFLOWS,
+        _QUERIES,
+        stays=True,
+        listeners={"sqlalchemy": databases.listen_to_sqlalchemy},
     ),
     Registration(
         ("sys.meta_path",),

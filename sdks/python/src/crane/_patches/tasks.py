@@ -2,17 +2,20 @@
 
 from typing import Any
 
-from .._engine import timers, unawaited
+from .._engine import callers, timers, unawaited
 from .._engine.scope import current
 from .._support import frames
 from . import abandoned_tasks
 
 
 def create_task(original: Any, loop: Any, coro: Any, /, *args: Any, **kwargs: Any) -> Any:
-    """Notes the attempt of a new task, and the user's code behind one that only waits."""
+    """Notes the attempt of a new task, and the code behind one that only waits or calls a step."""
     task = original(loop, coro, *args, **kwargs)
     if scope := current.get():
         abandoned_tasks.adopt(loop, task, scope.attempt)
+    # Hashing a code object takes long, so its name decides.
+    if (code := getattr(coro, "cr_code", None)) and code.co_name in ("call_async", "to_thread"):
+        callers.note_task(task, coro)
     if timers.is_timed(coro):
         timers.note_maker(loop, task, frames.caller(2))
     return task

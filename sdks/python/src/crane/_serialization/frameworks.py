@@ -43,6 +43,13 @@ SESSION_METHODS = (("get_items",), ("add_items", "pop_item", "clear_session"))
 """The reads and the writes of a session of OpenAI Agents."""
 
 
+class Supplied:
+    """Stands among the arguments of a call for a context that was recognized by its caller, and not by a name."""
+
+    def __init__(self, context: object) -> None:
+        self.context = context
+
+
 class Keyed(ABC):
     """State that is not a dictionary, but has members by name. `holder` is the object that has them."""
 
@@ -52,6 +59,10 @@ class Keyed(ABC):
     @abstractmethod
     def members(self) -> dict[Any, Any]:
         """All of them."""
+
+    def holders(self) -> list[object]:
+        """The objects whose attributes they are."""
+        return [self.holder]
 
     def get(self, key: Any) -> Any:
         """The object under a key, in order to change it."""
@@ -128,6 +139,8 @@ def is_supplied(value: object) -> bool:
     """Whether an argument that has no JSON form comes from a framework, and so says nothing about the call."""
     if isinstance(value, dict):
         return {"configurable", "callbacks"} <= cast("dict[object, object]", value).keys()
+    if isinstance(value, Supplied):
+        return True
     return is_context(value) or any(name.endswith((".CancellationToken", ".BaseStore")) for name in _classes(value))
 
 

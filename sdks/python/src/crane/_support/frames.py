@@ -46,6 +46,26 @@ def is_users(module: Any) -> bool:
     return name == "__main__" or (isinstance(file, str) and _owner(file, str(name)) == "user")
 
 
+def package_of(frame: FrameType) -> str:
+    """The name of the frame's top-level package."""
+    return module_of(frame).partition(".")[0]
+
+
+def runs_users_code(frame: FrameType) -> bool:
+    """Whether the frame is the user's. Generated code, such as a dataclass's constructor, belongs to its module."""
+    if frame.f_code.co_filename.startswith("<"):
+        return is_users(sys.modules.get(module_of(frame)))
+    return owner_of(frame) == "user"
+
+
+def owner_of_class(cls: type) -> Owner:
+    """Whose class it is."""
+    name = str(cls.__module__)
+    if isinstance(file := getattr(sys.modules.get(name), "__file__", None), str):
+        return _owner(file, name)
+    return "python" if name.partition(".")[0] in sys.stdlib_module_names else "user"
+
+
 def is_sdk(frame: FrameType) -> bool:
     """Whether the frame is Crane's."""
     return module_of(frame).partition(".")[0] == PACKAGE

@@ -9,10 +9,11 @@ from collections.abc import Callable, Collection, Mapping
 from types import MethodType
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Protocol, TypeVar, cast, overload
 
-from .._engine import calls, lenient_outputs, pool_jobs, unawaited
+from .._engine import callers, calls, lenient_outputs, pool_jobs, unawaited
 from .._engine.call import Call, Hidden
 from .._engine.changes import Watch
 from .._engine.identity import Parameters, digest
+from .._engine.lost_changes import Unrecorded
 from .._engine.options import Form, StepOptions, StepSettings, check
 from .._engine.origins import Origin
 from .._engine.recorded_outputs import Returns
@@ -20,6 +21,7 @@ from .._engine.scope import Scope, current, hosts
 from .._engine.warnings import is_misuse, misused
 from .._mutations.snapshots import LEAVES
 from .._protocol import replay_worker
+from .._serialization.frameworks import Supplied
 from .._support.callables import Described, marks, signature
 from .._support.reloads import Definer
 from .stubs import stubbed, stubs
@@ -152,6 +154,8 @@ class _Source:
         self.owner: object = function.__self__ if inspect.ismethod(function) else None
         is_local = not inspect.isfunction(function) or "<locals>" in function.__qualname__
         self.has_captured = is_local and self.owner is None
+        self.has_variables = self.has_captured and current.get() is not None
+        """Whether what it has captured may be variables of a workflow."""
 
     @functools.cached_property
     def returns(self) -> Returns:
@@ -217,10 +221,15 @@ class LocalStep:
             call = Call(scope, form, digest(scope.id, form.stem, input[1]), form.input_head + input[0], source.returns)
             call.body.function = functools.partial(stubbed(source) if stubs else source.function, *args)
             call.body.is_async, call.origin, owner = source.is_async, source.origin, source.owner
+            ignored = None
         else:
             given = parameters.bind(args, kwargs)
             call = self._prepare_any(scope, given, functools.partial(stubbed(source), *args, **kwargs))
             owner = given.get(parameters.owner) if parameters.owner else source.owner
+            ignored = parameters.ignored_among(given) if parameters.ignored else None
+        if ignored or owner is not None or source.has_variables:
+            paths = parameters.ignored_paths
+            call.body.unrecorded = Unrecorded(source.function, ignored or {}, owner, source.has_variables, paths)
         if owner is not None or source.has_captured:
             call.hidden = Hidden(owner, source.function if source.has_captured else None)
         return call
@@ -276,6 +285,10 @@ class LocalStep:
 
     def _prepare_any(self, scope: Scope, given: dict[str, Any], function: Callable[[], Any]) -> Call:
         source = self.source
+        owner, ignored = source.parameters.owner, source.parameters.ignored
+        for name, value in given.items():
+            if type(value) not in LEAVES and name != owner and callers.is_context(value, name in ignored):
+                given[name] = Supplied(value)
         call = calls.prepare(scope, self.form, source.parameters, given, source.returns, _ADVICE)
         call.body.function = function
         call.body.is_async, call.origin = source.is_async, source.origin

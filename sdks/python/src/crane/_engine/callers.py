@@ -1,0 +1,60 @@
+"""Recognizes a framework's context: it has no JSON form, and its class is of a package that is calling the step.
+
+A step that gets a task or a thread of its own has no caller on its stack, so its callers are noted when that starts.
+"""
+
+import asyncio
+import threading
+import weakref
+from collections.abc import Callable
+from typing import Any
+
+from .._mutations.snapshots import LEAVES
+from .._serialization import frameworks
+from .._support import frames
+from .identity import has_json
+from .scope import running_loop
+
+
+class _Job(threading.local):
+    callers: frozenset[str] = frozenset()
+
+
+_job = _Job()
+_tasks: "weakref.WeakKeyDictionary[Any, frozenset[str]]" = weakref.WeakKeyDictionary()
+
+
+def is_context(value: object, is_ignored: bool) -> bool:
+    """Whether an argument is the context of a framework that the SDK does not know by name."""
+    package = (cls := type(value)).__module__.partition(".")[0]
+    if package in ("builtins", frames.PACKAGE) or frames.owner_of_class(cls) != "package":
+        return False
+    return not frameworks.is_supplied(value) and package in packages() and (is_ignored or not has_json(value))
+
+
+def packages() -> frozenset[str]:
+    """The packages whose code has led to the running code."""
+    task = asyncio.current_task() if running_loop() else None
+    starters = _tasks.get(task, ()) if task else ()
+    return _job.callers.union(starters, map(frames.package_of, frames.outward(frames.caller(1))))
+
+
+def note_task(task: object, coroutine: Any) -> None:
+    """Notes who makes a task of a step's coroutine or of `asyncio.to_thread`, unless all its arguments are scalars."""
+    given: Any = coroutine.cr_frame.f_locals if coroutine.cr_frame else {}
+    args = given.get("args")
+    if (
+        "func" in given
+        or given.get("kwargs")
+        or not (type(args) is tuple and LEAVES.issuperset(map(type, given["args"])))
+    ):
+        _tasks[task] = packages()
+
+
+def run_job(callers: frozenset[str], job: Callable[[], Any]) -> Any:
+    """Runs the job of a thread pool that these packages have submitted."""
+    _job.callers = callers
+    try:
+        return job()
+    finally:
+        del _job.callers
