@@ -16,6 +16,7 @@ What makes a replay the first attempt again, or gives `warnings`:
     callers              which argument is the context of a framework
     lost_changes, reads  what a step changes, and what the function reads, without a record
     order, arrivals      the place of `timers` and of the answers of models among the ends of calls
+    interrupts           the answers to the questions that steps ask through LangGraph
     origins              two functions with one step name
     turn                 what a turn of a thread gets and hands on
     pool_jobs            calls in thread pools

@@ -148,8 +148,10 @@ def _output(attempt: Attempt, value: object) -> bytes:
     output = attempt.definition.output
     data = output.write(output.fitted(value))
     try:
-        back = returns.read(data)
-        if (place := numbers.long_integer(data, ("output",))) and returns.read(numbers.as_stored(data)) != back:
+        back = returns.restore(data)
+        if problem := returns.skipped_validators(value, data):
+            warn(attempt.root, "changed_value", problem)
+        if (place := numbers.long_integer(data, ("output",))) and returns.restore(numbers.as_stored(data)) != back:
             warn(attempt.root, "changed_value", f"{dotted(place[:2])} of {returns.what} has {numbers.ADVICE}")
     except Exception as error:
         if isinstance(error, Unfit):

@@ -3,6 +3,7 @@
 import asyncio
 import contextvars
 import functools
+import sys
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, cast
 
@@ -10,7 +11,7 @@ from .._serialization import numbers
 from .._serialization.frameworks import context_member, renew_interrupt
 from .._serialization.shapes import dotted
 from .._support import frames
-from . import around, bodies, recorded_errors, unawaited
+from . import around, bodies, interrupts, recorded_errors, unawaited
 from .call import Call, Hidden
 from .identity import Parameters, digest
 from .options import Form
@@ -176,6 +177,8 @@ def result(call: Call) -> Any:
     """What a settled call returns or raises."""
     if call.changes and call.watch:
         call.watch.replay(call)
+    if interrupts.CONFIG in sys.modules and call.origin and call.output is not None:
+        interrupts.follow(call, None)
     if kept := call.body.read_back:
         call.body.read_back = None
         if kept[0] is call.output:
@@ -189,6 +192,8 @@ def result(call: Call) -> Any:
     error = recorded_errors.rebuilt(call.error, call.step, call.body.raised)
     if call.body.raised is None:
         renew_interrupt(error)
+    if call.origin:
+        interrupts.follow(call, error)
     if call.origin and (lost := recorded_errors.lost_class(error)):
         problem = (
             f"raises a {lost}, which its caller gets as one of its bases; catch it inside the step, or catch a base"

@@ -38,7 +38,7 @@ class Lenient(Returns):
 
     def take(self, call: Call, data: bytes) -> Any:
         try:
-            value = self.read(data)
+            value = self._read_for(call, data)
         except Unfit as unfit:
             _warn(call, unfit.advice)
             return from_json(data)
@@ -46,11 +46,14 @@ class Lenient(Returns):
             self._check_numbers(call, data, value)
         return value
 
+    def _read_for(self, call: Call, data: bytes) -> Any:
+        return self.restore(data)
+
     def _check_numbers(self, call: Call, data: bytes, value: object) -> None:
         """Only the type tells whether a string of digits was an integer in the process that has returned it."""
         for other in itertools.islice(numbers.unquoted(data), _MOST_NUMBERS):
             with suppress(Exception):
-                if place := _difference(value, self.read(other), _ROOT):
+                if place := _difference(value, self.restore(other), _ROOT):
                     problem = f"has digits at {general(place)} that may have been an integer above 64 bits"
                     return _warn(call, f"{problem}, and come back as a string; declare that place as int or str")
 
@@ -62,8 +65,8 @@ class OfStep(Lenient):
     def _has_floats(self) -> bool:
         return bool(self._output) and "'float'" in repr(self._output.adapter.core_schema)
 
-    def read(self, data: bytes) -> Any:
-        value = super().read(data)
+    def read(self, data: bytes, is_validated: bool = False) -> Any:
+        value = super().read(data, is_validated)
         return numbers.with_integers(value, from_json(data)) if self._has_floats else value
 
     def write(self, value: object) -> bytes:
@@ -89,10 +92,10 @@ class OfStep(Lenient):
             return data
         try:
             stored = numbers.as_stored(data)
-            back = self.read(stored)
+            back = self._read_for(call, stored)
         except Exception:
             # The caller meets it again.
-            return _framework_form(call, value) or data
+            return _framework_form(call, value) or self._past_validators(call, value, data) or data
         if _is_same_plain(value, back) or (place := _difference(value, back, _ROOT)) is None:
             call.body.read_back = (stored, back)
             return data
@@ -100,6 +103,8 @@ class OfStep(Lenient):
         if not is_narrowed and (packed := _framework_form(call, value)):
             return packed
         if _difference(value, back, _ROOT, has_zones=False) is None and (packed := _packed(call, value)):
+            return packed
+        if packed := self._past_validators(call, value, stored):
             return packed
         _warn(call, f"comes back changed at {general(place)}; declare a type that describes it exactly, or none")
         return data
@@ -111,6 +116,25 @@ class OfStep(Lenient):
             return unpack(from_json(data)["$packed"])
         except Exception as error:
             raise TypeError(f"the recorded output of {self.what} cannot be built again: {error}") from error
+
+    @functools.cached_property
+    def _has_hidden_fields(self) -> bool:
+        """Whether packing would lose a private attribute, or store an excluded field."""
+        return any(
+            getattr(record.cls, "__private_attributes__", None) or any(one.is_excluded for one in record.members)
+            for record in (self._output.layout.records if self._output else ())
+        )
+
+    def _read_for(self, call: Call, data: bytes) -> Any:
+        # What could have been packed and is not, such as a dictionary in place of a model, needs its validators.
+        return self.restore(data) if call.form.undo or self._has_hidden_fields else self.read(data)
+
+    def _past_validators(self, call: Call, value: object, data: bytes) -> bytes | None:
+        """The packed form of a value that only its validators keep from coming back."""
+        if self._output and self._output.restorer and not self._has_hidden_fields:
+            with suppress(Exception):
+                return None if _difference(value, self.read(data, True), _ROOT) else _packed(call, value)
+        return None
 
     def _keep_untyped(self, call: Call, value: object) -> bytes:
         if (both := round_trip(value)) and not both[0].startswith(_PACKED):

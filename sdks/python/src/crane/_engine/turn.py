@@ -105,7 +105,7 @@ class Turn:
         self._hint = hint if hint is not None else Any if type(default) in _PLAIN else type(default)
         data = self.new or self._recorded
         try:
-            value = copy_of(default) if data == b"null" else self._returns(self._hint).read(data)
+            value = copy_of(default) if data == b"null" else self._returns(self._hint).restore(data, is_checked=True)
         except TypeError as error:
             problem = str(error).removeprefix("the output of ").replace(": output", ": state").partition(". It was")[0]
             advice = "give new fields a default, or read it without a type and convert it"
@@ -160,7 +160,7 @@ class Turn:
             if value is None or hint is None or hint is Any:
                 return _untyped(value)
             returns = self._returns(hint)
-            back = returns.read(data := numbers.as_stored(returns.write(value)))
+            back = returns.restore(data := numbers.as_stored(returns.write(value)), is_checked=True)
         except (TypeError, ValueError) as error:
             problem = error.advice.partition(", so its")[0] if isinstance(error, Unfit) else f"cannot be kept: {error}"
             advice = "set a value of the type that ctx.state has, or name another: ctx.set_state(value, TYPE)"

@@ -13,6 +13,7 @@ from pydantic import BaseModel, ConfigDict, PydanticUndefinedAnnotation, Pydanti
 from pydantic_core import SchemaValidator, from_json
 
 from .shapes import Choice, Hidden, Items, Layout, Member, Path, Record, Shape, Values, dotted, is_instance
+from .validators import restoring_reader
 from .values import encode, is_secret, parts
 
 _STREAMS = (abc.Iterator, abc.Generator, abc.AsyncIterator, abc.AsyncIterable, abc.AsyncGenerator)
@@ -39,6 +40,11 @@ class Output:
         """The validator. An `Iterable` is read at once, or a union would choose a member without seeing the items."""
         schema = self.adapter.core_schema
         return SchemaValidator(_eager(schema)) if self.layout.has_iterables else self.adapter.validator
+
+    @functools.cached_property
+    def restorer(self) -> Any:
+        """The reader for a value that has passed its validators before, if the type has some."""
+        return restoring_reader(_eager(self.adapter.core_schema)) if self.layout.records else None
 
     def schema(self) -> dict[str, Any] | None:
         """The JSON Schema. It is optional, and the values of a type that has none may still be valid JSON."""

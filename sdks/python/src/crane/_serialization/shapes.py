@@ -1,4 +1,4 @@
-"""Where a declared type has records and secrets. This is the only reader of pydantic's core schemas."""
+"""Where a declared type has records and secrets. It is read from pydantic's core schemas."""
 
 from collections import OrderedDict, deque
 from collections.abc import Iterable, Iterator, Mapping

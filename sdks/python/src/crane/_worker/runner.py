@@ -383,9 +383,11 @@ def _collect(items: Iterator[object], context: Context) -> list[object]:
 
 
 def _write(job: _Job, tool: Tool[..., Any], value: object) -> _Written:
-    value = tool.output.fitted(value)
-    data = tool.output.write(value)
-    losses.remember(job.context.run_id, tool.output, value, data)
+    fitted = tool.output.fitted(value)
+    data = tool.output.write(fitted)
+    losses.remember(job.context.run_id, tool.output, fitted, data)
+    if fitted is not value and (problem := tool.remote.returns.skipped_validators(value, data)):
+        log.warning("in a workflow, %s", problem)
     return _Written(data)
 
 

@@ -32,7 +32,7 @@ class Remote:
         self.has_thread = kind == "workflow" and "thread" in tool.declaration["workflow"]
         self._kind: Kind = kind
         self._tool = tool
-        self._returns = Lenient(self.form.what, tool.output)
+        self.returns = Lenient(self.form.what, tool.output)
 
     def with_options(self, options: Mapping[str, Any]) -> "Remote":
         """The same target with more options."""
@@ -45,7 +45,7 @@ class Remote:
         args = tuple(one for one in args if not isinstance(one, Unlisted | Context))
         kwargs = {name: one for name, one in kwargs.items() if not isinstance(one, Unlisted | Context)}
         parameters = self._tool.parameters
-        return calls.prepare(scope, self.form, parameters, parameters.bind(args, kwargs), self._returns, _ADVICE)
+        return calls.prepare(scope, self.form, parameters, parameters.bind(args, kwargs), self.returns, _ADVICE)
 
     def call(self, scope: Scope, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         """Calls it as its own kind of function: one with `async` returns a coroutine."""
