@@ -1,6 +1,7 @@
 """Runs each example of the manual in a new directory with its own network. .ci/pages/examples prepares them.
 
 * An example must succeed, and the text of each of its comments `prints: TEXT` must be part of its output.
+* None of its runs may get a warning.
 * Its comments `run: COMMAND` replace the usual command. They run in order, with the functions of setup.bash.
 * The directory has a copy of all examples, in which NAME.mts is compiled to NAME.mjs.
 * NAME.toml, if it exists, is its `crane.toml`. Otherwise, the model `local` is the fake of outside.py.
@@ -16,6 +17,7 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 COMMANDS = {".py": "python {}.py", ".mts": "node {}.mjs", ".yaml": "crane run {}.yaml"}
+READS_CLOCK = "import crane, time; crane.workflow(lambda: time.time(), name='late').run(); print(1)  # prints: 1"
 
 
 def comments(word: str, source: str) -> list[str]:
@@ -39,6 +41,8 @@ def problem(example: Path) -> str | None:
         )
     if ended.returncode:
         return f"it ended with {ended.returncode}:\n{ended.stdout[-2500:]}"
+    if warning := re.search(r"(has the warning|ReplayWarning).*", ended.stdout):
+        return f"a run {warning[0]}"
     if missing := [text for text in expected if text not in ended.stdout]:
         return f"it did not print {missing}:\n{ended.stdout[-2500:]}"
     return None
@@ -46,9 +50,10 @@ def problem(example: Path) -> str | None:
 
 def control(folder: Path) -> None:
     folder.mkdir()
-    for broken in ("print(1)", "print(1)  # prints: 2", "print(1); exit(1)  # prints: 1"):
+    for broken in ("print(1)", "print(1)  # prints: 2", "print(1); exit(1)  # prints: 1", READS_CLOCK):
         (folder / "broken.py").write_text(broken)
-        assert problem(folder / "broken.py"), f"not noticed: {broken}"
+        found = problem(folder / "broken.py")
+        assert found and ("unrecorded_read" in found) == (broken == READS_CLOCK), f"not noticed: {broken}"
 
 
 def main(folder: Path, chosen: list[str]) -> None:

@@ -342,6 +342,8 @@ def test_a_call_past_the_node_is_listed_and_logged_once(model: Model, caplog: py
     for handle in (start(program), start(program)):
         assert handle.result() == ["said past"] * 2
         assert handle.get().model_dump()["unrecorded_tools"] == [f"{other[7:]}/chat/completions"]
+        (of_survey,) = (one.message for one in handle.get().warnings or () if one.kind != "unrecorded_tools")
+        assert "an HTTP client" in of_survey
     assert caplog.text.count("past Crane") == 1
 
 

@@ -4,10 +4,13 @@ import asyncio
 import importlib
 import os
 import sys
+import uuid
+from datetime import datetime
 from types import SimpleNamespace
 from typing import TypedDict
 
 import pytest
+from kit import Postgres
 from kit.model import Model
 
 import crane
@@ -52,6 +55,7 @@ def lab():
         lab.program, lab.attempts = program, 0
         model.requests.clear()
         result = (handle := flow.start()).result()
+        lab.messages = [one.message for one in handle.get().warnings or ()]
         assert lab.attempts > 1 and not install._skipped
         return result, len(model.requests), [one.kind for one in handle.get().warnings or ()]
 
@@ -148,11 +152,19 @@ def test_dspy(lab):
     assert lab.run(program) == ([["yes"], ["yes"]], 2, [])
 
 
-def test_django(lab, tmp_path):
+@pytest.fixture(scope="module")
+def django(tmp_path_factory):
+    import django
     from django.conf import settings
+
+    database = {"ENGINE": "django.db.backends.sqlite3", "NAME": tmp_path_factory.mktemp("django") / "db"}
+    settings.configure(DATABASES={"default": database})
+    django.setup()
+
+
+def test_django(lab, django):
     from django.db import connections, transaction
 
-    settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": tmp_path / "db"}})
     used = []
 
     @crane.step
@@ -163,3 +175,104 @@ def test_django(lab, tmp_path):
 
     assert lab.run(lambda: crane.current().call(query)) == (True, 0, [])
     assert [one.connection for one in used] == [None]
+
+
+def check_read(lab, read, is_seen=True):
+    """It gives one warning with a line of this file, and none in a step."""
+
+    async def program():
+        await read()
+
+    assert lab.run(program) == (None, 0, ["unrecorded_read"] * is_seen)
+    assert all(__file__ in message for message in lab.messages)
+    assert lab.run(crane.step(program)) == (None, 0, [])
+
+
+def test_reads_of_django(lab, django):
+    from django.db import connection, models
+    from django.utils import timezone
+
+    class Account(models.Model):
+        class Meta:
+            app_label = "bank"
+
+    with connection.schema_editor() as editor:
+        editor.create_model(Account)
+    check_read(lab, lambda: asyncio.to_thread(lambda: Account.objects.count()))
+    check_read(lab, Account.objects.acount)
+    check_read(lab, lambda: asyncio.sleep(0, timezone.now()), sys.version_info >= (3, 12))
+
+
+def test_queries_of_sqlalchemy(lab):
+    import sqlalchemy.ext.asyncio
+    import sqlalchemy.orm
+
+    query = sqlalchemy.select(1)
+
+    async def blocking():
+        with sqlalchemy.orm.Session(sqlalchemy.create_engine("sqlite://")) as session:
+            assert session.scalar(query) == 1
+
+    async def awaiting():
+        engine = sqlalchemy.ext.asyncio.create_async_engine("sqlite+aiosqlite://", poolclass=sqlalchemy.NullPool)
+        async with engine.connect() as connection:
+            assert await connection.scalar(query) == 1
+
+    check_read(lab, blocking)
+    check_read(lab, awaiting)
+
+
+def test_queries_of_psycopg(lab):
+    import psycopg
+
+    async def blocking():
+        assert opened.execute("select 1").fetchone() == (1,)
+
+    async def awaiting():
+        async with await psycopg.AsyncConnection.connect(postgres.url) as connection:
+            await connection.execute(query="select 1")
+
+    with Postgres() as postgres, psycopg.connect(postgres.url) as opened:
+        check_read(lab, blocking)
+        check_read(lab, awaiting)
+
+
+def test_reads_in_code_that_a_framework_calls(lab):
+    from langgraph.graph import StateGraph
+    from pydantic_ai import Agent
+
+    graph = StateGraph(dict).add_node("draw", lambda _: {"id": uuid.uuid4()}).set_entry_point("draw").compile()
+    agent = Agent("test", instructions=lambda: f"It is {datetime.now():%A}")
+    for read in (lambda: graph.ainvoke({}), lambda: agent.run("hi")):
+        check_read(lab, read, sys.version_info >= (3, 12))
+
+
+@pytest.mark.parametrize("askers", ["step node", "node step node", "step step node", "twice node", "nested node"])
+def test_each_interrupt_of_a_node_gets_its_own_answer(lab, askers):
+    from langgraph.checkpoint.memory import InMemorySaver
+    from langgraph.graph import StateGraph
+    from langgraph.types import Command, interrupt
+
+    async def ask(*questions):
+        return [interrupt(one) for one in questions]
+
+    @crane.step
+    async def nested(question):
+        return await step(question)
+
+    step = crane.step(ask)
+    ways = {"node": ask, "step": step, "nested": nested, "twice": lambda one: step(one, f"{one} again")}
+
+    async def node(_):
+        return {"got": [one for n, name in enumerate(askers.split()) for one in await ways[name](f"question {n}")]}
+
+    async def program():
+        graph = StateGraph(dict).add_node(node).set_entry_point("node").compile(InMemorySaver())
+        thread, shown = {"configurable": {"thread_id": "a"}}, []
+        state = await graph.ainvoke({}, thread)
+        while "__interrupt__" in state:
+            shown.append(state["__interrupt__"][0].value)
+            state = await graph.ainvoke(Command(resume=shown[-1]), thread)
+        return [state["got"] == shown, len(set(shown))]
+
+    assert lab.run(program) == ([True, len(askers.split()) + ("twice" in askers)], 0, [])

@@ -89,12 +89,14 @@ class Returns:
 
     def skipped_validators(self, value: object, data: bytes) -> str | None:
         """What to say of a value that is not of its declared classes, if `restore` takes it for validated."""
-        if (output := self._output) and output.restorer and not any(walk(output.layout.shape, value, ())):
-            with suppress(Exception):
-                if self._json(self.restore(data)) != self._json(self.read(data)):
-                    problem = "is not of its declared class, so its caller gets it without the changes of validators"
-                    return f"the output of {self.what} {problem}; return an instance of that class"
-        return None
+        if not ((output := self._output) and output.restorer) or any(walk(output.layout.shape, value, ())):
+            return None
+        restored = validated = None
+        with suppress(Exception):
+            restored = self._json(self.restore(data))
+            validated = self._json(self.read(data))
+        problem = "is not of its declared class, so its caller gets it without the effect of that class's validators"
+        return None if restored == validated else f"the output of {self.what} {problem}; return an instance"
 
     def _json(self, value: object) -> Any:
         return from_json(self.write(value))

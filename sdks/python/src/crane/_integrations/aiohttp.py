@@ -9,7 +9,7 @@ from types import SimpleNamespace
 from typing import Any
 
 from .._engine.scope import current
-from .._model_proxy import routing
+from .._model_proxy import routing, unrecorded_io
 from .._model_proxy.relay import Relay
 
 _BUFFER_BYTES = 2**26
@@ -18,7 +18,7 @@ _BUFFER_BYTES = 2**26
 async def request(original: Any, session: Any, method: str, str_or_url: Any, /, *args: Any, **options: Any) -> Any:
     """Routes and watches the requests of a session."""
     # A client that has aiohttp as the transport of httpx has passed that hook already.
-    if (scope := current.get()) is None or routing.is_passing.get():
+    if (scope := current.get()) is None or unrecorded_io.is_passing.get():
         return await original(session, method, str_or_url, *args, **options)
     aiohttp: Any = sys.modules["aiohttp"]
     url = session._build_url(str_or_url)

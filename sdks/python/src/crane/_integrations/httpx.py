@@ -31,7 +31,8 @@ class _Transport:
     def handle_request(self, request: Any) -> Any:
         if self._is_routed(request) and (response := finish(self._relayed(request, request.read(), True))):
             return response
-        return self._chosen.handle_request(request)
+        with passing():
+            return self._chosen.handle_request(request)
 
     async def handle_async_request(self, request: Any) -> Any:
         if self._is_routed(request) and (response := await self._relayed(request, await request.aread(), False)):

@@ -7,7 +7,7 @@ from urllib.parse import urlsplit
 
 from .._engine.scope import Scope, current
 from .._model_proxy.relay import Relay
-from .._model_proxy.routing import is_routed, pieces, relayed, report
+from .._model_proxy.routing import is_routed, passing, pieces, relayed, report
 from .._support.blocking import finish
 
 
@@ -51,7 +51,8 @@ class _Adapter:
             response.url, response.request, response.reason, response.encoding = request.url, request, "", "utf-8"
             response.headers.update(relay.headers)
             return response
-        return self._chosen.send(request, **options)
+        with passing():
+            return self._chosen.send(request, **options)
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._chosen, name)

@@ -1,6 +1,5 @@
 """What the hooks in HTTP clients share. Until `instrument` is called, they only watch."""
 
-import contextvars
 from collections.abc import AsyncIterator, Generator, Iterable, Iterator
 from contextlib import contextmanager
 
@@ -8,10 +7,7 @@ from .._engine.scope import Scope
 from .._support.blocking import finish
 from . import routes, unrecorded_io
 from .relay import Relay
-
-is_passing = contextvars.ContextVar("crane_passing", default=False)
-"""Set while httpx sends a request itself."""
-
+from .unrecorded_io import is_passing
 
 _is_routing = False
 
@@ -35,7 +31,7 @@ async def relayed(relay: Relay, url: str, headers: Iterable[tuple[str, str]], bo
         await relay.send(route, headers, body)
         return relay
     if not routes.looks_like_model_call(url, body):
-        unrecorded_io.report_request(url)
+        unrecorded_io.report_io(f"an HTTP client to {routes.place(url).partition('/')[0]}")
     return None
 
 
@@ -44,7 +40,7 @@ def report(scope: Scope, method: object, url: str, body: bytes | None) -> None:
     if _is_routing and str(method).upper() == "POST" and body and routes.looks_like_model_call(url, body):
         scope.attempt.host.report_unrecorded(scope.attempt, routes.place(url))
     else:
-        unrecorded_io.report_request(url)
+        unrecorded_io.report_request(url, is_routable=not _is_routing)
 
 
 def pieces(relay: Relay) -> Iterator[bytes]:
@@ -61,7 +57,7 @@ async def pieces_async(relay: Relay) -> AsyncIterator[bytes]:
 
 @contextmanager
 def passing() -> Generator[None, None, None]:
-    """Marks a request that one client hands to another."""
+    """Marks a request that a hook has seen, for the hooks in whatever then sends it."""
     token = is_passing.set(True)
     try:
         yield

@@ -1,5 +1,6 @@
 """Notices requests that a workflow's own code makes outside of every step, and that a replay therefore repeats."""
 
+import contextvars
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -24,7 +25,11 @@ _HARMLESS = (
     "tiktoken.",
 )
 # These report their requests themselves.
-_CLIENTS = ("aiohttp.", "dspy.", "http.client.", "httpcore.", "httpcore2.", "httpx.", "httpx2.", "urllib3.")
+_CLIENTS = ("aiohttp.", "dspy.", "http.client.", "urllib3.")
+_GIVE_URL = "make the client inside the workflow with crane.model_url(...) as its base URL, or make the call in a step"
+
+is_passing = contextvars.ContextVar("crane_passing", default=False)
+"""Set while httpx or requests sends a request that its hook has seen."""
 
 
 def outside_of_steps() -> Scope | None:
@@ -40,12 +45,12 @@ def report_io(what: str, advice: str = "move it into a function with @crane.step
         warn(scope, "unrecorded_io", f"the workflow's own code {problem}; {advice}")
 
 
-def report_request(url: str) -> None:
-    """Like `report_io`, for a request of an HTTP client."""
+def report_request(url: str, is_routable: bool = True) -> None:
+    """Like `report_io`, for a request of an HTTP client. It `is_routable` if `instrument` reaches that client."""
     if outside_of_steps() and not routes.own(url):
         host = routes.place(url).partition("/")[0]
         if routes.is_spoken(path := urlsplit(url).path):
-            advice = "call crane.instrument(), or give the client crane.model_url(...), or make the call in a step"
+            advice = f"call crane.instrument(), or {_GIVE_URL}" if is_routable else _GIVE_URL
             report_io(f"a model's client to {host}", advice)
         elif routes.may_be_for_model(path):
             advice = "the model proxy does not speak its protocol, so make the call in a step"
@@ -56,10 +61,10 @@ def report_request(url: str) -> None:
 
 def on_putrequest(connection: Any, method: str, url: str, /) -> None:
     """The hook in `http.client`, on which urllib, urllib3 and requests build."""
-    if outside_of_steps() and not _is_within(("requests.",)):
+    if outside_of_steps() and not is_passing.get():
         host = connection.host if connection.port == connection.default_port else f"{connection.host}:{connection.port}"
         scheme = "https" if connection.default_port == 443 else "http"
-        report_request(url if "://" in url else f"{scheme}://{host}{url}")
+        report_request(url if "://" in url else f"{scheme}://{host}{url}", is_routable=False)
 
 
 def on_connection(address: Any, /) -> None:
@@ -72,14 +77,18 @@ def on_async_connection(loop: object, protocol_factory: object, host: object = N
     _report_connection(host, port)
 
 
+def on_lookup(loop: object, host: object, port: object, /) -> None:
+    """The hook in asyncio for libraries such as anyio, which look up a name and then connect to its number."""
+    _report_connection(host.decode() if isinstance(host, bytes) else host, port)
+
+
 def _report_connection(host: object, port: object) -> None:
-    if not host or not (scope := outside_of_steps()):
+    if not host or is_passing.get() or not (scope := outside_of_steps()):
         return
     # Two frames are those of the hook.
     opener = frames.beyond_python(frames.caller(3))
     if opener and not frames.is_sdk(opener) and not _is_within(_CLIENTS) and providers.has(scope, str(host), port):
-        advice = "give its client crane.model_url(...), or make the call in a step"
-        report_io(f"a connection of its own to the provider {host}", advice)
+        report_io(f"a connection of its own to the provider {host}", _GIVE_URL)
 
 
 def _is_within(packages: tuple[str, ...]) -> bool:

@@ -123,7 +123,10 @@ TABLE: tuple[Patch | Registration, ...] = (
         ("asyncio",),
         When.WORKFLOWS,
         "It warns if a library connects to a model provider with an async HTTP client of its own.",
-        before={"BaseEventLoop.create_connection": unrecorded_io.on_async_connection},
+        before={
+            "BaseEventLoop.create_connection": unrecorded_io.on_async_connection,
+            "BaseEventLoop.getaddrinfo": unrecorded_io.on_lookup,
+        },
     ),
     Patch(
         ("langgraph.store.memory",),
