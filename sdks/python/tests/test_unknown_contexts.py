@@ -95,3 +95,19 @@ def test_nothing_ignored_is_stored_and_ignore_can_be_removed(way: Way, framework
         return bool(session.state)
 
     way.check(program, not way.replays, "looked up", warns=warns)
+
+
+def test_last_change_stays_when_threads_are_replayed_in_another_order(way: Way, framework: Any):
+    @crane.step
+    def count(ctx: Any) -> None:
+        ctx.session.total = ctx.session.state["count"] = ctx.session.state.get("count", 0) + 1
+        effects.append("counted")
+
+    async def program(_: object):
+        session = framework.Session()
+        for name in "ba" if len(effects) == 2 else "ab":
+            await framework.in_thread(count.options(name=name), session)
+        pause()
+        return [session.state, session.total]
+
+    way.check(program, [{"count": 2}, 2], "counted", "counted")

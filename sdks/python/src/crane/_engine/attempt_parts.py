@@ -10,6 +10,7 @@ from .scope import Scope
 if TYPE_CHECKING:
     from asyncio import TimerHandle
 
+    from .interrupts import Node
     from .timers import Timer
     from .unawaited import Note
 
@@ -68,6 +69,8 @@ class Progress:
         """The size of the outputs of all calls."""
         self.changes = 0
         """How often steps have changed their arguments."""
+        self.graph_nodes: dict[str, Node] = {}
+        """The tasks of LangGraph that have called steps, by their namespaces."""
         self.is_live = False
         """Whether the function has gone beyond its record."""
 

@@ -51,6 +51,11 @@ def note_task(task: object, coroutine: Any) -> None:
         _tasks[task] = packages()
 
 
+def is_in_job() -> bool:
+    """Whether this thread runs a job that a workflow has given to a pool."""
+    return bool(_job.callers)
+
+
 def run_job(callers: frozenset[str], job: Callable[[], Any]) -> Any:
     """Runs the job of a thread pool that these packages have submitted."""
     _job.callers = callers

@@ -10,13 +10,14 @@ from contextlib import suppress
 from typing import Any
 
 from .._mutations import contexts, snapshots
-from .._mutations.assignments import Assignments
+from .._mutations.assignments import Assignments, Latest
 from .._mutations.copies import checksum, is_buffer
 from .._mutations.snapshots import LEAVES, Change, Comparison, Snapshot
 from .._serialization import frameworks
 from .._serialization.plain import PlainSnapshot
 from .._serialization.values import encode_plain
 from .._support import frames
+from . import callers
 from .call import Call
 from .given import Given
 from .identity import Parameters, Unlisted
@@ -183,11 +184,17 @@ class Watch:
     def _make(self, call: Call) -> None:
         changes, call.changes = call.changes, None
         call.scope.attempt.progress.changes += bool(changes)
-        assignments = None
+        assignments = latest = None
+        if changes and callers.is_in_job():
+            with call.scope.attempt.host.lock:
+                latest = call.scope.latest = call.scope.latest or Latest()
         for change in changes or ():
             try:
                 assignments = assignments or Assignments(changes or [], self._holders(), self._present)
-                assignments.make(change)
+                if latest and call.seq is not None:
+                    assignments.make_unless_outdated(change, latest, call.seq)
+                else:
+                    assignments.make(change)
             except Exception as error:
                 self._warn(call, f"has changed {change['path']}, which the replay cannot do again ({error!r})")
 

@@ -5,7 +5,6 @@ answers does not run, so its answers are taken for it: one for each question wit
 """
 
 import sys
-import weakref
 from collections import Counter
 from contextlib import suppress
 from typing import Any
@@ -17,7 +16,7 @@ CONFIG = "langgraph.config"
 _Targets = tuple[str, ...]
 
 
-class _Node:
+class Node:
     """One task of a graph, across its executions."""
 
     def __init__(self) -> None:
@@ -29,9 +28,6 @@ class _Node:
         """By a step and the number of its call: the numbers of the questions that it has asked."""
 
 
-_nodes: "weakref.WeakKeyDictionary[object, dict[str, _Node]]" = weakref.WeakKeyDictionary()
-
-
 def follow(call: Call, error: BaseException | None) -> None:
     """Takes note of the end of a step, and does to the calling node what the step has done, unless it has run here."""
     try:
@@ -40,9 +36,9 @@ def follow(call: Call, error: BaseException | None) -> None:
     except (AttributeError, LookupError, RuntimeError):
         # The caller is no node of a graph.
         return
-    node = _nodes.setdefault(call.scope.attempt, {}).setdefault(task, _Node())
+    node = call.scope.attempt.progress.graph_nodes.setdefault(task, Node())
     if node.scratchpad is not scratchpad:
-        node.scratchpad, node.calls = scratchpad, Counter()
+        node.scratchpad, node.calls = scratchpad, Counter[_Targets]()
     node.calls[targets := _targets(call)] += 1
     asker, interruption = (targets, node.calls[targets]), sys.modules["langgraph.errors"].GraphInterrupt
     if isinstance(error, interruption):

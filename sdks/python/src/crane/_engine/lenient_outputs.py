@@ -65,8 +65,8 @@ class OfStep(Lenient):
     def _has_floats(self) -> bool:
         return bool(self._output) and "'float'" in repr(self._output.adapter.core_schema)
 
-    def read(self, data: bytes, is_validated: bool = False) -> Any:
-        value = super().read(data, is_validated)
+    def _build(self, data: bytes, is_validated: bool) -> Any:
+        value = super()._build(data, is_validated)
         return numbers.with_integers(value, from_json(data)) if self._has_floats else value
 
     def write(self, value: object) -> bytes:
@@ -133,7 +133,7 @@ class OfStep(Lenient):
         """The packed form of a value that only its validators keep from coming back."""
         if self._output and self._output.restorer and not self._has_hidden_fields:
             with suppress(Exception):
-                return None if _difference(value, self.read(data, True), _ROOT) else _packed(call, value)
+                return None if _difference(value, self._build(data, is_validated=True), _ROOT) else _packed(call, value)
         return None
 
     def _keep_untyped(self, call: Call, value: object) -> bytes:

@@ -76,7 +76,7 @@ class Returns:
             value = self.read(data)
         except Exception:
             with suppress(Exception):
-                if not is_checked and self._json(value := self.read(data, True)) == from_json(data):
+                if not is_checked and self._json(value := self._build(data, is_validated=True)) == from_json(data):
                     return value
             raise
         with suppress(Exception):
@@ -84,7 +84,7 @@ class Returns:
             if written == data or from_json(written) in (from_json(data), self._json(self.read(written))):
                 return value
         with suppress(Exception):
-            return self.read(data, True)
+            return self._build(data, is_validated=True)
         return value
 
     def skipped_validators(self, value: object, data: bytes) -> str | None:
@@ -101,8 +101,11 @@ class Returns:
     def _json(self, value: object) -> Any:
         return from_json(self.write(value))
 
-    def read(self, data: bytes, is_validated: bool = False) -> Any:
+    def read(self, data: bytes) -> Any:
         """Builds the value from a recorded output. Raises `TypeError` if it does not fit the type."""
+        return self._build(data, False)
+
+    def _build(self, data: bytes, is_validated: bool) -> Any:
         if not (output := self._output):
             return from_json(data)
         layout = output.layout

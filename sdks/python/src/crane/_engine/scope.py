@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 from .._http import caller
 
 if TYPE_CHECKING:
+    from .._mutations.assignments import Latest
     from .._protocol.text_sender import Text
     from .attempt import Attempt
     from .call import Call
@@ -55,6 +56,9 @@ class Abandoned(asyncio.CancelledError):
 
 class Scope:
     """The function, or the body of a step. Equal calls are counted within one scope."""
+
+    latest: "Latest | None" = None
+    """Set once its threads make recorded changes again."""
 
     def __init__(self, attempt: "Attempt", call: "Call | None", start: dict[str, Any]) -> None:
         self.attempt = attempt

@@ -15,6 +15,7 @@ and the mark of its content then; an object that the step has made has only the 
     if             the origin of an object that has left its place; without that object, the change is already made
 """
 
+import threading
 from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
@@ -24,6 +25,22 @@ from .._serialization.frameworks import Keyed
 from .._serialization.packing import put, unpack
 from .._serialization.values import encode_plain
 from .snapshots import Change, Comparison, Keys
+
+
+class Latest:
+    """Which call has last assigned each member. Threads may get their recorded changes in any order."""
+
+    def __init__(self) -> None:
+        self.lock = threading.RLock()
+        self._ends: dict[tuple[int, object], tuple[float, object]] = {}
+
+    def admits(self, holder: object, key: object, seq: float) -> bool:
+        """Notes an assignment by the call that has ended at `seq`, unless a later call has made one."""
+        holder = holder.holder_of(key) if isinstance(holder, Keyed) else holder
+        if (known := self._ends.get((id(holder), key))) and known[0] > seq:
+            return False
+        self._ends[id(holder), key] = (seq, holder)
+        return True
 
 
 class Assignments:
@@ -49,6 +66,14 @@ class Assignments:
             if (original := self._original(*origin)) is not None:
                 *way, key = *at, *unpack(keys)
                 put(self._find(tuple(way)), key, original)
+
+    def make_unless_outdated(self, change: Change, latest: Latest, seq: float) -> None:
+        """Like `make`, but it leaves a member alone that a later call has set or removed."""
+        *way, key = unpack(change["at"])
+        is_whole = ("set" in change or "remove" in change) and "if" not in change
+        with latest.lock:
+            if not is_whole or latest.admits(self._find(tuple(way)), key, seq):
+                self.make(change)
 
     def _original(self, keys: Any, mark: int | None = None) -> Any:
         at = tuple(unpack(keys))

@@ -61,6 +61,9 @@ class _Data(Keyed):
     def holders(self) -> list[object]:
         return [*self._holders.values()]
 
+    def holder_of(self, key: Any) -> object:
+        return self._place(key)[0]
+
     def get(self, key: Any) -> Any:
         return getattr(*self._place(key))
 

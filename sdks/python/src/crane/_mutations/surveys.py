@@ -10,8 +10,6 @@ from itertools import islice
 from types import CellType, CodeType, FunctionType, MethodType, ModuleType, SimpleNamespace
 from typing import Any, NamedTuple, cast
 
-from pydantic import BaseModel
-
 from .._serialization.frameworks import Keyed, attributes
 from .._serialization.packing import fields
 from .._support import frames
@@ -105,7 +103,7 @@ def _content(value: Any) -> dict[Any, Any] | None:
         if issubclass(cls, Keyed):
             return value.members()
         if cls is SimpleNamespace or frames.owner_of_class(value if issubclass(cls, type) else cls) == "user":
-            own = attributes(value) | ((value.model_extra or {}) if issubclass(cls, BaseModel) else {})
+            own = fields(value) or attributes(value)
             return {name: one for name, one in own.items() if not _is_derived(cls, name)}
     return {} if cls is CellType else None
 
@@ -120,7 +118,7 @@ def _variables(function: FunctionType) -> dict[str, object]:
     if not frames.is_users(sys.modules.get(function.__globals__.get("__name__", ""))):
         return {function.__name__: getattr(function, "__wrapped__", None)}
     parameters = reversed(code.co_varnames[: code.co_argcount])
-    found = dict(zip(parameters, reversed(function.__defaults__ or ()), strict=False))
+    found: dict[str, object] = dict(zip(parameters, reversed(function.__defaults__ or ()), strict=False))
     for name, cell in zip(code.co_freevars, function.__closure__ or (), strict=True):
         with suppress(ValueError):
             found[name] = cell if name in _assigned(code) else cell.cell_contents

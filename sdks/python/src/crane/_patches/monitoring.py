@@ -10,7 +10,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from datetime import date
 from types import BuiltinFunctionType, CodeType, FunctionType, MethodDescriptorType, MethodType
-from typing import Any
+from typing import Any, cast
 from uuid import uuid4
 
 from .._engine import reads
@@ -101,12 +101,12 @@ def _read_by(function: Any, first: object, code: CodeType, offset: int) -> Read 
     # A method comes either bound, or with its object as the first argument.
     is_method = "." in function.__qualname__
     owner: Any = getattr(function, "__self__", first) if is_method else None
-    cls: type = type(owner)  # pyright: ignore[reportUnknownVariableType]
-    if name in ("now", "utcnow", "today") and issubclass(cls, type) and issubclass(owner, date):
+    bases = type(cast(object, owner)).__mro__
+    if name in ("now", "utcnow", "today") and type in bases and issubclass(owner, date):
         return CLOCK
-    if name in _DRAWS and (owner is _SHARED_GENERATOR or issubclass(cls, random.SystemRandom)):
+    if name in _DRAWS and (owner is _SHARED_GENERATOR or random.SystemRandom in bases):
         return RANDOM
-    if name.startswith("execute") and any(base.__module__ == "sqlite3" for base in cls.__mro__):
+    if name.startswith("execute") and any(base.__module__ == "sqlite3" for base in bases):
         return QUERY
     key = (getattr(function, "__module__", ""), name)
     if key == ("time", "strftime"):

@@ -64,6 +64,10 @@ class Keyed(ABC):
         """The objects whose attributes they are."""
         return [self.holder]
 
+    def holder_of(self, key: Any) -> object:
+        """The one of those that has a member."""
+        return self.holder
+
     def get(self, key: Any) -> Any:
         """The object under a key, in order to change it."""
         return self.members()[key]

@@ -64,7 +64,7 @@ def _rewritten(schema: Any, is_inside: bool) -> Any:
     """A validator outside of all records, as in `Annotated[int, ...]`, has not run yet."""
     kind: Any = type(cast(object, schema))
     if kind in (list, tuple):
-        return kind(_rewritten(one, is_inside) for one in schema)
+        return schema.__class__(_rewritten(one, is_inside) for one in schema)
     if not _is_node(schema):
         return {key: _rewritten(one, is_inside) for key, one in schema.items()} if kind is dict else schema
     is_inside = is_inside or _is_record(schema)
