@@ -5,10 +5,14 @@ import pytest
 from frameworks.lab import Lab, Ticket
 
 ANSWERED = ["ToolMessage: yes to the order, yes to the amount"]
+IN_TURN = ["AIMessage: yes to the address, yes to the wire"]
 CASES = {
     "command": (1, ["ToolMessage: refunded", "AIMessage: mailed ada"]),
     "interrupted": (3, ANSWERED),
     "resumed_by_id": (3, ANSWERED),
+    "second_interrupt": (3, IN_TURN),
+    "second_step": (3, IN_TURN),
+    "retried_step": (3, IN_TURN),
 }
 
 
@@ -19,7 +23,7 @@ def warnings_of(ticket: Ticket) -> list[str]:
 
 @pytest.mark.parametrize("is_replayed", [False, True], ids=["undisturbed", "replayed"])
 @pytest.mark.parametrize("name", CASES)
-@pytest.mark.short_with(name=["command", "interrupted"], is_replayed=[True])
+@pytest.mark.short_with(name=["command", "interrupted", "second_interrupt"], is_replayed=[True])
 def test_does_same_as_without_crane(lab: Lab, name: str, is_replayed: bool):
     flow, (approvals, result) = f"langgraph_node.{name}", CASES[name]
     # With a single slot, a wait suspends the function at once.

@@ -16,7 +16,7 @@ import { ApiError, CraneError } from './errors.js'
 import type { ToolContext } from './protocol/tool-context.js'
 import type { OpenWait } from './serialization/values.js'
 import { refuseOnWindows } from './support/runtimes.js'
-import { usedWorkers } from './worker/default.js'
+import { onFirstUse, usedWorkers } from './worker/default.js'
 import type { Serving } from './worker/serving.js'
 import type { Brief } from './worker/summaries.js'
 import { cores, type Worker } from './worker/worker.js'
@@ -44,7 +44,7 @@ export function call<I, O>(tool: Tool<I, O>, input: I, context: Partial<ToolCont
  * Each warning of a run is passed to `process.emitWarning` as a `ReplayWarning`.
  */
 export async function server({
-  workers = usedWorkers(),
+  workers,
   config = '',
   replay = false,
 }: { workers?: Worker[]; config?: string; replay?: boolean } = {}): Promise<Server> {
@@ -53,7 +53,8 @@ export async function server({
   try {
     await writeFile(join(node.directory, 'crane.toml'), config)
     await node.start()
-    for (const worker of workers) await node.attach(worker, { replay })
+    if (!workers && !usedWorkers().length) node.attachLater(replay)
+    for (const worker of workers ?? usedWorkers()) await node.attach(worker, { replay })
     return node
   } catch (error) {
     await node.close()
@@ -113,6 +114,19 @@ export class Server {
     if (core.workflows.size) this.#flows ??= { token: core.options.token }
     this.#workers.push(serving)
     await serving.ready
+  }
+
+  /** @internal Attaches the default worker at its first definition, unless the test serves it in its own way. */
+  attachLater(replay: boolean): void {
+    const attach = (worker: Worker) => {
+      const { options, own } = cores.get(worker)!
+      if (this.#isClosed || own || options.server || process.env.CRANE_SERVER === this.url) return
+      this.#flows ??= { token: options.token }
+      // The first run reports a failure.
+      this.attach(worker, { replay }).catch(() => {})
+    }
+    onFirstUse.add(attach)
+    this.#closed.signal.addEventListener('abort', () => onFirstUse.delete(attach))
   }
 
   /** In this server's runs, calls `fn` in place of the steps of that name. It is recorded, approved and retried. */

@@ -73,6 +73,32 @@ it('passes `this` and all arguments on, and keeps the properties of a function',
   assert.deepEqual([outside, inside], [before, before])
 })
 
+it('keeps the calls of a mock in sight', async () => {
+  const count = await outputOf(
+    program(`
+    import { mock } from 'node:test'
+    mock.method(globalThis, 'fetch', () => 1)
+    ;(await import('crane-runtime')).instrument()
+    fetch()
+    console.log(fetch.mock.callCount())`),
+  )
+  assert.equal(count, 1)
+})
+
+it("gives a test's server the workflows that are defined after its start", async () => {
+  const seen = await outputOf(
+    program(`
+    import { workflow } from 'crane-runtime'
+    import { server } from 'crane-runtime/testing'
+    const node = await server()
+    const [first, second] = [1, 2].map((n) => workflow('late' + n, { run: () => n }))
+    const handle = await second.start()
+    console.log(JSON.stringify([await first.run(), await handle.result(), (await node.client().list()).length]))
+    await node.close()`),
+  )
+  assert.deepEqual(seen, [1, 2, 2])
+})
+
 it('skips the patches that do not fit, and warns the run of those that record', async () => {
   const { stdout, stderr } = await execute(
     program(`

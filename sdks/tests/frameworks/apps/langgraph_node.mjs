@@ -4,7 +4,7 @@ import { AIMessage, ToolMessage } from '@langchain/core/messages'
 import { tool } from '@langchain/core/tools'
 import { Command, interrupt, MemorySaver, MessagesAnnotation, Send, START, StateGraph } from '@langchain/langgraph'
 import { ToolNode } from '@langchain/langgraph/prebuilt'
-import { step } from 'crane-runtime'
+import { current, step } from 'crane-runtime'
 import { z } from 'zod'
 import { effect, settings } from './shop.mjs'
 
@@ -15,7 +15,7 @@ const confirm = durable('confirm', (question) => `yes to ${question}`, { approve
 const note = (text) => ({ messages: [new AIMessage(text)] })
 
 /** Runs a graph that calls one tool, and then has a person confirm each of its questions, and its end. */
-async function converse(order, body, resumeOf = (_, answer) => answer) {
+async function converse(order, body, resumeOf) {
   const refund = tool(durable('refund', body, { idempotent: false }), {
     name: 'refund',
     schema: z.object({ order: z.string() }),
@@ -25,6 +25,10 @@ async function converse(order, body, resumeOf = (_, answer) => answer) {
     .addNode('mail', ({ to }) => note(`mailed ${to}`))
     .addEdge(START, 'tools')
     .compile({ checkpointer: new MemorySaver() })
+  return answer(graph, order, resumeOf)
+}
+
+async function answer(graph, order, resumeOf = (_, given) => given) {
   const request = new AIMessage({ content: '', tool_calls: [{ id: 'call', name: 'refund', args: { order } }] })
   let state = await graph.invoke({ messages: [request] }, THREAD)
   while (state.__interrupt__) {
@@ -50,6 +54,29 @@ async function askTwice({ order }) {
 
 export const interrupted = (ticket) => converse(ticket, askTwice)
 
-export const resumed_by_id = (ticket) => converse(ticket, askTwice, (id, answer) => ({ [id]: answer }))
+export const resumed_by_id = (ticket) => converse(ticket, askTwice, (id, given) => ({ [id]: given }))
 
 export const long_question = (ticket) => converse(ticket, () => interrupt('why? '.repeat(1000)))
+
+/** A node that asks one question inside a step, and another one after it. */
+function askInTurn(ticket, first, second) {
+  const node = async () => note(`${await first('the address')}, ${await second('the wire')}`)
+  const graph = new StateGraph(MessagesAnnotation).addNode('form', node).addEdge(START, 'form')
+  const pay = durable('refund', () => effect('refund', ticket))
+  return answer(graph.compile({ checkpointer: new MemorySaver() }), ticket).finally(pay)
+}
+
+const ask = durable('ask', (question) => interrupt(question))
+
+function failOnce(question) {
+  const given = interrupt(question)
+  if (!settings.alone && current().attempt === 1) throw new Error('once')
+  return given
+}
+
+export const second_interrupt = (ticket) => askInTurn(ticket, ask, interrupt)
+
+export const second_step = (ticket) => askInTurn(ticket, ask, ask)
+
+export const retried_step = (ticket) =>
+  askInTurn(ticket, durable('flaky', failOnce, { retry: { initial: 1 } }), interrupt)

@@ -96,6 +96,8 @@ export class Bodies {
     if (body.onlyWaits && !call.scope.open.has(call)) return this.stop(call)
     Order.load(step.scope)
     body.watch?.begin(call, this.#steps.values())
+    body.unrecorded?.begin(call)
+    body.interrupts?.begin(call)
     const { timeoutMs } = body
     if (timeoutMs !== undefined && timeoutMs <= LONGEST_TIMER_MS) {
       step.timer = setTimeout(() => {
@@ -222,6 +224,8 @@ export class Bodies {
       step.outcome = outcome
       step.changes = step.call.request.body?.watch?.end(step.call, this.#steps.values())
       if ('failure' in outcome) step.call.request.body?.watch?.given.noteFailure()
+      step.call.request.body?.unrecorded?.end(step.call)
+      step.call.request.body?.interrupts?.end(step.call)
       this.#finished.push(step)
     } else this.attempt.outcome = outcome
     for (const call of scope.open) {

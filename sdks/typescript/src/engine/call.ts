@@ -4,8 +4,10 @@ import { AsyncResource } from 'node:async_hooks'
 import type { Change } from '../mutations/assignments.js'
 import type { Equals } from './call-ids.js'
 import type { Watch } from './changes.js'
+import type { Interrupts } from './interrupts.js'
 import type { Origin } from './origins.js'
 import type { Scope } from './scope.js'
+import type { Unrecorded } from './unrecorded-changes.js'
 import type { Item } from './wire.js'
 
 const CALL = Symbol('call')
@@ -26,6 +28,10 @@ export interface Body extends Code {
   self: unknown
   /** Its arguments, if it can change any. */
   watch?: Watch
+  /** Its `this` and its ignored arguments. */
+  unrecorded?: Unrecorded
+  /** Set if a node of LangGraph calls it. */
+  interrupts?: Interrupts
   /** Whether it does nothing but wait, and so is stopped when nothing waits for it. */
   onlyWaits?: boolean
 }

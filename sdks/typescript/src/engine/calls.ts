@@ -259,6 +259,7 @@ export class Calls {
     this.#close(call)
     this.attempt.cost.resultBytes += sizeOf(output)
     if ((scope.last?.end?.seq ?? 0) <= seq && !scope.arrivals?.isAside(call)) scope.last = call
+    if (!call.hasRun) request.body?.interrupts?.settle(call)
     // The next attempt of a step gets the outputs of its calls again, and this one may change them.
     if (!error) return call.succeed(scope.id && typeof output === 'object' ? structuredClone(output) : output)
     const rebuilt = rebuildError(step, error, this.attempt.surroundings.errors)

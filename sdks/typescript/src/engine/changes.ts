@@ -3,13 +3,14 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import { Assignments, type Change, isMade } from '../mutations/assignments.js'
+import { holdersIn, isShared, noteUse } from '../mutations/holders.js'
 import { Comparison, Snapshot } from '../mutations/snapshots.js'
 import { encode } from '../serialization/encode.js'
-import { stateOf } from '../serialization/frameworks.js'
+import { isKnownMember, stateOf } from '../serialization/frameworks.js'
 import { dotted, type Path, unpack } from '../serialization/packing.js'
 import { type Call, nameOf } from './call.js'
 import { Given, type Shown } from './given.js'
-import type { Arguments, Ignored } from './identity.js'
+import { type Arguments, type Ignored, isIgnored } from './identity.js'
 import type { Scope } from './scope.js'
 import { warn } from './warnings.js'
 
@@ -28,6 +29,8 @@ export class Watch {
   /** What the calls have changed that have ended while this one ran, with some of the same objects. */
   #rivals: { call: Call; comparison: Comparison }[] | undefined
   #hasOverlapped = false
+  /** The instances inside a context, by the names of their roots. */
+  #holders: Map<unknown, object> | undefined
 
   private constructor(
     readonly roots: Map<string, object>,
@@ -45,6 +48,23 @@ export class Watch {
       if (!ignore.includes(name) && !roots.has(name)) roots.set(name, state)
     }
     return new Watch(roots, ignore)
+  }
+
+  /** Also watches the plain data in the context of a framework that the SDK does not know. */
+  addContext(context: object, runId: string): void {
+    const skips = (path: string[]) => isKnownMember(context, path[0]!) || this.ignore.includes(path.join('.'))
+    for (const { path, object, data } of holdersIn(context, skips)) {
+      const name = ['ctx', ...path].join('.')
+      this.roots.set(name, data)
+      if (!path.length) continue
+      noteUse(object, runId)
+      ;(this.#holders ??= new Map()).set(name, object)
+    }
+  }
+
+  /** Whether the changes of this object are recorded. */
+  covers(value: object): boolean {
+    return (this.#snapshot?.seen.get(value) ?? value) !== value
   }
 
   /** Keeps the arguments as they are at the call. A framework's context is not recorded, and so is not kept. */
@@ -79,7 +99,7 @@ export class Watch {
     const changes = (this.#recorded = [...earlier, ...this.#last.changes])
     if (changes.length || lost.length) call.scope.attempt.changes++
     for (const reason of lost.length ? [...new Set(lost)].slice(0, MOST_REASONS) : lost) {
-      this.#warn(call, `makes a change that a replay will lack: ${reason}; return it, or list it in \`ignore\``)
+      this.#warn(call, `makes a change that a replay will lack: ${reason}; return it, or list its path in \`ignore\``)
     }
     if (!changes.length) return undefined
     if (!call.scope.attempt.hasRules) {
@@ -177,10 +197,10 @@ export class Watch {
     return new Comparison(snapshot, (path) => this.#isIgnored(path))
   }
 
-  #isIgnored([root, ...keys]: Path): boolean {
-    if (!this.ignore.length) return false
-    const names = keys.filter((key) => typeof key === 'string')
-    return this.ignore.includes((String(root).startsWith('args[') ? names : [root, ...names]).join('.'))
+  #isIgnored(path: Path): boolean {
+    // The data of other runs must not get into this one's record.
+    const holder = this.#holders?.get(path[0])
+    return (!!holder && isShared(holder)) || isIgnored(path, this.ignore)
   }
 
   /** Returns the ids of the running calls that have one of the changed objects. */

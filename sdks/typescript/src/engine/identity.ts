@@ -4,9 +4,20 @@ import crypto from 'node:crypto'
 import { isPlain, typeName } from '../serialization/content.js'
 import { encode } from '../serialization/encode.js'
 import { hasToolCallId, idOfToolCall, isSupplied } from '../serialization/frameworks.js'
+import type { Path } from '../serialization/packing.js'
+import { isData } from '../serialization/plain.js'
+import { isCalledByPackage } from '../support/authors.js'
+import type { Callable } from '../support/callables.js'
 
 /** A position among the arguments, from 0, or the name of a field of an argument, or a path such as 'user.token'. */
 export type Ignored = number | string
+
+/** Whether `ignore` has a path. There it has no indexes, and does not begin with the name of an argument. */
+export function isIgnored([root, ...keys]: Path, ignore: Ignored[]): boolean {
+  if (!ignore.length) return false
+  const dotted = [root, ...keys.filter((key) => typeof key === 'string')].join('.')
+  return ignore.includes(dotted.replace(/^(args\[\d+\]|ctx)\.?/, ''))
+}
 
 /** 132 bits of SHA-256. */
 export function hash(text: string): string {
@@ -36,17 +47,17 @@ export interface Arguments {
   own: { index: number; value: unknown }[]
   /** Those that a framework has supplied. */
   contexts: unknown[]
+  /** The one of those that may have the user's data anywhere. */
+  unfamiliar?: object
   /** The id of the model's call, if one of those has it. */
   toolCallId?: string
 }
 
-/** Sorts the arguments of a step. Under the first rules, Mastra's context and LangChain's config were like any other. */
-export function sortArguments(
-  fn: { length: number },
-  all: unknown[],
-  ignore: Ignored[] = [],
-  isOld = false,
-): Arguments {
+/**
+ * Sorts the arguments with which the step `fn` is being called. Under the first rules, Mastra's context and LangChain's
+ * config were like any other.
+ */
+export function sortArguments(fn: Callable, all: unknown[], ignore: Ignored[] = [], isOld = false): Arguments {
   const sorted: Arguments = { own: [], contexts: [] }
   // Other frameworks pass the model's call as `toolCall`, in their last argument, and may have a context before that.
   const callId = all.length > 1 ? idOfToolCall(all.at(-1)) : undefined
@@ -59,11 +70,12 @@ export function sortArguments(
     if (ignore.includes(index)) continue
     const value = all[index]
     const context = index && (hasToolCallId(value) || (!isOld && isSupplied(value) && !hasJson(value)))
-    if (!context) {
+    if (!context && !(index && index === count - 1 && isPassedContext(fn, value, ignore))) {
       sorted.own.push({ index, value })
       continue
     }
     sorted.contexts.push(value)
+    if (callId === undefined && !isSupplied(value)) sorted.unfamiliar = value as object
     const holder = [value, (value as { agent?: unknown }).agent].find(hasToolCallId)
     if (holder) sorted.toolCallId = holder.toolCallId
   }
@@ -94,6 +106,12 @@ function isFromMap(fn: { length: number }, args: unknown[]): boolean {
   if (args.length !== 3 || fn.length > 2) return false
   const [item, index, items] = args
   return typeof index === 'number' && Array.isArray(items) && index in items && Object.is(items[index], item)
+}
+
+/** Whether a last argument is a context. One that `ignore` leaves with a JSON form is part of the call's id. */
+function isPassedContext(fn: Callable, value: unknown, ignore: Ignored[]): boolean {
+  if (Object(value) !== value || isData(value)) return false
+  return !hasJson(isLiteral(value) ? without(value, ignore) : value) && isCalledByPackage(fn)
 }
 
 function hasJson(value: unknown): boolean {

@@ -8,6 +8,7 @@ import { withFiles } from '../serialization/file-values.js'
 import { loadClasses, mayHaveValues, MissingClass } from '../serialization/langchain.js'
 import { encodeOutput, InvalidOutput } from '../serialization/outputs.js'
 import { dotted, isLong, isRecord, pack, type Path, unpack, Unpackable } from '../serialization/packing.js'
+import { builtTwice, transformedParts, withStored } from '../serialization/parsed.js'
 import { PLAIN, reader, rebuild, rebuildNow } from './recorded-outputs.js'
 import { currentScope } from './scope.js'
 import { warn } from './warnings.js'
@@ -32,6 +33,14 @@ export interface Source {
   mayPack?: boolean
   /** Whether no caller in the run may read it, and so notice that it does not fit. */
   isLast?: boolean
+  /** Whether the record has what the schema has returned, as for a tool, and not what it was given. */
+  isParsed?: boolean
+}
+
+/** A step's output with the places that its schema must leave as they are. */
+interface Built {
+  $built: PropertyKey[][]
+  output: unknown
 }
 
 /** Returns the JSON of a result. Throws only `InvalidOutput`. */
@@ -88,8 +97,18 @@ export function exactValue(json: unknown): unknown {
   return isPacked(json) ? unpack(json.$packed) : withFiles(json)
 }
 
-function readOrWarn(json: unknown, source: Source): Promise<unknown> {
-  return rebuild(source.schema!, json, '').catch((error: Error) => {
+function readOrWarn(recorded: unknown, source: Source): Promise<unknown> {
+  const built = source.mayPack && Array.isArray((recorded as Built | null)?.$built) ? (recorded as Built) : undefined
+  const json = built ? built.output : recorded
+  const restore = (parsed: unknown) => {
+    const paths = built?.$built ?? (source.isParsed ? transformedParts(json, parsed) : [])
+    if (!paths.length) return parsed
+    const value = withStored(parsed, json, paths)
+    const place = transformedParts(json, value).find((left) => paths.some((path) => String(path) === String(left)))
+    if (place) changed(source, transformedAgain(place))
+    return value
+  }
+  return rebuild(source.schema!, json, '').then(restore, (error: Error) => {
     const problem = general(String(error?.message))
     changed(source, `does not fit its schema (${problem}), and so comes back as plain JSON; correct one of the two`)
     return withFiles(json)
@@ -157,6 +176,9 @@ async function compared(value: unknown, json: string, source: Source): Promise<s
   try {
     const back = await rebuild(schema, decode(json), '')
     if (!difference(value, back, ['output'])) return json
+    const twice = builtTwice(value, back)
+    if (twice.length && source.mayPack) return `{"$built":${JSON.stringify(twice)},"output":${json}}`
+    if (twice[0]) changed(source, transformedAgain(twice[0]))
     const direct = await schema.safeParseAsync(value)
     const place = difference(direct.success ? direct.data : value, back, ['output'])
     if (place) changed(source, `comes back changed at ${dotted(place, true)}; give a schema that describes it exactly`)
@@ -189,6 +211,10 @@ function entriesOf(value: object): Iterable<[unknown, unknown]> {
 /** The same for all items, so that a loop gives one warning. */
 export function general(message: string): string {
   return message.replace(/(?<=^|[. ])\d+(?=[.:]| is )/g, '*')
+}
+
+function transformedAgain(place: Path): string {
+  return `is transformed a second time at ${dotted(['output', ...place], true)}; let its schema only rebuild the value`
 }
 
 function changed({ what }: Source, text: string): void {

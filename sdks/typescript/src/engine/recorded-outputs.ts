@@ -8,7 +8,8 @@ import { files, withFiles } from '../serialization/file-values.js'
 import { sentence } from '../serialization/inputs.js'
 import { parseExactly } from '../serialization/numbers.js'
 import { InvalidOutput } from '../serialization/outputs.js'
-import { at, replaced } from '../serialization/paths.js'
+import { transformedParts } from '../serialization/parsed.js'
+import { at, type Path, replaced } from '../serialization/paths.js'
 
 /** What comes back from the record for a value of this type: JSON has `null` in place of `undefined`. */
 export type Recorded<T> = T extends undefined ? null : T
@@ -70,6 +71,22 @@ export function rebuildNow(schema: z.ZodType, json: unknown): unknown {
     const parsed = schema.safeParse(json)
     if (parsed.success) return parsed.data
     json = revived(json, parsed.error.issues, round, '')
+  }
+}
+
+/**
+ * The places of a state that its schema would change again with every turn, as from euros to cents. A schema that brings
+ * an older state up to date leaves its own result alone.
+ */
+export function driftingParts(schema: z.ZodType, stored: unknown, parsed: unknown): Path[] {
+  const changed = transformedParts(stored, parsed)
+  if (!changed.length) return changed
+  try {
+    const json = withFiles(decode(encode(parsed, 'state')!))
+    const again = new Set(transformedParts(json, rebuildNow(schema, json)).map(String))
+    return changed.filter((path) => again.has(String(path)))
+  } catch {
+    return changed
   }
 }
 

@@ -5,7 +5,7 @@ import type { Nodes } from '../http/nodes.js'
 import type { Way } from '../http/transfers.js'
 import type { Task } from '../protocol/messages.js'
 import type { Text } from '../protocol/text-sender.js'
-import { storage } from '../support/context.js'
+import { outside, storage } from '../support/context.js'
 import type { Attempt } from './attempt.js'
 import { CallIds } from './call-ids.js'
 import type { Call } from './call.js'
@@ -122,7 +122,8 @@ export class ScopeRef implements CallerContext {
 
   #rebuild(): Scope {
     const ended = this.#ended!
-    const scope = ended.rebuild()
+    // A new attempt reads the clock, whose hook would ask for this scope again.
+    const scope = outside(ended.rebuild)
     scope.isOver = ended.isOver
     scope.ref.abortReason = this.abortReason
     ended.weak = new WeakRef(scope)

@@ -7,16 +7,19 @@ import { decode } from '../serialization/decode.js'
 import { encode } from '../serialization/encode.js'
 import { withFiles } from '../serialization/file-values.js'
 import { dotted } from '../serialization/packing.js'
+import { droppedFields, partAt, withStored } from '../serialization/parsed.js'
+import type { Path } from '../serialization/paths.js'
 import type { Attempt } from './attempt.js'
 import { copyAdded, copyOf, refuseSharedChanges } from './defaults.js'
 import { changedPlace, exactJson, exactValue, general, unchangedJson } from './lenient-outputs.js'
-import { rebuildNow } from './recorded-outputs.js'
+import { driftingParts, rebuildNow } from './recorded-outputs.js'
 import type { Scope } from './scope.js'
 import { misused, warn } from './warnings.js'
 
 const STATE_BYTES = 16 * 2 ** 20
 const STATE_LEVELS = 64
 const MOST_WATCHED = 8
+const MOST_NAMED = 12
 
 /** What one attempt of the function does with its thread. */
 export class Turn {
@@ -28,6 +31,8 @@ export class Turn {
   /** The last one with which the state was read. */
   #schema: z.ZodType | undefined
   #isKeptByAgent = false
+  /** The fields that its typed reads have dropped. */
+  readonly #dropped = new Map<string, Path>()
   /** The latest values that the function may take for the state itself, each with its JSON at that time. */
   #watched: [value: unknown, json: string | undefined][] = []
 
@@ -89,11 +94,21 @@ export class Turn {
     this.#isKeptByAgent = true
   }
 
-  /** Warns if the function, which has returned, seems to count on a change that it has not set. */
+  /** Warns if the function, which has returned, erases fields, or seems to count on a change that it has not set. */
   review(): void {
+    this.#reviewDropped()
     if (this.#watched.every(([value, json]) => jsonOf(value) === json)) return
     const problem = 'the state was changed in place and never set, so the next turn will not see that'
     warn(this.#root, 'unrecorded_change', `${problem}; call ctx.setState(...) after the last change`)
+  }
+
+  #reviewDropped(): void {
+    if (!this.#dropped.size || this.newState === undefined) return
+    const state = exactValue(decode(this.newState))
+    const lost = [...this.#dropped.values()].filter((path) => partAt(state, path) === undefined)
+    if (!lost.length) return
+    const problem = `the turn sets a state without ${named(lost)}, which the schema of ctx.state has dropped`
+    warn(this.#root, 'dropped_fields', `${problem}; use z.looseObject at each level to keep the fields of other code`)
   }
 
   /** Where it can, it gives what a later turn would get if the value were set. */
@@ -105,8 +120,16 @@ export class Turn {
 
   #read(json: unknown, schema?: z.ZodType): unknown {
     const value = exactValue(json)
+    if (!schema) return value
     try {
-      return schema ? copyAdded(rebuildNow(schema, value), value) : value
+      const parsed = copyAdded(rebuildNow(schema, value), value)
+      for (const path of droppedFields(value, parsed)) this.#dropped.set(String(path), path)
+      const drifting = driftingParts(schema, value, parsed)
+      if (drifting.length) {
+        const problem = `the schema of ctx.state would change ${named(drifting)} again in every turn`
+        warn(this.#root, 'changed_value', `${problem}, so the stored value counts; convert it before ctx.setState`)
+      }
+      return withStored(parsed, value, drifting)
     } catch (error) {
       warn(this.#root, 'changed_value', unfit(error))
       return value
@@ -141,6 +164,11 @@ function changeOf(value: unknown, json: string, schema: z.ZodType | undefined): 
   } catch (error) {
     return unfit(error)
   }
+}
+
+function named(paths: Path[]): string {
+  const names = [...new Set(paths.map((path) => dotted(['state', ...path], true)))]
+  return names.slice(0, MOST_NAMED).join(', ') + (names.length > MOST_NAMED ? ' and more' : '')
 }
 
 function unfit(error: unknown): string {

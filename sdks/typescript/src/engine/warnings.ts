@@ -20,6 +20,14 @@ export const KINDS = [
   'changed_prompt',
   'unrecorded_tools',
   'unmatched_calls',
+  'large_state',
+  'unrecorded_read',
+  'dropped_fields',
+  'replaced_result',
+  'constant_key',
+  'crossed_caps',
+  'unanswered_call',
+  'text_arithmetic',
 ] as const
 
 /** The kind of a warning of a run. */

@@ -11,5 +11,5 @@ export function onHttpRequest(request: ClientRequest & { agent?: object }): void
   const scope = outsideOfSteps()
   if (!scope || ownAgents.has(request.agent!)) return
   const host = request.getHeader('host') ?? request.host
-  reportRequest(scope, `${request.protocol}//${host}${request.path}`, callers(onHttpRequest, FRAMES))
+  reportRequest(scope, `${request.protocol}//${host}${request.path}`, callers(onHttpRequest, FRAMES), false)
 }

@@ -1,6 +1,6 @@
 // Notices requests that a workflow's own code makes outside of every step, and that a replay therefore repeats.
 
-import { outsideOfSteps, type Scope } from '../engine/scope.js'
+import { outsideOfSteps, preparation, type Scope } from '../engine/scope.js'
 import { warn } from '../engine/warnings.js'
 import { clientObserver } from '../http/caller.js'
 import { callers, fileOf, isForeign, usersPlace } from '../support/frames.js'
@@ -13,6 +13,11 @@ const HARMLESS_PACKAGES = [
   '@modelcontextprotocol|js-tiktoken|@langchain/core/dist/utils/tiktoken|@openai/agents-\\w+/dist/\\w*[tT]racing',
 ]
 const HARMLESS = new RegExp(`/node_modules/(${HARMLESS_PACKAGES.join('|')})|/protocol/logger\\.\\w+$`)
+// Other services have such routes too.
+const AMBIGUOUS = /(?<!\/v1)\/(messages|responses)$/
+const BY_ADDRESS =
+  'instrument() does not reach this client, so for a model in [models], create it inside the workflow with ' +
+  "modelUrl('openai'), modelUrl('anthropic') or modelUrl('gemini') as its base URL; or else move it into a step"
 
 /** How many frames lead from the user's code to a request, at most. `fetch` has many of its own. */
 export const FRAMES = 80
@@ -20,23 +25,30 @@ export const FRAMES = 80
 clientObserver.onRequest = reportClient
 
 /** Warns of a request for this URL, if the scope is the function itself and the frames are not those of a logger. */
-export function reportRequest(scope: Scope, target: string, frames: NodeJS.CallSite[]): void {
+export function reportRequest(scope: Scope, target: string, frames: NodeJS.CallSite[], isFetch = true): void {
   const url = URL.canParse(target) ? new URL(target) : undefined
-  // A request without a caller follows a redirect.
-  if (!url || ownRoute(url) || scope.start || !frames.some(isForeign)) return
-  const advice = mayBeForModel(url) ? 'call instrument() and add the provider to [models], or use a step' : undefined
-  report(scope, `an HTTP client to ${url.host}`, frames, advice)
+  if (!url || ownRoute(url) || scope.start) return
+  const isForModel = mayBeForModel(url) && !AMBIGUOUS.test(url.pathname)
+  // A request without a caller follows a redirect. One for a model also counts below a tracer.
+  if (!isForModel && (!frames.some(isForeign) || isHarmless(frames))) return
+  const advice =
+    isFetch && !preparation.run ? 'call instrument() and add the provider to [models], or use a step' : BY_ADDRESS
+  report(scope, `an HTTP client to ${url.host}`, frames, mayBeForModel(url) ? advice : undefined)
 }
 
 /** Warns of a request of Crane's own client, if a workflow's own code makes it. */
 function reportClient(): void {
   const scope = outsideOfSteps()
   const advice = "use the methods of a run's handle, which are recorded, or move it into a step"
-  if (scope) report(scope, "Crane's client", callers(reportClient, FRAMES), advice)
+  const frames = scope && callers(reportClient, FRAMES)
+  if (frames && !isHarmless(frames)) report(scope, "Crane's client", frames, advice)
+}
+
+function isHarmless(frames: NodeJS.CallSite[]): boolean {
+  return frames.some((frame) => HARMLESS.test(fileOf(frame).replaceAll('\\', '/')))
 }
 
 function report(scope: Scope, what: string, frames: NodeJS.CallSite[], advice = 'move it into a step'): void {
-  if (frames.some((frame) => HARMLESS.test(fileOf(frame).replaceAll('\\', '/')))) return
   const problem = `makes a request with ${what} at ${usersPlace(frames)}, which each replay makes again`
   warn(scope, 'unrecorded_io', `the workflow's own code ${problem}; ${advice}`)
 }

@@ -166,7 +166,7 @@ export class Comparison implements Packing {
     const name = String(path.at(-1))
     if ((name.startsWith('_') && !isPlain(holder) && !(holder instanceof Map)) || this.isIgnored(path)) return 'wanted'
     const mayHoldText = value !== null && (typeof value === 'string' || typeof value === 'object')
-    return mayHoldText && CREDENTIAL.test(name.toLowerCase().replace(/[^a-z]/g, '')) ? 'credential' : undefined
+    return mayHoldText && isCredential(name) ? 'credential' : undefined
   }
 
   #stored({ value, inside }: ObjectSnapshot, at: Path): [unknown, unknown][] {
@@ -310,6 +310,11 @@ export class Comparison implements Packing {
   #pack(value: unknown, at: Path): unknown {
     return pack(value, at, this)
   }
+}
+
+/** Whether a member with this name may hold a credential. */
+export function isCredential(name: string): boolean {
+  return CREDENTIAL.test(name.toLowerCase().replace(/[^a-z]/g, ''))
 }
 
 function isBuffer(value: object): value is ArrayBufferView | ArrayBufferLike {

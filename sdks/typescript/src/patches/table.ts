@@ -1,14 +1,17 @@
 // All that the SDK changes in a process. Importing this file changes nothing; `install` does, and the manual lists it.
 
+import crypto from 'node:crypto'
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import http from 'node:http'
 import timers from 'node:timers'
 import promises from 'node:timers/promises'
 import { markCleared, onPause, onSchedule, onSchedulerWait, onSignalTimeout, type SetTimer } from '../engine/timers.js'
+import { Reads } from '../engine/unrecorded-reads.js'
 import type { WarningKind } from '../engine/warnings.js'
 import { onFetch } from '../integrations/fetch.js'
 import { mcpClasses, onCallTool, refuseInReplayWorker } from '../integrations/mcp.js'
 import { onHttpRequest } from '../integrations/node-http.js'
+import { onQuery, pgPrototypes } from '../integrations/pg.js'
 import { globalDispatchers, onDispatch, onUndiciRequest } from '../integrations/undici.js'
 import type { Invocation } from '../support/callables.js'
 import { isBun, isDeno } from '../support/runtimes.js'
@@ -92,6 +95,20 @@ export const PATCHES: Patch[] = [
     },
   },
   {
+    targets: ['Date.now', 'Math.random', 'crypto.randomUUID', 'Crypto.prototype.randomUUID'],
+    when: WHEN.imported,
+    reason: "A call by a workflow's own code gives the warning `unrecorded_read`. The values stay as they are.",
+    replaces: true,
+    install() {
+      watchReads(Date, 'now', new Reads('Date.now()', 'ctx.now()'))
+      watchReads(Math, 'random', new Reads('Math.random()', 'ctx.random()'))
+      const web = crypto.webcrypto
+      for (const holder of [crypto, Object.hasOwn(web, 'randomUUID') ? web : Object.getPrototypeOf(web)]) {
+        watchReads(holder, 'randomUUID', new Reads('randomUUID()', 'ctx.uuid()'))
+      }
+    },
+  },
+  {
     targets: ['Error.prepareStackTrace', 'Error.stackTraceLimit'],
     when: WHEN.imported,
     reason: 'They are set while the SDK reads the stack to tell your code from that of packages, and restored at once.',
@@ -122,6 +139,13 @@ export const PATCHES: Patch[] = [
       'With its mode `strict`, Node ends the process before any listener runs.',
     replaces: false,
     install: watchRejections,
+  },
+  {
+    targets: ['pg.Client.prototype.query', 'pg.Pool.prototype.query'],
+    when: WHEN.served,
+    reason: 'If the program has loaded `pg` by then, a query outside of steps gives the warning `unrecorded_read`.',
+    replaces: true,
+    install: () => pgPrototypes().forEach((one) => wrap(one, 'query', { inWorkflow: onQuery })),
   },
   {
     targets: ["subscribe('undici:request:create')"],
@@ -206,6 +230,15 @@ export const PATCHES: Patch[] = [
 
 function listeners(...events: string[]): string[] {
   return events.map((event) => `process.on('${event}')`)
+}
+
+function watchReads(holder: object, name: string, reads: Reads): void {
+  wrap(holder, name, {
+    inWorkflow({ wrapper }, scope) {
+      // A fake that has taken the function's place calls it for everybody.
+      if (!scope.start && Reflect.get(holder, name) === wrapper) reads.note(scope, wrapper)
+    },
+  })
 }
 
 function watchChannel<R>(name: string, onRequest: (request: R) => void): () => void {

@@ -1,6 +1,6 @@
 // Replaces a function of the runtime or of a library.
 
-import { promisify } from 'node:util'
+import { promisify, types } from 'node:util'
 import { currentScope, type Scope } from '../engine/scope.js'
 import type { Callable, Invocation } from '../support/callables.js'
 
@@ -47,6 +47,8 @@ function wrapperOf<F extends Callable>(original: F, hooks: Hooks<F>): Callable {
   delete members.prototype
   const variant = hooks.promisified && (Reflect.get(original, promisify.custom) as Callable | undefined)
   if (variant) members[promisify.custom] = { value: wrapperOf(variant, hooks.promisified!), enumerable: true }
+  // A proxy, such as a mock of `node:test`, has members that it does not list.
+  if (types.isProxy(original)) Object.setPrototypeOf(wrapper, original)
   wrappers.set(original, wrapper).set(wrapper, wrapper)
   return Object.defineProperties(wrapper, members)
 }

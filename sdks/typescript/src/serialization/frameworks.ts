@@ -1,4 +1,7 @@
 // What the SDK knows of the objects that other frameworks pass to tools. It goes by their shapes, and imports none.
+//
+// Any other framework's context is recognized by who passes it. These shapes also hold where the user's code hands a
+// context on, and records depend on them: for the ids of calls, and for the paths of changes.
 
 // Those of the Vercel AI SDK, of OpenAI Agents and LangGraph, and of Mastra.
 const STATE = ['experimental_context', 'context', 'requestContext', 'runtimeContext']
@@ -30,6 +33,11 @@ export function stateOf(context: unknown): [string, object][] {
     const state = context[name]
     return isObject(state) ? [[name, registryOf(state) ?? state]] : []
   })
+}
+
+/** Whether a member of a context needs no further look: `stateOf` has it, or it is the AI SDK's conversation. */
+export function isKnownMember(context: object, name: string): boolean {
+  return STATE.includes(name) ? isObject(Reflect.get(context, name)) : name === 'messages' && hasToolCallId(context)
 }
 
 /** Mastra's request context keeps its members in a map. */

@@ -81,6 +81,30 @@ export function renewInterrupt(error: Error): void {
   }
 }
 
+/** What LangGraph keeps for a running node: the index of its latest question, and the answers that it has taken. */
+export interface Questions {
+  interruptCounter: number
+  resume: unknown[]
+}
+
+/** The questions of the node that the calling code belongs to, if there is one. */
+export function questionsOfNode(): Questions | undefined {
+  type Config = { configurable?: { __pregel_scratchpad?: Questions } } | undefined
+  const questions = (exported.getConfig as (() => Config) | undefined)?.()?.configurable?.__pregel_scratchpad
+  return Array.isArray(questions?.resume) ? questions : undefined
+}
+
+/** Lets the calling node take its answers up to the index `last`, as far as it has any. */
+export function takeAnswers(questions: Questions, last: number): void {
+  for (let index = questions.interruptCounter; index < last; index++) {
+    try {
+      ;(exported.interrupt as (value: unknown) => unknown)(null)
+    } catch {
+      return void (questions.interruptCounter = index)
+    }
+  }
+}
+
 /** The fields of a value or a signal, without those that its class sets. */
 export function ownFields(value: object): Fields {
   const kept = Object.entries(value).filter(([name, field]) => field !== undefined && !/^l[cg]_/.test(name))

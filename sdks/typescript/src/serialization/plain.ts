@@ -25,7 +25,8 @@ export function quote(text: string): string {
   return /^[ !#-[\]-\ud7ff]{0,64}$/.test(text) ? `"${text}"` : JSON.stringify(text)
 }
 
-function isData(value: unknown, depth: number): boolean {
+/** Whether a value has only literals, arrays, strings, booleans and ordinary numbers. */
+export function isData(value: unknown, depth = 0): boolean {
   if (typeof value === 'number') return value < 2 ** 64 && value > -(2 ** 63)
   if (typeof value !== 'object') return typeof value === 'string' || typeof value === 'boolean' || value === undefined
   if (value === null) return true

@@ -7,7 +7,8 @@ import { isBun } from './runtimes.js'
 type Frame = NodeJS.CallSite
 /** The part of a frame that says where its code is. */
 export type Position = Pick<Frame, 'getFileName' | 'getLineNumber' | 'getColumnNumber'>
-type Owner = 'user' | 'package' | 'sdk' | 'node'
+/** Whose code it is. */
+export type Owner = 'user' | 'package' | 'sdk' | 'node'
 
 // In a bundle this is the whole file, so that none of the SDK's frames counts as the user's.
 const SDK = import.meta.url?.replace(/support\/frames\.\w+$/, '') ?? ''
@@ -49,7 +50,11 @@ export function isRuntime(file: string): boolean {
 }
 
 export function ownerOf(frame: Frame): Owner {
-  const file = fileOf(frame)
+  return ownerOfFile(fileOf(frame))
+}
+
+/** The owner of a file, which is named by its path or its URL. */
+export function ownerOfFile(file: string): Owner {
   if (isRuntime(file)) return 'node'
   if (file.startsWith(SDK) || file.startsWith(SDK_PATH)) return 'sdk'
   const installed = PACKAGE.exec(file)?.[0]

@@ -137,7 +137,7 @@ export class WorkerCore {
   }
 
   readonly log = (message: string): void => {
-    if (this.options.log) this.options.log(hidden(message))
+    if (this.options.log) outside(() => this.options.log!(hidden(message)))
     else console.error(`crane: ${hidden(message)}`)
   }
 

@@ -18,6 +18,9 @@ const SETTINGS = Object.keys({
 
 let made: Worker | undefined
 
+/** The servers of tests that wait for the default worker to have something to serve. */
+export const onFirstUse = new Set<(worker: Worker) => void>()
+
 /** The default worker, if it has something to serve. */
 export function usedWorkers(): Worker[] {
   return made && (made.tools.size || cores.get(made)!.workflows.size) ? [made] : []
@@ -42,12 +45,12 @@ export function workflow<R, S extends z.ZodType = NoInput>(
   options: WorkflowOptions<S, R>,
 ): Workflow<z.input<S>, Recorded<R>>
 export function workflow(name: string, options: WorkflowOptions<z.ZodType, unknown>): Workflow<unknown, unknown> {
-  return defaultWorker().workflow(name, options)
+  return announced(defaultWorker().workflow(name, options))
 }
 
 /** Makes a function a tool, which workflows, plans and agents can call. */
 export function tool<S extends z.ZodType, O>(name: string, options: ToolDefinition<S, O>): WorkerTool<z.input<S>, O> {
-  return defaultWorker().tool(name, options)
+  return announced(defaultWorker().tool(name, options))
 }
 
 /** Changes these settings of the default worker, before or after the definitions, and keeps the others. */
@@ -73,4 +76,10 @@ export function running(): Promise<Running> {
 /** Returns a client of the server that the workflows run on, and starts the embedded node if that is the one. */
 export function client(): Promise<Client> {
   return defaultWorker().client()
+}
+
+function announced<T>(definition: T): T {
+  for (const listener of onFirstUse) listener(defaultWorker())
+  onFirstUse.clear()
+  return definition
 }

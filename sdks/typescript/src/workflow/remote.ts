@@ -27,7 +27,9 @@ export function remote(target: Target, input: unknown = {}, options: CallOptions
     isGuarded: !target.isPure,
     isChild: options.child,
     signal: options.signal,
-    read: target.isChecked ? reader(target.output, place) : lenientReader({ what: place, schema: target.output }),
+    read: target.isChecked
+      ? reader(target.output, place)
+      : lenientReader({ what: place, schema: target.output, isParsed: kind === 'tool' }),
   }
 }
 

@@ -6,15 +6,18 @@ import type { Request } from '../engine/call.js'
 import { make } from '../engine/calls.js'
 import { Watch } from '../engine/changes.js'
 import { canonical, type Ignored, inputOf, refuseInstance, sortArguments } from '../engine/identity.js'
+import { Interrupts } from '../engine/interrupts.js'
 import { keepOutput, lenientReader } from '../engine/lenient-outputs.js'
 import { checkApprovers, checkOptions, COMMON_OPTIONS, type CommonOptions, encodeInput } from '../engine/options.js'
 import { members, stepNames, undoOf } from '../engine/options.js'
 import { Origin } from '../engine/origins.js'
 import { reader, type Recorded, writeOutput } from '../engine/recorded-outputs.js'
 import { currentScope, type Scope, serving } from '../engine/scope.js'
+import { Unrecorded } from '../engine/unrecorded-changes.js'
 import { CraneError } from '../errors.js'
 import { isReplayWorker, refuseUnrecorded } from '../protocol/replay-worker.js'
 import { decode } from '../serialization/decode.js'
+import { builtTwice, withStored } from '../serialization/parsed.js'
 import { milliseconds } from '../serialization/values.js'
 import { copyMarks } from '../support/callables.js'
 import { stubbed } from './stubs.js'
@@ -110,7 +113,7 @@ function define(name: string, fn: AnyFunction, settings: Settings, origin?: Orig
   let usesThis: boolean | undefined
 
   function request({ attempt }: Scope, self: unknown, args: unknown[]): Request {
-    const sorted = sortArguments(fn, args, ignore, attempt.record.usesLegacyRules)
+    const sorted = sortArguments(call, args, ignore, attempt.record.usesLegacyRules)
     const input = inputOf(sorted, ignore, isStable)
     // To the person who approves a call, the id from a framework's context would look like an argument.
     const json = encodeArguments(needsApproval ? inputOf(sorted, ignore, () => false) : input, place)
@@ -123,6 +126,7 @@ function define(name: string, fn: AnyFunction, settings: Settings, origin?: Orig
       return canonical(inputOf({ ...sorted, own }, ignore, () => false))
     }
     const watch = Watch.of(sorted, ignore)?.hold(args, attempt.changes, needsApproval ? shown : undefined)
+    if (sorted.unfamiliar) watch?.addContext(sorted.unfamiliar, attempt.task.run_id)
     const body = () => stubbed('step', name, fn).apply(self, watch?.given.args ?? args)
     return {
       kind: 'step',
@@ -152,6 +156,8 @@ function define(name: string, fn: AnyFunction, settings: Settings, origin?: Orig
         fn,
         self: usesThis ? self : undefined,
         watch,
+        unrecorded: Unrecorded.of(usesThis && self, args, ignore),
+        interrupts: Interrupts.ofCaller(),
       },
     }
   }
@@ -165,7 +171,9 @@ function define(name: string, fn: AnyFunction, settings: Settings, origin?: Orig
       )
     }
     const value = await stubbed('step', name, fn).apply(self, args)
-    return output ? reader(output, place)(decode(await writeOutput(value, output))) : (value ?? null)
+    if (!output) return value ?? null
+    const back = await reader(output, place)(decode(await writeOutput(value, output)))
+    return withStored(back, value, builtTwice(value, back))
   }
 
   function call(this: unknown, ...args: unknown[]): Promise<unknown> {

@@ -2,15 +2,18 @@
 
 import assert from 'node:assert/strict'
 import { createRequire } from 'node:module'
+import { Duplex } from 'node:stream'
 import { it } from 'node:test'
-import { instrument, Transient } from 'crane-runtime'
+import { instrument, modelUrl, Transient } from 'crane-runtime'
 import { caught, prepare } from '../flows.js'
 import { startModel } from '../model.js'
+import { watching } from '../warned.js'
 
 const require = createRequire(`${process.env.LIBRARIES}/`)
 const model = await startModel()
-const { serve, run } = prepare()
-await serve({ config: model.config })
+const pg = require('pg')
+const { serve, run, start } = prepare()
+const watch = watching((await serve({ config: model.config })).client, start)
 
 /** Returns what a function gets in the replay of its workflow. */
 function replayed(fn: () => Promise<unknown>): Promise<unknown> {
@@ -59,3 +62,49 @@ for (const name of ['mcp-old/client/index.js', '@modelcontextprotocol/client']) 
     assert.deepEqual([await replayed(pay), await pay()], ['call 1', 'call 2'])
   })
 }
+
+const OWN_STACKS: Record<string, (url: string, body: string) => Promise<string>> = {
+  axios: async (url, body) => (await require('axios').post(url, body, { proxy: false })).data,
+  'node-fetch': async (url, body) => (await require('node-fetch').default(url, { method: 'POST', body })).text(),
+  async 'a dispatcher of its own'(url, body) {
+    const { Agent, fetch } = require('undici')
+    return (await fetch(url, { method: 'POST', body, dispatcher: new Agent() })).text()
+  },
+}
+for (const [name, post] of Object.entries(OWN_STACKS)) {
+  it(`gives a client with ${name} advice that works`, async () => {
+    instrument()
+    const body = JSON.stringify({ model: 'm', stream: true, messages: [{ role: 'user', content: 'hi' }] })
+    const [, warning] = await watch(() => post(`${model.url}/chat/completions`, body))
+    assert.match(String(warning), /^unrecorded_io: .*modelUrl\('openai'\)/)
+    model.requests.length = 0
+    const [text, ...warnings] = await watch(async (ctx) => {
+      const text = await post(`${modelUrl('openai')}/chat/completions`, body)
+      if (ctx.attempt === 1) throw new Transient('once more', { retryAfter: 1 })
+      return text
+    })
+    assert.match(String(text), /said .*hi.*DONE/s)
+    assert.deepEqual([warnings, model.requests.length], [[], 1])
+  })
+}
+
+/** A connection whose server answers each message with "ready for a query". */
+function stream(): Duplex {
+  const socket: Duplex = new Duplex({
+    read() {},
+    write: (_, __, done) => void setImmediate(() => (socket.push('Z\0\0\0\x05I'), done())),
+  })
+  return Object.assign(socket, { setNoDelay() {}, ref() {}, connect: () => setImmediate(() => socket.emit('connect')) })
+}
+
+it('warns of the queries of pg between steps', async () => {
+  const [pool, client] = [new pg.Pool({ stream, max: 1, idleTimeoutMillis: 0 }), new pg.Client({ stream })]
+  await client.connect()
+  for (const db of [pool, client]) {
+    const query = async () => (await db.query('select cents from account')).rows
+    const [rows, ...warnings] = await watch(query)
+    assert.deepEqual(rows, [])
+    assert.match(warnings.join('\n'), /^unrecorded_read: .* database at \S+libraries\.js:\d+, .* into a step$/)
+    assert.deepEqual(await watch((ctx) => ctx.run('queries', () => Promise.all([query(), query()]))), [[[], []]])
+  }
+})
