@@ -97,6 +97,20 @@ describe('the context of an unknown framework', { concurrency: true }, () => {
     assert.deepEqual(await client.input(run, 'any.any.1'), { args: [1, { user: 'ada' }] })
   })
 
+  it("leaves out the framework's own objects behind a container: distant ones, and those of other runs", async () => {
+    class Part {
+      spans: string[] = []
+      constructor(readonly inner?: Part) {}
+    }
+    const engine = new Part(new Part(new Part()))
+    for (const { spans } of [engine.inner!.inner!, engine]) {
+      const trace: (...args: unknown[]) => number = () => spans.push('a span')
+      const run = await start(() => invoke(step('trace', trace), {}, { system: new Map([['engine', engine]]) }))
+      await run.result()
+      assert.doesNotMatch(await storedOf(run), /a span|unrecorded_change/)
+    }
+  })
+
   it('stores no ignored path, and nothing of an object that another run uses', async () => {
     const shared = new Agent()
     const ignoring = (...ignore: string[]) => step('lookUp', lookUp, { ignore: ['state.account', 'values', ...ignore] })

@@ -53,7 +53,7 @@ describe('the guide', () => {
     const { stdout, stderr } = await node('hello.mjs')
     assert.equal(stdout, /^```text\n([^]*?)^```/m.exec(guide)?.[1])
     assert.match(stderr, /^crane: the console is at http:\S+\n$/)
-    await node('invoice.test.mjs')
+    assert.doesNotMatch(Object.values(await node('invoice.test.mjs')).join(), /ReplayWarning|has the warning/)
   })
 })
 

@@ -70,7 +70,7 @@ it('runs no step for code that goes on after its run was freed', async () => {
   const before = calls
   for (const context of contexts.slice(-2)) {
     assert.equal(
-      context.runInAsyncScope(() => (void count(), current().runId)),
+      context.runInAsyncScope(() => (Date.now(), void count(), current().runId)),
       runId,
     )
   }

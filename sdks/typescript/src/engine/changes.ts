@@ -3,8 +3,8 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import { Assignments, type Change, isMade } from '../mutations/assignments.js'
-import { holdersIn, isShared, noteUse } from '../mutations/holders.js'
-import { Comparison, Snapshot } from '../mutations/snapshots.js'
+import { holdersIn, isOwnData, isShared, noteUse } from '../mutations/holders.js'
+import { Comparison, type Opens, Snapshot } from '../mutations/snapshots.js'
 import { encode } from '../serialization/encode.js'
 import { isKnownMember, stateOf } from '../serialization/frameworks.js'
 import { dotted, type Path, unpack } from '../serialization/packing.js'
@@ -31,6 +31,7 @@ export class Watch {
   #hasOverlapped = false
   /** The instances inside a context, by the names of their roots. */
   #holders: Map<unknown, object> | undefined
+  #opens: Opens | undefined
 
   private constructor(
     readonly roots: Map<string, object>,
@@ -52,6 +53,7 @@ export class Watch {
 
   /** Also watches the plain data in the context of a framework that the SDK does not know. */
   addContext(context: object, runId: string): void {
+    this.#opens = (root, instance, depth) => !root.startsWith('ctx') || isOwnData(instance, depth, runId)
     const skips = (path: string[]) => isKnownMember(context, path[0]!) || this.ignore.includes(path.join('.'))
     for (const { path, object, data } of holdersIn(context, skips)) {
       const name = ['ctx', ...path].join('.')
@@ -139,7 +141,7 @@ export class Watch {
 
   #capture(call: Call): Snapshot {
     try {
-      return (this.#snapshot = new Snapshot(this.roots, this.given.flatSnapshotOf(this.roots)))
+      return (this.#snapshot = new Snapshot(this.roots, this.given.flatSnapshotOf(this.roots), this.#opens))
     } catch (error) {
       this.#warn(call, `has arguments whose changes cannot be seen (${String(error)})`)
       return (this.#snapshot = new Snapshot(new Map()))
@@ -176,7 +178,10 @@ export class Watch {
     let assignments: Assignments | undefined
     for (const change of changes) {
       try {
-        assignments ??= new Assignments(this.roots, this.#comparison(snapshot ?? new Snapshot(this.roots)))
+        assignments ??= new Assignments(
+          this.roots,
+          this.#comparison(snapshot ?? new Snapshot(this.roots, undefined, this.#opens)),
+        )
         assignments.make(change)
       } catch (error) {
         this.#warn(call, `has changed ${general(change)}, which the replay cannot do again (${String(error)})`)

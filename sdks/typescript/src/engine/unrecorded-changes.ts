@@ -11,6 +11,7 @@ import { warn } from './warnings.js'
 
 // An argument may be ignored for its size, so only so many members are compared, the nearest first.
 const MOST_MEMBERS = 2_000
+const OUT_OF_IGNORE = 'take the argument out of `ignore`, which a context does not need if its framework calls the step'
 
 /** An object with what it held when the step began. */
 interface Part {
@@ -66,7 +67,7 @@ export class Unrecorded {
     const path = this.#firstChange(call)
     this.#parts.clear()
     if (!path) return
-    const advice = path[0] === 'this' ? 'pass the data as an argument' : 'take the argument out of `ignore`'
+    const advice = path[0] === 'this' ? 'pass the data as an argument' : OUT_OF_IGNORE
     const names = path.slice(path[0] === 'this' ? 0 : 1).filter((key) => typeof key === 'string')
     const otherwise = names.length ? `; if no later code needs it, add '${names.join('.')}' to \`ignore\`` : ''
     const problem = `changes ${dotted(path, true)}, which is not recorded, so a replay will lack that`

@@ -24,6 +24,12 @@ export function isShared(value: object): boolean {
   return users.get(value) === null
 }
 
+/** Whether an instance in a context's containers counts as the data of this run, and not as its framework's. */
+export function isOwnData(instance: object, depth: number, runId: string): boolean {
+  noteUse(instance, runId)
+  return depth <= DEEPEST && !isShared(instance)
+}
+
 /** Whether it is a literal, an array, a map, a set or a date. */
 export function isContainer(value: object): boolean {
   return isPlain(value) || [Array, Map, Set, Date].some((kind) => value instanceof kind)
@@ -39,7 +45,7 @@ export function publicMembers(holder: object): Map<unknown, unknown> {
   const members = fieldsOf(holder)
   if (isPlain(holder)) return members
   for (const name of 'get' in holder && 'set' in holder ? [] : (members.keys() as Iterable<string>)) {
-    if (name.startsWith('_') && !(name.slice(1) in holder)) members.delete(name)
+    if (name.startsWith('_') && !(name.slice(1) in Object.getPrototypeOf(holder))) members.delete(name)
   }
   for (const name of simpleGetters(Object.getPrototypeOf(holder) as object)) {
     try {

@@ -22,6 +22,9 @@ export class ObjectSnapshot {
   ) {}
 }
 
+/** Whether to look into an instance below this root. `depth` counts the instances on the way, with this one. */
+export type Opens = (root: string, instance: object, depth: number) => boolean
+
 /** The state of some values at one moment. Each has a name, which begins the paths within it. */
 export class Snapshot {
   /** The prototypes of its instances, by the names of their classes. */
@@ -29,10 +32,14 @@ export class Snapshot {
   readonly #seen = new Map<object, unknown>()
   readonly #flat: FlatSnapshot | undefined
   #snapshots: [string, unknown][] | undefined
+  /** Where `#capture` is. */
+  #root = ''
+  #depth = 0
 
   constructor(
     readonly roots: Map<string, object>,
     flat = FlatSnapshot.of(roots.values()),
+    readonly opens?: Opens,
   ) {
     this.#flat = flat
     if (!this.#flat) void this.snapshots
@@ -40,7 +47,10 @@ export class Snapshot {
 
   /** Plain data gets these only when they are needed. */
   get snapshots(): [string, unknown][] {
-    return (this.#snapshots ??= [...this.roots].map(([name, value]) => [name, this.#capture(value, true)]))
+    return (this.#snapshots ??= [...this.roots].map(([name, value]) => [
+      (this.#root = name),
+      this.#capture(value, true),
+    ]))
   }
 
   /** The containers in it with their snapshots. Each is looked into only once. */
@@ -73,7 +83,10 @@ export class Snapshot {
     const isInstance = !isPlain(value) && !(value instanceof Map)
     const isOpen = !isInstance || isRoot || isRecord(value)
     if (!isOpen && !('toJSON' in value && !Object.keys(value).length)) return value
+    if (isInstance && this.opens?.(this.#root, value, this.#depth + 1) === false) return value
+    this.#depth += Number(isInstance)
     const snapshot = this.#withMembers(value, membersOf(value))
+    this.#depth -= Number(isInstance)
     if (isInstance) {
       this.classes.set(value.constructor?.name, Object.getPrototypeOf(value) as object)
       snapshot.json = jsonOf(value)
