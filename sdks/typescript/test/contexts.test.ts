@@ -138,7 +138,9 @@ describe('a change that is not recorded', { concurrency: true }, () => {
   })
 
   it('gives a warning in a long list and in a map', async () => {
-    for (const change of [(list: unknown[]) => list.push(1), (_: unknown, map: Map<number, 1>) => map.set(1, 1).size]) {
+    type Change = (list: unknown[], map: Map<number, 1>) => number
+    const changes: Change[] = [(list) => list.push(1), (_, map) => map.set(1, 1).size]
+    for (const change of changes) {
       const [, warning] = await watch(() => step('add', change, { ignore: [0, 1] })(Array(5_000).fill(0), new Map()))
       assert.match(String(warning), /^unrecorded_change: .* changes args\[\d\],/)
     }
