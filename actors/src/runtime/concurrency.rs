@@ -11,8 +11,8 @@ use super::{ChangeError, ReadError, Runtime};
 use crate::mail::runs::Hint;
 use crate::mail::submit::{Request, SubmitError};
 use crate::support::error::finding;
-use crate::triggers::concurrency::entry;
 use crate::triggers::concurrency::scope::{LineName, Scope};
+use crate::triggers::concurrency::{delayed, entry};
 use crate::triggers::threads::{self, entry::Kind};
 
 impl Runtime {
@@ -74,13 +74,21 @@ impl Runtime {
         let labels = run.accepted.as_deref().map(|accepted| &accepted.labels);
         let scope = Scope::of(&self.services, labels);
         let (thread, kind) = (run.thread().cloned(), Kind::of_retry(&run));
+        let mut due = run.due_at().filter(|_| run.was_never_due());
+        let first = run.claims(round).next().cloned();
         drop(run);
+        if let Some(claim) = first
+            && let Some(at) = due.take()
+        {
+            let announced = delayed::announce(&self.services, (id, round), (&scope, &claim), at);
+            announced.await.map_err(ReadError::from)?;
+        }
         let lines = entry::enter(&self.services, (id, round), &scope, &claims)
             .await
             .map_err(ReadError::from)??;
         let changed = match &thread {
             Some(thread) => {
-                Box::pin(self.reopen_turn((id, round), (thread, kind), (input, by))).await
+                Box::pin(self.reopen_turn((id, round), (thread, kind, due), (input, by))).await
             }
             None => self.change(id, input, by).await,
         };

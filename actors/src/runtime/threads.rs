@@ -6,7 +6,7 @@ use crane_core::bulk::BulkAction;
 use crane_core::concurrency::thread::{Opening, Thread};
 use crane_core::file::FileId;
 use crane_core::run::Input;
-use crane_core::{Round, Run, RunId, limits};
+use crane_core::{Round, Run, RunId, Timestamp, limits};
 use crane_store::Error;
 use tokio::sync::oneshot;
 
@@ -16,6 +16,8 @@ use super::{
 use crate::mail::shards::ShardMsg;
 use crate::mail::submit::{Submit, SubmitError, read_to_submit};
 use crate::support::background::background;
+use crate::triggers::concurrency::delayed;
+use crate::triggers::concurrency::scope::Scope;
 use crate::triggers::threads::entry::{Entered, Entry, Kind};
 use crate::triggers::threads::{erasing, marks, reading, sent, upkeep};
 
@@ -203,13 +205,19 @@ impl Runtime {
             _ if submit.submission.accepted.claims.is_empty() => Kind::Message,
             _ => Kind::Claiming,
         };
+        let accepted = &submit.submission.accepted;
+        let due = opening.at.filter(|_| accepted.claims.is_empty());
+        if let Some((at, claim)) = opening.at.zip(accepted.claims.first()) {
+            let scope = Scope::of(&self.services, Some(&accepted.labels));
+            delayed::announce(&self.services, (id, Round(1)), (&scope, claim), at).await?;
+        }
         submit.opening.push(Input::Open(opening));
         let mut entry = None;
         if let Some(thread) = &thread {
             let term = self.services.terms.get(id.shard());
             let epoch = term.ok_or(SubmitError::NotOwner(id.shard()))?.epoch();
             let new = Entry::new(&self.services, thread, ((id, Round(1)), epoch), kind);
-            let new = new.sent_as(sent.as_ref());
+            let new = new.sent_as(sent.as_ref()).due_at(due);
             match entry.insert(new).enter().await.map_err(read_to_submit)? {
                 Entered::Admitted(with) => submit.opening.push(Input::AdmitTurn(Round(1), with)),
                 Entered::Waits => {}
@@ -231,12 +239,12 @@ impl Runtime {
     pub(super) async fn reopen_turn(
         &self,
         (id, round): (RunId, Round),
-        (thread, kind): (&Thread, Kind),
+        (thread, kind, due): (&Thread, Kind, Option<Timestamp>),
         (input, by): (Input, Option<Arc<str>>),
     ) -> Result<Run, ChangeError> {
         let term = self.services.terms.get(id.shard());
         let epoch = term.ok_or(ChangeError::Elsewhere(id.shard()))?.epoch();
-        let mut entry = Entry::new(&self.services, thread, ((id, round), epoch), kind);
+        let mut entry = Entry::new(&self.services, thread, ((id, round), epoch), kind).due_at(due);
         match entry.enter().await? {
             Entered::Refused(refusal) => return Err(refusal.into()),
             Entered::Reused => return Err(ChangeError::Lost(id)),

@@ -8,6 +8,7 @@
 //! A [thread](super::threads) is a line with one place, whose runs also hand on a state.
 
 pub(super) mod backoff;
+pub(crate) mod delayed;
 pub(crate) mod entry;
 pub(crate) mod keeper;
 pub(super) mod line;

@@ -11,6 +11,7 @@ use crane_store::Error;
 use crane_store::rows::Conflicts;
 
 use super::backoff::Backoff;
+use super::delayed;
 use super::line::{self, Line, RoundState, state_of};
 use super::local::{LocalQueue, Need, RunRound};
 use super::scope::{LineName, Scope};
@@ -35,7 +36,11 @@ pub(crate) fn report(services: &Arc<Services>, shards: &Arc<Shards>, run: &Run) 
         let need = queued.cloned().map(|mut claim| {
             // Neither a repeated undo nor a delayed run replaces a newer run.
             claim.cancels &= !run.is_undoing() && !run.was_delayed();
-            Need { claim, then }
+            Need {
+                claim,
+                then,
+                was_delayed: run.was_delayed(),
+            }
         });
         tell(services, shards, &line, (run.id, run.round), need);
     }
@@ -80,7 +85,7 @@ pub(crate) async fn sweep(services: &Services) -> Result<(), Error> {
             }
         }
     }
-    Ok(())
+    delayed::sweep(services).await
 }
 
 struct LineKeeper {
@@ -199,6 +204,9 @@ impl LineKeeper {
 
     /// Makes sure that a queued run is in the line, and that an ended one is not.
     async fn check(&mut self, line: &mut Line<'_>, run: RunRound) -> Result<(), Error> {
+        if self.local(|queue| queue.queued.get(&run).is_some_and(|need| need.was_delayed)) {
+            Box::pin(delayed::join_overdue(&self.services, line, self.line.id)).await?;
+        }
         let is_in_line = line.contains(run).await?;
         if state_of(&self.services, run).await? == RoundState::Open {
             return if is_in_line {
@@ -218,7 +226,8 @@ impl LineKeeper {
 
     /// Lets a holder start, or go on to the line of its tenant; returns whether that is done.
     async fn admit(&self, run: RunRound) -> Result<bool, Error> {
-        let Some(Need { claim, then }) = self.local(|queue| queue.queued.get(&run).cloned()) else {
+        let Some(Need { claim, then, .. }) = self.local(|queue| queue.queued.get(&run).cloned())
+        else {
             return Ok(false);
         };
         let is_passed_on = match then {
@@ -248,7 +257,11 @@ impl LineKeeper {
                 claim.cancels &= other.is_some() && other <= own;
             }
         }
-        let need = Need { claim, then: None };
+        let need = Need {
+            claim,
+            then: None,
+            was_delayed: false,
+        };
         tell(&self.services, &self.shards, to, run, Some(need));
         Ok(true)
     }

@@ -327,11 +327,11 @@ fn head_key(line: RunId) -> String {
     format!("{HEADS}{line}")
 }
 
-fn row(value: &impl Serialize) -> Json {
+pub(super) fn row(value: &impl Serialize) -> Json {
     Json::from_value(&json!(value))
 }
 
-fn parse<T: DeserializeOwned>(row: &Json) -> Result<T, Error> {
+pub(super) fn parse<T: DeserializeOwned>(row: &Json) -> Result<T, Error> {
     serde_json::from_str(row.as_str())
         .map_err(|error| Error::Fatal(format!("invalid row of a concurrency key: {error}").into()))
 }

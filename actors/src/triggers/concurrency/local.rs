@@ -18,6 +18,8 @@ pub(super) struct Need {
     pub(super) claim: Claim,
     /// The line that it also has to pass once it has its place, if that line exists.
     pub(super) then: Option<LineName>,
+    /// Whether other delayed runs may have to join the line before it.
+    pub(super) was_delayed: bool,
 }
 
 /// The runs of this node in one line.

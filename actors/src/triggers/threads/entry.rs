@@ -1,7 +1,7 @@
 //! A run gets its place before it is created or opened again. That fixes its order, and a refusal leaves no run.
 
 use crane_core::concurrency::thread::{Handover, Sent, Thread};
-use crane_core::{Epoch, Run, RunId};
+use crane_core::{Epoch, Run, RunId, Timestamp};
 use crane_store::Error;
 
 use super::line::{Line, change};
@@ -66,6 +66,7 @@ pub(crate) struct Entry<'a> {
     kind: Kind,
     /// Set if a page sends the message.
     sent: Option<&'a Sent>,
+    due: Option<Timestamp>,
     coming: Option<Coming<'a>>,
 }
 
@@ -85,6 +86,7 @@ impl<'a> Entry<'a> {
             epoch,
             kind,
             sent: None,
+            due: None,
             coming: None,
         }
     }
@@ -92,6 +94,11 @@ impl<'a> Entry<'a> {
     /// The same for a message that a page may have sent.
     pub(crate) fn sent_as(self, sent: Option<&'a Sent>) -> Self {
         Self { sent, ..self }
+    }
+
+    /// The same for a run that may wait for this time. One that also needs a concurrency key must get that first.
+    pub(crate) fn due_at(self, due: Option<Timestamp>) -> Self {
+        Self { due, ..self }
     }
 
     /// Gets the place.
@@ -156,7 +163,7 @@ impl<'a> Entry<'a> {
         if let Some(job) = line.head.erasing {
             return Ok(Entered::Refused(ThreadRefusal::Erasing { job }));
         }
-        let mut place = self.place(old.number);
+        let mut place = self.place(line, old.number);
         place.epoch = place.epoch.max(old.epoch);
         let handover = match self.replacing(line, old.number.unwrap_or_default()).await? {
             Ok(handover) => handover,
@@ -187,7 +194,7 @@ impl<'a> Entry<'a> {
         };
         let is_free = line.head.holder.is_none() && line.head.waiting == 0;
         let is_new = matches!(self.kind, Kind::Message | Kind::State);
-        let place = self.place(number);
+        let place = self.place(line, number);
         Ok(self.put(line, place, is_free && is_new, handover).await?)
     }
 
@@ -259,7 +266,7 @@ impl<'a> Entry<'a> {
         Ok(ThreadRefusal::Overtaken { turn })
     }
 
-    fn place(&self, number: Option<u64>) -> Place {
+    fn place(&self, line: &Line<'_>, number: Option<u64>) -> Place {
         Place {
             line: self.line,
             run: self.run.0,
@@ -268,6 +275,7 @@ impl<'a> Entry<'a> {
             since: self.services.clock.now(),
             epoch: self.epoch.0,
             is_taken: false,
+            due: self.due.map(|at| (at, line.head.revision)),
         }
     }
 

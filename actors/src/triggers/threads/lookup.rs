@@ -1,10 +1,11 @@
 //! Looks up a run that has reported that it waits.
 
-use crane_core::{Round, Run, RunId};
+use crane_core::{Round, Run, RunId, limits};
+use crane_store::Error;
 
 use super::line::Line;
 use super::local::Waiter;
-use super::rows::{Place, Turn};
+use super::rows::{Place, Turn, parse};
 use crate::support::error::ReadError;
 use crate::triggers::concurrency::line::RoundState;
 
@@ -25,12 +26,16 @@ impl Line<'_> {
     pub(super) async fn find(&mut self, run: RunId, waiter: Waiter) -> Result<Found, ReadError> {
         self.make_room().await?;
         let mut place = self.place_of(run).await?;
+        if place.as_ref().is_some_and(|place| place.number.is_none()) {
+            self.number_overdue().await?;
+            place = self.place_of(run).await?;
+        }
         if let Some(known) = &place
             && self.check(known).await? == RoundState::Ended
         {
             place = None;
         }
-        let Some(mut place) = place else {
+        let Some(place) = place else {
             return self.enter_late(run, waiter).await;
         };
         Ok(match place.number {
@@ -43,14 +48,42 @@ impl Line<'_> {
                 }
             },
             Some(number) => Found::Waiting(number),
-            None => {
-                self.remove(&place);
-                let number = self.next_number();
-                place.number = Some(number);
-                self.add(&place)?;
-                Found::Waiting(number)
-            }
+            None => Found::Waiting(self.give_number(place)?),
         })
+    }
+
+    /// Numbers all runs whose time has come, in its order. Their own nodes may wake them in any other.
+    async fn number_overdue(&mut self) -> Result<(), ReadError> {
+        let end = self.time_key((self.services.clock.now(), i64::MAX));
+        loop {
+            let mut page = self
+                .page(&self.key("time/"), "", limits::THREAD_PAGE)
+                .await?;
+            page.retain(|(key, _)| *key <= end);
+            if page.is_empty() {
+                return Ok(());
+            }
+            for (key, run) in page {
+                self.make_room().await?;
+                // A node of an earlier release leaves such a row behind.
+                if let Some(place) = self.place_of(parse(&run)?).await?
+                    && place.due.is_some_and(|due| self.time_key(due) == key)
+                    && self.check(&place).await? == RoundState::Open
+                    && !self.give_up_if_foreign(&place).await?
+                {
+                    self.give_number(place)?;
+                }
+                self.delete(key);
+            }
+        }
+    }
+
+    fn give_number(&mut self, mut place: Place) -> Result<u64, Error> {
+        self.remove(&place);
+        let number = self.next_number();
+        (place.number, place.due) = (Some(number), None);
+        self.add(&place)?;
+        Ok(number)
     }
 
     /// Gives a place to a run that waits without one, as when its retry has outlived its request.
@@ -75,6 +108,7 @@ impl Line<'_> {
             since: self.services.clock.now(),
             epoch: 0,
             is_taken: false,
+            due: None,
         })?;
         Ok(Found::Waiting(number))
     }

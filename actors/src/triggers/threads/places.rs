@@ -1,6 +1,6 @@
 //! The places of a thread's runs: giving them, moving up, and giving them up.
 
-use crane_core::{Run, RunId, limits};
+use crane_core::{Run, RunId, Timestamp, limits};
 use crane_store::Error;
 
 use super::line::{Line, change};
@@ -87,6 +87,9 @@ impl<'a> Line<'a> {
             Some(_) => self.head.waiting += 1,
             None => self.head.delayed += 1,
         }
+        if let Some(due) = place.due {
+            self.put(self.time_key(due), &place.run)?;
+        }
         self.put(self.place_key(place), place)?;
         self.put(spare_key(place.run), place)
     }
@@ -101,6 +104,9 @@ impl<'a> Line<'a> {
     /// Takes a run out of the line.
     pub(super) fn remove(&mut self, place: &Place) {
         self.delete(spare_key(place.run));
+        if let Some(due) = place.due {
+            self.delete(self.time_key(due));
+        }
         if self.head.holds(place.run) {
             self.head.holder = None;
         } else if !place.is_taken {
@@ -274,6 +280,10 @@ impl<'a> Line<'a> {
 
     fn is_own(&self, run: &Run) -> bool {
         run.thread().is_some_and(|thread| thread.line() == self.id)
+    }
+
+    pub(super) fn time_key(&self, (at, revision): (Timestamp, i64)) -> String {
+        self.key(&format!("time/{:020}/{revision:020}", at.0))
     }
 
     fn place_key(&self, place: &Place) -> String {

@@ -5,6 +5,7 @@
 //!   of/LINE/state
 //!   of/LINE/entry/N                the place of a run that waits
 //!   of/LINE/delayed/RUN            that of a run which has no number yet
+//!   of/LINE/time/TIME/REVISION     the id of such a run, in the order in which they get their numbers
 //!   of/LINE/turn/N                 what outlives its run; large values are in input/N and result/N
 //!   of/LINE/open/N                 a message that no completed turn has got; its steps are in work/N
 //!   of/LINE/sent/HASH              the number of the turn that has the message of a page with this id
@@ -137,6 +138,9 @@ pub(super) struct Place {
     /// Whether it was settled with the turn that took it. It has left the line, and its run has yet to end likewise.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(super) is_taken: bool,
+    /// While only its time keeps it from a number: that time, and the revision of the head that it has found.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) due: Option<(Timestamp, i64)>,
 }
 
 impl Place {

@@ -120,7 +120,8 @@ impl Line<'_> {
             return Ok(());
         }
         if !ended.was_due {
-            self.remove(place);
+            // A later run may have given it a number, just before it was cancelled.
+            self.give_up(place).await?;
             return Ok(self.put(self.gone_key(place.run), &())?);
         }
         let state = match &ended.state {

@@ -47,6 +47,11 @@ impl Run {
         (is_open && !delay.is_over).then_some(delay.until)
     }
 
+    /// The time for which it was submitted, also after that time or its end.
+    pub fn due_at(&self) -> Option<Timestamp> {
+        self.facts.queuing.delay.map(|delay| delay.until)
+    }
+
     /// Whether it was submitted with a delay.
     pub fn was_delayed(&self) -> bool {
         self.facts.queuing.delay.is_some()
