@@ -30,7 +30,9 @@ use crane_core::event::{Accepted, Labels};
 use crane_core::tenant::{Priority, Share, Tenant};
 use crane_core::{Limits, Run, StepIndex};
 
-use crate::admission::caps::{CapBlocked, CapPermit, CapWaker, Caps, Lender, Line, Place};
+use crate::admission::caps::{
+    CapBlocked, CapPermit, CapWaker, Caps, InnerCall, Lender, Line, Place,
+};
 use crate::admission::tenants::Tenants;
 use crate::support::clock::Clock;
 pub(crate) use load::Loads;
@@ -123,6 +125,11 @@ impl Admission {
     /// Where a call waits for that; `None` if none of its lenders has a place that it needs.
     pub(crate) fn line(&self, request: Request<'_>) -> Option<Arc<Line>> {
         self.caps.line(request.resource(), request.lenders)
+    }
+
+    /// Counts a call as one that its lenders wait for, as long as the result is kept.
+    pub(crate) fn note_wait(&self, request: Request<'_>) -> Option<Arc<InnerCall>> {
+        (self.caps).note_wait((request.resource(), request.lenders), &request.share.tenant)
     }
 
     /// The cap for which such calls wait at the moment, if any.

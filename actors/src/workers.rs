@@ -14,6 +14,7 @@
 //! What never lives here: HTTP, and which node has a run.
 
 pub(crate) mod catalog;
+mod crossed_caps;
 mod entries;
 mod files;
 mod held;

@@ -11,12 +11,13 @@
 mod link;
 mod loan;
 mod permit;
+mod stalled;
 mod state;
 #[cfg(test)]
 mod tests;
 
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 
 use crane_core::cap::{self, Cap, Demand, Obstacle, Resource, Shortage, Subject};
 use crane_core::limits;
@@ -35,6 +36,7 @@ use crate::support::term::ShardTerm;
 pub(crate) use loan::{Lender, Line, Place};
 use loan::{Loan, Places};
 pub(crate) use permit::CapPermit;
+pub(crate) use stalled::{InnerCall, Stalls};
 pub(crate) use state::CapWaker;
 use state::State;
 
@@ -51,6 +53,7 @@ struct Inner {
     rows: SharedRows<Cap>,
     state: Mutex<State>,
     places: Mutex<Places>,
+    inner_calls: Mutex<Vec<Weak<InnerCall>>>,
     clock: Clock,
     /// The time of day may be corrected, so grants and buckets count from here.
     started: Instant,
@@ -73,6 +76,7 @@ impl Caps {
             rows: SharedRows::new(TABLE, store),
             state: Mutex::new(State::new(session)),
             places: Mutex::default(),
+            inner_calls: Mutex::default(),
             clock,
             started: Instant::now(),
             weights: OnceLock::new(),

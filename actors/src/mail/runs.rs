@@ -8,6 +8,7 @@
 
 use std::fmt;
 
+use crane_core::cap::Stalled;
 use crane_core::model::{Conversation, EarlierStep};
 use crane_core::run::{ChildOrder, ChildReport, Signal};
 use crane_core::{Address, RunId, ShardId};
@@ -86,6 +87,11 @@ pub trait Runs: fmt::Debug + Send + Sync + 'static {
     /// Asks a run that waits in a thread to join this turn. Returns whether it has, now or earlier.
     fn join(&self, _id: RunId, _turn: RunId) -> BoxFuture<'_, Result<bool, Unreached>> {
         Box::pin(async { Ok(false) })
+    }
+
+    /// The callers that keep places under caps while their own calls wait, on all other nodes that respond.
+    fn stalled_elsewhere(&self) -> BoxFuture<'_, Vec<Stalled>> {
+        Box::pin(async { Vec::new() })
     }
 
     /// Waits some seconds for the end of a run, and tells how it stands then.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crane_core::cap::{Cap, Resource, Settings};
+use crane_core::cap::{Cap, Resource, Settings, Stalled};
 use crane_core::{Timestamp, limits};
 
 use super::{ReadError, Runtime};
@@ -14,6 +14,11 @@ impl Runtime {
     /// This node's part in the caps.
     pub fn caps(&self) -> &Caps {
         &self.services.caps
+    }
+
+    /// The steps and functions of this node that keep places while their own calls wait.
+    pub fn stalled_callers(&self) -> Vec<Stalled> {
+        self.services.tasks.lock().stalls().into_values().collect()
     }
 
     /// All caps as they are stored, by name.

@@ -39,7 +39,10 @@ impl Sweeper {
         let (services, shards) = (Arc::downgrade(&self.services), Arc::downgrade(&self.shards));
         background(async move {
             used.notified().await;
-            supervise("task sweeper", || async {
+            let circles = supervise("task sweeper", || {
+                super::crossed_caps::watch(&services, &shards)
+            });
+            let tasks = supervise("task sweeper", || async {
                 while let Some((services, shards)) = services.upgrade().zip(shards.upgrade())
                     && !services.is_stopping()
                 {
@@ -47,8 +50,8 @@ impl Sweeper {
                     Self { services, shards }.sweep();
                     tokio::time::sleep(limits::TASK_SWEEP).await;
                 }
-            })
-            .await;
+            });
+            tokio::join!(tasks, circles);
         });
     }
 

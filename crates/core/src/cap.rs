@@ -10,6 +10,7 @@
 
 mod account;
 mod bucket;
+mod crossed;
 mod holder;
 mod messages;
 mod owner;
@@ -25,6 +26,7 @@ use serde::{Deserialize, Serialize};
 use crate::event::WaitKind;
 use crate::{ShardId, Timestamp};
 
+pub use crossed::{Seat, Stalled};
 pub use holder::{Demand, Holder, Subject, Taken};
 pub use messages::{ClaimId, Obstacle, Reply, Report};
 pub use owner::{Owner, Rule, Surroundings, Usage};

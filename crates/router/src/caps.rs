@@ -16,7 +16,7 @@ use std::time::Duration;
 use crane_actors::Runtime;
 use crane_cluster::gateway::CallError;
 use crane_cluster::gateway::envelope::{self, Reply};
-use crane_core::cap::{self, Report, Usage};
+use crane_core::cap::{self, Report, Stalled, Usage};
 use crane_core::ids::SHARD_COUNT;
 use crane_core::{Epoch, NodeName, ShardId, limits};
 use futures_util::StreamExt as _;
@@ -38,6 +38,8 @@ enum Message {
     Usage,
     /// The caps have changed. It also shows whether a node knows of caps at all.
     Refresh,
+    /// Asks any node for its callers that wait for places.
+    Stalled,
 }
 
 /// The use of each cap that is in use, and the node that owns the caps.
@@ -165,19 +167,7 @@ impl CapLink {
     }
 
     async fn call(&self, node: &NodeName, epoch: Epoch, message: &Message) -> Option<Reply> {
-        let request = envelope::Request {
-            kind: CAPS,
-            run: None,
-            epoch,
-            trace: None,
-            deadline: limits::CAP_HEARTBEAT,
-            hops: 0,
-            body: serde_json::to_vec(message).ok()?,
-        };
-        let reply = self.cluster.call(node, &request).await;
-        let note =
-            |error: &CallError| tracing::debug!(%node, %error, "a message about caps was lost");
-        reply.inspect_err(note).ok()
+        call(&*self.cluster, node, epoch, message).await
     }
 
     /// Responds to the message of another node.
@@ -191,7 +181,7 @@ impl CapLink {
         let is_behind = match &message {
             Message::Report(revision, _) => *revision != caps.revision(),
             Message::Refresh => true,
-            Message::Nudge | Message::Usage => false,
+            Message::Nudge | Message::Usage | Message::Stalled => false,
         };
         if is_behind && let Err(error) = caps.refresh().await {
             return Reply::Failed(error.to_string());
@@ -199,6 +189,7 @@ impl CapLink {
         match message {
             Message::Report(_, report) => self.as_owner(caps.exchange(report, request.epoch)),
             Message::Usage => self.as_owner(caps.usage()),
+            Message::Stalled => done(&self.runtime.stalled_callers()),
             Message::Nudge => {
                 caps.nudge();
                 Reply::Done(Vec::new())
@@ -212,7 +203,42 @@ impl CapLink {
             let (owner, epoch) = self.cluster.owner(cap::SHARD);
             return Reply::NotOwner { owner, epoch };
         };
-        let bytes = serde_json::to_vec(&response);
-        bytes.map_or_else(|error| Reply::Failed(error.to_string()), Reply::Done)
+        done(&response)
     }
+}
+
+fn done(response: &impl Serialize) -> Reply {
+    let bytes = serde_json::to_vec(response);
+    bytes.map_or_else(|error| Reply::Failed(error.to_string()), Reply::Done)
+}
+
+/// The callers that wait for places on the other nodes. One that does not respond has none.
+pub(crate) async fn stalled_elsewhere(cluster: &dyn ClusterView) -> Vec<Stalled> {
+    let calls = cluster.peers().into_iter().map(|peer| async move {
+        match call(cluster, &peer.node, Epoch::default(), &Message::Stalled).await {
+            Some(Reply::Done(bytes)) => serde_json::from_slice(&bytes).unwrap_or_default(),
+            Some(_) | None => Vec::<Stalled>::new(),
+        }
+    });
+    join_all(calls).await.concat()
+}
+
+async fn call(
+    cluster: &dyn ClusterView,
+    node: &NodeName,
+    epoch: Epoch,
+    message: &Message,
+) -> Option<Reply> {
+    let request = envelope::Request {
+        kind: CAPS,
+        run: None,
+        epoch,
+        trace: None,
+        deadline: limits::CAP_HEARTBEAT,
+        hops: 0,
+        body: serde_json::to_vec(message).ok()?,
+    };
+    let reply = cluster.call(node, &request).await;
+    let note = |error: &CallError| tracing::debug!(%node, %error, "a message about caps was lost");
+    reply.inspect_err(note).ok()
 }

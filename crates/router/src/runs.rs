@@ -3,6 +3,7 @@
 use crane_actors::runs::{Hint, Runs, Standing, Unreached};
 use crane_actors::submit;
 use crane_core::bulk::BulkAction;
+use crane_core::cap::Stalled;
 use crane_core::event::WaitKind;
 use crane_core::model::{Conversation, EarlierStep};
 use crane_core::run::{ChildOrder, ChildReport, Signal};
@@ -31,6 +32,10 @@ impl Runs for Routing {
             shard,
             hint,
         ))
+    }
+
+    fn stalled_elsewhere(&self) -> BoxFuture<'_, Vec<Stalled>> {
+        Box::pin(crate::caps::stalled_elsewhere(self.cluster().as_ref()))
     }
 
     fn signal(&self, id: RunId, signal: Signal) -> BoxFuture<'_, Result<(), Unreached>> {

@@ -72,6 +72,11 @@ impl Drop for Loan {
 }
 
 impl Place {
+    /// Its caps with `parallel`.
+    pub(super) fn caps(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.seats.iter().map(|(cap, _)| cap)
+    }
+
     /// For each of its seats under these caps, whether it is lent.
     fn seats_under(&self, caps: &[Arc<str>]) -> impl Iterator<Item = bool> {
         let seats = self.seats.iter().filter(|(cap, _)| caps.contains(cap));
@@ -80,7 +85,7 @@ impl Place {
 }
 
 impl Caps {
-    fn with_parallel(&self, resource: Resource<'_>) -> Vec<Arc<str>> {
+    pub(super) fn with_parallel(&self, resource: Resource<'_>) -> Vec<Arc<str>> {
         let all = self.0.rows.current();
         let caps = all.iter();
         let caps = caps.filter(|(_, cap)| cap.settings.parallel.is_some());
@@ -116,7 +121,7 @@ impl Caps {
         places.keys().copied().collect()
     }
 
-    fn places_of(&self, lenders: &[Lender]) -> Vec<Arc<Place>> {
+    pub(super) fn places_of(&self, lenders: &[Lender]) -> Vec<Arc<Place>> {
         let places = self.lock_places();
         let place = |lender| places.get(lender)?.upgrade();
         lenders.iter().filter_map(place).collect()

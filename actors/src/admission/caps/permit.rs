@@ -32,6 +32,11 @@ impl CapPermit {
         }
     }
 
+    /// Whether its place under this cap is that of a lender.
+    pub(super) fn has_borrowed(&self, cap: &str) -> bool {
+        self.loans.iter().any(|loan| *loan.cap() == *cap)
+    }
+
     /// Reports the tokens that the call has used. With `None` it was not made.
     pub(crate) fn used(&self, tokens: Option<u64>) {
         let tokens = tokens.map_or(NOT_MADE, |tokens| tokens.min(NOT_MADE - 1));

@@ -49,6 +49,7 @@ impl ToolEntry {
             return Err(refuse(&blocked));
         }
         let mut waiting = self.join(admission, request, wait_limit)?;
+        let _noted = admission.note_wait(request);
         tokio::select! {
             answer = &mut waiting.answer => match answer {
                 Ok(answer) => answer.map_err(|blocked| refuse(&blocked)),

@@ -28,3 +28,5 @@ pub const CAP_RESERVE: Duration = Duration::from_secs(1);
 pub const CAP_HAND_OVER: Duration = Duration::from_secs(5);
 /// How long caps and `max_parallel` wait for the runs of a restored shard, whose tasks may have places.
 pub const CAP_ADOPTION: Duration = Duration::from_secs(30);
+/// How often a node looks for calls that wait for each other's places.
+pub const CAP_CIRCLE_CHECK: Duration = Duration::from_secs(2);

@@ -20,7 +20,7 @@ use crane_core::{Run, StepIndex, StepStatus, Timestamp, ToolName, limits};
 
 use super::TaskQueues;
 use super::task::Task;
-use crate::admission::caps::{CapBlocked, CapWaker, Lender, Place};
+use crate::admission::caps::{CapBlocked, CapWaker, InnerCall, Lender, Place};
 use crate::admission::{Admission, Request};
 use crate::tools::tasks::token::TaskId;
 use borrowers::Borrowers;
@@ -29,7 +29,10 @@ use borrowers::Borrowers;
 #[derive(Debug)]
 enum State {
     /// It is in the queue since then.
-    Waiting(Timestamp),
+    Waiting {
+        since: Timestamp,
+        _noted: Option<Arc<InnerCall>>,
+    },
     /// It has had its permit since then, and its function has to send it again.
     Granted(Option<Arc<Place>>, Timestamp),
     /// Its function has to send it again, and it has no permit.
@@ -61,7 +64,7 @@ pub(crate) struct LocalCalls {
 
 impl LocalCalls {
     fn set(&mut self, call: &Arc<str>, state: State) {
-        if !matches!(state, State::Waiting(_)) {
+        if !matches!(state, State::Waiting { .. }) {
             self.active.insert(call.clone());
         }
         self.calls.insert(call.clone(), state);
@@ -147,7 +150,10 @@ impl LocalQueue {
         let weight = admission.weight(&share.tenant);
         self.waiting.push(name, share, weight, key, ());
         self.waiting.park(name, &share.tenant);
-        Some(State::Waiting(since))
+        Some(State::Waiting {
+            since,
+            _noted: admission.note_wait(request),
+        })
     }
 }
 
@@ -228,7 +234,8 @@ impl TaskQueues {
                     else {
                         continue;
                     };
-                    if matches!(state, State::Waiting(_)) && self.admission.line(request).is_some()
+                    if matches!(state, State::Waiting { .. })
+                        && self.admission.line(request).is_some()
                     {
                         local.borrowers.add(lenders, name, call);
                         queue.borrowing.insert(id);
@@ -237,7 +244,7 @@ impl TaskQueues {
                 }
                 Some(state) => state,
             };
-            if matches!(state, State::Waiting(_)) {
+            if matches!(state, State::Waiting { .. }) {
                 input.withheld.insert(call.clone());
             }
             local.set(call, state);
@@ -298,7 +305,8 @@ impl TaskQueues {
         while let Some(turn) = queue.waiting.next() {
             let (since, id, call) = &turn.key;
             let local = self.tasks.get_mut(id).map(|task| &mut task.function.local);
-            let waits = |state: &State| matches!(state, State::Waiting(at) if at == since);
+            let waits =
+                |state: &State| matches!(state, State::Waiting { since: at, .. } if at == since);
             if let Some(local) = local.filter(|local| local.calls.get(call).is_some_and(waits)) {
                 let request = Request::task(&turn.lane, &turn.share);
                 let Ok(permit) = take_place(&self.admission, request, &queue.waker) else {
@@ -363,7 +371,7 @@ impl TaskQueues {
     /// Shows which local calls of a function wait for which cap.
     pub(super) fn show_local(&self, task: &Task, run: &mut Run) {
         for (call, state) in &task.function.local.calls {
-            if let State::Waiting(since) = state
+            if let State::Waiting { since, .. } = state
                 && let Some(step) = run.ready_local(task.id.step, call)
                 && let Some(name) = run.recorded_call(step).map(|call| &call.target)
                 && let Some(blocked) = self
@@ -388,7 +396,10 @@ impl TaskQueues {
         let mut borrowers = std::mem::take(&mut task.function.local.borrowers);
         let (admission, now) = (&self.admission, self.admission.clock.now());
         borrowers.offer(|name, lenders, call| {
-            if matches!(task.function.local.calls.get(call), Some(State::Waiting(_))) {
+            if matches!(
+                task.function.local.calls.get(call),
+                Some(State::Waiting { .. })
+            ) {
                 let request = Request::task(name, &task.share).with(lenders);
                 let place = (admission.can_borrow(request))
                     .then(|| take_place(admission, request, &queue.waker));

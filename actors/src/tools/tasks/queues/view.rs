@@ -1,6 +1,6 @@
 //! The queues as readers see them: why steps wait, which workers there are, metrics.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crane_core::event::WaitKind;
@@ -11,6 +11,7 @@ use super::routes::Route;
 use super::session::Session;
 use super::task::Task;
 use crate::admission::Request;
+use crate::admission::caps::Stalls;
 use crate::observe::metrics::tasks::{self, TaskLoad, TaskMetrics};
 use crate::tools::tasks::declaration::{DeclaredTool, ToolRecord};
 use crate::tools::tasks::messages::{SessionView, Staffing};
@@ -151,6 +152,19 @@ impl TaskQueues {
             }
         }
         unserved
+    }
+
+    /// The steps and functions that keep places under caps while their calls wait, in these queues or elsewhere.
+    pub(crate) fn stalls(&self) -> Stalls {
+        let lenders = self.admission.caps.lenders();
+        if lenders.is_empty() {
+            return Stalls::new();
+        }
+        let runs = BTreeSet::from_iter(lenders.into_iter().map(|(run, _)| run));
+        let tasks = runs.into_iter().flat_map(|run| self.tasks_of(run));
+        let waiting = tasks.filter(|task| task.holder.is_none());
+        let _noted = Vec::from_iter(waiting.map(|task| self.admission.note_wait(task.request())));
+        self.admission.caps.stalls()
     }
 
     pub(crate) fn staffing(&self, tool: &ToolName, now: Timestamp) -> Staffing {

@@ -257,3 +257,64 @@ async fn a_function_lends_its_place_to_its_steps_and_workflows() {
     assert_eq!(shop.take_function("other").await["run_id"], run);
     assert_eq!(shop.get("/caps/narrow").await.json()["running"], 1);
 }
+
+#[tokio::test(start_paused = true)]
+async fn crossed_caps_warn_and_ordinary_waiting_does_not() {
+    for (inner, warns) in [
+        (json!({ "step": "crm_read" }), true),
+        (json!({ "tool": "crm_tool" }), true),
+        (json!({ "tool": "echo" }), true),
+        (json!({ "step": "bank_read" }), false),
+        (json!({ "step": "other" }), false),
+    ] {
+        let shop = Shop::open(json!({ "workflow": {}, "lease": "60s" })).await;
+        shop.ask("PUT", "/tools/crm_tool", &json!({})).await;
+        shop.cap(json!({ "on": ["crm_*", "echo"], "parallel": 1 }))
+            .await;
+        shop.ask(
+            "PUT",
+            "/caps/bank",
+            &json!({ "on": ["bank_*"], "parallel": 1 }),
+        )
+        .await;
+        let first = shop.begin().await;
+        let second = shop.submit(&json!({ "workflow": "t" })).await;
+        let mut taken = shop
+            .question(json!({ "workflow_slots": 1, "holding": [first.1] }))
+            .await;
+        let runs = [first, (second, taken["tasks"][0]["task"].take())];
+        for ((_, task), step) in runs.iter().zip(["crm_update", "bank_update"]) {
+            let answer = shop
+                .entry(
+                    task,
+                    json!({ "n": 1, "calls": [{ "id": "a", "step": step }] }),
+                )
+                .await;
+            assert_eq!(ids(&answer["start"]), ["a"]);
+        }
+        for ((_, task), call) in runs
+            .iter()
+            .zip([json!({ "step": "bank_read" }), inner.clone()])
+        {
+            let call = merged(call, json!({ "id": "b", "parent": "a" }));
+            shop.entry(task, json!({ "n": 2, "calls": [call] })).await;
+        }
+        tokio::time::sleep(5 * crane_core::limits::CAP_CIRCLE_CHECK).await;
+        for (run, _) in &runs {
+            let warning = shop.run(run).await["warnings"][0].clone();
+            assert_eq!(!warning.is_null(), warns, "{inner}");
+            if warns {
+                assert_eq!(
+                    [&warning["kind"], &warning["count"]],
+                    [&json!("crossed_caps"), &json!(1)]
+                );
+                assert!(
+                    warning["message"]
+                        .as_str()
+                        .unwrap()
+                        .contains(r#""narrow" -> "bank""#)
+                );
+            }
+        }
+    }
+}

@@ -1,0 +1,81 @@
+//! Which steps and functions of this node keep places while their own calls wait for others.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, MutexGuard, PoisonError, Weak};
+
+use crane_core::StepIndex;
+use crane_core::cap::{Resource, Seat, Stalled};
+use crane_core::tenant::Tenant;
+
+use super::{Caps, Lender};
+
+/// By each of them, and the step of the outermost function around it.
+pub(crate) type Stalls = BTreeMap<(Lender, StepIndex), Stalled>;
+
+/// A call that has lenders and needs places. It counts as waiting until it is dropped.
+#[derive(Debug)]
+pub(crate) struct InnerCall {
+    lenders: Vec<Lender>,
+    caps: Vec<Arc<str>>,
+    tenant: Tenant,
+}
+
+impl Caps {
+    fn inner_calls(&self) -> MutexGuard<'_, Vec<Weak<InnerCall>>> {
+        self.0
+            .inner_calls
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Notes that a call waits, if that could keep the place of another.
+    pub(crate) fn note_wait(
+        &self,
+        (resource, lenders): (Resource<'_>, &[Lender]),
+        tenant: &Tenant,
+    ) -> Option<Arc<InnerCall>> {
+        let caps = (!lenders.is_empty()).then(|| self.with_parallel(resource));
+        let call = Arc::new(InnerCall {
+            caps: caps.filter(|caps| !caps.is_empty())?,
+            lenders: lenders.to_vec(),
+            tenant: tenant.clone(),
+        });
+        let mut calls = self.inner_calls();
+        if calls.len() == calls.capacity() {
+            calls.retain(|call| call.strong_count() > 0);
+            let count = calls.len();
+            calls.reserve(count);
+        }
+        calls.push(Arc::downgrade(&call));
+        Some(call)
+    }
+
+    /// The lenders of the calls that wait now.
+    pub(crate) fn stalls(&self) -> Stalls {
+        let (all, mut stalls) = (self.0.rows.current(), Stalls::new());
+        let calls = Vec::from_iter(self.inner_calls().iter().filter_map(Weak::upgrade));
+        for call in calls {
+            let seat = |cap: &Arc<str>| Seat::of(cap, &all.get(cap)?.settings, &call.tenant);
+            let around = self.places_of(&call.lenders);
+            let is_lacking = |cap: &&Arc<str>| {
+                around
+                    .iter()
+                    .flat_map(|place| place.caps())
+                    .all(|own| own != *cap)
+            };
+            let wants = Vec::from_iter(call.caps.iter().filter(is_lacking).filter_map(seat));
+            let Some((_, code)) = call.lenders.last().filter(|_| !wants.is_empty()) else {
+                continue;
+            };
+            for lender in &call.lenders {
+                if let Some(place) = self.places_of(&[*lender]).pop() {
+                    let stalled = stalls.entry((*lender, *code)).or_default();
+                    let own = place.caps().filter(|cap| !place.permit.has_borrowed(cap));
+                    stalled.holds.extend(own.filter_map(seat));
+                    stalled.wants.extend(wants.iter().cloned());
+                }
+            }
+        }
+        stalls
+    }
+}

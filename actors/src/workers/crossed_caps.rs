@@ -1,0 +1,71 @@
+//! Warns the runs of this node whose calls wait for each other's places under caps.
+//!
+//! The nodes do not answer at one instant, so a circle counts only if two looks in a row have found it.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+
+use crane_core::cap::Stalled;
+use crane_core::run::Input;
+use crane_core::warning::{Warning, WarningKind};
+use crane_core::{StepIndex, limits};
+
+use crate::admission::caps::Lender;
+use crate::mail::queued::Queued;
+use crate::mail::shards::Shards;
+use crate::triggers::services::Services;
+
+/// A caller with the step of its function, and the caps of its circle.
+type Member = ((Lender, StepIndex), Vec<Arc<str>>);
+
+/// Looks until the node goes down.
+pub(super) async fn watch(services: &Weak<Services>, shards: &Weak<Shards>) {
+    let mut looks = BTreeMap::<Member, u8>::new();
+    loop {
+        tokio::time::sleep(limits::CAP_CIRCLE_CHECK).await;
+        let living = services
+            .upgrade()
+            .filter(|services| !services.is_stopping());
+        let Some((services, shards)) = living.zip(shards.upgrade()) else {
+            return;
+        };
+        let before = std::mem::take(&mut looks);
+        for member in members(&services).await {
+            let count = before
+                .get(&member)
+                .map_or(1, |count| count.saturating_add(1));
+            if count == 2 {
+                let (((run, _), code), circle) = &member;
+                shards.deliver(
+                    *run,
+                    Queued::silent(Input::Warn(*code, [warning(circle)].into())),
+                );
+            }
+            looks.insert(member, count);
+        }
+    }
+}
+
+async fn members(services: &Services) -> Vec<Member> {
+    let own = services.tasks.lock().stalls();
+    let mut all = Vec::from_iter(own.values().cloned());
+    if let Some(runs) = services.runs().filter(|_| !own.is_empty()) {
+        all.append(&mut runs.stalled_elsewhere().await);
+    }
+    let deadlocked = Stalled::deadlocked(all);
+    let members = own
+        .into_iter()
+        .filter_map(|(who, it)| Some((who, it.circle(&deadlocked)?)));
+    members.collect()
+}
+
+fn warning(circle: &[Arc<str>]) -> Warning {
+    let names = circle.last().into_iter().chain(circle);
+    let names = Vec::from_iter(names.map(|cap| format!("\"{cap}\""))).join(" -> ");
+    let message = format!(
+        "the caps {names} form a circle: all places of each are held by calls that wait for the next, and this run \
+         has one of them; raise `parallel` or cancel a run now, and then put these steps under one cap, or nest them \
+         in one order"
+    );
+    Warning::new(WarningKind::CrossedCaps, &message)
+}
