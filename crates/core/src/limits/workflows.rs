@@ -6,7 +6,7 @@ pub const CALL_ID_BYTES: usize = 96;
 pub const TARGET_BYTES: usize = 256;
 /// Limit: the data of an exception that is kept.
 pub const ERROR_DATA_BYTES: usize = 4 << 10;
-/// Limit: different combinations of a target and options among the calls of one run.
+/// Limit: different combinations of a target and options among a run's calls without a timeout.
 ///
 /// Each is a form.
 pub const FORMS: usize = 1_000;

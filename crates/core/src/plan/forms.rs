@@ -30,6 +30,8 @@ pub(super) struct Forms {
     written: Option<Arc<Plan>>,
     list: Vec<Form>,
     numbers: HashMap<Json, u32>,
+    /// How many have a timeout.
+    timed: u32,
 }
 
 #[derive(Clone, Debug)]
@@ -64,6 +66,7 @@ impl Plan {
             ..form.root
         };
         for step in &mut own.steps {
+            plan.forms.timed += u32::from(step.timeout.is_some());
             // The function has written neither of them.
             step.written_options
                 .retain(|name, _| !matches!(name.as_str(), "on_error" | "wait"));
@@ -90,6 +93,12 @@ impl Plan {
     /// How many forms it has.
     pub(crate) fn form_count(&self) -> u32 {
         self.forms.count()
+    }
+
+    /// How many of them count against their limit. A timeout is often computed from a deadline, so the forms that have one
+    /// are limited only by the number of calls.
+    pub(crate) fn limited_forms(&self) -> u32 {
+        self.forms.count().saturating_sub(self.forms.timed)
     }
 
     /// The number of the form with this text.

@@ -246,7 +246,7 @@ impl Deciding<'_> {
     /// is refused.
     fn form(&mut self, request: &mut Request) -> Result<u32, Dropped> {
         let plan = self.run.plan.as_deref().ok_or(Dropped)?;
-        let (known, next) = (plan.form_number(&request.form), plan.form_count());
+        let (known, count) = (plan.form_number(&request.form), plan.limited_forms());
         let checked = match known {
             Some(number) if request.kind == CallKind::Plan => {
                 plan.check_call_input(number, &request.input)
@@ -263,7 +263,7 @@ impl Deciding<'_> {
                     form: request.form.clone(),
                 };
                 match self
-                    .check_forms(next)
+                    .check_forms(count)
                     .and_then(|()| self.run.check_room(&event, self.limits))
                 {
                     Ok(()) => self.apply(event)?,

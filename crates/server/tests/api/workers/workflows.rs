@@ -255,3 +255,21 @@ async fn a_token_with_tools_calls_only_what_its_lists_name() {
     refused.sort_unstable();
     assert_eq!(refused, ["agent", "plan", "tool", "undo"], "{answer}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn calls_that_share_a_deadline_do_not_use_up_the_forms() {
+    let shop = Shop::of_workflow(json!({})).await;
+    let (run, task) = shop.begin().await;
+    let call = |n: usize| json!({ "id": n.to_string(), "step": "pay", "options": { "timeout": format!("{}s", 3600 - n) } });
+    for n in 0..3 {
+        let calls = Vec::from_iter((350 * n..350 * (n + 1)).map(call));
+        let answer = shop.entry(&task, json!({ "n": n, "calls": calls })).await;
+        assert_eq!(answer["status"], "ok");
+    }
+    assert_eq!(
+        shop.get(&format!("/runs/{run}/steps/t.pay.1050"))
+            .await
+            .status,
+        200
+    );
+}
