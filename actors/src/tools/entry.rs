@@ -58,6 +58,8 @@ pub(crate) struct ToolEntry {
     pub(super) group: Option<Arc<ToolEntry>>,
     /// For a tool of workers, since when this node has given out its tasks with their present delivery.
     pub(crate) delivery_since: Option<crane_core::Timestamp>,
+    /// What the runs of a workflow are told about its constant key.
+    pub(crate) key_warning: Option<String>,
     queue: Mutex<Queue>,
     actor: Arc<Guard>,
     /// Tells the actor when a cap may let a tenant through.
@@ -99,6 +101,7 @@ impl ToolEntry {
             gates: Gates::new(spec.clone()),
             group: None,
             delivery_since: None,
+            key_warning: None,
             queue: Mutex::default(),
             actor,
             waker: Arc::new(move |tenant: &Tenant| send(&guard, ToolMsg::Unpark(tenant.clone()))),

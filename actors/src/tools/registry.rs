@@ -177,6 +177,10 @@ impl ToolCatalog for ToolSet {
         self.tools.get(tool)?.delivery_since
     }
 
+    fn key_warning(&self, workflow: &str) -> Option<&str> {
+        self.tools.get(workflow)?.key_warning.as_deref()
+    }
+
     fn models(&self) -> &Models {
         &self.models
     }

@@ -34,6 +34,7 @@ pub(super) async fn declare(
     schema: &Value,
 ) -> Result<Option<ToolRecord>, DeclareError> {
     let hash = check(services, name, declaration, schema).await?;
+    starting::check_thread_key(declaration.workflow.as_ref(), schema)?;
     let next = |stored: Option<&ToolRecord>| {
         let schemas = with_schema(services, stored, 0, &hash, schema);
         revised(services, stored, name, declaration, schemas)
@@ -356,6 +357,7 @@ fn install(services: &Services, record: ToolRecord) {
         tracing::warn!(tool = %name, "a declaration is ignored: this version refuses its thread");
         return;
     };
+    let constant = workflow.and_then(|workflow| workflow.constant_key(&spec.input_schema));
     let record = Arc::new(record);
     services.tasks.begin_use();
     // Under one lock, so that queues and registry get changes in the same order.
@@ -370,6 +372,7 @@ fn install(services: &Services, record: ToolRecord) {
     }
     let mut entry = ToolEntry::labeled(spec, newest, record.clone(), &queue.metrics.label);
     entry.delivery_since = delivery_since(&record, queue.tool.as_deref(), services.clock.now());
+    entry.key_warning = constant.map(|key| key.problem);
     let entry = Arc::new(entry);
     // A deploy must not close a breaker, least of all one that an operator has opened, nor refill the rate.
     if let Some(old) = &queue.tool {

@@ -1,5 +1,6 @@
 //! Concurrency keys: what a plan declares, and the places that a run needs before it starts.
 
+pub mod constant;
 pub mod thread;
 
 use std::sync::Arc;

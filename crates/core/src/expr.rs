@@ -12,6 +12,7 @@
 //! Everything is checked and compiled when a plan is loaded; a run only evaluates. Evaluation is
 //! pure and bounded: source length, instructions, depth and size of the result each have a limit.
 
+mod arithmetic;
 mod compile;
 mod engine;
 mod error;

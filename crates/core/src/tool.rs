@@ -100,6 +100,11 @@ pub trait ToolCatalog {
         None
     }
 
+    /// What the runs of a workflow are told if it has a [constant key](crate::concurrency::constant::ConstantKey).
+    fn key_warning(&self, _workflow: &str) -> Option<&str> {
+        None
+    }
+
     /// The models that steps can use.
     fn models(&self) -> &Models {
         static NONE: Models = Models {

@@ -262,3 +262,13 @@ def test_warns_that_budget_of_step_limits_nothing_inside():
         step(plain, budget={"usd": 1}).options(name="label")
         step(plain).options(budget={"usd": 1})
     assert [one.filename for one in caught] == [__file__] * 2
+
+
+@pytest.mark.parametrize("line", ["thread", "concurrency"])
+def test_a_key_that_spells_a_parameter_warns(line: str, caplog: pytest.LogCaptureFixture):
+    def chat(user: str) -> None: ...
+
+    for key in ("user", "a/{user}", "input.user", "${input.user}", "users", "a/user"):
+        settings: Any = {line: {"key": key}}
+        crane.Worker().workflow(**settings)(chat)
+    assert [message.split('"')[3] for message in caplog.messages] == ["user", "a/{user}", "input.user"]

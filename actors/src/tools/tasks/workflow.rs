@@ -3,6 +3,7 @@
 //! That plan has one step. So schedules, concurrency keys, budgets, forks and lists treat a workflow as they treat a
 //! stored plan, and know nothing of declarations.
 
+use crane_core::concurrency::constant::ConstantKey;
 use crane_core::plan::Finding;
 use crane_core::{ToolName, limits};
 use serde::{Deserialize, Serialize};
@@ -34,6 +35,12 @@ pub struct Workflow {
 }
 
 impl Workflow {
+    /// The key of its thread or its concurrency, if that spells a parameter in this schema of its input.
+    pub(crate) fn constant_key(&self, schema: &Value) -> Option<ConstantKey> {
+        let key = self.thread.as_ref().or(self.concurrency.as_ref())?["key"].as_str()?;
+        ConstantKey::find(key, |name| schema["properties"].get(name).is_some())
+    }
+
     /// The plan of a run of the workflow `name`.
     pub(crate) fn plan(&self, name: &ToolName) -> Value {
         let mut id = name.as_str().replace('.', "__");

@@ -79,6 +79,22 @@ pub(super) async fn check(
     }
 }
 
+/// Refuses a misspelled expression that would give all callers one thread. A worker that only finishes its open runs is
+/// not asked.
+pub(super) fn check_thread_key(
+    workflow: Option<&Workflow>,
+    schema: &Value,
+) -> Result<(), DeclareError> {
+    let threaded = workflow.filter(|workflow| workflow.thread.is_some());
+    match threaded.and_then(|workflow| workflow.constant_key(schema)) {
+        Some(key) if !key.is_bare => Err(DeclareError::Invalid(finding(
+            "workflow.thread.key",
+            key.problem,
+        ))),
+        Some(_) | None => Ok(()),
+    }
+}
+
 /// Makes the schedule of this name agree with a declaration, unless it is that of a stored plan.
 pub(super) async fn keep_schedule(
     services: &Services,

@@ -13,7 +13,7 @@ use minijinja::value::{Rest, Value, ValueKind};
 use minijinja::{AutoEscape, Environment, Error, ErrorKind, State, UndefinedBehavior};
 
 use super::write::{WriteError, Writer};
-use super::{guard, members, order};
+use super::{arithmetic, guard, members, order};
 use crate::{limits, number};
 
 /// The engine that all expressions share.
@@ -34,6 +34,7 @@ pub(super) static ENGINE: LazyLock<Environment<'static>> = LazyLock::new(|| {
     engine.add_function("range", range);
     engine.add_function("dict", dict);
     order::install(&mut engine);
+    arithmetic::install(&mut engine);
     engine
 });
 
@@ -54,8 +55,9 @@ impl Program {
         Self(generator.finish().0)
     }
 
-    /// Runs it with these variables, which were parsed from so many bytes.
-    pub(super) fn eval(&self, variables: Value, bytes: usize) -> Result<Value, Error> {
+    /// Runs it with these variables, which were parsed from so many bytes. Also returns whether it has done
+    /// [arithmetic] on text.
+    pub(super) fn eval(&self, variables: Value, bytes: usize) -> Result<(Value, bool), Error> {
         static BLOCKS: BTreeMap<&str, Instructions<'static>> = BTreeMap::new();
         let mut nothing = String::new();
         let mut output = machinery::make_string_output(&mut nothing);
@@ -66,7 +68,12 @@ impl Program {
             engine.to_mut().set_fuel(Some(fuel));
         }
         let ended = machinery::eval(&engine, &self.0, variables, &BLOCKS, &mut output, escape);
-        ended.map(|(value, _)| value.unwrap_or(Value::UNDEFINED))
+        ended.map(|(value, state)| {
+            (
+                value.unwrap_or(Value::UNDEFINED),
+                arithmetic::has_used_text(&state),
+            )
+        })
     }
 }
 
@@ -163,9 +170,9 @@ fn invalid(message: String) -> Error {
 pub(super) fn eval(source: &str) -> Result<Value, Error> {
     use super::syntax::{Refused, read};
     match read(source, &super::tests::Ids) {
-        Ok(syntax) => syntax
-            .program
-            .map_or(Ok(Value::UNDEFINED), |program| program.eval(().into(), 0)),
+        Ok(syntax) => syntax.program.map_or(Ok(Value::UNDEFINED), |program| {
+            Ok(program.eval(().into(), 0)?.0)
+        }),
         Err(Refused::Syntax(error)) => Err(error),
         Err(Refused::Problems(problems)) => Err(invalid(problems.join("; "))),
     }

@@ -185,6 +185,15 @@ impl Expression {
         let (variables, bytes) = scope.variables(&self.references, self.dynamic, visible);
         program
             .eval(variables, bytes)
+            .map(|(value, has_used_text)| {
+                if has_used_text {
+                    scope
+                        .text_arithmetic
+                        .borrow_mut()
+                        .insert(self.source.clone());
+                }
+                value
+            })
             .map_err(|error| match error.kind() {
                 ErrorKind::UndefinedError => self.undefined(self.missing(scope)),
                 // Operators name the types of their operands: "undefined and number".

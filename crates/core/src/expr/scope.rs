@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 
 use minijinja::value::Value;
 
@@ -79,6 +80,8 @@ pub struct Scope<'a> {
     documents: RefCell<Vec<(Option<StepRef>, Value)>>,
     /// Bytes of JSON text in the variables that are being built.
     bytes: Cell<usize>,
+    /// The expressions that have done arithmetic on text.
+    pub(crate) text_arithmetic: RefCell<BTreeSet<Box<str>>>,
 }
 
 impl std::fmt::Debug for Scope<'_> {
@@ -153,6 +156,7 @@ impl<'a> Scope<'a> {
             source,
             documents: RefCell::default(),
             bytes: Cell::new(0),
+            text_arithmetic: RefCell::default(),
         }
     }
 

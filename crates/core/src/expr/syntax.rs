@@ -27,7 +27,7 @@ use super::engine::Program;
 use super::names::{self, FUNCTIONS, Known, Reference};
 use super::path::Root;
 use super::tree::{call, constant, filter, is_operation, negative, node, weighed};
-use super::{guard, members, order, tree};
+use super::{arithmetic, guard, members, order, tree};
 use crate::limits;
 use references::base;
 
@@ -225,6 +225,7 @@ impl Reader<'_> {
             Mul if is_operation(&left, Mul) => (left, weighed(right)),
             _ => (weighed(left), weighed(right)),
         };
+        let (left, right) = arithmetic::watched(op, left, right);
         let test = match op {
             Lt => order::LESS,
             Lte => order::LESS_OR_EQUAL,

@@ -7,7 +7,7 @@ import { keepOutput } from '../engine/lenient-outputs.js'
 import { type Budget, budgetOf, type Callee, type CallOptions, checkOptions, namesOf } from '../engine/options.js'
 import { rebuild } from '../engine/recorded-outputs.js'
 import { bursts, preparation } from '../engine/scope.js'
-import { KINDS, type WarningKind } from '../engine/warnings.js'
+import { KINDS, ReplayWarning, type WarningKind } from '../engine/warnings.js'
 import { CraneError, Permanent } from '../errors.js'
 import { installAtImport, warnOfSkipped } from '../patches/install.js'
 import { loadClasses, preloadClasses } from '../serialization/langchain.js'
@@ -155,6 +155,7 @@ export function defineWorkflow(name: string, settings: Settings): Definition {
     throw new CraneError(`invalid input schema of workflow "${name}"; use z.object({ ... }) of zod 4`)
   }
   const thread = threadOf(name, settings)
+  if (!quiet.includes('constant_key')) warnOfConstantKey(name, (thread ?? concurrency)?.key, schema.properties)
   const parse = (json: unknown, problem = 'invalid input: ') =>
     rebuild(input, json ?? {}, problem).catch((error: Error) => Promise.reject(new Permanent(error.message)))
   const write = (value: unknown) => keepOutput(value, { what: `workflow "${name}"`, schema: output, isLast: true })
@@ -198,6 +199,17 @@ export function defineWorkflow(name: string, settings: Settings): Definition {
       },
     },
     code: (attempt) => ({ run: () => begin(attempt), write }),
+  }
+}
+
+/** Warns of a key that spells a field of the input without an expression. */
+function warnOfConstantKey(name: string, key: unknown, fields: object = {}): void {
+  if (typeof key !== 'string' || key.includes('${')) return
+  for (const [, bare, marked] of key.matchAll(/^(?!input\.)(\w+)(?:\.[\w.]+)?$|(?:[{$] *|\binput\.)+(\w+)/g)) {
+    const field = (bare ?? marked)!
+    const problem = `has no expression, so all runs share it; write \${input.${field}} in it`
+    if (!Object.hasOwn(fields, field)) continue
+    process.emitWarning(new ReplayWarning(`the key "${key}" of workflow "${name}" ${problem}`, 'constant_key'))
   }
 }
 

@@ -184,6 +184,7 @@ impl Run {
         if let Some(plan) = plan {
             decision.events.extend(self.first_budget(plan, limits));
             decision.note(Event::RunStarted);
+            self.notice_constant_key(plan);
         }
     }
 

@@ -322,6 +322,9 @@ impl Run {
             return false;
         }
         self.record_untaken(decision);
+        if self.live.noticed.get().is_some() {
+            self.record_noticed(decision);
+        }
         for fact in decision.events.drain(..) {
             let mut record = fact.record(self.seq.next(), now);
             self.defer_end(&mut record.event);

@@ -1,8 +1,10 @@
 //! How decisions give a run warnings, and their fold. A warning never fails a run: one without room is left out.
 
+use crate::concurrency::constant::ConstantKey;
 use crate::event::{Event, Fact, Record};
 use crate::ids::{Seq, StepIndex};
 use crate::limits::RUN_WARNING_BYTES;
+use crate::plan::Plan;
 use crate::run::{Decision, Phase, Run};
 use crate::warning::{Warning, WarningKind, shortened};
 
@@ -68,6 +70,51 @@ impl Run {
     pub(super) fn warn(&self, code: StepIndex, given: &[Warning], decision: &mut Decision) {
         if self.step(code).is_some() && self.executor(code).sends_entries() {
             decision.events.extend(self.warnings_of(code, given, None));
+        }
+    }
+
+    /// Gives a warning once, from where no event can be added. A decision has room for one of these.
+    pub(in crate::run) fn notice(&self, step: StepIndex, kind: WarningKind, message: &str) {
+        let warning = Warning::new(kind, message);
+        if !self.facts.warnings.has(&warning) {
+            _ = self.live.noticed.set(Box::new((step, warning)));
+        }
+    }
+
+    /// Puts what was noticed before the events of a decision, which may end the run.
+    pub(super) fn record_noticed(&mut self, decision: &mut Decision) {
+        if self.takes_warnings()
+            && let Some((step, warning)) = self.live.noticed.take().map(|noticed| *noticed)
+            && self.step(step).is_some()
+            && let Some(fact) = self.warnings_of(step, &[warning], None)
+        {
+            decision.events.insert(0, fact);
+        }
+    }
+
+    /// Warns a run that starts if the key of its plan or its workflow spells an input.
+    pub(super) fn notice_constant_key(&self, plan: &Plan) {
+        let is_input = |name: &str| {
+            let mut given = self
+                .accepted
+                .iter()
+                .filter(|it| it.input.reference().is_none());
+            plan.input.get(name).is_some()
+                || given.any(|it| it.input.to_value().get(name).is_some())
+        };
+        let key = plan
+            .concurrency
+            .as_ref()
+            .and_then(|it| it.written["key"].as_str());
+        let own = key.and_then(|key| ConstantKey::find(key, is_input));
+        let declared = || {
+            self.live
+                .catalog
+                .get()?
+                .key_warning(plan.only_workflow()?.as_str())
+        };
+        if let Some(problem) = own.as_ref().map(|own| &*own.problem).or_else(declared) {
+            self.notice(StepIndex(0), WarningKind::ConstantKey, problem);
         }
     }
 

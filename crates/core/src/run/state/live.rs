@@ -16,6 +16,7 @@ use crate::run::child::slice::SliceInput;
 use crate::run::values::payloads::PayloadCache;
 use crate::time::Timestamp;
 use crate::tool::{ToolCatalog, ToolError};
+use crate::warning::Warning;
 use crate::workflow::Rehearsing;
 
 /// What the live actor of a run knows beside the facts.
@@ -45,6 +46,8 @@ pub(in crate::run) struct Live {
     pub(in crate::run) due_children: BTreeMap<StepIndex, bool>,
     /// When all children get it again.
     pub(in crate::run) check_children_at: Option<Timestamp>,
+    /// A warning from the midst of a decision, which the next commit records.
+    pub(in crate::run) noticed: OnceLock<Box<(StepIndex, Warning)>>,
     pub(in crate::run) functions: Functions,
     pub(in crate::run) requests: Requests,
     /// Set while a replay rehearses a function.

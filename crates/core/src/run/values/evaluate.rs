@@ -9,6 +9,7 @@ use crate::plan::Step;
 use crate::run::Run;
 use crate::run::machine::advance::with_defaults;
 use crate::tool::{ErrorKind, ToolError};
+use crate::warning::WarningKind;
 use crate::workflow::{UndoOptions, UndoWord};
 
 impl Run {
@@ -119,7 +120,9 @@ impl Run {
         what: &str,
         condition: &Condition,
     ) -> Result<bool, ToolError> {
-        let holds = condition.test(&Scope::new(inside));
+        let scope = Scope::new(inside);
+        let holds = condition.test(&scope);
+        self.notice_text_arithmetic(inside, what, &scope);
         self.check_reads(what)?;
         holds.map_err(|error| failure(what, &error))
     }
@@ -132,12 +135,25 @@ impl Run {
     ) -> Result<Json, ToolError> {
         let scope = Scope::new(inside);
         let value = template.resolve_json(&scope);
+        self.notice_text_arithmetic(inside, what, &scope);
         if value.is_err() {
             // It may lack a payload, and has stopped at the first. They are loaded together.
             template.read_documents(&scope);
         }
         self.check_reads(what)?;
         value.map_err(|error| failure(what, &error))
+    }
+
+    fn notice_text_arithmetic(&self, inside: &Inside<'_>, what: &str, scope: &Scope<'_>) {
+        let found = scope.text_arithmetic.borrow();
+        if !found.is_empty() {
+            let sources = Vec::from_iter(found.iter().map(|source| &**source)).join("`, `");
+            let message = format!(
+                "{what}: a number in `{sources:.400}` is a text, which * repeats and + joins; convert it first with \
+                 `| int` or `| float`, or join texts with ~"
+            );
+            self.notice(inside.subject(), WarningKind::TextArithmetic, &message);
+        }
     }
 
     /// Refuses to load more payloads than fit into memory together.

@@ -28,6 +28,8 @@ pub(in crate::run) struct Inside<'a> {
     output: Option<&'a Json>,
     /// The step that is taken back, in an undo.
     undone: Option<StepIndex>,
+    /// The step whose expressions these are, unless they belong to the part.
+    step: Option<StepIndex>,
 }
 
 impl<'a> Inside<'a> {
@@ -38,6 +40,7 @@ impl<'a> Inside<'a> {
             part,
             output: None,
             undone: None,
+            step: None,
         }
     }
 
@@ -46,6 +49,7 @@ impl<'a> Inside<'a> {
         let undone = run.facts.graph.undone_by(step);
         Self {
             undone,
+            step: Some(step),
             ..Self::part(run, run.facts.graph.part_of(undone.unwrap_or(step)))
         }
     }
@@ -56,6 +60,12 @@ impl<'a> Inside<'a> {
             output: Some(output),
             ..self
         }
+    }
+
+    /// The step that a warning about these expressions names. Those of the plan itself go to its first step.
+    pub(super) fn subject(&self) -> StepIndex {
+        let around = || self.run.facts.graph.part(self.part)?.parent;
+        self.step.or_else(around).unwrap_or(StepIndex(0))
     }
 
     /// The value of an input or output, which may be stored apart.

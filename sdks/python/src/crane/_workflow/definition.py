@@ -1,13 +1,14 @@
 """A function as a workflow: its settings and its declaration. Nothing here uses the network."""
 
 import inspect
+import re
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Literal, TypedDict, get_args
 
 from .._engine.attempt import Attempt
 from .._engine.options import Names, check, names, with_durations
 from .._engine.recorded_outputs import Returns
-from .._engine.warnings import Kind
+from .._engine.warnings import Kind, log
 from .._serialization.values import Duration, present
 from .._support import frames
 from . import flow, sync_flow
@@ -104,6 +105,7 @@ class Definition(Tool[..., Any]):
         if "thread" in own:
             own["thread"] = _checked_thread(own["thread"])
         super().__init__(function, name, outer | {"workflow": own})
+        self._warn_of_constant_key(own.get("thread") or own.get("concurrency"))
         self.has_thread = "thread" in own
         self.thread_name: str = own.get("thread", {}).get("name", self.name)
         self.returns = Returns(f'workflow "{self.name}"', self.output)
@@ -120,6 +122,17 @@ class Definition(Tool[..., Any]):
         """Calls the function with the input of a task."""
         context: Any = (flow.Flow if self.is_async else sync_flow.Flow)(attempt)
         return self.invoke(attempt.task["input"], context)
+
+    def _warn_of_constant_key(self, line: Any) -> None:
+        key = str(line.get("key")) if hasattr(line, "get") else ""
+        if "${" in key or "constant_key" in self.quiet:
+            return
+        for name in self.declaration["input_schema"].get("properties", ()) if key else ():
+            if re.search(rf"^{re.escape(name)}(\.[\w.]+)?$|([{{$] *|\binput\.){re.escape(name)}\b", key):
+                problem = f'the key "{key}" has no expression, so all runs share it; write ${{input.{name}}} in it'
+                log.warning(
+                    'workflow "%s" at %s has the warning constant_key: %s', self.name, frames.users_place(), problem
+                )
 
     def _is_context(self, parameter: inspect.Parameter, hint: Any) -> bool:
         if super()._is_context(parameter, hint):
