@@ -51,13 +51,13 @@ def is_async_code(scope: Scope) -> bool:
     return loop is not None and loop is not scope.outer_loop
 
 
-def perform(call: Call) -> Any:
-    """Returns the result of a call, or a coroutine for it if the caller can await."""
+def perform(call: Call, ways: tuple[Callable[[Call], Any], Callable[[Call], Any]] | None = None) -> Any:
+    """Returns the result of a call, or a coroutine if the caller can await. `ways` replace `block` and `wait`."""
     if (taken := _capture.get()) is not None:
         return taken.append(call)
     if not is_async_code(call.scope):
-        return block(call)
-    coroutine = wait(call)
+        return ways[0](call) if ways else block(call)
+    coroutine = ways[1](call) if ways else wait(call)
     return unawaited.Wait(call, coroutine) if call.form.is_wait else coroutine
 
 

@@ -9,7 +9,7 @@ from pydantic import BaseModel
 from .._engine.calls import perform
 from .._engine.options import CallOptions
 from .._serialization.values import Approvers, Duration
-from . import waits
+from . import signals, waits
 from .flow_base import Basics, running_attempt
 from .llm import AgentOptions, LlmOptions, model_call
 from .remote import named
@@ -154,7 +154,8 @@ class Flow(Basics):
 
         After `timeout` it returns `default`, or raises `CallFailed` if there is none.
         """
-        return perform(waits.answer(self._scope, "signal", name, type, default, {"timeout": timeout}))
+        call = waits.answer(self._scope, "signal", name, type, default, {"timeout": timeout})
+        return perform(call, (signals.block, signals.wait))
 
     def inbox(
         self, *, quiet: Duration | None = None, within: Duration | None = None, limit: int | None = None

@@ -8,7 +8,7 @@ from .._engine import calls
 from .._engine.call import Call
 from .._engine.options import CallOptions
 from .._serialization.values import Approvers, Duration
-from . import flow
+from . import flow, signals
 from .flow import Files, Input, Later
 from .flow_base import Basics, running_attempt
 from .llm import AgentOptions, LlmOptions
@@ -32,7 +32,7 @@ class CallHandle(Generic[R]):
 
     def result(self) -> R:
         """Waits for the call, and returns its output or raises its error."""
-        call = calls.first([self.call])
+        call = _first({self.call: self}).call
         if call.output is None and call.error is None and self.call.waiter.is_cancelled:
             raise RuntimeError(f"the call of {call.form.what} was cancelled, and has no result")
         return calls.result(call)
@@ -45,6 +45,14 @@ class CallHandle(Generic[R]):
             self.call.output = self.call.error = None
             attempt.withdraw(self.call)
             attempt.push()
+
+
+def _first(by_call: dict[Call, H]) -> H:
+    while True:
+        handle = by_call.pop(calls.first(list(by_call)))
+        if not (again := signals.restarted(handle.call)):
+            return handle
+        handle.call, by_call[again] = again, handle
 
 
 class Flow(Basics):
@@ -74,7 +82,7 @@ class Flow(Basics):
         by_call = {handle.call: handle for handle in handles if not handle.call.waiter.is_cancelled}
         if not by_call:
             raise ValueError("ctx.first has no calls to wait for; pass handles from ctx.start that are not cancelled")
-        return by_call[calls.first(list(by_call))]
+        return _first(by_call)
 
     if not TYPE_CHECKING:
         call, llm, agent = flow.Flow.call, flow.Flow.llm, flow.Flow.agent

@@ -10,7 +10,7 @@ from pydantic_core import from_json
 from .._engine.call import Call
 from .._engine.identity import canonical, digest
 from .._engine.options import Form, checked_approvers
-from .._engine.recorded_outputs import Returns, output_of, typed
+from .._engine.recorded_outputs import Returns, Unfit, output_of, typed
 from .._engine.scope import Scope
 from .._engine.turn import state_of
 from .._serialization.values import Approvers, Duration, duration, encode, present, seconds
@@ -40,6 +40,21 @@ class _WithDefault(Returns):
 
     def read(self, data: bytes) -> Any:
         return self._default if from_json(data) == from_json(encode(self._default)) else self._answer.read(data)
+
+
+class _OrNone(Returns):
+    """A signal without data, or with `None`, travels as an empty object."""
+
+    def __init__(self, answer: Returns) -> None:
+        self._answer = answer
+
+    def read(self, data: bytes) -> Any:
+        try:
+            return self._answer.read(data)
+        except Unfit:
+            if from_json(data) != {}:
+                raise
+            return None
 
 
 class _Messages(Returns):
@@ -84,8 +99,13 @@ def approval(
 def answer(scope: Scope, kind: str, text: str, hint: Any, default: object, options: Mapping[str, Any]) -> Call:
     """A wait for data: `kind` is `ask` with a question, or `signal` with a name."""
     _check(text, kind, options["timeout"], default is not NO_DEFAULT)
-    wait = present(**{kind: text}, schema=None if hint is Any else output_of(hint).adapter.json_schema())
+    wait: dict[str, Any] = present(
+        **{kind: text}, schema=None if hint is Any else output_of(hint).adapter.json_schema()
+    )
     returns = typed(f'{kind} "{text}"', hint)
+    if kind == "signal" and {"type": "null"} in (choices := wait.get("schema", {}).get("anyOf", ())):
+        choices.append({"const": {}})
+        returns = _OrNone(returns)
     if default is not NO_DEFAULT:
         wait["default"], returns = default, _WithDefault(returns, default)
     return _call(scope, kind if kind == "ask" else f"signal:{text}", wait, text, returns, options)
