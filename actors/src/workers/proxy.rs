@@ -280,6 +280,9 @@ fn read(
     if let (Some(hold), Some(prefix), Some(hidden)) = (&hold, prefix, hidden) {
         prefixes.keep(run, hold, prefix, hidden);
     }
+    if let Some((digest, names)) = digest.as_mut().zip(caller.state_tools.as_ref()) {
+        (digest.tool_results).retain(|result| names.split(',').all(|name| *name != *result.name));
+    }
     let held = HeldRequest {
         parsed,
         wires,

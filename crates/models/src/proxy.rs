@@ -15,6 +15,7 @@ mod canonical;
 mod conversation;
 mod digest;
 pub(crate) mod edits;
+mod ids;
 pub(crate) mod media;
 mod packing;
 mod prefix;

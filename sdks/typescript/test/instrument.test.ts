@@ -230,3 +230,30 @@ it('repeats an MCP call only if its hints allow that', async () => {
   assert.deepEqual(await handle.result(), ['outcome_unknown', { content: [{ type: 'text', text: 'find' }] }])
   assert.deepEqual(McpClient.calls, ['pay', 'find', 'find', 'find'])
 })
+
+it('throws at a broken stream what fetch throws without Crane', async () => {
+  const failure = (send: typeof fetch) =>
+    ask('break', { send }).catch((error: Error) => `${String(error)} ${(error.cause as { code: string }).code}`)
+  const plain = await failure(fetch)
+  assert.match(plain, /TypeError/)
+  assert.deepEqual(await run(async () => [await failure(fetch), await failure(keptFetch)]), [plain, plain])
+  assert.equal(model.requests.length, 3)
+})
+
+it('neither holds nor pays again for the id that replaces a repeated one', async () => {
+  let paid = 0
+  const refund = step('refund', (...args: object[]) => (paid += args.length / 2), { idempotent: false })
+  const tool = { type: 'function', function: { name: 'refund' } }
+  await run(async (ctx) => {
+    await ask('repeat', { more: { tools: [tool, tool] } })
+    const id = `invented-${ctx.attempt}`
+    await refund({}, { toolCallId: id })
+    const messages = [
+      { role: 'assistant', tool_calls: [{ id, ...tool }] },
+      { role: 'tool', tool_call_id: id, content: 'paid' },
+    ]
+    await ask('', { more: { messages } })
+    if (ctx.attempt === 1) throw new Transient('once more', { retryAfter: 10 })
+  })
+  assert.deepEqual([paid, model.requests.length], [1, 2])
+})

@@ -23,11 +23,12 @@ export async function startModel() {
     response.writeHead(200, { 'content-type': 'text/event-stream' })
     if (asked.tools && last.role !== 'tool') {
       const called = { name: asked.tools[0]!.function.name, arguments: '{}' }
-      const ids = ['call-1', ''].slice(0, asked.tools.length)
+      const ids = ['call-1', last.content === 'repeat' ? 'call-1' : ''].slice(0, asked.tools.length)
       send({ tool_calls: ids.map((id, index) => ({ index, id, function: called })) }, 'tool_calls')
     } else {
       send({ content: 'said ' })
       await model.midway()
+      if (last.content === 'break') return response.socket?.end()
       send({ content: typeof last.content === 'string' ? last.content : 'parts' }, 'stop')
     }
     response.end('data: [DONE]\n\n')

@@ -34,6 +34,8 @@ const KEY_DIGITS: usize = 16;
 pub(crate) struct CallerHeaders {
     /// The id of the request that the run must match first.
     pub(crate) after: Option<String>,
+    /// The tools that work only on the function's own state, and so need no step; with commas between.
+    pub(crate) state_tools: Option<String>,
     /// The fingerprint of its key, unless that is the placeholder.
     key: Option<String>,
     /// Those that some entry forwards, and the [`ACCOUNTS`].
@@ -74,6 +76,7 @@ impl CallerHeaders {
         let key = limited("x-crane-key", KEY_DIGITS)?.or_else(own);
         Ok(Self {
             after: limited("x-crane-after", limits::CALL_ID_BYTES)?,
+            state_tools: limited("x-crane-state-tools", limits::PROXY_HEADER_BYTES)?,
             key: key.filter(|key| !placeholders.contains(key)),
             values,
         })

@@ -6,7 +6,8 @@ use std::fmt;
 use super::{Piece, StoredAnswer};
 use crate::json::Json;
 
-/// Reads the pieces of new and stored requests. A run asks only when it compares requests of two code versions.
+/// Reads the pieces of new and stored requests. A run asks only when it compares requests of two code versions,
+/// or requests whose tool calls differ.
 pub trait Prompts: fmt::Debug + Sync {
     /// The head of a request.
     fn head(&self, head: &Json) -> Head;
@@ -16,6 +17,26 @@ pub trait Prompts: fmt::Debug + Sync {
 
     /// The names of the tools that an answer calls.
     fn called(&self, route: &str, answer: &StoredAnswer) -> Vec<String>;
+
+    /// The ids that an answer gives its tool calls.
+    fn given_ids(&self, _route: &str, _answer: &StoredAnswer) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// The ids of the tool calls in a message.
+    fn call_ids(&self, _route: &str, _message: &Json) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// These messages as they would be read if their calls and results had the other ids.
+    fn with_ids(
+        &self,
+        _route: &str,
+        messages: &[Piece],
+        _others: &BTreeMap<String, String>,
+    ) -> Vec<Piece> {
+        messages.to_vec()
+    }
 }
 
 /// A reader has no data, so it makes no two requests unequal.

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use crane_core::json::Json;
+use crane_core::model::ToolCall;
 use crane_core::proxy::{Head, Piece, Prompts, StoredAnswer};
 use serde_json::Value;
 
@@ -11,6 +12,7 @@ use super::ProviderWires;
 use super::blocks::{self, Author, items};
 use super::canonical::piece;
 use super::conversation::reply;
+use super::ids;
 use super::route::Route;
 
 /// In a head, the members for messages have only the leading ones of the system. All lists have [`plain`] names.
@@ -74,11 +76,36 @@ impl Prompts for ProviderWires {
     }
 
     fn called(&self, route: &str, answer: &StoredAnswer) -> Vec<String> {
-        let route = route.split('?').next().and_then(Route::of);
-        let reply = route.and_then(|route| reply(&route, answer));
-        let calls = reply.into_iter().flat_map(|reply| reply.calls);
-        calls.map(|call| call.name).collect()
+        calls(route, answer).map(|call| call.name).collect()
     }
+
+    fn given_ids(&self, route: &str, answer: &StoredAnswer) -> Vec<String> {
+        calls(route, answer).map(|call| call.id).collect()
+    }
+
+    fn call_ids(&self, route: &str, message: &Json) -> Vec<String> {
+        stored_route(route).map_or_else(Vec::new, |route| ids::of_calls(route.wire, message))
+    }
+
+    fn with_ids(
+        &self,
+        route: &str,
+        messages: &[Piece],
+        others: &BTreeMap<String, String>,
+    ) -> Vec<Piece> {
+        stored_route(route).map_or_else(Vec::new, |route| {
+            ids::exchanged(route.wire, messages, others)
+        })
+    }
+}
+
+fn stored_route(route: &str) -> Option<Route<'_>> {
+    route.split('?').next().and_then(Route::of)
+}
+
+fn calls(route: &str, answer: &StoredAnswer) -> impl Iterator<Item = ToolCall> {
+    let reply = stored_route(route).and_then(|route| reply(&route, answer));
+    reply.into_iter().flat_map(|reply| reply.calls)
 }
 
 /// A name in lower case and without underscores, which is the same in both of Gemini's spellings.

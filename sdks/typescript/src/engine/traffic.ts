@@ -20,7 +20,7 @@ export class Traffic {
   readonly callIds = new Set<string>()
   /** By scope and body: the id of the latest request, until its answer begins. */
   readonly asking = new Map<string, string>()
-  /** Whether an answer may have had a call without an id. */
+  /** Whether an answer may have had a call without an id of its own. */
   lacksIds = false
   readonly #token: string
   readonly #waiters: (() => void)[] = []

@@ -2,7 +2,7 @@
 
 import { STATUS_CODES } from 'node:http'
 import type { Scope } from '../engine/scope.js'
-import { Relay } from '../model-proxy/relay.js'
+import { Broken, Relay } from '../model-proxy/relay.js'
 import { candidateUrl } from '../model-proxy/routes.js'
 import { FRAMES } from '../model-proxy/unrecorded-io.js'
 import type { Invocation } from '../support/callables.js'
@@ -40,7 +40,10 @@ async function fetched(
   }
   const stream = new ReadableStream<Uint8Array>({
     async pull(controller) {
-      const piece = await relay.read()
+      const piece = await relay.read().catch((error: unknown) => {
+        release()
+        throw error instanceof Broken ? new TypeError('terminated', { cause: error }) : error
+      })
       // Some clients take over the memory of a piece.
       if (piece.length) return controller.enqueue(new Uint8Array(piece))
       release()

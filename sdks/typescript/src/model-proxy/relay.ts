@@ -1,7 +1,7 @@
 // Carries one request to the model proxy, and its answer back.
 //
 // The client gets what the provider has said, and never a failure of Crane:
-//   the node is away, or the answer breaks off    the request is repeated, and joins its call
+//   the node is away, or its connection breaks    the request is repeated, and joins its call
 //   a stream goes on as another answer            the function runs again from the top
 //   the node has fenced the attempt               the function leaves, as for a suspension
 //
@@ -21,6 +21,7 @@ import { backoff, type Request } from '../http/endpoint.js'
 import type { Nodes } from '../http/nodes.js'
 import { isTooLarge, sizeOf } from '../http/outages.js'
 import { outside } from '../support/context.js'
+import { AnswerIds } from './answer-ids.js'
 import { configuredRoute, looksLikeModelCall, ownRoute, type Provider, type Route } from './routes.js'
 import { reportRequest } from './unrecorded-io.js'
 
@@ -34,8 +35,8 @@ const KEYS = ['authorization', 'api-key', 'x-api-key', 'x-goog-api-key']
 // The events after which a client takes a stream for complete.
 const LAST_EVENT =
   /^data: ?\[DONE\]|^(?:event: ?|data: ?\{"type": ?")(?:response\.(?:completed|incomplete|failed)|message_stop)/m
-const IDS = /"(?:id|call_id)"\s*:\s*"([^"\\]{0,200})"/g
-const ID_CHARACTERS = 240
+// With this last byte, the node says that the provider has broken its stream off.
+const BREAK = 0xff
 const NOTHING = Buffer.alloc(0)
 
 const providers = new WeakMap<Nodes, { until: number; list: Provider[] }>()
@@ -46,6 +47,16 @@ const looks = new WeakMap<Attempt, Promise<string>>()
 class Stuck extends Error {
   constructor(readonly exit?: Exit) {
     super('the request cannot get its answer in this attempt')
+  }
+}
+
+/** What undici gives its handler if a connection ends before its response does. */
+export class Broken extends Error {
+  override name = 'SocketError'
+  readonly code = 'UND_ERR_SOCKET'
+
+  constructor() {
+    super("the provider has broken its answer off; the model's step in the run has the cause")
   }
 }
 
@@ -68,7 +79,8 @@ export class Relay {
   /** What it has in common with equal requests. */
   #twin = ''
   #pending: Buffer = NOTHING
-  #tail = ''
+  readonly #ids = new AnswerIds()
+  #isBroken = false
   #delivered = 0
   #isStuck = false
 
@@ -120,7 +132,8 @@ export class Relay {
       this.#stop(error)
     }
     if (this.#isStuck) return new Promise(() => {})
-    this.#noteIds(data)
+    this.#ids.note(Traffic.of(this.scope.attempt), data, this.#isStream)
+    if (this.#isBroken && !data.length) throw new Broken()
     return data
   }
 
@@ -217,6 +230,7 @@ export class Relay {
     const earlier = traffic.asking.get(this.#twin)
     if (earlier) headers['x-crane-after'] = earlier
     traffic.asking.set(this.#twin, (headers['x-crane-request'] = randomUUID()))
+    headers['x-crane-mark-break'] = '1'
     attempt.cost.addRequest(body.length)
     traffic.lacksIds ||= route.path.startsWith('gemini/')
     const path = `${traffic.address(this.scope)}/${route.path}`
@@ -291,19 +305,14 @@ export class Relay {
 
   /** The client will get these bytes, so an answer that is asked for again goes on behind them. */
   #count(data: Buffer): Buffer {
+    if (data.at(-1) === BREAK) {
+      this.#isBroken = true
+      this.#disconnect()
+      return data.subarray(0, -1)
+    }
     this.#delivered += data.length
     this.#digest.update(data)
     return data
-  }
-
-  #noteIds(data: Buffer): void {
-    const traffic = Traffic.of(this.scope.attempt)
-    const text = this.#tail + data.toString('latin1')
-    this.#tail = text.slice(-ID_CHARACTERS)
-    for (const [, id = ''] of text.matchAll(IDS)) {
-      traffic.callIds.add(id)
-      traffic.lacksIds ||= !id
-    }
   }
 
   #checkScope(): void {

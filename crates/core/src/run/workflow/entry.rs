@@ -366,6 +366,7 @@ impl Deciding<'_> {
         if error.is_none() {
             self.return_unread(entry)?;
             self.take_state(end.state.as_ref())?;
+            self.serving().warn_of_unanswered(end);
         }
         self.report(code, outcome(end.output.as_ref(), end.error.as_ref()))
     }

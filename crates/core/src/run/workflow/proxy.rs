@@ -13,12 +13,15 @@ mod conversation;
 mod difference;
 mod edit;
 mod fence;
+mod invented;
 mod matching;
 mod request;
 mod reserve;
 mod settle;
+mod unanswered;
 mod unrecorded;
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use crate::event::{Event, Fact, ProxySession};
@@ -194,7 +197,12 @@ impl Serving<'_> {
         let Some(digest) = input.digest.as_deref() else {
             return Some(ProxyAnswer::Allowed);
         };
-        let keys = Keys::of(input, digest, &session, self.now);
+        let mut keys = Keys::of(input, digest, &session, self.now);
+        let renamed = self.with_recorded_ids(input, digest, &keys)?;
+        let digest = &*renamed;
+        if matches!(renamed, Cow::Owned(_)) {
+            keys = Keys::of(input, digest, &session, self.now);
+        }
         let found = match self.find(input, &keys, session.exact) {
             Found::Nothing if session.conversation => {
                 self.find_edited(input, digest, &keys, is_first)?

@@ -108,12 +108,13 @@ async fn post_request(State(api): State<Api>, request: Request) -> Response {
     let mut parts = address.splitn(3, '/');
     let [token, parent, route] = std::array::from_fn(|_| parts.next().unwrap_or_default());
     let route = percent_decode_str(route).decode_utf8_lossy();
+    let on_break = response::OnBreak::of(request.headers());
     let opened = async {
         let call = read(&api, (token, parent, &*route), request).await?;
         Ok::<_, Refused>(api.node.router().frontend().proxy(call).await?)
     };
     match opened.await {
-        Ok(reader) => response::follow(&route, reader).await,
+        Ok(reader) => response::follow(&route, reader, on_break).await,
         Err(refused) => refused.response(&route),
     }
 }

@@ -318,14 +318,32 @@ async fn failures_of_the_provider_are_passed_on_and_not_recorded() {
         );
         assert!(answer.json()["error"]["message"].is_string());
     }
-    let broken = agent.ask("broken").await;
+    let broken = |header: &'static str| {
+        let mut request = agent.request(CHAT, &chat("broken"));
+        request.headers_mut().insert(header, "1".parse().unwrap());
+        request
+    };
+    let direct = agent.pair.a.send(broken("user-agent")).await;
+    assert!(direct.into_body().collect().await.is_err());
+    let marked = agent.pair.a.send(broken("x-crane-mark-break")).await;
+    assert!(
+        marked
+            .into_body()
+            .collect()
+            .await
+            .unwrap()
+            .to_bytes()
+            .ends_with(b"\xff")
+    );
+    // The SDKs of earlier releases would repeat a broken request for ever.
+    let broken = agent.pair.a.call(broken("x-crane-request")).await;
     assert!(
         broken.text.contains("\"error\"") && !broken.text.contains("[DONE]"),
         "{broken:?}"
     );
     agent.open().await;
     agent.ask("overloaded").await;
-    assert_eq!(agent.provider.count(), 4);
+    assert_eq!(agent.provider.count(), 6);
 }
 
 #[tokio::test]

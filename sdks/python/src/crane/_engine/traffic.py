@@ -51,7 +51,9 @@ class Traffic:
         self.asking: dict[tuple[str, bytes], str] = {}
         """By scope and body: the id of the latest request, until its answer begins."""
         self.lacks_ids = False
-        """Whether an answer may have had a call without an id."""
+        """Whether an answer may have had a call without an id of its own."""
+        self.state_tools: dict[str, bool] = {}
+        """For the tools of installed packages: whether each call so far has worked on the state of its graph."""
         self.requests = self.request_bytes = self.largest_request = 0
         """Of the requests that a replay would send again."""
         attempt.outbox.notes["proxy"] = {

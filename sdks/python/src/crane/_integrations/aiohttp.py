@@ -26,7 +26,9 @@ async def request(original: Any, session: Any, method: str, str_or_url: Any, /, 
     body = _body(session, options)
     if body is not None and routing.is_routed(scope, method, url.path, is_new=True):
         headers = session._prepare_headers(options.get("headers"))
-        if relay := await routing.relayed(Relay(scope, False), str(url), headers.items(), body):
+        if relay := await routing.relayed(
+            Relay(scope, False, aiohttp.ClientPayloadError), str(url), headers.items(), body
+        ):
             response = _response_class(aiohttp)(relay, aiohttp.RequestInfo(url, "POST", headers, url))
             check = options.get("raise_for_status")
             check = session._raise_for_status if check is None else check

@@ -58,7 +58,8 @@ async def _send(request: Any, is_blocking: bool) -> dict[str, Any] | None:
         return None
     if not is_routed(scope, request.method, urlsplit(str(request.url)).path, is_new=True):
         return report(scope, request.method, request.url, request.body)
-    if not (relay := await relayed(Relay(scope, is_blocking), request.url, request.headers, request.body)):
+    broken = getattr(sys.modules[_TRANSPORTS], "ProtocolError", ConnectionResetError)
+    if not (relay := await relayed(Relay(scope, is_blocking, broken), request.url, request.headers, request.body)):
         return None
 
     async def release(_: bool) -> None:

@@ -51,8 +51,9 @@ class _Transport:
         return False
 
     async def _relayed(self, request: Any, body: bytes, is_blocking: bool) -> Any:
-        relay = await relayed(Relay(self._scope, is_blocking), str(request.url), request.headers.items(), body)
         httpx: Any = sys.modules[request.url.__module__.partition(".")[0]]
+        relay = Relay(self._scope, is_blocking, httpx.RemoteProtocolError)
+        relay = await relayed(relay, str(request.url), request.headers.items(), body)
         return relay and httpx.Response(relay.status, headers=relay.headers, stream=_stream_class(httpx)(relay))
 
 

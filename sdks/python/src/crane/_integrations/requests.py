@@ -43,9 +43,10 @@ class _Adapter:
     def send(self, request: Any, **options: Any) -> Any:
         body = request.body.encode() if isinstance(request.body, str) else request.body
         body = body if isinstance(body, bytes) else None
+        broken = sys.modules["requests"].exceptions.ChunkedEncodingError
         if body is None or not is_routed(self._scope, request.method, urlsplit(str(request.url)).path, is_new=True):
             report(self._scope, request.method, request.url, body)
-        elif relay := finish(relayed(Relay(self._scope, True), request.url, request.headers.items(), body)):
+        elif relay := finish(relayed(Relay(self._scope, True, broken), request.url, request.headers.items(), body)):
             response = sys.modules["requests"].Response()
             response.status_code, response.raw, response.connection = relay.status, _Raw(relay), self._chosen
             response.url, response.request, response.reason, response.encoding = request.url, request, "", "utf-8"

@@ -2,7 +2,7 @@
 
 The client gets what the provider has said, and never a failure of Crane:
 
-    the node is away, or the answer breaks off    the request is repeated, and joins its call
+    the node is away, or its connection breaks    the request is repeated, and joins its call
     a stream goes on as another answer            the function runs again from the top
     the node has fenced the attempt               the function leaves, as for a suspension
 
@@ -28,6 +28,7 @@ from .._http.connection import backoff
 from .._http.outages import is_outage, is_too_large
 from .._http.transport import Incoming
 from . import providers, routes
+from .answer_ids import AnswerIds
 from .routes import Route
 
 # After this silence the request is repeated, in case the node has vanished. The model's own timeout is the node's.
@@ -36,8 +37,8 @@ _SPIN_SECONDS = 0.01
 _CONNECTION_HEADERS = {"connection", "content-length", "keep-alive", "te", "transfer-encoding", "upgrade"}
 _UNSENT_HEADERS = _CONNECTION_HEADERS | {"accept-encoding", "content-type", "expect", "host", "user-agent"}
 _CREDENTIALS = re.compile("authorization|api-?key|cookie|token$|^x-crane-")
-_IDS = re.compile(rb'"(?:id|call_id)"\s*:\s*"([^"\\]{0,200})"')
-_ID_BYTES = 240
+# With this last byte, the node says that the provider has broken its stream off.
+_BREAK = b"\xff"
 _KEYS = ("authorization", "api-key", "x-api-key", "x-goog-api-key")
 # The events after which a client takes a stream for complete.
 _LAST_EVENT = re.compile(
@@ -56,7 +57,9 @@ class _Stuck(Exception):
 class Relay:
     """One request of a scope. After `send` it has `status` and `headers`. Its coroutines may raise `Abandoned`."""
 
-    def __init__(self, scope: Scope, is_blocking: bool) -> None:
+    def __init__(self, scope: Scope, is_blocking: bool, break_error: type[Exception] = ConnectionResetError) -> None:
+        """`break_error` is what the client's library raises if a connection ends before its response does."""
+        self._break_error = break_error
         self.status = 0
         self.headers: list[tuple[str, str]] = []
         self._scope = scope
@@ -66,9 +69,10 @@ class Relay:
         self._request: tuple[str, bytes, dict[str, str]] = ("", b"", {})
         self._incoming: Incoming | None = None
         self._call: tuple[int, str | None, str | None] | None = None
-        self._is_stream = False
+        self._is_stream = self._is_broken = False
         self._failures = 0
-        self._pending = self._tail = b""
+        self._pending = b""
+        self._ids = AnswerIds()
         self._delivered = self._checksum = self._number = 0
         self._order: Order | None = None
         """Set while the request has a place in that order."""
@@ -103,6 +107,9 @@ class Relay:
         # Equal requests get their answers in the order in which the node has them.
         if earlier := self._begin(body, id):
             sent["x-crane-after"] = earlier
+        sent["x-crane-mark-break"] = "1"
+        if names := [name for name, is_on_state in list(self._traffic.state_tools.items()) if is_on_state]:
+            sent["x-crane-state-tools"] = ",".join(names)
         self._request = (f"{self._traffic.address(self._scope)}/{route.path}", body, sent)
         self._traffic.lacks_ids |= route.path.startswith("gemini/")
         try:
@@ -130,7 +137,9 @@ class Relay:
                 await self._take_turn()
         self._delivered += len(data)
         self._checksum = zlib.crc32(data, self._checksum)
-        self._note_ids(data)
+        self._ids.note(self._traffic, data, self._is_stream)
+        if self._is_broken and not data:
+            raise self._break_error("the provider has broken its answer off; the model's step in the run has the cause")
         return data
 
     def close(self) -> None:
@@ -223,9 +232,10 @@ class Relay:
             self.close()
             raise
         self._failures = 0
-        if self._incoming and self._incoming.response.is_complete:
+        self._is_broken = data.endswith(_BREAK)
+        if self._is_broken or (self._incoming and self._incoming.response.is_complete):
             self._disconnect()
-        return data
+        return data.removesuffix(_BREAK)
 
     async def _try_to_receive(self) -> bytes | None:
         await self._check_scope()
@@ -263,13 +273,6 @@ class Relay:
         if call != self._call or not data or zlib.crc32(data[:left], checksum) != self._checksum:
             raise _Stuck("release")
         return data[left:] or await incoming.read()
-
-    def _note_ids(self, data: bytes) -> None:
-        text = self._tail + data
-        self._tail = text[-_ID_BYTES:]
-        for found in _IDS.findall(text):
-            self._traffic.call_ids.add(found.decode(errors="replace"))
-            self._traffic.lacks_ids |= not found
 
     async def _park(self, exit: Exit | None) -> NoReturn:
         self.close()

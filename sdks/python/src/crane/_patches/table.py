@@ -19,7 +19,18 @@ from types import ModuleType
 
 from .._engine import idle, pool_jobs, timers
 from .._engine.scope import current
-from .._integrations import aiohttp, databases, django, dspy, httpx, langgraph, mcp, openai_agents, requests
+from .._integrations import (
+    aiohttp,
+    databases,
+    django,
+    dspy,
+    httpx,
+    langgraph,
+    mcp,
+    openai_agents,
+    requests,
+    state_tools,
+)
 from .._model_proxy import unrecorded_io
 from . import abandoned_tasks, isolation, monitoring, tasks
 from .wrap import Hook
@@ -145,6 +156,18 @@ TABLE: tuple[Patch | Registration, ...] = (
         When.WORKFLOWS,
         "It warns of a checkpointer that outlives its workflow.",
         before=dict.fromkeys(("Pregel.stream", "Pregel.astream"), langgraph.check_checkpointer),
+    ),
+    Patch(
+        ("langchain_core.tools.base",),
+        When.INSTRUMENTED,
+        "It finds the tools of packages that work on a graph's state, and so need no step.",
+        around={"BaseTool.run": state_tools.run, "BaseTool.arun": state_tools.run_async},
+    ),
+    Patch(
+        ("langgraph.pregel._algo",),
+        When.INSTRUMENTED,
+        "It notes that such a tool reads the state.",
+        before={"local_read": state_tools.note_read},
     ),
     Patch(
         ("django.db.backends.base.base",),

@@ -57,6 +57,15 @@ pub(super) fn agree(recorded: &[Stamp], new: &[Stamp], is_exact: bool) -> bool {
     recorded.len() == new.len() && recorded.iter().zip(new).all(agree)
 }
 
+/// For each message, the hash of that and all before it.
+pub(super) fn links_of(route: &str, messages: &[Piece]) -> Vec<u128> {
+    let link = |before: &mut u128, message: &Piece| {
+        *before = joined(*before, message.masked);
+        Some(*before)
+    };
+    messages.iter().scan(text_hash(Some(route)), link).collect()
+}
+
 impl Keys {
     pub(super) fn of(
         input: &ProxyInput,
@@ -72,12 +81,7 @@ impl Keys {
         ];
         let place = place.into_iter().map(text_hash).fold(0, joined);
         let pieces = || std::iter::once(&digest.head).chain(&digest.messages);
-        let link = |before: &mut u128, message: &Piece| {
-            *before = joined(*before, message.masked);
-            Some(*before)
-        };
-        let route = text_hash(Some(&digest.route));
-        let links = Vec::from_iter(digest.messages.iter().scan(route, link));
+        let links = links_of(&digest.route, &digest.messages);
         let last = links.last().copied().unwrap_or_default();
         let masked = joined(joined(place, digest.head.masked), last);
         let stamp = |time: &WrittenTime| Stamp {
@@ -221,7 +225,7 @@ impl CallerClaims {
 
 impl Serving<'_> {
     /// Lets `act` use the claims of the request's caller.
-    fn with_claims<T>(
+    pub(super) fn with_claims<T>(
         &mut self,
         input: &ProxyInput,
         act: impl FnOnce(&Run, &mut CallerClaims, bool) -> T,

@@ -24,7 +24,7 @@ use crate::run::state::proxy::{Proxy, plain_name};
 use crate::warning::WarningKind;
 
 /// How the plain names begin of the tools with which frameworks hand over, or take a final answer.
-const OF_FRAMEWORKS: [&str; 5] = [
+pub(super) const OF_FRAMEWORKS: [&str; 5] = [
     "transferto",
     "transferbackto",
     "finalresult",

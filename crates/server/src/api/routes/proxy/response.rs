@@ -3,7 +3,7 @@
 use std::io;
 
 use axum::body::{Body, Bytes};
-use axum::http::{HeaderName, HeaderValue, StatusCode, header};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use axum::response::Response;
 use crane_actors::proxy::{AnsweredBy, Chunk, Refusal, RefusalKind};
 use crane_models::proxy as wires;
@@ -66,20 +66,65 @@ impl Refused {
     }
 }
 
+/// How a client learns that its provider has broken a stream off.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum OnBreak {
+    /// Its own connection breaks.
+    Disconnect,
+    /// The body ends with a byte that no UTF-8 has. An SDK takes a broken connection for a failure of Crane, and repeats
+    /// the request.
+    Mark,
+    /// The body ends with an error event, for an SDK that does not know that byte.
+    Event,
+}
+
+impl OnBreak {
+    pub(super) fn of(headers: &HeaderMap) -> Self {
+        if headers.contains_key("x-crane-mark-break") {
+            Self::Mark
+        } else if headers.contains_key("x-crane-request") {
+            Self::Event
+        } else {
+            Self::Disconnect
+        }
+    }
+
+    /// The last bytes of a body that is not complete.
+    fn ending(self, route: &str, refusal: Refusal) -> io::Result<Bytes> {
+        match (refusal.kind, self) {
+            (RefusalKind::Provider, Self::Mark) => Ok(Bytes::from_static(b"\xff")),
+            (RefusalKind::Provider, Self::Event) => {
+                let status = StatusCode::BAD_GATEWAY.as_u16();
+                Ok(wires::error_event(route, status, &refusal.message).into())
+            }
+            _ => Err(io::Error::other(refusal.message)),
+        }
+    }
+}
+
 /// The response that a reader brings. It begins with the first bytes of the body, so that a failure before them has
 /// its own status.
-pub(super) async fn follow(route: &str, mut reader: ProxyReader) -> Response {
+pub(super) async fn follow(route: &str, mut reader: ProxyReader, on_break: OnBreak) -> Response {
     let (first, by) = (reader.read().await, reader.by.take());
     let Chunk { head, bytes, end } = first;
+    // A break is one however soon it comes.
+    let mut headers = head.iter().flat_map(|head| &head.headers);
+    let may_break = !matches!(on_break, OnBreak::Event)
+        && headers.any(|(name, value)| name == "content-type" && value.contains("event-stream"));
     let mut response = match (head, end) {
-        (_, Some(Err(refusal))) => Refused::from(refusal).response(route),
+        (_, Some(Err(refusal))) if !may_break || refusal.kind != RefusalKind::Provider => {
+            Refused::from(refusal).response(route)
+        }
         (None, _) => Refused::from(Refusal::from(RefusalKind::Unavailable)).response(route),
         (Some(head), end) => {
             let mut response = Response::new(match end {
-                Some(_) => Body::from(bytes),
-                None => Body::from_stream(
-                    stream::iter([Ok(bytes)]).chain(rest(route.to_owned(), reader)),
-                ),
+                Some(Ok(())) => Body::from(bytes),
+                end => Body::from_stream(stream::iter([Ok(bytes)]).chain(rest(
+                    route.to_owned(),
+                    reader,
+                    end,
+                    on_break,
+                ))),
             });
             *response.status_mut() =
                 StatusCode::from_u16(head.status).unwrap_or(StatusCode::BAD_GATEWAY);
@@ -100,26 +145,26 @@ pub(super) async fn follow(route: &str, mut reader: ProxyReader) -> Response {
     response
 }
 
-/// The body behind its first chunk. A failure of the provider ends it with an error event, which is the client's
-/// business. One of Crane breaks the connection, so that an SDK repeats the request.
+/// The body behind its first chunk, which has had this `end`.
 fn rest(
     route: String,
     reader: ProxyReader,
+    end: Option<Result<(), Refusal>>,
+    on_break: OnBreak,
 ) -> impl Stream<Item = io::Result<Bytes>> + Send + 'static {
-    stream::unfold(Some((route, reader)), |open| async move {
-        let (route, mut reader) = open?;
-        let Chunk { bytes, end, .. } = reader.read().await;
-        Some(match end {
-            None => (Ok(bytes), Some((route, reader))),
-            Some(Ok(())) => (Ok(bytes), None),
-            Some(Err(refusal)) if refusal.kind == RefusalKind::Provider => {
-                let status = StatusCode::BAD_GATEWAY.as_u16();
-                let event = wires::error_event(&route, status, &refusal.message);
-                (Ok([&bytes[..], event.as_bytes()].concat().into()), None)
-            }
-            Some(Err(refusal)) => (Err(io::Error::other(refusal.message)), None),
-        })
-    })
+    stream::unfold(
+        (route, reader, end),
+        move |(route, mut reader, end)| async move {
+            let Some(end) = end else {
+                let Chunk { bytes, end, .. } = reader.read().await;
+                return Some((Ok(bytes), (route, reader, end)));
+            };
+            let last = on_break.ending(&route, end.err()?);
+            // The server sends what it has while the body waits, and drops it at an error.
+            tokio::task::yield_now().await;
+            Some((last, (route, reader, Some(Ok(())))))
+        },
+    )
 }
 
 fn add_header(response: &mut Response, name: &str, value: &str) {

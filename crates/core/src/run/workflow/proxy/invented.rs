@@ -1,0 +1,112 @@
+//! Ids of tool calls that a framework has invented, because the provider gave none or gave one twice.
+//!
+//! They are other ones in each replay. So a request whose messages differ from an unused call's only in such ids is read
+//! with the recorded ones, before any rule of matching sees it. What is stored and what is forwarded keep their forms.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
+use super::Serving;
+use super::matching::{Keys, links_of};
+use crate::ids::StepIndex;
+use crate::limits::PROXY_CANDIDATES;
+use crate::proxy::{Piece, ProxyInput, RequestDigest, StoredAnswer};
+use crate::run::Run;
+
+impl Serving<'_> {
+    /// The request with the ids of the recorded one that it repeats, if any; `None` if it has to wait for a payload.
+    pub(super) fn with_recorded_ids<'d>(
+        &mut self,
+        input: &ProxyInput,
+        digest: &'d RequestDigest,
+        keys: &Keys,
+    ) -> Option<Cow<'d, RequestDigest>> {
+        let workflow = self.workflow;
+        let messages = self.with_claims(input, |run, claims, _| {
+            let proxy = run.proxy(workflow)?;
+            keys.links
+                .last()
+                .filter(|last| !proxy.links.contains_key(last))?;
+            let is_as_long = |step: &&StepIndex| {
+                proxy
+                    .requests
+                    .get(step)
+                    .is_some_and(|it| it.messages() == keys.links.len())
+            };
+            let mut calls = claims
+                .unused
+                .iter()
+                .filter(is_as_long)
+                .take(PROXY_CANDIDATES);
+            calls.find_map(|step| run.as_recorded_in(*step, digest, keys))
+        });
+        // If a payload is missing, this asks for it.
+        let is_loaded = (self.run).commit(self.decision, self.now, self.limits, self.turn);
+        is_loaded.then(|| match messages {
+            Some(messages) => Cow::Owned(RequestDigest {
+                messages,
+                ..digest.clone()
+            }),
+            None => Cow::Borrowed(digest),
+        })
+    }
+}
+
+impl Run {
+    /// The messages of a request with the ids of this call, if nothing but invented ids tells the two apart.
+    fn as_recorded_in(
+        &self,
+        step: StepIndex,
+        digest: &RequestDigest,
+        keys: &Keys,
+    ) -> Option<Vec<Piece>> {
+        let (prompts, route, links) = (digest.prompts?, &*digest.route, self.request_links(step));
+        let first = links
+            .iter()
+            .zip(&keys.links)
+            .position(|(old, new)| old != new)?;
+        if prompts
+            .call_ids(route, &digest.messages[first].json)
+            .is_empty()
+        {
+            return None;
+        }
+        let recorded = self.whole_request(step)?.messages;
+        let mut others = BTreeMap::new();
+        for (new, old) in digest.messages.iter().zip(&recorded).skip(first) {
+            let pairs = std::iter::zip(
+                prompts.call_ids(route, &new.json),
+                prompts.call_ids(route, old),
+            );
+            others.extend(pairs.filter(|(new, old)| new != old));
+        }
+        let messages = prompts.with_ids(route, &digest.messages, &others);
+        if links_of(route, &messages) != links {
+            return None;
+        }
+        // The provider's own ids tell two conversations apart that are otherwise equal.
+        let answers = self.answers_before(step, keys);
+        let mut given = answers
+            .iter()
+            .flat_map(|answer| prompts.given_ids(route, answer));
+        given
+            .all(|id| !others.contains_key(&id))
+            .then_some(messages)
+    }
+
+    /// The answers to the requests with which this one begins, in the workflow of another call.
+    fn answers_before(&self, beside: StepIndex, keys: &Keys) -> Vec<StoredAnswer> {
+        let requests = self
+            .proxy_around(beside)
+            .into_iter()
+            .flat_map(|proxy| &proxy.requests);
+        let answers = requests.filter_map(|(step, request)| {
+            let last = request.messages().checked_sub(1)?;
+            keys.links
+                .get(last)
+                .filter(|link| self.request_link(*step, last) == Some(**link))?;
+            StoredAnswer::read(self.payload(self.recorded_answer(*step)?)?)
+        });
+        answers.collect()
+    }
+}
