@@ -67,7 +67,7 @@ def send(text: str) -> None:
 
 
 with crane.testing.server(replay=True) as server:
-    add.thread("ada").set_state(Cart(["teapot"]))  # the state before the test
+    add.thread("ada").set_state(Cart(items=["teapot"]))  # the state before the test
     assert add.run("ada", "cup") == 2
     with server.burst():  # the first turn finds the other messages in its inbox
         first, *_ = [changed.start("intro.md", change) for change in "abc"]
