@@ -21,6 +21,7 @@ mod held;
 mod hiding;
 pub(crate) mod intake;
 pub mod late;
+mod needed;
 mod proxy;
 mod relayed;
 pub(crate) mod results;

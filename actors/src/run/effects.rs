@@ -186,6 +186,7 @@ impl RunState {
             return;
         };
         match &record.event {
+            Event::CodeSuspended { .. } if self.run.awaits_parent() => self.notify_parent(),
             Event::StepCompleted { .. } => self.count_end(step, |steps| &steps.completed),
             Event::StepFailed { error, .. } => {
                 if self.run.graph().undone_by(step).is_some() {

@@ -40,6 +40,9 @@ impl RunState {
             match held {
                 Some(held) => {
                     (sent.worker, sent.lease, sent.code_version) = held;
+                    if sent.entry.after.0 == 0 {
+                        (self.run).meet_code(id.step, |caller| queues.is_held_with(id, caller));
+                    }
                     // No step runs in a rehearsal, so none takes a place under a cap.
                     if self.run.rehearsed().is_none() {
                         queues.admit_local(id, sent, &self.run, now);

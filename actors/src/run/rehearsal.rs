@@ -24,11 +24,34 @@ impl RunState {
         });
         let Some(input) = first else { return };
         match self.source_for(&input).await {
-            Ok((source, misfit)) => self.run.lend_source(&input, source, misfit),
+            Ok((source, misfit)) => {
+                let lack = self.lack(&source, &input);
+                self.run.lend_source(&input, source, misfit);
+                if let Some(reason) = lack {
+                    self.run.lack_in_rehearsal(reason);
+                }
+            }
             Err(error) => {
                 tracing::warn!(run_id = %self.run.id, %error, "the source of a rehearsal cannot be read");
             }
         }
+    }
+
+    /// Names an undo or a workflow of the source that neither the new code nor another program has.
+    fn lack(&self, source: &Run, input: &EntryInput) -> Option<String> {
+        let (new, own) = (input.entry.rehearsal.as_ref()?, self.run.tool(input.step)?);
+        let (tasks, now) = (&self.services.tasks, self.services.clock.now());
+        let needed = new.defines(own.as_str()).then(|| source.needed_code())?;
+        needed.into_iter().find_map(|(name, call)| {
+            let what = match tasks.tool(&name)?.is_workflow() {
+                true => "the workflow of the open call",
+                false => "the undo of the recorded call",
+            };
+            let is_there = new.defines(name.as_str()) || tasks.lock().is_served_apart(&name, own, now);
+            (!is_there).then(|| format!(
+                "the new code lacks {name}, {what} {call}, and no other program serves it; keep it under that name until this run has ended"
+            ))
+        })
     }
 
     /// The source, and why the schema in the entry refuses the input of the function.

@@ -28,7 +28,10 @@ impl Runtime {
         if run.is_changed_by(&order.order) {
             run = self.change(id, order.to_input(), None).await?;
         }
-        let mut report = run.report(&order.order);
+        if let Some(news) = run.news_in(order) {
+            run = self.change(id, news, None).await?;
+        }
+        let mut report = run.report_to(order);
         if let ChildReport::Ended(outcome) = &mut report {
             if let Ok(result) = &mut outcome.result {
                 *result = self.payloads().whole(result).await?;

@@ -23,6 +23,7 @@ pub(crate) use call::{IfChanged, Options, ReplayMode, UndoOptions, UndoWord};
 pub use entry::{
     CallResult, End, Entry, EntryInput, Missed, RaisedError, RaisedKind, RecordedValue, Rehearsing,
 };
+pub(crate) use version::{Caller, Version};
 pub use version::{ServedVersion, VersionWish};
 
 /// The version of the protocol that this node speaks with functions. With 2, entries may have `warnings`, `missed` and

@@ -17,6 +17,7 @@ mod holding;
 mod lanes;
 mod local_calls;
 mod overdue;
+pub(crate) mod programs;
 mod roster;
 mod routes;
 mod session;

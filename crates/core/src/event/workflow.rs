@@ -212,6 +212,12 @@ pub(crate) const ASK: &str = "ask";
 pub(crate) const INBOX: &str = "inbox";
 
 impl CallKind {
+    /// Whether such a call may do something that a person could have forbidden: it is not pure, a wait or a call of a model.
+    pub(crate) fn has_effect(self, target: &ToolName, guard: Guard) -> bool {
+        let is_model = self == Self::Tool && target.as_str() == crate::model::LLM;
+        guard != Guard::Ignored && self != Self::Wait && !is_model
+    }
+
     /// Whether a call of this kind and target is a wait for a person.
     pub(crate) fn asks(self, target: &ToolName) -> bool {
         self == Self::Wait && matches!(target.as_str(), APPROVAL | ASK)
@@ -219,6 +225,11 @@ impl CallKind {
 }
 
 impl RecordedCall {
+    /// As [`CallKind::has_effect`].
+    pub(crate) fn has_effect(&self) -> bool {
+        self.kind.has_effect(&self.target, self.guard)
+    }
+
     /// Bytes of its strings, without its input.
     pub(super) fn content_bytes(&self) -> usize {
         let optional = [&self.parent, &self.name, &self.replaces];

@@ -5,6 +5,7 @@ use std::fmt;
 
 use super::{Piece, StoredAnswer};
 use crate::json::Json;
+use crate::model::Reply;
 
 /// Reads the pieces of new and stored requests. A run asks only when it compares requests of two code versions,
 /// or requests whose tool calls differ.
@@ -17,6 +18,11 @@ pub trait Prompts: fmt::Debug + Sync {
 
     /// The names of the tools that an answer calls.
     fn called(&self, route: &str, answer: &StoredAnswer) -> Vec<String>;
+
+    /// What an answer says, if it can be read.
+    fn said(&self, _route: &str, _answer: &StoredAnswer) -> Option<Reply> {
+        None
+    }
 
     /// The ids that an answer gives its tool calls.
     fn given_ids(&self, _route: &str, _answer: &StoredAnswer) -> Vec<String> {

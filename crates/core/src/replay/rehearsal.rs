@@ -33,7 +33,7 @@ pub enum Verdict {
     AsksAgain,
     /// The guard holds it.
     WouldBeHeld,
-    /// The new code lacks the workflow, or refuses its input.
+    /// The new code lacks a workflow or an undo of the run, or refuses its input.
     CannotStart,
 }
 

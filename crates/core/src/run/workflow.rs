@@ -12,6 +12,7 @@
 //! that record. Other features read it in `state/record.rs`, and ask the executor of a step for its properties.
 
 mod answer;
+mod callers;
 mod calls;
 mod changes;
 pub(super) mod driver;
@@ -23,6 +24,7 @@ mod inbox;
 mod proxy;
 mod record;
 mod rehearsal;
+mod replaced;
 mod request;
 mod resolve;
 mod thread_state;

@@ -99,10 +99,19 @@ pub struct Rehearsing {
     pub input_schema: Option<Json>,
     /// Whether it is strict.
     pub strict: bool,
-    /// The names of the steps that its program has defined outside of workflows.
+    /// The names of the steps that its program has defined outside of workflows, and those of its tools and workflows
+    /// behind `tool:`.
     pub steps: Option<Vec<Arc<str>>>,
     /// Set if it has been quiet: whether it waits for nothing but calls.
     pub idle: Option<bool>,
+}
+
+impl Rehearsing {
+    /// Whether it names this tool or workflow. Earlier SDKs name none.
+    pub fn defines(&self, tool: &str) -> bool {
+        let mut names = self.steps.iter().flatten();
+        names.any(|name| name.strip_prefix("tool:") == Some(tool))
+    }
 }
 
 /// Something that the record notes and a replay has not met, such as a timer that has fired. Only its SDK knows of it.

@@ -2,7 +2,13 @@
 
 use std::sync::Arc;
 
-use crate::ids::ToolName;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::ids::{Seq, ToolName};
+
+/// The code version of a worker, if it has one.
+pub(crate) type Version = Option<Arc<str>>;
 
 /// Which workers should get the next attempt of a function.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -10,7 +16,9 @@ use crate::ids::ToolName;
 pub struct VersionWish {
     /// Whether a worker has had the function before. If not, it is for those that take new runs.
     pub has_begun: bool,
-    /// While a worker has this version, no other gets the attempt.
+    /// The version that the rest of its run has, or is moving to. It comes first, if it serves the workflow.
+    pub shared: Option<Arc<str>>,
+    /// Otherwise, while a worker has this version, no other gets the attempt.
     pub pinned: Option<Arc<str>>,
     pub(crate) held_by: Vec<Option<Arc<str>>>,
 }
@@ -32,6 +40,8 @@ pub struct ServedVersion {
     pub group: Option<Arc<str>>,
     /// Their code version.
     pub version: Arc<str>,
+    /// Set if it is the version in which a parent has made the call of its child again.
+    pub(crate) caller: Option<Caller>,
 }
 
 impl ServedVersion {
@@ -41,6 +51,46 @@ impl ServedVersion {
             workflow,
             group,
             version,
+            caller: None,
         }
+    }
+}
+
+/// The function that has called a workflow. It is stored as it stands here.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) struct Caller {
+    pub(crate) workflow: ToolName,
+    /// The code version that has made the call last.
+    pub(crate) version: Version,
+    /// The event with which it has made the call again, or else 0.
+    pub(crate) renewed: Seq,
+}
+
+/// The words of the `reasoning` with which the plan of a child names its caller. Earlier releases accept that field.
+const BY: &str = "called by ";
+const IN: &str = " in the code version ";
+const AGAIN: &str = " again at event ";
+
+impl Caller {
+    /// Names the caller in the plan of a child run.
+    pub(crate) fn write(&self, plan: &mut Value) {
+        let mut text = format!("{BY}{}", self.workflow);
+        text.extend(self.version.iter().map(|version| format!("{IN}{version}")));
+        text.extend((self.renewed.0 > 0).then(|| format!("{AGAIN}{}", self.renewed.0)));
+        if let Some(Value::Object(step)) = plan.pointer_mut("/steps/0") {
+            step.insert("reasoning".into(), text.into());
+        }
+    }
+
+    /// The caller that the plan of a child run names.
+    pub(crate) fn read(plan: &Value) -> Option<Self> {
+        let text = plan["steps"][0]["reasoning"].as_str()?.strip_prefix(BY)?;
+        let (text, renewed) = text.split_once(AGAIN).unwrap_or((text, "0"));
+        let (workflow, version) = text.split_once(IN).unzip();
+        Some(Self {
+            workflow: ToolName::new(workflow.unwrap_or(text)),
+            version: version.map(Into::into),
+            renewed: Seq(renewed.parse().ok()?),
+        })
     }
 }

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use crane_core::json::Json;
-use crane_core::model::ToolCall;
+use crane_core::model::{Reply, ToolCall};
 use crane_core::proxy::{Head, Piece, Prompts, StoredAnswer};
 use serde_json::Value;
 
@@ -79,6 +79,10 @@ impl Prompts for ProviderWires {
         calls(route, answer).map(|call| call.name).collect()
     }
 
+    fn said(&self, route: &str, answer: &StoredAnswer) -> Option<Reply> {
+        reply(&stored_route(route)?, answer)
+    }
+
     fn given_ids(&self, route: &str, answer: &StoredAnswer) -> Vec<String> {
         calls(route, answer).map(|call| call.id).collect()
     }
@@ -104,7 +108,7 @@ fn stored_route(route: &str) -> Option<Route<'_>> {
 }
 
 fn calls(route: &str, answer: &StoredAnswer) -> impl Iterator<Item = ToolCall> {
-    let reply = stored_route(route).and_then(|route| reply(&route, answer));
+    let reply = ProviderWires.said(route, answer);
     reply.into_iter().flat_map(|reply| reply.calls)
 }
 

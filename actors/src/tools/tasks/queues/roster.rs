@@ -81,6 +81,10 @@ impl Rosters {
         crews.find(|crew| crew.is_of(terms, tool))
     }
 
+    pub(super) fn all(&self) -> impl Iterator<Item = (&ToolName, &Vec<Crew>)> {
+        self.crews.iter()
+    }
+
     /// All versions of all workflows.
     pub(crate) fn served(&self) -> Arc<[ServedVersion]> {
         let all = self.crews.iter();

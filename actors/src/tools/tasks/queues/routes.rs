@@ -2,7 +2,8 @@
 //!
 //! | the function | goes to |
 //! |---|---|
-//! | has not begun | any worker that takes new runs |
+//! | shares a version with its caller or callee, which a crew has | that version |
+//! | has not begun | any worker that takes new runs; as any other if the schemas of all those refuse its input |
 //! | is pinned to a version that a crew has | that version |
 //! | any other | the first crew by this order: it has not held the function, takes new runs, has appeared last |
 
@@ -30,27 +31,36 @@ impl Route {
         [Some(Self::Any), new, own].into_iter().flatten()
     }
 
-    /// The route of a function that only some of its crews `could_take`. One that leaves nobody out is `Any`, so a
+    /// The route of a function that only some of its crews `could_take`. It `is_outdated` if those for new runs refuse
+    /// its input. One that leaves nobody out is `Any`, so a
     /// single version costs neither a lane nor a wider call for workers.
     pub(super) fn choose(
         wish: &VersionWish,
         (crews, is_complete): (&[Crew], bool),
+        is_outdated: bool,
         could_take: impl FnMut(&&Crew) -> bool,
     ) -> Self {
+        let is_shared = |crew: &Crew| wish.shared.is_some() && crew.terms.version == wish.shared;
         let rank = |crew: &&Crew| {
             let version = crew.terms.version.as_ref();
             let is_pinned = version.is_some() && version == wish.pinned.as_ref();
             let is_untried = !wish.was_held_by(version);
-            (is_pinned, is_untried, crew.terms.takes_new_runs, crew.since)
+            (
+                is_shared(crew),
+                is_pinned,
+                is_untried,
+                crew.terms.takes_new_runs,
+                crew.since,
+            )
         };
-        let route = match &wish.pinned {
-            _ if !wish.has_begun => Self::NewRuns,
+        let first = crews.iter().filter(could_take).max_by_key(rank);
+        let route = match (wish.shared.as_ref().or(wish.pinned.as_ref()), first) {
             // Its worker may not have found this node yet.
-            Some(version) if !is_complete => Self::Version(version.clone()),
-            _ => {
-                let first = crews.iter().filter(could_take).max_by_key(rank);
-                first.map_or(Self::Any, Self::to)
-            }
+            (Some(version), _) if !is_complete => Self::Version(version.clone()),
+            (_, Some(crew)) if wish.has_begun || is_shared(crew) => Self::to(crew),
+            (_, Some(crew)) if is_outdated && is_complete => Self::to(crew),
+            _ if wish.has_begun => Self::Any,
+            _ => Self::NewRuns,
         };
         match crews.iter().all(|crew| route.includes(crew)) {
             true => Self::Any,

@@ -140,12 +140,24 @@ fn choose(
     };
     let crews = rosters.of(&task.tool);
     let tool = queue.and_then(TaskQueue::declared);
+    let group = task.group.clone();
+    let is_for_it = |crew: &&Crew| group.is_none() || group == crew.terms.group;
+    let mut new = (crews.iter().filter(is_for_it))
+        .filter(|crew| crew.terms.takes_new_runs)
+        .peekable();
+    let is_outdated = crews.len() > 1
+        && new.peek().is_some()
+        && new.all(|crew| {
+            crew.schema.as_ref().zip(tool).is_some_and(|(hash, tool)| {
+                tool.schema(hash).is_some() && fits(task, tool, hash, updates) == Some(false)
+            })
+        });
     let could_take = |crew: &&Crew| {
         let schema = crew.schema.as_ref().zip(tool).filter(|_| crews.len() > 1);
-        (task.group.is_none() || task.group == crew.terms.group)
+        is_for_it(crew)
             && schema.is_none_or(|(hash, tool)| {
                 tool.schema(hash).is_some() && fits(task, tool, hash, updates) != Some(false)
             })
     };
-    Route::choose(&wish, (crews, rosters.is_complete), could_take)
+    Route::choose(&wish, (crews, rosters.is_complete), is_outdated, could_take)
 }

@@ -47,7 +47,11 @@ impl TaskQueues {
         tools.map(|tool| tool.record.clone()).collect()
     }
 
-    fn serving(&self, tool: &ToolName, now: Timestamp) -> impl Iterator<Item = &Session> {
+    pub(super) fn serving(
+        &self,
+        tool: &ToolName,
+        now: Timestamp,
+    ) -> impl Iterator<Item = &Session> {
         let alive = self
             .sessions
             .values()

@@ -1,7 +1,7 @@
 //! When a parent sends an order to a child, and what the order says.
 
 use crate::concurrency::Claim;
-use crate::event::{Command, ParentOrder};
+use crate::event::{CallKind, Command, ParentOrder};
 use crate::ids::StepIndex;
 use crate::limits::{
     CHILD_CREATION_WINDOW, CHILD_ORDER_PAUSE, FIRST_CHILD_CHECK, LAST_CHILD_CHECK,
@@ -11,6 +11,7 @@ use crate::run::state::children::Child;
 use crate::run::{ChildOrder, ChildReport, Effect, Input, NewChild, Run, Turn};
 use crate::time::Timestamp;
 use crate::trace::SpanKey;
+use crate::workflow::Caller;
 
 impl Run {
     /// Notes which orders are to be sent again because of an input.
@@ -88,6 +89,9 @@ impl Run {
         // An undo needs no plan, and a slice has none while a retry has not begun its loop again.
         let may_start = command != Command::Undo;
         let may_restart = child.restarts.total > 0 || self.facts.undos.released.contains(&step);
+        let is_renewed = self
+            .calling_function(step)
+            .is_some_and(|by| by.renewed.0 > 0);
         let above = self
             .parent()
             .into_iter()
@@ -111,7 +115,7 @@ impl Run {
                     .collect(),
             },
             may_have_run,
-            new: if may_start && (may_create && !may_have_run || may_restart) {
+            new: if may_start && (may_create && !may_have_run || may_restart || is_renewed) {
                 Some(self.new_child(step, child)?)
             } else {
                 None
@@ -119,12 +123,21 @@ impl Run {
         })
     }
 
+    /// The function that has called a workflow as this child.
+    fn calling_function(&self, step: StepIndex) -> Option<&Caller> {
+        let is_meant = self.recorded_call(step)?.kind == CallKind::Workflow && !self.is_replay();
+        self.maker_of(step).filter(|_| is_meant)
+    }
+
     fn new_child(&self, step: StepIndex, child: &Child) -> Option<NewChild> {
         let (plan, accepted) = (self.plan.as_ref()?, self.accepted.as_ref()?);
         let written = self
             .plan_of_slice(step)
             .or_else(|| plan.written_plan(self.definition(step)?))?;
-        let plan = plan.with_used_plans(self.definition(step)?, written);
+        let mut plan = plan.with_used_plans(self.definition(step)?, written);
+        if let Some(caller) = self.calling_function(step) {
+            caller.write(&mut plan);
+        }
         Some(NewChild {
             plan: match self.replay_options() {
                 Some(options) => serde_json::json!({ "replay": options, "of": plan }),

@@ -126,8 +126,7 @@ impl Run {
         let calls =
             calls.filter_map(|(step, call)| Some((call.ended, self.inherited_call(*step, kept)?)));
         let values = record
-            .values
-            .iter()
+            .standing_values()
             .filter(|drawn| cut.is_none_or(|cut| drawn.seq <= cut));
         let all = BTreeMap::from_iter(
             calls.chain(values.map(|drawn| (drawn.seq, self.inherited_value(drawn)))),

@@ -86,6 +86,8 @@ impl Run {
             (_, Input::TryAllNow) => self.try_all_now(now, decision)?,
             (_, Input::SkipTimer) => self.skip_timer(now, limits, decision)?,
             (_, Input::Order(order, retry)) => self.ordered(order, retry, limits, decision),
+            (_, Input::ChildReported(step, _, ref report))
+                if self.follow_awaiting(step, report, decision) => {}
             (_, Input::ChildReported(step, order, report)) => {
                 self.child_reported(step, order, report, now, limits, decision)
             }

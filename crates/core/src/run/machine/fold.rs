@@ -171,12 +171,16 @@ impl Run {
             Event::RunUndoing { reason, error } => {
                 self.begin_undoing(reason.zip(error.clone()), false)
             }
-            Event::ParentOrdered(order) => self.take_order(order, at),
+            Event::ParentOrdered(order) => {
+                self.take_order(order, at);
+                self.read_caller();
+            }
             Event::RunReopened {
                 round, undo: true, ..
             } => self.reopen_undos(*round, at),
             Event::RunReopened { round, restart, .. } => {
                 self.inherit_own_requests();
+                self.forget_last_times();
                 self.reopen(*round, restart.as_deref(), at);
                 self.restage_all(at);
                 self.release_versions();

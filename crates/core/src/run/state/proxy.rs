@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::event::{Divergence, ProxySession, RequestMatch, RequestTerms};
 use crate::ids::{Attempt, Seq, StepIndex};
 use crate::model::ToolCall;
-use crate::proxy::ProxyInput;
+use crate::proxy::{Prompts, ProxyInput};
 use crate::time::Timestamp;
 
 /// The id of the local call in which requests are made; `None` for the function itself.
@@ -100,6 +100,8 @@ pub(in crate::run) struct Claims {
     pub(in crate::run) quiet_at: Option<Timestamp>,
     /// Why the function is held when its fenced attempt ends.
     pub(in crate::run) divergence: Option<Arc<Divergence>>,
+    /// The routes of its requests, each with what reads its answers.
+    pub(in crate::run) routes: BTreeMap<Arc<str>, &'static dyn Prompts>,
 }
 
 /// The same for one occasion.
@@ -117,12 +119,24 @@ pub(in crate::run) struct CallerClaims {
     /// The conversation of each request that has looked for an edited prompt, with the hash of that request; `None` once
     /// it has shown a panel.
     pub(in crate::run) prompts: HashMap<u128, Option<u128>>,
+    /// The conversations in which a request has taken the answer to another prompt.
+    pub(in crate::run) taken: HashMap<u128, Taken>,
     /// The call that has answered each id of a request.
     pub(in crate::run) by_id: HashMap<u128, StepIndex>,
     /// The call that has answered the latest request with each exact hash.
     pub(in crate::run) latest: HashMap<u128, StepIndex>,
     /// The first recorded calls that new requests have passed by, each with the difference in words.
     pub(in crate::run) passed: Vec<(StepIndex, String)>,
+}
+
+/// An answer that has gone to a request with an edited prompt.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::run) struct Taken {
+    pub(in crate::run) call: StepIndex,
+    /// The hash of that request.
+    pub(in crate::run) by: u128,
+    /// Until when a request with a third prompt waits for the news that the replay has passed a wait.
+    pub(in crate::run) doubted_until: Option<Timestamp>,
 }
 
 impl RecordedRequest {

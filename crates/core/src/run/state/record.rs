@@ -22,7 +22,7 @@ use crate::json::Json;
 use crate::limits::WORKFLOW_LEVELS;
 use crate::plan::Action;
 use crate::run::{Hold, Run, StepStatus, StepWait};
-use crate::workflow::WorkflowSpec;
+use crate::workflow::{Caller, WorkflowSpec};
 
 impl Run {
     /// What a function has asked for in this step.
@@ -204,6 +204,21 @@ impl Run {
             // A budget or a limit further out has failed it, and the function was never told.
             && self.part_of(step).failed.is_none()
             && (has_returned || call.is_kept || record.acted_on >= call.ended)
+    }
+
+    /// The text of a question, with the reason if it is asked again.
+    pub(in crate::run) fn with_reason(&self, step: StepIndex, text: String) -> String {
+        let record = self.record_around(step);
+        let asked = record.and_then(|record| record.subjects.questions.get(&step));
+        match asked.and_then(|asked| asked.reason.as_ref()) {
+            Some(reason) => format!("{text} (Asked again: {reason}.)"),
+            None => text,
+        }
+    }
+
+    /// The function that has made this call, if workflows may run inside of that.
+    pub(in crate::run) fn maker_of(&self, call: StepIndex) -> Option<&Caller> {
+        Some(&self.record_around(call)?.versions.calls.get(&call)?.by)
     }
 
     /// Whether the step is a `wait`.

@@ -1,9 +1,10 @@
-//! The code versions that have run one function.
+//! The code versions that have run one function, and those of its caller and of the workflows that it calls.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::ids::Seq;
-use crate::workflow::VersionWish;
+use crate::ids::{Seq, StepIndex};
+use crate::workflow::{Caller, Version, VersionWish};
 
 /// `None` stands for a worker without a version.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -17,12 +18,36 @@ pub(in crate::run) struct Versions {
     before: (Seq, Option<Arc<str>>),
     /// Whether the running attempt is the latest one, which may be recorded several times.
     is_taken: bool,
+    /// The event since which all attempts have had the latest version.
+    pub(in crate::run) since: Seq,
+    /// Its calls in which workflows may run.
+    pub(in crate::run) calls: BTreeMap<StepIndex, MadeCall>,
+    /// Whether one of those has begun to wait for it since a worker has taken the latest attempt.
+    pub(in crate::run) is_awaited: bool,
+    /// The nearest call around it that another function of this run has made.
+    pub(in crate::run) called_in: Option<StepIndex>,
+    /// The version that has made its latest call, and that of its caller at the time.
+    pub(in crate::run) worked: Option<(Version, Version)>,
+    /// The version that was last kept from running it, and its caller at the time.
+    pub(in crate::run) kept_back: Option<(Version, Caller)>,
+}
+
+/// A call in which workflows may run.
+#[derive(Clone, Debug, PartialEq)]
+pub(in crate::run) struct MadeCall {
+    pub(in crate::run) by: Caller,
+    /// The version that has to make it again before they go on.
+    pub(in crate::run) awaited: Option<Version>,
 }
 
 impl Versions {
     pub(in crate::run) fn take(&mut self, version: Option<&Arc<str>>, seq: Seq) {
         if !std::mem::replace(&mut self.is_taken, true) {
-            self.latest = version.cloned();
+            if self.latest.as_ref() != version {
+                (self.latest, self.since) = (version.cloned(), seq);
+            }
+            (self.wish.shared, self.is_awaited) = (None, false);
+            (self.kept_back).take_if(|(_, caller)| caller.version.as_ref() == version);
             self.before = std::mem::replace(&mut self.own, (seq, version.cloned()));
             (self.wish.has_begun, self.wish.pinned) = (true, version.cloned());
         }
@@ -38,6 +63,18 @@ impl Versions {
         if !self.wish.was_held_by(self.latest.as_ref()) {
             self.wish.held_by.push(self.latest.clone());
         }
+    }
+
+    /// The latest attempt does not count, since its version has not made the call of the workflow.
+    pub(in crate::run) fn keep_back(&mut self, version: Version, caller: Caller) {
+        self.own.clone_from(&self.before);
+        self.wish.shared.clone_from(&caller.version);
+        self.kept_back = Some((version, caller));
+    }
+
+    /// Whether a workflow waits for this function to run again.
+    pub(in crate::run) fn must_run_again(&self) -> bool {
+        self.is_awaited && self.calls.values().any(|call| call.awaited.is_some())
     }
 
     /// The answer may have removed what any of the versions has met.

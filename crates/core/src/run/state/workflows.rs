@@ -4,13 +4,15 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 use super::inbox::{Inbox, NextLook};
+use super::notes::NOTE;
 use super::proxy::Proxy;
 use super::storage::Unused;
+use super::subjects::Subjects;
 use super::versions::Versions;
 use crate::event::{CallSite, Divergence, ErrorDetail, RecordedCall};
 use crate::ids::{Address, Attempt, Seq, StepIndex, ToolName};
 use crate::json::Json;
-use crate::workflow::{AnswerStatus, OverReason};
+use crate::workflow::{AnswerStatus, Caller, OverReason};
 
 /// The workflows of a run that have begun.
 #[derive(Clone, Debug, PartialEq)]
@@ -23,6 +25,8 @@ pub(in crate::run) struct Workflows {
     /// The tools and models that functions use without a step.
     pub(in crate::run) unrecorded: BTreeSet<Arc<str>>,
     pub(in crate::run) inbox: Inbox,
+    /// The function in the parent run that waits for the workflow of this run.
+    pub(in crate::run) caller: Option<Caller>,
 }
 
 impl Unused for Workflows {
@@ -33,6 +37,7 @@ impl Unused for Workflows {
             running: 0,
             unrecorded: BTreeSet::new(),
             inbox: Inbox::EMPTY,
+            caller: None,
         };
         &UNUSED
     }
@@ -78,6 +83,7 @@ pub(in crate::run) struct Workflow {
     /// Its proxied model calls, once it has needed the proxy.
     pub(in crate::run) proxy: Option<Box<Proxy>>,
     pub(in crate::run) versions: Versions,
+    pub(in crate::run) subjects: Subjects,
 }
 
 /// A place in the record.
@@ -209,6 +215,29 @@ impl Workflow {
         Some((step, self.calls.get(&step)?))
     }
 
+    /// The call with this id, also if it is a proxied one.
+    pub(in crate::run) fn any_call(&self, id: &str) -> Option<StepIndex> {
+        let proxied = || self.proxy.as_ref()?.ids.get(id).copied();
+        self.find(id).map(|(step, _)| step).or_else(proxied)
+    }
+
+    /// The call whose result the function gets for this one. A retry after undos may have opened either again.
+    pub(in crate::run) fn answering(&self, call: StepIndex) -> StepIndex {
+        let has_ended = |step| self.calls.get(&step).map(|it| it.stage) == Some(Stage::Ended);
+        let kept = self.subjects.kept.get(&call).copied();
+        kept.filter(|kept| has_ended(*kept) && has_ended(call))
+            .unwrap_or(call)
+    }
+
+    /// The values that are not forgotten, with the notes that a fork needs.
+    pub(in crate::run) fn standing_values(&self) -> impl Iterator<Item = &DrawnValue> {
+        let stands = |(position, drawn): &(usize, &DrawnValue)| {
+            drawn.id.starts_with(NOTE) || self.ids.get(&drawn.id) == Some(&Slot::Value(*position))
+        };
+        let values = self.values.iter().enumerate();
+        values.filter(stands).map(|(_, drawn)| drawn)
+    }
+
     /// The calls and values whose latest change is behind this event, in the order of those changes.
     pub(in crate::run) fn changed_after(&self, seq: Seq) -> impl Iterator<Item = (Seq, Slot)> {
         let first = (Seq(seq.0.saturating_add(1)), Slot::Value(0));
@@ -246,6 +275,10 @@ pub(in crate::run) struct Functions {
     pub(in crate::run) unanswered: Vec<Unanswered>,
     /// Of the inbox calls that have looked into the line.
     pub(in crate::run) looks: BTreeMap<StepIndex, NextLook>,
+    /// The waits that the replay of each workflow has passed, if its SDK tells.
+    pub(in crate::run) passed: BTreeMap<StepIndex, BTreeSet<StepIndex>>,
+    /// The functions whose next entry comes from code that has the workflow of their caller too.
+    pub(in crate::run) with_caller: BTreeSet<StepIndex>,
 }
 
 /// An entry that was decided. It is answered at the end of the turn, when all that follows from it is known.

@@ -214,6 +214,7 @@ impl Run {
             {
                 INLINE_SLICE_BYTES
             }
+            (event, _) if event.has_note() => usize::MAX,
             _ => limits.inline_bytes,
         }
     }

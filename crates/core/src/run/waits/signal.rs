@@ -53,6 +53,7 @@ impl Run {
             let timeout = definition.timeout.or_else(written);
             timeout.map(|timeout| now.after(timeout))
         };
+        let asked = |question| Ok::<_, ToolError>(self.with_reason(step, text(question)?).into());
         let (kind, text, until) = match &wait.on {
             WaitFor::Duration(duration) => {
                 let duration = parse_duration(&text(duration)?).map_err(wrong)?;
@@ -71,10 +72,8 @@ impl Run {
                 (WaitKind::Time, None, Some(time))
             }
             WaitFor::Signal(name) => (WaitKind::Signal, Some(name.clone()), until()),
-            WaitFor::Approval(question) => {
-                (WaitKind::Approval, Some(text(question)?.into()), until())
-            }
-            WaitFor::Answer(question) => (WaitKind::Ask, Some(text(question)?.into()), until()),
+            WaitFor::Approval(question) => (WaitKind::Approval, Some(asked(question)?), until()),
+            WaitFor::Answer(question) => (WaitKind::Ask, Some(asked(question)?), until()),
         };
         Ok(Event::StepWaiting { kind, text, until })
     }

@@ -150,9 +150,11 @@ impl Run {
         call: &CallState,
         is_same: bool,
     ) -> Option<Item> {
-        let (recorded, state) = (self.recorded_call(step)?, self.step(step)?);
+        let answering = record.answering(step);
+        let result = record.calls.get(&answering)?;
+        let (recorded, state) = (self.recorded_call(step)?, self.step(answering)?);
         let id = recorded.id.clone();
-        let ended = (call.stage == Stage::Ended).then_some(call.ended);
+        let ended = (call.stage == Stage::Ended).then_some(result.ended);
         let seq = ended.and_then(|ended| self.shown_end(step, &id, ended));
         let is_hidden = ended.is_some() && seq.is_none();
         if is_same && !is_hidden {
@@ -167,14 +169,16 @@ impl Run {
             .error
             .as_ref()
             .filter(|_| state.status == StepStatus::Failed && !is_hidden);
-        let detail = self.error_detail(step);
-        let changes = call.changes.as_ref().filter(|_| !is_hidden);
+        let detail = self.error_detail(answering);
+        let changes = result.changes.as_ref().filter(|_| !is_hidden);
         Some(Item {
             // A replay has no guard, but wants to hear of every call that is unreached.
             guarded: self.is_replay()
                 || self.is_guarded(step, call)
                 // Also one that does not stand: it may do so again without a change, and a new one may take its place.
                 || self.guarded_question(step).is_some()
+                // A question may have been about its result.
+                || ended.is_some() && !record.subjects.questions.is_empty()
                 || record.parents.contains(&id),
             id,
             parent: recorded.parent.clone(),
@@ -182,7 +186,7 @@ impl Run {
             name: recorded.name.clone(),
             step: self.address(step),
             seq,
-            output: self.output(step).filter(|_| !is_hidden).cloned(),
+            output: self.output(answering).filter(|_| !is_hidden).cloned(),
             error: error.map(|error| ItemError {
                 kind: error.kind,
                 message: error.message.clone(),
@@ -191,7 +195,8 @@ impl Run {
             }),
             changes: changes.map(|changes| changes.value.clone()),
             again: match call.stage {
-                Stage::Open | Stage::Ended => false,
+                Stage::Ended => false,
+                Stage::Open => self.needs_renewal(record, step),
                 Stage::Asking => self.is_local(step),
                 Stage::Blocked | Stage::Ready | Stage::Dormant => true,
             },

@@ -43,11 +43,13 @@ impl Deciding<'_> {
             (!record.ids.contains_key(&call.id) || is_dormant()).then(|| reader.read(call))
         };
         let mut requests = Vec::from_iter(entry.calls.iter().map(read));
-        if !self.is_stopped()
-            && !self.run.is_replay()
-            && let Some(divergence) = self.run.guard(self.workflow, entry, &mut requests)
-        {
-            return self.hold(divergence, entry);
+        if !self.is_stopped() && !self.run.is_replay() {
+            let acts = |request: &Request| request.has_effect() || request.may_ask();
+            self.review(entry, requests.iter().flatten().any(acts))?;
+            if let Some(divergence) = self.run.guard(self.workflow, entry, &mut requests) {
+                return self.hold(divergence, entry);
+            }
+            self.note_position(entry, &requests)?;
         }
         for (call, request) in entry.calls.iter().zip(requests) {
             if let Some(request) = request.filter(|_| !self.is_stopped()) {
@@ -61,6 +63,8 @@ impl Deciding<'_> {
                 self.run
                     .start_local(step, call, self.now, self.limits, self.decision);
                 self.commit()?;
+            } else if self.run.needs_renewal(self.record()?, step) && !self.is_stopped() {
+                self.renew(step, &call.id)?;
             }
             self.reply.sent.push(step);
         }

@@ -14,6 +14,7 @@ use crate::limits::{self, Limits};
 use crate::plan::Delivery;
 use crate::run::machine::advance::failed;
 use crate::run::machine::report::cancelled;
+use crate::run::state::notes::{NOTE, Note};
 use crate::run::state::workflows::{Slot, Stage, Unanswered, Workflow};
 use crate::run::{Decision, Outcome, Phase, Run, StepStatus, Turn};
 use crate::time::Timestamp;
@@ -22,6 +23,9 @@ use crate::warning::WarningKind;
 use crate::workflow::{
     AnswerStatus, Call, CallResult, End, Entry, EntryInput, RaisedError, RecordedValue,
 };
+
+/// The id of the value with which an SDK lists waits that its replay has passed. It is not stored.
+const PASSED: &str = ":passed";
 
 /// An entry while it is decided.
 pub(super) struct Deciding<'t> {
@@ -113,6 +117,10 @@ impl Deciding<'_> {
             };
             self.apply(taken.of(code, input.attempt))?;
         }
+        if !is_cancelled && entry.after.0 == 0 {
+            self.run.live.functions.passed.remove(&self.workflow);
+            self.check_caller()?;
+        }
         if let Some(warnings) = self.run.warnings_of(code, &entry.warnings, Some(entry.n)) {
             self.apply(warnings)?;
         }
@@ -185,6 +193,19 @@ impl Deciding<'_> {
         self.commit()
     }
 
+    /// Puts a note into the record.
+    pub(super) fn note(&mut self, note: &Note) -> Result<(), Dropped> {
+        self.apply(self.run.noted(self.workflow, note))
+    }
+
+    /// Ends the attempt without a failure, though its function has not asked for that.
+    pub(super) fn interrupt(&mut self, resumes: bool) -> Result<(), Dropped> {
+        let ignored = Vec::new();
+        self.apply(
+            Event::CodeSuspended { ignored, resumes }.of(self.reply.code, self.reply.attempt),
+        )
+    }
+
     /// Applies what was decided. The entry goes on as long as the attempt of its function does.
     pub(super) fn commit(&mut self) -> Result<(), Dropped> {
         let is_applied = self
@@ -241,7 +262,14 @@ impl Deciding<'_> {
     }
 
     fn take_value(&mut self, drawn: &RecordedValue) -> Result<(), Dropped> {
-        if self.record()?.ids.contains_key(&drawn.id) {
+        let record = self.record()?;
+        if *drawn.id == *PASSED {
+            let ids: Vec<String> = serde_json::from_str(drawn.value.as_str()).unwrap_or_default();
+            let waits = Vec::from_iter(ids.iter().filter_map(|id| Some(record.find(id)?.0)));
+            let passed = self.run.live.functions.passed.entry(self.workflow);
+            passed.or_default().extend(waits);
+            return Ok(());
+        } else if record.ids.contains_key(&drawn.id) || drawn.id.starts_with(NOTE) {
             return Ok(());
         }
         if let Err(error) = self.run.check_value("value", &drawn.value, self.limits) {
@@ -302,6 +330,7 @@ impl Deciding<'_> {
 
     /// Nobody is asked for what the function does not wait for any more.
     fn suspend(&mut self, entry: &Entry) -> Result<(), Dropped> {
+        self.review(entry, false)?;
         self.serving().warn_of_unused(&None);
         for id in &entry.unreached {
             if let Some(step) = self.open_call(id, Run::is_question_or_wait) {
@@ -334,7 +363,9 @@ impl Deciding<'_> {
             }
         };
         let event = Event::CodeSuspended {
-            resumes: record.open == 0 || record.changed_after(entry.after).any(is_news),
+            resumes: record.open == 0
+                || record.versions.must_run_again()
+                || record.changed_after(entry.after).any(is_news),
             ignored: ignored.into_iter().collect(),
         };
         self.apply(event.of(self.reply.code, self.reply.attempt))
@@ -346,6 +377,14 @@ impl Deciding<'_> {
         let is_tried_again = error
             .as_ref()
             .is_some_and(|error| self.run.is_tried_again(code, error));
+        // Whoever gets its output or its state may act on it.
+        let is_alone = self
+            .run
+            .plan
+            .as_ref()
+            .is_some_and(|it| it.root.steps.len() == 1);
+        let is_last = is_alone && self.workflow == StepIndex(0) && self.run.parent().is_none();
+        self.review(entry, error.is_none() && (!is_last || end.state.is_some()))?;
         if !is_tried_again && !entry.unreached.is_empty() && !self.run.is_replay() {
             let record = self.record()?;
             let divergence = self.run.guard_end(record, &entry.unreached, error.as_ref());

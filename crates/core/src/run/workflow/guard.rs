@@ -85,7 +85,7 @@ impl<'r> Unreached<'r> {
 
 impl Run {
     /// Whether a call has had an effect or will have one, of a kind that the guard cares about.
-    fn may_have_effect(&self, step: StepIndex, state: &CallState) -> bool {
+    pub(super) fn may_have_effect(&self, step: StepIndex, state: &CallState) -> bool {
         let guard = self.guard_of(step);
         let has_started = self.last_attempt(step).0 > 0;
         match state.stage {
@@ -327,7 +327,12 @@ impl Run {
             // The error may well follow from the answer to the question that was asked instead.
             let is_left =
                 |question: &Question| question.is_dismissed || question.successor.is_some();
+            // The same holds for a result that the latest question was asked without.
+            let is_replaced = |call: &RecordedCall| {
+                !call.has_effect() && record.subjects.was_unused(&call.id, self.seq)
+            };
             let counts = match error {
+                Some(_) if self.recorded_call(*step).is_some_and(is_replaced) => false,
                 Some(_) => {
                     state.stage != Stage::Dormant && !state.question.as_deref().is_some_and(is_left)
                 }

@@ -18,6 +18,7 @@ mod matching;
 mod request;
 mod reserve;
 mod settle;
+mod taken;
 mod unanswered;
 mod unrecorded;
 
@@ -205,7 +206,10 @@ impl Serving<'_> {
         }
         let found = match self.find(input, &keys, session.exact) {
             Found::Nothing if session.conversation => {
-                self.find_edited(input, digest, &keys, is_first)?
+                match self.find_taken(input, digest, &keys)? {
+                    Found::Nothing => self.find_edited(input, digest, &keys, is_first)?,
+                    found => found,
+                }
             }
             Found::Call(step) => {
                 self.note_activity();
@@ -216,13 +220,18 @@ impl Serving<'_> {
             }
             found @ (Found::GivenAway(_) | Found::PerhapsUsed | Found::Nothing) => found,
         };
+        if let Some((claims, wire)) = self.claims().zip(digest.prompts) {
+            claims.routes.entry(digest.route.clone()).or_insert(wire);
+        }
         match found {
             Found::Call(step) => {
+                self.note_taken(input, digest, &keys, step);
                 if self.run.is_unreached(step) {
                     let steps = Vec::from_iter(self.run.address(step));
                     self.apply(self.run.about(self.code, Event::CallsReused { steps }));
                 }
-                Some(self.answer(step))
+                let record = self.run.record(self.workflow);
+                Some(self.answer(record.map_or(step, |record| record.answering(step))))
             }
             // The function runs again, with a key whose requests this actor sees from the first.
             Found::PerhapsUsed => Some(self.fence(input)),

@@ -68,6 +68,13 @@ impl Run {
         }));
     }
 
+    /// Ends the rehearsal of a source that was just lent, because the new code lacks something that it needs.
+    pub fn lack_in_rehearsal(&mut self, reason: String) {
+        if let Some(own) = &mut self.live.rehearsal {
+            (own.forecast).get_or_insert_with(|| Forecast::new(Verdict::CannotStart, reason));
+        }
+    }
+
     /// The references whose payloads the copy needs for a request that waits.
     pub fn missing_in_source(&self) -> &[Json] {
         self.live.rehearsal.as_ref().map_or(&[], |own| &own.missing)

@@ -76,10 +76,14 @@ impl Request {
         self.refusal = Some(error);
     }
 
-    /// Whether it may do something that a person could have forbidden: it is not pure, a wait or a call of a model.
+    /// As [`CallKind::has_effect`].
     pub(super) fn has_effect(&self) -> bool {
-        let is_model = self.kind == CallKind::Tool && self.site.target.as_str() == LLM;
-        self.guard != Guard::Ignored && self.kind != CallKind::Wait && !is_model
+        self.kind.has_effect(&self.site.target, self.guard)
+    }
+
+    /// Whether it is a wait for a person, or a workflow that may have one.
+    pub(super) fn may_ask(&self) -> bool {
+        self.kind.asks(&self.site.target) || self.kind == CallKind::Workflow
     }
 
     /// The word for it in its address.

@@ -3,17 +3,29 @@
 use std::sync::Arc;
 
 use crate::event::Event;
-use crate::ids::StepIndex;
+use crate::ids::{Seq, StepIndex};
 use crate::run::state::versions::Versions;
 use crate::run::{Decision, Phase, Run};
 use crate::workflow::{ServedVersion, VersionWish};
 
 impl Run {
-    /// The code version of the last attempt of a function that was not held.
+    /// The code version of the last attempt of its outermost function that was not held. A child has that of its caller
+    /// until then.
     pub fn code_version(&self) -> Option<&Arc<str>> {
-        let records = self.facts.workflows.all.values();
-        let latest = records.map(|record| &record.versions.own).max()?;
-        latest.1.as_ref()
+        let workflows = &*self.facts.workflows;
+        let versions = workflows.all.values().map(|record| &record.versions);
+        let outermost = versions.filter(|versions| versions.called_in.is_none());
+        match outermost.map(|versions| &versions.own).max() {
+            Some((Seq(0), _)) | None => workflows.caller.as_ref()?.version.as_ref(),
+            Some((_, version)) => version.as_ref(),
+        }
+    }
+
+    /// Whether any of its open functions has this code version.
+    pub fn has_function_of(&self, version: &str) -> bool {
+        self.facts.workflows.all.iter().any(|(workflow, record)| {
+            record.versions.own.1.as_deref() == Some(version) && self.runs_again(*workflow)
+        })
     }
 
     /// Which workers should get the next attempt of this function. A replay has its own workers, and no wish.
@@ -43,19 +55,26 @@ impl Run {
         }
     }
 
-    /// A retry is meant for the newest code.
+    /// A retry is meant for the newest code. A parent that retries its child names itself again with its order.
     pub(in crate::run) fn release_versions(&mut self) {
+        if self.facts.workflows.caller.is_some() {
+            self.facts.workflows.caller = None;
+        }
         let records = self.facts.workflows.all.values();
         for code in Vec::from_iter(records.filter_map(|record| record.code)) {
             if let Some(versions) = self.versions_mut(code) {
                 versions.release(false);
                 versions.answer();
+                (versions.wish.shared, versions.kept_back) = (None, None);
             }
         }
     }
 
     /// Lets each held function run again for which one of these versions is new.
     pub(in crate::run) fn try_versions(&self, served: &[ServedVersion], decision: &mut Decision) {
+        if let Some(caller) = served.first().and_then(|served| served.caller.as_ref()) {
+            return self.follow_parent(caller, decision);
+        }
         let group = self.accepted.as_ref();
         let group = group.and_then(|accepted| accepted.worker_group.as_ref());
         for code in self.facts.agenda.held.iter().copied() {

@@ -177,7 +177,7 @@ impl Run {
                 self.repeat_call(step, *after, at);
             }
             Event::ValueRecorded { id, parent, value } => {
-                self.add_value(step, id, parent.as_ref(), value);
+                self.add_value(step, id, parent.as_ref(), value, at);
                 self.take_inherited(step);
             }
             Event::RecordInherited { source } => self.inherit_record(step, *source),

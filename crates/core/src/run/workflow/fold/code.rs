@@ -31,9 +31,12 @@ impl Run {
     /// The part with the function of a workflow has come into the run.
     pub(in crate::run) fn enter_code(&mut self, workflow: StepIndex, part: PartIndex) {
         let code = self.facts.graph.part(part).map(|part| part.first);
+        let called_in =
+            (self.outward_steps(workflow)).find(|step| self.recorded_call(*step).is_some());
         if let Some(record) = self.record_mut(workflow) {
-            record.code = code;
+            (record.code, record.versions.called_in) = (code, called_in);
         }
+        self.follow_caller(workflow);
     }
 
     /// The fold of `code_suspended`. The function has run well, so its earlier losses and failures count no more.
@@ -80,6 +83,9 @@ impl Run {
             && let Some(divergence) = record.divergence.take()
         {
             record.versions.answer();
+            if record.resolve_replaced(&divergence, answer) {
+                return self.resume_code(code);
+            }
             let site = divergence.call.as_ref().map(|call| call.site());
             let keep_for = site.clone().filter(|_| answer == Resolution::Keep);
             for step in &divergence.replaced {

@@ -6,6 +6,7 @@
 use crate::event::{ASK, Event, Fact, RecordedCall};
 use crate::ids::StepIndex;
 use crate::run::Run;
+use crate::run::state::subjects::Asked;
 use crate::run::state::workflows::Stage;
 use crate::tool::ErrorKind;
 
@@ -23,7 +24,7 @@ impl Run {
             && self.settled_by(step).is_none()
     }
 
-    fn is_granted(&self, step: StepIndex) -> bool {
+    pub(in crate::run::workflow) fn is_granted(&self, step: StepIndex) -> bool {
         let output = self.output(step);
         let output = output.filter(|_| self.is_wait(step) && !self.is_ask(step));
         output.is_some_and(|output| match output.reference() {
@@ -66,6 +67,40 @@ impl Run {
         let asks = call.is_some_and(|call| call.kind.asks(&call.target));
         if let Some(call) = self.call_state_mut(step) {
             call.question = asks.then(Box::default);
+        }
+    }
+
+    /// The fold of a call that is made, if it is a wait for a person. To each function further out, the call that leads
+    /// to it is a question too.
+    pub(super) fn note_asked(&mut self, step: StepIndex) {
+        if !(self.recorded_call(step)).is_some_and(|call| call.kind.asks(&call.target)) {
+            return;
+        }
+        for call in Vec::from_iter(self.outward_steps(step)) {
+            let Some((workflow, state)) = self.parent_of(call).zip(self.call_state(call)) else {
+                continue;
+            };
+            let last = if call == step { self.seq } else { state.added };
+            let Some(record) = self.record_mut(workflow) else {
+                continue;
+            };
+            let asked = Asked {
+                first: last,
+                last,
+                by: record.code.map(|_| record.versions.latest.clone()),
+                reason: None,
+            };
+            let known = record
+                .subjects
+                .questions
+                .entry(call)
+                .or_insert_with(|| asked.clone());
+            if call == step {
+                *known = Asked {
+                    first: known.first,
+                    ..asked
+                };
+            }
         }
     }
 

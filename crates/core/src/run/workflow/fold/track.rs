@@ -9,9 +9,8 @@ use std::sync::Arc;
 
 use crate::event::{CallKind, RecordedCall};
 use crate::ids::{Seq, StepIndex};
-use crate::json::Json;
 use crate::run::graph::Executor;
-use crate::run::state::workflows::{CallState, DrawnValue, Slot, Stage};
+use crate::run::state::workflows::{CallState, Slot, Stage};
 use crate::run::{Run, StepStatus, StepWait};
 use crate::time::Timestamp;
 use crate::tool::ErrorKind;
@@ -47,6 +46,13 @@ impl Run {
             && let Some(state) = record.calls.remove(&old)
         {
             record.changes.remove(&(state.changed, Slot::Call(old)));
+            let questions = &mut record.subjects.questions;
+            if let Some(asked) = questions.remove(&old) {
+                questions.insert(step, asked);
+                if state.stage == Stage::Ended {
+                    record.forget_times_behind(state.ended);
+                }
+            }
         }
         let state = CallState::new(call, seq, record.code.is_none());
         record.calls.insert(step, state);
@@ -86,6 +92,8 @@ impl Run {
             self.change(caller, |state| (state.lost_attempts, state.losses) = (0, 0));
         }
         self.note_progress(workflow, step, call);
+        self.note_maker(workflow, step, Seq(0));
+        self.note_asked(step);
         self.restage(workflow, step, at);
     }
 
@@ -112,32 +120,12 @@ impl Run {
         };
         self.admit(self.facts.graph.part_of(step), at);
         self.begin_question(step);
+        self.note_maker(workflow, step, self.seq);
+        self.note_asked(step);
         if let Some(record) = self.record_mut(workflow) {
             record.acted_on = record.acted_on.max(after);
         }
         self.restage(workflow, step, at);
-    }
-
-    /// The fold of `value_recorded`.
-    pub(in crate::run) fn add_value(
-        &mut self,
-        workflow: StepIndex,
-        id: &Arc<str>,
-        parent: Option<&Arc<str>>,
-        value: &Json,
-    ) {
-        let seq = self.seq;
-        if let Some(record) = self.record_mut(workflow) {
-            let slot = Slot::Value(record.values.len());
-            record.ids.insert(id.clone(), slot);
-            record.changes.insert((seq, slot));
-            record.values.push(DrawnValue {
-                id: id.clone(),
-                parent: parent.cloned(),
-                value: value.clone(),
-                seq,
-            });
-        }
     }
 
     /// The fold of `run_resumed`: local calls that the pause has kept from starting are news again.

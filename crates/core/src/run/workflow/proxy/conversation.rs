@@ -2,7 +2,6 @@
 //!
 //! ```text
 //!   one prompt fits ──> the edit is known, or a second is quiet ──> request_received with the match
-//!   the recorded request comes after all ──> proxy_closed ──> code_diverged
 //! ```
 //!
 //! Equal messages under several prompts are a panel of judges, whether they are recorded or new. Nothing tells which
@@ -15,12 +14,10 @@ use std::sync::Arc;
 use super::Serving;
 use super::edit::{Divided, Edit};
 use super::matching::{Found, Keys};
-use crate::event::{Divergence, Event, RequestMatch, ShownCall, Unmet};
-use crate::ids::{StepIndex, ToolName};
-use crate::json::Json;
+use crate::event::{Event, RequestMatch};
+use crate::ids::StepIndex;
 use crate::limits::{PROXY_CANDIDATES, PROXY_QUIET};
-use crate::model::LLM;
-use crate::proxy::{ProxyAnswer, ProxyInput, RequestDigest, StoredAnswer};
+use crate::proxy::{ProxyInput, RequestDigest, StoredAnswer};
 use crate::run::Run;
 use crate::run::state::proxy::{CallerClaims, Claims, RecordedRequest};
 use crate::warning::WarningKind;
@@ -60,11 +57,11 @@ impl Run {
 }
 
 impl Serving<'_> {
-    fn claims(&mut self) -> Option<&mut Claims> {
+    pub(super) fn claims(&mut self) -> Option<&mut Claims> {
         self.run.live.requests.claims.get_mut(&self.workflow)
     }
 
-    fn claims_of(&self, input: &ProxyInput) -> Option<&CallerClaims> {
+    pub(super) fn claims_of(&self, input: &ProxyInput) -> Option<&CallerClaims> {
         let claims = self.run.live.requests.claims.get(&self.workflow)?;
         claims.callers.get(&input.parent)
     }
@@ -249,33 +246,5 @@ impl Serving<'_> {
         if let Some(warning) = self.run.warning(self.code, kind, &message) {
             self.apply(warning);
         }
-    }
-
-    /// Holds the function, whose request is that of a call which has answered another prompt.
-    pub(super) fn hold_for_match(&mut self, input: &ProxyInput, step: StepIndex) -> ProxyAnswer {
-        let reason = format!(
-            "the function makes the recorded request {}, but its answer has gone to an earlier request with the same \
-             messages and another prompt; with \"repeat\", that earlier request is sent to its model",
-            self.run.name_of(step)
-        );
-        let divergence = Divergence {
-            reason: reason.into(),
-            call: Some(ShownCall {
-                step: self.run.address(step),
-                target: ToolName::new(LLM),
-                name: None,
-                input: Json::null(),
-            }),
-            error: None,
-            recorded: Vec::new(),
-            replaced: Vec::new(),
-            passed: Vec::new(),
-            may_keep: false,
-            unmet: Some(Unmet::Missed(self.run.match_waiver(step))),
-        };
-        if let Some(claims) = self.claims() {
-            claims.divergence = Some(Arc::new(divergence));
-        }
-        self.fence(input)
     }
 }

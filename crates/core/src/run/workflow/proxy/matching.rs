@@ -36,7 +36,7 @@ pub(super) enum Found {
     Call(StepIndex),
     /// A call fits, but another actor may have given it to an earlier request of this run of the function.
     PerhapsUsed,
-    /// It is the request of this call, whose answer has gone to one with another prompt.
+    /// It is the request of this call, or may stand for it, but the answer has gone to one with another prompt.
     GivenAway(StepIndex),
     Nothing,
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::matching::{Keys, under};
 use super::{ENDED, Serving, invalid};
-use crate::event::{CallKind, Event, Guard, RecordedCall, RequestTerms};
+use crate::event::{CallKind, CallSite, Event, Guard, RecordedCall, RequestTerms};
 use crate::ids::{StepIndex, ToolName};
 use crate::json::Json;
 use crate::limits::WORKFLOW_LEVELS;
@@ -16,6 +16,7 @@ use crate::run::state::proxy::Proxy;
 use crate::run::state::workflows::Stage;
 use crate::run::values::payloads::over_payload;
 use crate::run::values::requests::StoredRequest;
+use crate::run::workflow::replaced::Position;
 
 /// The form of all proxied calls.
 const FORM: &str = r#"{"steps":[{"id":"model","tool":"llm","on_error":"continue"}]}"#;
@@ -162,12 +163,26 @@ impl Serving<'_> {
             // The model may read any error so far. If a retry repeated that call, all later answers would be paid again.
             after: self.run.seq,
         };
+        self.note_position(&call);
         let step = StepIndex::from_position(self.run.steps.len());
         self.apply(
             self.run
                 .about(self.workflow, Event::CallAdded(Arc::new(call))),
         );
         Ok(step)
+    }
+
+    /// Notes a new call whose answer may replace one that a question was about.
+    fn note_position(&mut self, call: &RecordedCall) {
+        let site = CallSite {
+            target: call.target.clone(),
+            name: None,
+        };
+        let position = Position::of_request(self.run, self.workflow);
+        let notes = position.map(|it| it.notes_ahead(std::iter::once((&call.id, &site))));
+        for note in notes.into_iter().flatten() {
+            self.apply(self.run.noted(self.workflow, &note));
+        }
     }
 
     /// The number of the form of proxied calls, which is added if it is new.

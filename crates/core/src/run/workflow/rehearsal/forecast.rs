@@ -62,6 +62,7 @@ impl Run {
         let Some((workflow, record)) = self.parent_of(code).zip(self.record_around(code)) else {
             return Forecast::default();
         };
+        let replaced = self.forecast_of_replaced(workflow, unreached);
         let unreached = unreached.iter().filter_map(|id| Some(record.find(id)?.0));
         let unreached = BTreeSet::from_iter(unreached);
         if let Some(held) = self.forecast_of_hold(code) {
@@ -81,7 +82,10 @@ impl Run {
         };
         stop.left = Vec::from_iter(recorded.into_iter().filter(|step| stop.is_left(*step)));
         let repeats = stop.new.iter().filter_map(|step| stop.repeat(*step));
-        let worst = repeats.rev().max_by_key(|forecast| forecast.verdict);
+        let worst = repeats
+            .chain(replaced)
+            .rev()
+            .max_by_key(|forecast| forecast.verdict);
         let unless_granted = stop.new.iter().find_map(|step| stop.unless_granted(*step));
         worst
             .or_else(|| stop.removal())

@@ -1,6 +1,9 @@
 //! Which functions of an open run a deployment would run, and why a run cannot be rehearsed.
 
-use crate::ids::{Address, StepIndex};
+use std::collections::BTreeMap;
+
+use crate::event::CallKind;
+use crate::ids::{Address, StepIndex, ToolName};
 use crate::json::Json;
 use crate::replay::rehearsal::OpenFunction;
 use crate::run::state::workflows::Stage;
@@ -30,13 +33,34 @@ impl Run {
         }
     }
 
+    /// The tools of the undos that its functions have recorded, and the workflows of their open calls. Each has the
+    /// address of the first call that needs it.
+    pub fn needed_code(&self) -> BTreeMap<ToolName, String> {
+        let records = self.facts.workflows.all.values();
+        let mut needed = BTreeMap::new();
+        for (step, state) in records.flat_map(|record| &record.calls) {
+            let Some(call) = self.recorded_call(*step) else {
+                continue;
+            };
+            let is_open = !matches!(state.stage, Stage::Ended | Stage::Dormant);
+            let may_be_undone = is_open || self.facts.undos.done.contains_key(step);
+            let undo = call.undo.as_ref().filter(|_| may_be_undone);
+            let undo = undo.and_then(|undo| undo.to_value()["tool"].as_str().map(ToolName::new));
+            let inner = (is_open && call.kind == CallKind::Workflow).then(|| call.target.clone());
+            for name in undo.into_iter().chain(inner) {
+                needed.entry(name).or_insert_with(|| self.name_of(*step));
+            }
+        }
+        needed
+    }
+
     pub(super) fn has_warning(&self, kind: WarningKind) -> bool {
         self.warnings()
             .any(|warning| *warning.kind == *kind.as_str())
     }
 
     /// Whether the step is a workflow whose function can still make calls.
-    pub(super) fn runs_again(&self, workflow: StepIndex) -> bool {
+    pub(in crate::run::workflow) fn runs_again(&self, workflow: StepIndex) -> bool {
         let is_open = |step: StepIndex| {
             !self.part_of(step).is_stopped && self.status_of(step).is_some_and(|it| !it.is_ended())
         };

@@ -10,6 +10,7 @@ use crane_api_types::CodeVersion;
 use crane_core::RunStatus;
 use crane_core::replay::is_replay_group;
 use crane_core::run::view::Search;
+use crane_router::RouteError;
 use crane_store::Filter;
 use crane_store::figures::{Figures, Grouping, Query};
 
@@ -50,6 +51,14 @@ async fn get_versions(State(api): State<Api>) -> Result<Response, ApiError> {
         if let Some(name) = name {
             all.entry(name).or_default().open_runs = tally.runs;
         }
+    }
+    for (name, version) in all
+        .iter_mut()
+        .filter(|(_, it)| it.workers > 0 && !it.new_runs)
+    {
+        let tasks = api.node.runtime().task_service();
+        let further = tasks.further_runs_of(name).await;
+        version.open_runs += further.map_err(RouteError::from)? as u64;
     }
     let mut all = Vec::from_iter(all.into_iter().map(|(name, mut version)| {
         version.code_version = name;

@@ -1,0 +1,50 @@
+//! What the questions of a workflow were about: the results that its function had used when it asked them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crate::ids::{Seq, StepIndex};
+use crate::workflow::Version;
+
+/// A question is about every result from before it, except where the notes say otherwise.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(in crate::run) struct Subjects {
+    /// The waits for a person, and the calls of workflows that have such a wait.
+    pub(in crate::run) questions: BTreeMap<StepIndex, Asked>,
+    /// What is noted of calls, by their ids.
+    pub(in crate::run) usage: BTreeMap<Arc<str>, Usage>,
+    /// The calls that get the result of an earlier one, as a person has decided.
+    pub(in crate::run) kept: BTreeMap<StepIndex, StepIndex>,
+}
+
+/// When a question was asked, and by which code.
+#[derive(Clone, Debug, PartialEq)]
+pub(in crate::run) struct Asked {
+    /// The first time, which is its place among the others.
+    pub(in crate::run) first: Seq,
+    pub(in crate::run) last: Seq,
+    /// The code version that has asked last; `None` if that was in the source of a fork.
+    pub(in crate::run) by: Option<Version>,
+    /// Why it was asked again.
+    pub(in crate::run) reason: Option<Arc<str>>,
+}
+
+/// The notes about one call.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(in crate::run) struct Usage {
+    /// The id of the first recorded question that it was made ahead of.
+    pub(in crate::run) ahead_of: Option<Arc<str>>,
+    /// From which events on questions were asked with its result, or without it.
+    pub(in crate::run) changes: Vec<(Seq, bool)>,
+}
+
+impl Subjects {
+    /// Whether a question that was asked at this event was not about the result of an earlier call.
+    pub(in crate::run) fn was_unused(&self, call: &str, at: Seq) -> bool {
+        let changes = self.usage.get(call).into_iter();
+        let mut changes = changes.flat_map(|usage| &usage.changes);
+        changes
+            .rfind(|(seq, _)| *seq <= at)
+            .is_some_and(|(_, is_used)| !is_used)
+    }
+}

@@ -1,0 +1,224 @@
+//! A run is one program. The input of a workflow means what its caller's code meant, so another version of that program
+//! runs it only after it has made the call itself.
+//!
+//! ```text
+//!   inner workflow                              its caller, in this run or in the parent
+//!   v2 takes it, but v1 has called it
+//!   awaits_caller, code_suspended ────────────> call_awaited; it runs again, on v2
+//!                                               the guard holds it, or it sends the call again
+//!   it runs again, on v2 <───────────────────── call_renewed
+//! ```
+//!
+//! A version that does not have the caller's workflow is another program, and needs none of this.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::entry::{Deciding, Dropped};
+use crate::event::{CallKind, Divergence, Event, Fact, Unmet};
+use crate::ids::{Seq, StepIndex, ToolName};
+use crate::run::state::notes::Note;
+use crate::run::state::workflows::{Stage, Workflow};
+use crate::run::{ChildOrder, ChildReport, Decision, Input, Run, StepStatus, StepWait};
+use crate::workflow::{Caller, ServedVersion, Version};
+
+/// The workflow of a child run.
+const OF_CHILD: StepIndex = StepIndex(0);
+
+/// What a child reports while it waits for its caller. It travels as a refusal, which earlier releases ignore once the
+/// child exists.
+#[derive(Serialize, Deserialize)]
+struct Awaiting {
+    version: Version,
+    /// As [`Caller::renewed`], by what the child knows.
+    renewed: Seq,
+}
+
+impl Run {
+    /// Learns whether the code that is about to begin a function `has` the workflow of its caller too.
+    pub fn meet_code(&mut self, code: StepIndex, has: impl FnOnce(&ToolName) -> bool) {
+        let workflow = self.step(code).and_then(|_| self.parent_of(code));
+        let caller = workflow.and_then(|workflow| self.caller_of(workflow));
+        if caller.is_some_and(|caller| has(&caller.workflow)) {
+            self.live.functions.with_caller.insert(code);
+        }
+    }
+
+    /// Whether this child run waits until its parent has made its call again.
+    pub fn awaits_parent(&self) -> bool {
+        self.awaited_version(OF_CHILD).is_some()
+    }
+
+    /// The input that tells a child run of a call that its parent has made again, if the order has that news.
+    pub fn news_in(&self, order: &ChildOrder) -> Option<Input> {
+        let caller = Caller::read(&order.new.as_ref()?.plan).filter(|it| self.is_news(it))?;
+        let version = caller.version.clone().unwrap_or_default();
+        let mut served = ServedVersion::new(caller.workflow.clone(), None, version);
+        served.caller = Some(caller);
+        Some(Input::VersionsServed(Arc::new([served])))
+    }
+
+    /// As [`Run::report`], but it also says that the child [waits for its parent](Run::awaits_parent).
+    pub fn report_to(&self, order: &ChildOrder) -> ChildReport {
+        let awaited = self.awaited_version(OF_CHILD).cloned();
+        match awaited.zip(self.caller_of(OF_CHILD)) {
+            Some((version, &Caller { renewed, .. })) if order.may_have_run => {
+                let awaiting = serde_json::json!(Awaiting { version, renewed });
+                ChildReport::Refused(awaiting.to_string().into())
+            }
+            _ => self.report(&order.order),
+        }
+    }
+
+    /// Follows the report of a child that waits for its call. Returns whether the report is such a one.
+    pub(in crate::run) fn follow_awaiting(
+        &self,
+        call: StepIndex,
+        report: &ChildReport,
+        decision: &mut Decision,
+    ) -> bool {
+        let ChildReport::Refused(report) = report else {
+            return false;
+        };
+        let Ok(Awaiting { version, renewed }) = serde_json::from_str(report) else {
+            return false;
+        };
+        if self.maker_of(call).is_some_and(|by| by.renewed == renewed) {
+            self.ask_for_call(call, version, decision);
+        }
+        true
+    }
+
+    /// Lets a child go on whose parent has made its call again.
+    pub(super) fn follow_parent(&self, caller: &Caller, decision: &mut Decision) {
+        if self.is_news(caller) {
+            decision.events.extend(self.release_awaiting(OF_CHILD));
+            decision.note(self.noted(OF_CHILD, &Note::CalledBy(caller.clone())));
+        }
+    }
+
+    fn is_news(&self, caller: &Caller) -> bool {
+        let known = self.caller_of(OF_CHILD);
+        known.is_some_and(|known| known.renewed < caller.renewed) && self.takes_notes(OF_CHILD)
+    }
+
+    fn takes_notes(&self, workflow: StepIndex) -> bool {
+        self.runs_again(workflow) && self.status_of(workflow) == Some(StepStatus::Running)
+    }
+
+    /// Whether a function has to send an open call again when it reaches it.
+    pub(super) fn needs_renewal(&self, record: &Workflow, call: StepIndex) -> bool {
+        record.versions.calls.get(&call).is_some_and(|made| {
+            let is_agent = (self.recorded_call(call)).is_some_and(|it| it.kind == CallKind::Tool);
+            let has_moved = made.by.version != record.versions.latest && !is_agent;
+            (made.awaited.is_some() || has_moved)
+                && record.calls.get(&call).map(|call| call.stage) == Some(Stage::Open)
+                && !self.is_replay()
+        })
+    }
+
+    /// The version that a workflow waits for its caller to run.
+    fn awaited_version(&self, workflow: StepIndex) -> Option<&Version> {
+        let (version, caller) = self.record(workflow)?.versions.kept_back.as_ref()?;
+        (self.caller_of(workflow) == Some(caller) && self.runs_again(workflow)).then_some(version)
+    }
+
+    /// The fact that lets the function of a workflow run again, if it is suspended.
+    fn wake_up(&self, workflow: StepIndex) -> Option<Fact> {
+        let code = self.code_of(workflow)?;
+        let is_suspended = self.step(code)?.waiting == Some(StepWait::Suspended);
+        is_suspended.then(|| self.about(code, Event::StepRetryRequested))
+    }
+
+    fn release_awaiting(&self, workflow: StepIndex) -> Option<Fact> {
+        self.awaited_version(workflow)?;
+        self.wake_up(workflow)
+    }
+
+    /// Lets the function that has made a call run again, on this version.
+    fn ask_for_call(&self, call: StepIndex, version: Version, decision: &mut Decision) {
+        let made = self
+            .record_around(call)
+            .and_then(|it| it.versions.calls.get(&call));
+        if made.is_some_and(|made| made.awaited.as_ref() != Some(&version))
+            && let Some((workflow, call)) = self.parent_of(call).zip(self.recorded_call(call))
+            && self.takes_notes(workflow)
+        {
+            let call = call.id.clone();
+            decision.events.extend(self.wake_up(workflow));
+            decision.note(self.noted(workflow, &Note::CallAwaited { call, version }));
+        }
+    }
+}
+
+impl Deciding<'_> {
+    /// Ends an attempt at its first entry, if its version has to make the call of the workflow first.
+    pub(super) fn check_caller(&mut self) -> Result<(), Dropped> {
+        let has_caller = (self.run.live.functions.with_caller).remove(&self.reply.code);
+        let (run, record) = (&*self.run, self.record()?);
+        let (versions, own) = (&record.versions, &record.versions.latest);
+        let Some(caller) = run.caller_of(self.workflow).filter(|it| it.version != *own) else {
+            return Ok(());
+        };
+        let worked = versions.worked.as_ref();
+        let has_worked = worked.is_some_and(|(by, under)| by == own && *under == caller.version);
+        // The caller has run again for this version, and has stayed with its own.
+        let has_stayed = versions.kept_back.as_ref().is_some_and(|(kept, then)| {
+            kept == own && then.version == caller.version && then.renewed != caller.renewed
+        });
+        let was_one_program = !has_stayed && worked.is_some_and(|(by, _)| *by == caller.version);
+        let waiver: Arc<str> = format!("caller {}", own.as_deref().unwrap_or_default()).into();
+        let is_exempt = run.is_replay() || run.live.new_code.is_some() || self.is_stopped();
+        if is_exempt
+            || has_worked
+            || !(has_caller || was_one_program)
+            || record.waived.contains(&waiver)
+        {
+            return Ok(());
+        } else if has_stayed {
+            let held = Event::CodeDiverged(Arc::new(held_for(caller, own, waiver)));
+            return self.apply(held.of(self.reply.code, self.reply.attempt));
+        }
+        let (own, call) = (own.clone(), versions.called_in);
+        self.note(&Note::AwaitsCaller(own.clone()))?;
+        if let Some(call) = call {
+            self.run.ask_for_call(call, own, self.decision);
+        }
+        self.interrupt(false)
+    }
+
+    /// Notes that the function has made an open call again, or lets it move to the version that the call waits for.
+    pub(super) fn renew(&mut self, call: StepIndex, id: &Arc<str>) -> Result<(), Dropped> {
+        let versions = &self.record()?.versions;
+        let moves = (versions.wish.shared).is_some() && versions.wish.shared != versions.latest;
+        if moves && !self.run.runs_at_most_once(self.reply.code) {
+            return self.interrupt(true);
+        }
+        let inside = self.run.called_in(call).into_iter();
+        let released = inside.filter_map(|inner| self.run.release_awaiting(inner));
+        self.decision.events.extend(released);
+        self.note(&Note::CallRenewed(id.clone()))
+    }
+}
+
+fn held_for(caller: &Caller, own: &Version, waiver: Arc<str>) -> Divergence {
+    let [theirs, own] = [&caller.version, own].map(|version| match version {
+        Some(version) => format!("the code version {version}"),
+        None => "code without a version".to_owned(),
+    });
+    let reason = format!(
+        "{theirs} has called this workflow but does not serve it, and {own} has not taken over its caller {}; let {theirs} serve it, or answer \"repeat\" if its input means the same to both",
+        caller.workflow
+    );
+    Divergence {
+        reason: reason.into(),
+        call: None,
+        error: None,
+        recorded: Vec::new(),
+        replaced: Vec::new(),
+        passed: Vec::new(),
+        may_keep: false,
+        unmet: Some(Unmet::Missed(waiver)),
+    }
+}

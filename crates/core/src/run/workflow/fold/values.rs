@@ -1,0 +1,125 @@
+//! The fold of the values in a record: those that its function has drawn, and the notes of the node.
+
+use std::sync::Arc;
+
+use crate::ids::{Seq, StepIndex};
+use crate::json::Json;
+use crate::run::state::notes::{NOTE, Note};
+use crate::run::state::workflows::{DrawnValue, Slot, Stage, Workflow};
+use crate::run::{Run, StepStatus};
+use crate::time::Timestamp;
+
+/// An SDK says with the id `:clock.START` that the function's own times have ids which begin with `START`.
+const CLOCK: &str = ":clock.";
+
+impl Run {
+    /// The fold of `value_recorded`.
+    pub(in crate::run) fn add_value(
+        &mut self,
+        workflow: StepIndex,
+        id: &Arc<str>,
+        parent: Option<&Arc<str>>,
+        value: &Json,
+        at: Timestamp,
+    ) {
+        let seq = self.seq;
+        let Some(record) = self.record_mut(workflow) else {
+            return;
+        };
+        let note = id
+            .starts_with(NOTE)
+            .then(|| serde_json::from_str(value.as_str()));
+        // A fork takes over the values, and so the notes about results.
+        match note {
+            Some(Ok(Note::Ahead { call, question })) => {
+                record.subjects.usage.entry(call).or_default().ahead_of = Some(question);
+            }
+            Some(Ok(ref note @ (Note::Used(ref call) | Note::Unused(ref call)))) => {
+                let usage = record.subjects.usage.entry(call.clone()).or_default();
+                usage.changes.push((seq, matches!(note, Note::Used(_))));
+            }
+            Some(Ok(note)) => return self.follow_note(workflow, note, at).unwrap_or_default(),
+            Some(Err(_)) | None => {
+                let slot = Slot::Value(record.values.len());
+                record.ids.insert(id.clone(), slot);
+                record.changes.insert((seq, slot));
+            }
+        }
+        record.values.push(DrawnValue {
+            id: id.clone(),
+            parent: parent.cloned(),
+            value: value.clone(),
+            seq,
+        });
+    }
+
+    /// The fold of a note that concerns only this run.
+    fn follow_note(&mut self, workflow: StepIndex, note: Note, at: Timestamp) -> Option<()> {
+        let caller = self.caller_of(workflow).cloned();
+        let record = self.record_mut(workflow).filter(|it| it.code.is_some())?;
+        match note {
+            Note::AskedAgain { question, reason } => {
+                let (step, _) = record.find(&question)?;
+                record.subjects.questions.get_mut(&step)?.reason = Some(reason);
+            }
+            Note::AwaitsCaller(version) => record.versions.keep_back(version, caller?),
+            Note::CallAwaited { call, version } => {
+                let (call, _) = record.find(&call)?;
+                self.await_call(workflow, call, version);
+                self.announce(workflow, call, Stage::Open, at);
+            }
+            Note::CallRenewed(call) => {
+                let (call, _) = record.find(&call)?;
+                self.note_maker(workflow, call, self.seq);
+                self.announce(workflow, call, Stage::Open, at);
+            }
+            Note::CalledBy(caller) => {
+                self.facts.workflows.caller = Some(caller);
+                self.follow_caller(workflow);
+            }
+            Note::Ahead { .. } | Note::Used(_) | Note::Unused(_) => {}
+        }
+        Some(())
+    }
+
+    /// The fold of a retry: a function that has failed reads the clock anew where it has made no call since.
+    pub(in crate::run) fn forget_last_times(&mut self) {
+        for workflow in Vec::from_iter(self.facts.workflows.all.keys().copied()) {
+            let status = self.code_of(workflow).and_then(|code| self.status_of(code));
+            if status == Some(StepStatus::Failed)
+                && let Some(record) = self.record_mut(workflow)
+            {
+                let last = record.calls.last_key_value().map(|(_, call)| call.added);
+                record.forget_times(|seq| Some(seq) > last);
+            }
+        }
+    }
+}
+
+impl Workflow {
+    /// Forgets the times that the function has read behind an answer which counts no more. Those that new code has read
+    /// on its way to that question stay.
+    pub(super) fn forget_times_behind(&mut self, answered: Seq) {
+        let noted = self.subjects.usage.iter();
+        let ahead = noted.filter(|(_, usage)| usage.ahead_of.is_some());
+        let ahead = ahead.filter_map(|(id, _)| Some(self.calls.get(&self.any_call(id)?)?.added));
+        let on_the_way = self.versions.since..ahead.max().unwrap_or_default();
+        self.forget_times(|seq| seq > answered && !on_the_way.contains(&seq));
+    }
+
+    /// Forgets the times that the function itself has read with these events. A step may have sent its own anywhere.
+    fn forget_times(&mut self, is_meant: impl Fn(Seq) -> bool) {
+        let mut ids = self.values.iter().map(|drawn| &drawn.id);
+        let Some(start) = ids.find_map(|id| id.strip_prefix(CLOCK)) else {
+            return;
+        };
+        for (position, drawn) in self.values.iter().enumerate() {
+            if is_meant(drawn.seq)
+                && drawn.id.starts_with(start)
+                && self.changes.remove(&(drawn.seq, Slot::Value(position)))
+            {
+                self.ids.remove(&drawn.id);
+            }
+        }
+    }
+}

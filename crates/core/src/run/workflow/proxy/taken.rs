@@ -1,0 +1,123 @@
+//! Notices that a request with an edited prompt may have taken the answer of another one.
+//!
+//! ```text
+//!   the recorded request comes after all ─────────────────────────┬─> proxy_closed ──> code_diverged
+//!   the same messages come with a third prompt, before any wait ──┘
+//! ```
+
+use std::sync::Arc;
+
+use super::Serving;
+use super::edit::Divided;
+use super::matching::{Found, Keys};
+use crate::event::{Divergence, ShownCall, Unmet};
+use crate::ids::{StepIndex, ToolName};
+use crate::json::Json;
+use crate::limits::PROXY_QUIET;
+use crate::model::LLM;
+use crate::proxy::{ProxyAnswer, ProxyInput, RequestDigest};
+use crate::run::state::proxy::Taken;
+use crate::run::state::workflows::Stage;
+
+impl Serving<'_> {
+    /// Notes the conversation of a request that has got the answer of this call, if that had another prompt.
+    pub(super) fn note_taken(
+        &mut self,
+        input: &ProxyInput,
+        digest: &RequestDigest,
+        keys: &Keys,
+        call: StepIndex,
+    ) {
+        let proxy = self.run.proxy(self.workflow);
+        if let Some(masked) = proxy.and_then(|it| Some(it.requests.get(&call)?.terms.masked))
+            && let Some(own) = self
+                .claims()
+                .and_then(|it| it.callers.get_mut(&input.parent))
+            && own.given_away.contains(&(masked, call))
+            && let Some(request) = Divided::of(digest, keys)
+        {
+            let taken = Taken {
+                call,
+                by: keys.clocked.unwrap_or(keys.exact),
+                doubted_until: None,
+            };
+            own.taken.insert(request.conversation(), taken);
+        }
+    }
+
+    /// Finds the call that a new request has as good a claim to as the one that has taken its answer; `None` if the
+    /// request has to wait.
+    pub(super) fn find_taken(
+        &mut self,
+        input: &ProxyInput,
+        digest: &RequestDigest,
+        keys: &Keys,
+    ) -> Option<Found> {
+        let own = self.claims_of(input).filter(|own| !own.taken.is_empty());
+        let found = own.and_then(|own| {
+            let conversation = Divided::of(digest, keys)?.conversation();
+            Some((conversation, *own.taken.get(&conversation)?))
+        });
+        let is_third = |(_, taken): &(u128, Taken)| taken.by != keys.clocked.unwrap_or(keys.exact);
+        let Some((conversation, taken)) = found.filter(is_third) else {
+            return Some(Found::Nothing);
+        };
+        let waits = self.waits_behind(taken.call);
+        // An earlier SDK does not tell which ones it has passed.
+        let passed = self.run.live.functions.passed.get(&self.workflow);
+        if waits
+            .iter()
+            .any(|it| passed.is_none_or(|all| all.contains(it)))
+        {
+            return Some(Found::Nothing);
+        }
+        // A request that the SDK does not see can overtake its news.
+        let until = taken.doubted_until.unwrap_or(self.now.after(PROXY_QUIET));
+        if waits.is_empty() || until <= self.now {
+            return Some(Found::GivenAway(taken.call));
+        }
+        let own = self.claims()?.callers.get_mut(&input.parent)?;
+        own.taken.get_mut(&conversation)?.doubted_until = Some(until);
+        let due = &mut self.run.live.requests.due;
+        *due = Some(due.map_or(until, |other| other.min(until)));
+        None
+    }
+
+    /// The waits and approved calls behind a call that have ended.
+    fn waits_behind(&self, call: StepIndex) -> Vec<StepIndex> {
+        let record = self.run.record(self.workflow).into_iter();
+        let later = record.flat_map(|record| record.calls.range(call..));
+        let waits = later.filter(|(step, state)| {
+            state.stage == Stage::Ended && (state.question.is_some() || self.run.is_wait(**step))
+        });
+        waits.map(|(step, _)| *step).collect()
+    }
+
+    /// Holds the function, whose request may be that of a call which has answered another prompt.
+    pub(super) fn hold_for_match(&mut self, input: &ProxyInput, step: StepIndex) -> ProxyAnswer {
+        let reason = format!(
+            "the function makes a request that may be the recorded request {}, but that answer has gone to an earlier request with the same \
+             messages and another prompt; with \"repeat\", that earlier request is sent to its model",
+            self.run.name_of(step)
+        );
+        let divergence = Divergence {
+            reason: reason.into(),
+            call: Some(ShownCall {
+                step: self.run.address(step),
+                target: ToolName::new(LLM),
+                name: None,
+                input: Json::null(),
+            }),
+            error: None,
+            recorded: Vec::new(),
+            replaced: Vec::new(),
+            passed: Vec::new(),
+            may_keep: false,
+            unmet: Some(Unmet::Missed(self.run.match_waiver(step))),
+        };
+        if let Some(claims) = self.claims() {
+            claims.divergence = Some(Arc::new(divergence));
+        }
+        self.fence(input)
+    }
+}

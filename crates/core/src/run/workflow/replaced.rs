@@ -1,0 +1,281 @@
+//! An answer does not outlive what it was about. A result is *replaced* if a replay has reached a question without having
+//! used it, and has got a different one from the same target and label.
+//!
+//! ```text
+//!   replaced ─┬─ by the code that has asked ───────────> a warning
+//!             ├─ an effect has followed the answer ────> held before the next one; `keep` gives the old result
+//!             └─ else ─────────────────────────────────> the question is asked again
+//! ```
+//!
+//! The node sees that with the entry behind the question. The function may have got the old answer by then, so that
+//! entry is dropped, and the function runs again.
+
+mod position;
+
+use std::sync::Arc;
+
+use super::entry::{Deciding, Dropped};
+use super::request::Request;
+use crate::event::{Divergence, Event, RecordedCall, Resolution, Unmet};
+use crate::ids::StepIndex;
+use crate::replay::rehearsal::{Forecast, Verdict};
+use crate::run::Run;
+use crate::run::state::notes::Note;
+use crate::run::state::workflows::{Stage, Workflow};
+use crate::warning::WarningKind;
+use crate::workflow::{AnswerStatus, Entry};
+pub(super) use position::{Position, Replacement};
+
+/// What follows from the results that new code has replaced.
+enum Consequence {
+    Hold(Box<Divergence>),
+    /// These questions are asked again, each for its reason.
+    Ask(Vec<(StepIndex, Arc<str>)>),
+}
+
+/// What a person's `repeat` is remembered by: for the result of this call, in any code version.
+fn waiver(new: StepIndex) -> Arc<str> {
+    format!("replaced by {new}").into()
+}
+
+impl Workflow {
+    /// The fold of a person's answer. Returns whether the hold was one for replaced results.
+    pub(super) fn resolve_replaced(&mut self, held: &Divergence, answer: Resolution) -> bool {
+        let (Some(Unmet::Missed(id)), [_, ..]) = (&held.unmet, &*held.passed) else {
+            return false;
+        };
+        if answer == Resolution::Repeat {
+            self.waived
+                .extend(held.passed.iter().map(|new| waiver(*new)));
+            self.waived.insert(id.clone());
+        }
+        for (old, new) in held.replaced.iter().zip(&held.passed) {
+            if answer == Resolution::Keep {
+                let old = self.answering(*old);
+                self.subjects.kept.insert(*new, old);
+            }
+            if let Some(verdict) = self.verdict(*old) {
+                verdict.is_lifted = true;
+            }
+        }
+        true
+    }
+}
+
+impl Position<'_> {
+    fn describe(&self, found: &Replacement) -> String {
+        let [old, new] = [&found.old, &found.new].map(|calls| {
+            let first = calls.first().map(|step| self.run.name_of(*step));
+            first.unwrap_or_default()
+        });
+        format!("the result of {old} with a different one, that of {new}")
+    }
+
+    /// Why a question cannot simply be asked again, if it cannot.
+    fn obstacle(&self, question: StepIndex) -> Option<String> {
+        let (run, calls) = (self.run, &self.record.calls);
+        if !run.is_wait(question) || run.callers(question).any(|step| self.has_ended(step)) {
+            return Some("that question is inside of another call".to_owned());
+        }
+        let answered = calls
+            .get(&question)
+            .filter(|it| it.stage == Stage::Ended)?
+            .ended;
+        let (effect, _) = calls.range(question..).find(|(step, state)| {
+            let is_behind =
+                |call: &RecordedCall| call.has_effect() && !self.is_ahead(**step, question);
+            state.added > answered
+                && run.recorded_call(**step).is_some_and(is_behind)
+                && run.may_have_effect(**step, state)
+        })?;
+        Some(format!("{} has followed its answer", run.name_of(*effect)))
+    }
+
+    /// The hold for a replacement, unless a person has accepted that. Where a call differs in each replay, they accept
+    /// it for the whole code version.
+    fn hold(&self, found: &Replacement, obstacle: &str) -> Option<Divergence> {
+        let (run, record) = (self.run, self.record);
+        let version = record.versions.latest.as_deref().unwrap_or_default();
+        let id: Arc<str> = format!("replaced {} in {version}", found.old.first()?).into();
+        let is_accepted = |new: &StepIndex| {
+            (run.callers(*new).chain([*new])).any(|step| record.waived.contains(&waiver(step)))
+        };
+        if record.waived.contains(&id) || found.new.iter().all(is_accepted) {
+            return None;
+        }
+        let (replaced, passed) = self.pairs(found);
+        let may_keep = !replaced.is_empty();
+        let reason = format!(
+            "new code has replaced {}, but {} was asked about the old one, and {obstacle}; {}\"repeat\" goes on with the new result",
+            self.describe(found),
+            run.name_of(found.question),
+            if may_keep {
+                "\"keep\" goes on with the old result, and "
+            } else {
+                ""
+            },
+        );
+        Some(Divergence {
+            reason: reason.into(),
+            call: run.shown_calls(found.new.iter().take(1)).pop(),
+            error: None,
+            recorded: run.shown_calls(found.old.iter()),
+            replaced,
+            passed,
+            may_keep,
+            unmet: Some(Unmet::Missed(id)),
+        })
+    }
+
+    /// A hold comes before any question, since `keep` changes what that is about. It waits until the function `acts`.
+    fn consequence(&self, acts: bool) -> Option<Consequence> {
+        let (mut held, mut again) = (None, Vec::new());
+        for question in self.questions().filter(|step| self.is_of_other_code(*step)) {
+            let found = self.replacements(question);
+            let Some(first) = found.first() else { continue };
+            match self.obstacle(question) {
+                Some(why) => {
+                    held = held.or_else(|| found.iter().find_map(|it| self.hold(it, &why)))
+                }
+                None => {
+                    let reason = format!("new code has replaced {}", self.describe(first));
+                    again.push((question, reason.into()));
+                }
+            }
+        }
+        match (held, again.is_empty()) {
+            (Some(held), false) => Some(Consequence::Hold(held.into())),
+            (Some(held), true) => acts.then(|| Consequence::Hold(held.into())),
+            (None, false) => Some(Consequence::Ask(again)),
+            (None, true) => None,
+        }
+    }
+
+    /// The warning for a replacement that neither asks nor holds: by unchanged code, or in a function that `ends`.
+    fn warning(&self, ends: bool) -> Option<String> {
+        let questions = self.questions();
+        let mut questions = questions.filter(|step| ends || !self.is_of_other_code(*step));
+        let found = questions.find_map(|step| self.replacements(step).into_iter().next())?;
+        let advice = match self.is_of_other_code(found.question) {
+            true => "check what the run has made of it",
+            false => {
+                "the code version is the same, so get what differs between the two calls from a step, ctx.now() or ctx.uuid()"
+            }
+        };
+        let (what, question) = (self.describe(&found), self.run.name_of(found.question));
+        Some(format!(
+            "a replay has replaced {what}, but {question} was asked about the old one; {advice}"
+        ))
+    }
+}
+
+impl Run {
+    /// The verdict of a rehearsal on a function that has replaced a result.
+    pub(super) fn forecast_of_replaced(
+        &self,
+        workflow: StepIndex,
+        unreached: &[Arc<str>],
+    ) -> Option<Forecast> {
+        Some(
+            match Position::of(self, workflow, unreached)?.consequence(true)? {
+                Consequence::Hold(held) => {
+                    Forecast::new(Verdict::WouldBeHeld, held.reason.to_string())
+                }
+                Consequence::Ask(again) => {
+                    Forecast::new(Verdict::AsksAgain, again.first()?.1.to_string())
+                }
+            },
+        )
+    }
+}
+
+impl Deciding<'_> {
+    /// Looks at the questions that the function has reached. It `acts` if it is about to cause an effect or to ask.
+    pub(super) fn review(&mut self, entry: &Entry, acts: bool) -> Result<(), Dropped> {
+        let is_exempt = self.record()?.subjects.usage.is_empty()
+            || self.is_stopped()
+            || self.run.live.new_code.is_some();
+        let position =
+            (!is_exempt).then(|| Position::of(self.run, self.workflow, &entry.unreached));
+        let Some(position) = position.flatten() else {
+            return Ok(());
+        };
+        let consequence = match position.is_known() {
+            true => position.consequence(acts),
+            // The function runs again, so that this actor sees which answers it uses.
+            false => (position
+                .questions()
+                .any(|step| position.is_of_other_code(step)))
+            .then(|| Consequence::Ask(Vec::new())),
+        };
+        match consequence {
+            Some(Consequence::Hold(held)) => self.hold(*held, entry),
+            // Another branch may be on its way to the old result.
+            Some(Consequence::Ask(_)) if entry.tentative => {
+                self.reply.status = AnswerStatus::Diverges;
+                Err(Dropped)
+            }
+            Some(Consequence::Ask(again)) => {
+                self.note_usage(entry)?;
+                for (question, reason) in again {
+                    self.ask_again(question, reason)?;
+                }
+                self.serving().warn_of_unused(&None);
+                self.interrupt(true)
+            }
+            None if (entry.suspend || entry.end.is_some()) && position.is_known() => {
+                let (code, kind) = (self.reply.code, WarningKind::ReplacedResult);
+                let message = position.warning(entry.end.is_some());
+                let warning = message.and_then(|message| self.run.warning(code, kind, &message));
+                warning.map_or(Ok(()), |warning| self.apply(warning))
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Notes where the new calls of an entry stand to the recorded questions, and what its own questions are about.
+    pub(super) fn note_position(
+        &mut self,
+        entry: &Entry,
+        requests: &[Option<Request>],
+    ) -> Result<(), Dropped> {
+        let requests = || requests.iter().flatten();
+        if !entry.unreached.is_empty()
+            && let Some(position) = Position::of(self.run, self.workflow, &entry.unreached)
+        {
+            let notes = position.notes_ahead(requests().map(|it| (&it.id, &it.site)));
+            notes.iter().try_for_each(|note| self.note(note))?;
+        }
+        match requests().any(Request::may_ask) {
+            true => self.note_usage(entry),
+            false => Ok(()),
+        }
+    }
+
+    fn note_usage(&mut self, entry: &Entry) -> Result<(), Dropped> {
+        let position = Position::of(self.run, self.workflow, &entry.unreached);
+        let notes = position.map(|it| it.notes_of_usage()).unwrap_or_default();
+        notes.iter().try_for_each(|note| self.note(note))
+    }
+
+    /// Gives the id of a question to a new step, so that no answer and no link to the old one counts.
+    fn ask_again(&mut self, question: StepIndex, reason: Arc<str>) -> Result<(), Dropped> {
+        if let Err(error) = self.run.check_steps(1, self.limits) {
+            return self.fail(error);
+        }
+        let old = self.run.recorded_call(question).ok_or(Dropped)?;
+        let (words, _) = old.step.rsplit_once('.').ok_or(Dropped)?;
+        let number = self.record()?.numbers.get(words).map_or(1, |last| last + 1);
+        let call = Arc::new(RecordedCall {
+            step: format!("{words}.{number}").into(),
+            replaces: None,
+            ..old.clone()
+        });
+        if (self.run.call_state(question)).is_some_and(|call| call.stage != Stage::Ended) {
+            self.apply(self.run.withdrawal(question))?;
+        }
+        let question = call.id.clone();
+        self.apply(self.run.about(self.workflow, Event::CallAdded(call)))?;
+        self.note(&Note::AskedAgain { question, reason })
+    }
+}

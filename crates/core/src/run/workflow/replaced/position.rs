@@ -1,0 +1,350 @@
+//! Where a replay stands: which recorded results it has used, and which questions it has reached.
+
+use std::cell::OnceCell;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+
+use serde_json::{Value, json};
+
+use crate::event::{CallSite, RecordedCall};
+use crate::ids::{Seq, StepIndex};
+use crate::json::Json;
+use crate::proxy::StoredAnswer;
+use crate::run::state::notes::Note;
+use crate::run::state::subjects::Asked;
+use crate::run::state::workflows::{Stage, Workflow};
+use crate::run::{Run, StepStatus};
+
+/// An attempt of a function at one moment.
+pub(in crate::run::workflow) struct Position<'r> {
+    pub(super) run: &'r Run,
+    pub(super) record: &'r Workflow,
+    workflow: StepIndex,
+    unreached: BTreeSet<StepIndex>,
+    unused: OnceCell<BTreeSet<StepIndex>>,
+}
+
+/// The results of one target and label that a question was about, and those that the function has in their place.
+pub(in crate::run::workflow) struct Replacement {
+    pub(super) question: StepIndex,
+    pub(super) old: Vec<StepIndex>,
+    pub(super) new: Vec<StepIndex>,
+}
+
+impl<'r> Position<'r> {
+    /// That of an entry. The replay of an evaluation has none, since it asks nobody.
+    pub(super) fn of(run: &'r Run, workflow: StepIndex, unreached: &[Arc<str>]) -> Option<Self> {
+        let record = run.record(workflow).filter(|_| !run.is_replay())?;
+        let unreached = unreached.iter().filter_map(|id| Some(record.find(id)?.0));
+        Some(Self {
+            run,
+            record,
+            workflow,
+            unreached: unreached.collect(),
+            unused: OnceCell::new(),
+        })
+    }
+
+    /// That of a request to a model, if a recorded question may still be ahead. Only the waits that the function has
+    /// passed are known to be reached.
+    pub(in crate::run::workflow) fn of_request(run: &'r Run, workflow: StepIndex) -> Option<Self> {
+        let mut position = Self::of(run, workflow, &[])?;
+        let (record, passed) = (position.record, run.live.functions.passed.get(&workflow));
+        let ahead = record.subjects.questions.iter().filter(|(step, asked)| {
+            asked.last < record.versions.own.0 && passed.is_none_or(|all| !all.contains(step))
+        });
+        position.unreached.extend(ahead.map(|(step, _)| step));
+        let earlier = record.calls.range(..*position.unreached.last()?);
+        let earlier = earlier
+            .map(|(step, _)| *step)
+            .filter(|step| position.is_result(*step));
+        let unused = earlier.filter(|step| !position.is_claimed(*step));
+        position.unused = BTreeSet::from_iter(unused).into();
+        Some(position)
+    }
+
+    /// Whether this actor has seen all requests of the attempt, and so knows which answers it has used.
+    pub(super) fn is_known(&self) -> bool {
+        let claims = self.run.live.requests.claims.get(&self.workflow);
+        self.run.occasion(self.workflow, None).0 == Seq(0)
+            || claims.is_some_and(|it| it.is_complete)
+    }
+
+    pub(super) fn has_ended(&self, step: StepIndex) -> bool {
+        (self.record.calls.get(&step)).is_some_and(|call| call.stage == Stage::Ended)
+    }
+
+    /// Whether a call has a result that a question can be about. Of the waits, only answers are such results.
+    fn is_result(&self, step: StepIndex) -> bool {
+        match self.run.is_proxied(step) {
+            true => self.run.status_of(step) == Some(StepStatus::Completed),
+            false => self.has_ended(step) && (!self.run.is_wait(step) || self.run.is_ask(step)),
+        }
+    }
+
+    /// Whether a request of this attempt has got the answer of a call.
+    fn is_claimed(&self, step: StepIndex) -> bool {
+        let (run, proxy) = (self.run, self.record.proxy.as_deref());
+        let request = proxy.and_then(|proxy| proxy.requests.get(&step));
+        request
+            .zip(run.recorded_call(step))
+            .is_some_and(|(request, call)| {
+                let occasion = run.occasion(self.workflow, call.parent.as_deref());
+                let claims = run.live.requests.claims.get(&self.workflow);
+                let own = claims.and_then(|claims| claims.callers.get(&call.parent));
+                occasion.0 != Seq(0) && request.asked == occasion
+                    || own
+                        .is_some_and(|own| own.occasion == occasion && !own.unused.contains(&step))
+            })
+    }
+
+    /// Whether the attempt has made a call. A local call that has ended stands for all calls inside of it.
+    fn is_reached(&self, step: StepIndex) -> bool {
+        let callers = || self.run.callers(step);
+        let is_made = || {
+            callers().all(|caller| self.record.running.contains(&caller))
+                && (!self.run.is_proxied(step) || self.is_claimed(step))
+        };
+        !callers()
+            .chain([step])
+            .any(|step| self.unreached.contains(&step))
+            && (callers().any(|caller| self.has_ended(caller)) || is_made())
+    }
+
+    /// The results that the attempt has not used.
+    fn unused(&self) -> &BTreeSet<StepIndex> {
+        self.unused.get_or_init(|| {
+            let proxy = self.record.proxy.iter().filter(|_| self.is_known());
+            let calls = proxy
+                .flat_map(|proxy| proxy.requests.keys())
+                .chain(&self.unreached);
+            let results = calls.copied().filter(|step| self.is_result(*step));
+            results.filter(|step| !self.is_reached(*step)).collect()
+        })
+    }
+
+    /// The calls with a note whose results it has used.
+    fn noted(&self) -> impl Iterator<Item = StepIndex> {
+        let noted = self.record.subjects.usage.keys();
+        let noted = noted.filter_map(|id| self.record.any_call(id));
+        noted.filter(|step| self.is_result(*step) && self.is_reached(*step))
+    }
+
+    /// The questions that it has reached, and that a person has answered or may answer. Silence counts if it means yes.
+    pub(super) fn questions(&self) -> impl Iterator<Item = StepIndex> {
+        let run = self.run;
+        let counts = move |step: &StepIndex| match run.status_of(*step) {
+            _ if run
+                .call_state(*step)
+                .is_none_or(|it| it.stage == Stage::Dormant) =>
+            {
+                false
+            }
+            _ if !run.is_wait(*step) => true,
+            Some(StepStatus::Completed) => run.is_ask(*step) || run.is_granted(*step),
+            Some(StepStatus::Failed) => run.is_rejected(*step),
+            _ => run.guarded_question(*step).is_some(),
+        };
+        let questions = self.record.subjects.questions.keys().copied();
+        questions
+            .filter(|step| self.is_reached(*step))
+            .filter(counts)
+    }
+
+    fn asked(&self, question: StepIndex) -> Option<&'r Asked> {
+        self.record.subjects.questions.get(&question)
+    }
+
+    pub(super) fn is_of_other_code(&self, question: StepIndex) -> bool {
+        let by = self.asked(question).and_then(|asked| asked.by.as_ref());
+        by != Some(&self.record.versions.latest)
+    }
+
+    /// Whether a question was asked with the result of a call; `None` if there was none yet.
+    fn was_about(&self, question: StepIndex, step: StepIndex) -> Option<bool> {
+        let (at, id) = (
+            self.asked(question)?.last,
+            &self.run.recorded_call(step)?.id,
+        );
+        (self.record.calls.get(&step)?.ended < at).then(|| !self.record.subjects.was_unused(id, at))
+    }
+
+    /// Whether a replay has made a call on its way to a recorded question.
+    pub(super) fn is_ahead(&self, step: StepIndex, question: StepIndex) -> bool {
+        let is_ahead = || {
+            let usage = self
+                .record
+                .subjects
+                .usage
+                .get(&self.run.recorded_call(step)?.id)?;
+            let (next, _) = self.record.find(usage.ahead_of.as_ref()?)?;
+            Some(self.asked(next)?.first <= self.asked(question)?.first)
+        };
+        is_ahead() == Some(true)
+    }
+
+    /// What the attempt has replaced of the results that a question was about, the oldest first.
+    pub(super) fn replacements(&self, question: StepIndex) -> Vec<Replacement> {
+        let (run, kept) = (self.run, &self.record.subjects.kept);
+        let is_new = |step: &StepIndex| match self.was_about(question, *step) {
+            _ if run.callers(*step).any(|caller| kept.contains_key(&caller)) => false,
+            Some(was_about) => !was_about,
+            None => self.is_ahead(*step, question),
+        };
+        let site = |step| {
+            run.recorded_call(step)
+                .map(|call| (&call.target, &call.name))
+        };
+        let mut sites = BTreeMap::<_, (Vec<_>, Vec<_>)>::new();
+        for step in BTreeSet::from_iter(self.noted().filter(is_new)) {
+            sites.entry(site(step)).or_default().1.push(step);
+        }
+        for step in (!sites.is_empty())
+            .then(|| self.unused())
+            .into_iter()
+            .flatten()
+        {
+            if let Some((old, new)) = sites.get_mut(&site(*step))
+                && self.was_about(question, *step) == Some(true)
+            {
+                match new.iter().position(|new| kept.get(new) == Some(step)) {
+                    Some(at) => _ = new.remove(at),
+                    None => old.push(*step),
+                }
+            }
+        }
+        let found = sites
+            .into_values()
+            .filter(|(old, new)| self.differ(old, new));
+        let mut found = Vec::from_iter(found.map(|(old, new)| Replacement { question, old, new }));
+        found.sort_by_key(|found| found.old.first().copied());
+        found
+    }
+
+    /// Whether two lists of results differ by more than calls that were only added, or only removed.
+    fn differ(&self, old: &[StepIndex], new: &[StepIndex]) -> bool {
+        let (fewer, more) = if old.len() < new.len() {
+            (old, new)
+        } else {
+            (new, old)
+        };
+        let mut more = more.iter().map(|step| self.content(*step));
+        let mut fewer = fewer.iter().map(|step| self.content(*step));
+        !fewer.all(|one| more.any(|other| one == other))
+    }
+
+    /// What the function gets from a call, without the ids and the usage of a model. A value that is stored apart is
+    /// known only by its hash.
+    fn content(&self, step: StepIndex) -> Value {
+        let (run, step) = (self.run, self.record.answering(step));
+        let read = |value: &Json| match value.reference() {
+            Some(_) => json!(value.as_str()),
+            None => value.to_value(),
+        };
+        if let Some(reply) = self.reply(step) {
+            return reply;
+        }
+        let output = run.output(step).map(read);
+        let error = run
+            .step(step)
+            .filter(|state| state.status == StepStatus::Failed);
+        let error = error.and_then(|state| Some(&state.error.as_ref()?.message));
+        json!([output, error, run.changes(step).map(|it| read(&it.value))])
+    }
+
+    /// The text and the tool calls in the answer of a proxied call.
+    fn reply(&self, step: StepIndex) -> Option<Value> {
+        let output = self
+            .run
+            .output(step)
+            .filter(|_| self.run.is_proxied(step))?;
+        let answer = StoredAnswer::read(output)?;
+        let claims = self.run.live.requests.claims.get(&self.workflow)?;
+        let replies = claims.routes.iter();
+        let mut replies = replies.filter_map(|(route, wire)| wire.said(route, &answer));
+        let reply = replies.find(|reply| !reply.text.is_empty() || !reply.calls.is_empty())?;
+        let calls = reply.calls.iter().map(|call| [&call.name, &call.arguments]);
+        Some(json!([reply.text, Vec::from_iter(calls)]))
+    }
+
+    /// The old calls whose results `keep` would give to the first new ones, and all new ones. It gives none if it cannot
+    /// tell which is whose, or if a person was asked about a new one. The later requests of a conversation follow from
+    /// its first answer, and wait for their own turn.
+    pub(super) fn pairs(&self, found: &Replacement) -> (Vec<StepIndex>, Vec<StepIndex>) {
+        let proxy = self.record.proxy.as_deref();
+        let length = |step: &StepIndex| Some(proxy?.requests.get(step)?.messages());
+        let [(mut old, _), (mut new, later)] = [&found.old, &found.new].map(|calls| {
+            let least = calls.iter().map(length).min();
+            let calls = calls.iter().copied();
+            calls.partition::<Vec<_>, _>(|step| Some(length(step)) == least)
+        });
+        let kinds =
+            |calls: &[StepIndex]| Vec::from_iter(calls.iter().map(|it| self.run.is_proxied(*it)));
+        let was_asked = |question| {
+            new.iter()
+                .any(|it| self.was_about(question, *it) == Some(true))
+        };
+        if kinds(&old) != kinds(&new)
+            || self
+                .record
+                .subjects
+                .questions
+                .keys()
+                .copied()
+                .any(was_asked)
+        {
+            old.clear();
+        }
+        new.extend(later);
+        (old, new)
+    }
+
+    /// The notes for those of some new calls that may replace a result: one of their target and label is unused, and a
+    /// question that is still ahead was about it.
+    pub(in crate::run::workflow) fn notes_ahead<'c>(
+        &self,
+        calls: impl Iterator<Item = (&'c Arc<str>, &'c CallSite)>,
+    ) -> Vec<Note> {
+        let run = self.run;
+        let ahead = self.unreached.iter().copied();
+        let ahead = ahead.filter(|step| run.successors(*step).next().is_none());
+        let ahead = BTreeSet::from_iter(ahead.filter_map(|it| Some((self.asked(it)?.first, it))));
+        let first_about = |site: &CallSite| {
+            ahead.first()?;
+            let is_alike =
+                |call: &RecordedCall| call.target == site.target && call.name == site.name;
+            let unused = self.unused().iter().copied();
+            let alike =
+                Vec::from_iter(unused.filter(|it| run.recorded_call(*it).is_some_and(is_alike)));
+            let (_, question) = ahead.iter().find(|(_, question)| {
+                alike
+                    .iter()
+                    .any(|it| self.was_about(*question, *it) == Some(true))
+            })?;
+            Some(run.recorded_call(*question)?.id.clone())
+        };
+        let mut known = HashMap::new();
+        let note = |(call, site): (&Arc<str>, &'c CallSite)| {
+            let question = known
+                .entry(site)
+                .or_insert_with(|| first_about(site))
+                .clone()?;
+            let call = call.clone();
+            Some(Note::Ahead { call, question })
+        };
+        calls.filter_map(note).collect()
+    }
+
+    /// The notes that say what a question is about that is asked now, as far as earlier ones do not.
+    pub(super) fn notes_of_usage(&self) -> Vec<Note> {
+        let id = |step| self.run.recorded_call(step).map(|call| call.id.clone());
+        let was_unused = |id: &Arc<str>| self.record.subjects.was_unused(id, self.run.seq);
+        let unused = self.unused().iter().copied().filter_map(id);
+        let used = self.noted().filter_map(id).filter(was_unused);
+        let unused = unused.filter(|id| !was_unused(id));
+        unused
+            .map(Note::Unused)
+            .chain(used.map(Note::Used))
+            .collect()
+    }
+}
