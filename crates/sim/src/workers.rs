@@ -38,13 +38,19 @@ pub(crate) enum Program {
         thread: Option<&'static str>,
         function: Function,
     },
+    /// Workflows that call each other. The function tells them apart by its task.
+    Workflows {
+        names: &'static [&'static str],
+        function: Function,
+    },
 }
 
 impl Program {
-    fn name(self) -> &'static str {
+    fn names(self) -> Vec<&'static str> {
         match self {
-            Self::Tool { service, .. } => service.name,
-            Self::Workflow { name, .. } => name,
+            Self::Tool { service, .. } => vec![service.name],
+            Self::Workflow { name, .. } => vec![name],
+            Self::Workflows { names, .. } => names.to_vec(),
         }
     }
 
@@ -55,7 +61,9 @@ impl Program {
             } => {
                 json!({ "idempotent": !service.is_at_most_once, "timeout": format!("{timeout}ms") })
             }
-            Self::Workflow { thread: None, .. } => json!({ "workflow": {} }),
+            Self::Workflow { thread: None, .. } | Self::Workflows { .. } => {
+                json!({ "workflow": {} })
+            }
             Self::Workflow { thread, .. } => json!({ "workflow": { "thread": { "key": thread } } }),
         };
         declaration["lease"] = json!(format!("{}ms", setup().task_lease));
@@ -64,13 +72,15 @@ impl Program {
 
     /// Declares the program and its cap, and keeps so many workers running.
     pub(crate) async fn deploy(self, workers: usize) {
-        let name = self.name();
-        Request::put(format!("tools/{name}"), self.declaration())
-            .send()
-            .await;
+        for name in self.names() {
+            Request::put(format!("tools/{name}"), self.declaration())
+                .send()
+                .await;
+        }
         if let Self::Tool {
             service:
                 Service {
+                    name,
                     parallel: Some(parallel),
                     ..
                 },

@@ -1,6 +1,7 @@
 //! Clients that use only the HTTP API. Each checks its own results, beside the invariants that hold for all.
 
 mod chats;
+mod claims;
 mod erasure;
 mod models;
 mod operators;
@@ -40,6 +41,7 @@ pub(crate) enum Workload {
     Gate,
     Rates,
     Orders,
+    Claims,
     Threads,
     Chats,
     Proxy,
@@ -72,6 +74,7 @@ impl Workload {
             Self::Gate => steps::every(3_000, queues::gate).boxed(),
             Self::Rates => queues::rates().boxed(),
             Self::Orders => orders::run().boxed(),
+            Self::Claims => claims::run().boxed(),
             Self::Threads => threads::run().boxed(),
             Self::Chats => chats::run().boxed(),
             Self::Proxy => proxy::run().boxed(),

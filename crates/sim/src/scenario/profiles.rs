@@ -88,7 +88,7 @@ impl Profile {
             ),
             Self::Deployments => (
                 vec![Rollout, Rollout, WorkerKill, WorkerPause, Ambush],
-                vec![Orders, pick(&[Threads, Proxy, Payments])],
+                vec![Orders, Claims, pick(&[Threads, Proxy, Payments])],
             ),
             Self::Partitions => (
                 vec![CutPair, Isolate, Resets],

@@ -102,6 +102,7 @@ impl Attempt {
         let id = text(&call["id"]).to_owned();
         self.reached.insert(id.clone());
         let is_long = call["wait"].is_object() && call["wait"]["inbox"] != json!({})
+            || call["workflow"].is_string()
             || call["options"]["approve"] == true;
         let mut suspends = is_long && !one_in(3);
         loop {

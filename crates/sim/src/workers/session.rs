@@ -74,10 +74,10 @@ impl Worker {
     }
 
     fn poll(&self, holding: &[String]) -> Request {
-        let mut body = json!({ "tools": [self.program.name()], "slots": 0, "wait": "1500ms", "holding": holding });
+        let mut body = json!({ "tools": self.program.names(), "slots": 0, "wait": "1500ms", "holding": holding });
         let (member, slots) = match self.program {
             Program::Tool { slots, .. } => ("slots", slots),
-            Program::Workflow { .. } => ("workflow_slots", FUNCTIONS),
+            Program::Workflow { .. } | Program::Workflows { .. } => ("workflow_slots", FUNCTIONS),
         };
         let slots = if *self.is_stopping.borrow() { 0 } else { slots };
         body[member] = json!(slots.saturating_sub(holding.len()));
@@ -162,7 +162,7 @@ impl Worker {
             self.process.spawn(async move {
                 match worker.program {
                     Program::Tool { service, .. } => task::carry_out(&worker, service, &task).await,
-                    Program::Workflow { function, .. } => {
+                    Program::Workflow { function, .. } | Program::Workflows { function, .. } => {
                         Attempt::new(worker.clone(), task, news).run(function).await
                     }
                 }

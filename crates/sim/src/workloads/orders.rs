@@ -26,7 +26,7 @@ const RESERVE: Service = Service::idempotent("reserve");
 const MAIL: Service = Service::idempotent("mail");
 
 /// The questions that the operator has approved, and when.
-static APPROVED: Global<BTreeMap<RunId, Vec<(String, Millis)>>> = Global::new();
+pub(super) static APPROVED: Global<BTreeMap<RunId, Vec<(String, Millis)>>> = Global::new();
 
 /// Version 1 charges a fee, and version 2 sends a mail.
 async fn order(attempt: &mut Attempt) -> Option<()> {
@@ -60,16 +60,19 @@ async fn order(attempt: &mut Attempt) -> Option<()> {
 /// A run pays at most once in all versions, and only what was approved.
 pub(super) async fn run() {
     PROGRAM.deploy(2).await;
-    let operator = Process::outside().spawn(async {
-        loop {
-            sleep(below(2_500)).await;
-            for wait in items(&Request::get("waits").send().await.json) {
-                Process::outside().spawn(decide(wait.clone()));
-            }
-        }
-    });
+    let operator = Process::outside().spawn(operate());
     steps::every(2_000, case).await;
     operator.abort();
+}
+
+/// Approves all that is asked, and decides on all held runs.
+pub(super) async fn operate() {
+    loop {
+        sleep(below(2_500)).await;
+        for wait in items(&Request::get("waits").send().await.json) {
+            Process::outside().spawn(decide(wait.clone()));
+        }
+    }
 }
 
 async fn case(number: usize) {
@@ -140,7 +143,7 @@ async fn decide(wait: Value) {
             request("approve", "{}").send().await;
         }
         "diverged" => {
-            let may_keep = wait["divergence"]["may_keep"] == true;
+            let may_keep = wait["divergence"]["may_keep"] == true && step == "order:code";
             request("answer", if may_keep { "\"keep\"" } else { "\"fail\"" })
                 .send()
                 .await;
