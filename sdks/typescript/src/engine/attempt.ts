@@ -116,10 +116,10 @@ export class Attempt {
     this.bodies.runFunction(code)
   }
 
-  /** Returns the recorded value of this kind that is next, or records a new one. */
-  value<T>(scope: Scope, kind: string, draw: () => T): T {
+  /** Returns the recorded value with this id, or else the next of its kind, or records a new one. */
+  value<T>(scope: Scope, kind: string, draw: () => T, id?: string): T {
     if (this.isClosed || (scope.isOver && scope.start)) throw lateError(scope, `ctx.${kind}`)
-    const id = scope.ids.next(scope.ids.equals(`value:${kind}`, undefined, ''))
+    id ??= scope.ids.next(scope.ids.equals(`value:${kind}`, undefined, ''))
     const known = this.record.get(id)
     if (known) return known.value as T
     const item = { id, parent: scope.id, value: draw() }

@@ -48,6 +48,8 @@ export interface Request {
   /** Whether it takes the place of a recorded call with another input. */
   keeps: boolean
   isGuarded: boolean
+  /** Whether it waits for its approval. */
+  needsApproval?: boolean
   /** Whether it has a run of its own, for which the function only waits. */
   isChild?: boolean
   /** Whether going on without awaiting it is a mistake. */

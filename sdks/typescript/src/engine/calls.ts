@@ -13,6 +13,7 @@ import { checkNamesake, freeId, noteOrigin } from './origins.js'
 import type { Result } from './outbox.js'
 import { rebuildError } from './recorded-errors.js'
 import type { Scope } from './scope.js'
+import { Times } from './times.js'
 import { checkLateFailure, noteFailure, review } from './unawaited.js'
 import { misused } from './warnings.js'
 import type { Item } from './wire.js'
@@ -70,6 +71,7 @@ export class Calls {
     if (body) checkTwins(scope, equals, request)
     const id = origin && origin.namesakes.size > 1 ? freeId(scope, equals, origin) : scope.ids.next(equals)
     const call = new Call(scope, request, equals, id)
+    if (isWait(request) && !scope.isOver) Times.of(scope).wait(request.target, id)
     const item = this.attempt.record.claim(id)
     if (!scope.start) this.attempt.record.made++
     this.attempt.cost.calls++
@@ -200,6 +202,7 @@ export class Calls {
       this.#awaited.delete(call.id)
       call.id = id
       call.scope.ids.take(id)
+      if (isWait(call.request)) Times.of(call.scope).wait(target, id)
       this.#match(call, this.attempt.record.claim(id))
       hasTaken = true
     }
@@ -284,6 +287,9 @@ export class Calls {
     call.changes = item.changes
     this.unsent.delete(call)
     this.#ended.push(call)
+    if (!this.attempt.record.passed || !isWait(call.request)) return
+    this.attempt.record.passed.push(call.id)
+    if (this.attempt.traffic?.isExposed) this.attempt.traffic.tellPassed()
   }
 
   /** Whether no other end can come before that of this step, and no other body would outlive a replay. */
@@ -322,6 +328,10 @@ export function make<T>(scope: Scope, build: () => Request): Promise<T> {
   } catch (error) {
     return Promise.reject(error)
   }
+}
+
+function isWait({ kind, needsApproval }: Request): boolean {
+  return kind === 'wait' || !!needsApproval
 }
 
 function isElsewhere({ request }: Call): boolean {

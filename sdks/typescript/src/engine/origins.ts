@@ -71,7 +71,9 @@ export function noteOrigin(attempt: Attempt, id: string, origin: Origin): void {
 
 /** The guarded calls without those that only share their name with new ones, which would count as changed. */
 export function withoutNamesakes({ record, settings }: Attempt, calls: Call[]): Iterable<string> {
-  const { guarded } = record
+  // For a question, the node needs to know all that it is not about.
+  const guarded =
+    record.unreached.size && calls.some(({ request }) => mayAsk(request)) ? record.unreached : record.guarded
   if (!guarded.size || !calls.some(({ request }) => (request.origin?.namesakes.size ?? 0) > 1)) return guarded
   if (settings.isStrict || calls.some(({ request }) => request.body?.isIdempotent === false)) return guarded
   return [...guarded].filter((id) => {
@@ -80,6 +82,10 @@ export function withoutNamesakes({ record, settings }: Attempt, calls: Call[]): 
     const isOthers = alike.length > 0 && alike.every(({ request }) => request.origin?.isOthers(record, id))
     return !isOthers || seq === undefined || !!error
   })
+}
+
+function mayAsk({ kind, target }: Request): boolean {
+  return kind === 'workflow' || (kind === 'wait' && (target === 'approval' || target === 'ask'))
 }
 
 /** Warns if an equal call had a function with another text. */

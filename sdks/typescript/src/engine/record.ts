@@ -5,6 +5,16 @@ import type { Item } from './wire.js'
 /** The version of the rules for what is recorded. Releases that knew none have recorded under the first. */
 const RULES = 2
 
+/** With the id of a wait, it is the id of the value that `Times` keeps for that wait. */
+export const MARK = ':reads.'
+
+/** A recorded wait with its place among the others, and the reads of the time before it. */
+export interface Mark {
+  id: string
+  rank: number
+  reads: number
+}
+
 /** Unreached items that a changed call may take, the oldest last. */
 interface Candidates {
   ids: string[]
@@ -25,6 +35,10 @@ export class Recording {
   claimedAt = performance.now()
   /** Whether any scope has noted the order of its arrivals. */
   hasNotes = false
+  /** By scope. */
+  marks: Map<string | undefined, Mark[]> | undefined
+  /** In a replay: the waits that have ended, until the node is told for the sake of a request to a model. */
+  passed: string[] | undefined
   /** The calls that were running when another one recorded changes of the same objects. */
   overlapped: Set<string> | undefined
   /** How many calls of the function itself were recorded under the first rules. */
@@ -56,6 +70,13 @@ export class Recording {
     this.add(item)
     this.#unreach(item)
     this.hasNotes ||= item.id.startsWith('order.')
+    this.passed ??= []
+    if (item.id.startsWith(MARK)) {
+      const [rank, reads] = item.value as [number, number]
+      const marks = this.marks?.get(item.parent) ?? []
+      marks.push({ id: item.id.slice(MARK.length), rank, reads })
+      ;(this.marks ??= new Map()).set(item.parent, marks)
+    }
     for (const id of item.changes?.[0]?.beside ?? []) (this.overlapped ??= new Set()).add(id)
   }
 

@@ -12,7 +12,9 @@ export function declared(name: string): string {
   const owner = workers().find(({ workflows }) => workflows.has(name))
   const declaration = owner?.workflows.get(name)?.declaration
   const { strict } = (declaration?.workflow ?? {}) as { strict?: boolean }
-  return JSON.stringify({ input_schema: declaration?.input_schema, strict: !!strict, steps: stepNames() })
+  const tools = workers().flatMap(({ tools, workflows }) => [...tools.keys(), ...workflows.keys()])
+  const steps = stepNames()?.concat(tools.map((tool) => `tool:${tool}`))
+  return JSON.stringify({ input_schema: declaration?.input_schema, strict: !!strict, steps })
 }
 
 /** Calls `onQuiet` whenever `activity` has stayed the same for a second, until the timer is cleared. */

@@ -10,6 +10,7 @@ import type { Attempt } from './attempt.js'
 import { CallIds } from './call-ids.js'
 import type { Call } from './call.js'
 import type { Order } from './order.js'
+import type { Times } from './times.js'
 import type { Start } from './wire.js'
 
 const KEYLESS_CALLS = ['cancel_run', 'stop_thread', 'set_thread_state']
@@ -34,6 +35,8 @@ export class Scope {
   /** The latest call whose end it has got. */
   last: Call | undefined
   arrivals: Order | undefined
+  /** Set at its first wait or read of the time. */
+  times: Times | undefined
   /** How many of its steps have a body that runs. */
   bodies = 0
   isOver = false

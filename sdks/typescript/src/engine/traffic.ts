@@ -38,6 +38,7 @@ export class Traffic {
       exact: attempt.settings.match === 'exact',
       conversation: (attempt.hasRules && attempt.settings.match === 'conversation') || undefined,
     }
+    this.tellPassed()
     attempt.outbox.push({ list: 'proxy', json: JSON.stringify(opening).slice(1, -1) })
     attempt.wake()
   }
@@ -69,7 +70,16 @@ export class Traffic {
   /** Resolves when the node has all that a request could depend on, or when the attempt is abandoned. */
   durable(): Promise<void> | undefined {
     for (const arrivals of this.attempt.arrivals) arrivals.flush()
+    if (this.attempt.record.passed?.length) this.tellPassed()
     return this.#isAhead() ? new Promise((resolve) => this.#waiters.push(resolve)) : undefined
+  }
+
+  /** Lists the waits that a replay has passed since the last time. */
+  tellPassed(): void {
+    const value = this.attempt.record.passed?.splice(0)
+    if (!value) return
+    this.attempt.outbox.push({ list: 'values', json: JSON.stringify({ id: ':passed', value }) })
+    this.attempt.wake()
   }
 
   /** Lets the requests go that have waited for an entry. */

@@ -8,6 +8,7 @@ import { make } from '../engine/calls.js'
 import { type CallOptions, type Target, targetOf } from '../engine/options.js'
 import type { Recorded } from '../engine/recorded-outputs.js'
 import { currentScope, type Scope } from '../engine/scope.js'
+import { Times } from '../engine/times.js'
 import { Turn } from '../engine/turn.js'
 import { CraneError } from '../errors.js'
 import { keeping, type Logger } from '../protocol/logger.js'
@@ -100,7 +101,7 @@ export class Flow<M = unknown> {
 
   /** The time. A replay gets the same one. */
   now(): Date {
-    return new Date(this.#attempt.value(this.#scope, 'now', () => new Date().toISOString()))
+    return new Date(Times.of(this.#scope).read())
   }
 
   /** A random UUID. A replay gets the same one. */

@@ -25,6 +25,7 @@ export function remote(target: Target, input: unknown = {}, options: CallOptions
     members: members(kind, name, json, options, undoOf(options.undo, input, [input], place)),
     keeps: options.ifChanged === 'keep',
     isGuarded: !target.isPure,
+    needsApproval: !!(options.approve || options.approvers),
     isChild: options.child,
     signal: options.signal,
     read: target.isChecked

@@ -137,6 +137,7 @@ function define(name: string, fn: AnyFunction, settings: Settings, origin?: Orig
         undo || callIdIn
           ? members('step', name, json, { ...options, callIdIn }, undoOf(undo, input, args, place))
           : `${fixed},"input":${json}`,
+      needsApproval: !!(settings.approve || settings.approvers),
       keeps: settings.ifChanged === 'keep',
       isGuarded: !settings.pure,
       signal: settings.signal,

@@ -17,6 +17,7 @@ What makes a replay the first attempt again, or gives `warnings`:
     lost_changes, reads  what a step changes, and what the function reads, without a record
     order, arrivals      the place of `timers` and of the answers of models among the ends of calls
     interrupts           the answers to the questions that steps ask through LangGraph
+    times                which recorded time `ctx.now()` gets
     origins              two functions with one step name
     turn                 what a turn of a thread gets and hands on
     pool_jobs            calls in thread pools

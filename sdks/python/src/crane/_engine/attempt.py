@@ -12,6 +12,7 @@ import heapq
 import threading
 import time
 import weakref
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from pydantic_core import from_json, to_json
@@ -25,6 +26,7 @@ from .order import Arrival, Order, value_id
 from .outbox import Outbox, Result
 from .record import RULES, Item, Record
 from .scope import Abandoned, Scope
+from .times import Times
 from .traffic import Traffic
 from .turn import Turn
 
@@ -74,6 +76,8 @@ class Attempt:
             self.outbox.remembered.append(
                 b'{"id":"rules","value":{"version":%d,"older":%d}}' % (RULES, self.record.older)
             )
+        if self.record.unreached:
+            self.record.passed = []
         if self.record.has_notes:
             self.order_of(self.root)
 
@@ -107,6 +111,8 @@ class Attempt:
                 origins.note(self, call, origin)
         if record.older and not scope.id:
             record.made += 1
+        if call.form.is_wait or call.form.needs_approval:
+            Times.of(scope).wait(call, id)
         self.calls.open[call] = scope.open[call] = None
         if record.unreached:
             if not self._claim(call, id):
@@ -128,19 +134,21 @@ class Attempt:
         self.push()
         return True
 
-    def value(self, scope: Scope, digest: str, drawn: object) -> Any:
-        """Returns the recorded value, or records the one that was drawn. Takes the lock."""
+    def remember(self, scope: Scope, id: str, value: object) -> Any:
+        """Returns the value with this id, and records this one if there is none."""
+        if id not in self.record.values and not (self.is_over or scope.is_closed):
+            self.record.values[id] = value
+            parent = {"parent": scope.id} if scope.id else {}
+            self.outbox.values.append(to_json({"id": id, "value": value, **parent}))
+        return self.record.values.get(id, value)
+
+    def value(self, read: Callable[[], Any]) -> Any:
+        """Returns what `read` gets from `remember`. Takes the lock."""
         with self.host.lock:
-            id = scope.next_id(digest)
-            if id in self.record.values:
-                return self.record.values[id]
-            if self.is_over or scope.is_closed:
-                return drawn
-            value: dict[str, object] = {"id": id, "value": drawn}
-            if scope.id:
-                value["parent"], self.record.values[id] = scope.id, drawn
-            self.outbox.values.append(to_json(value))
-            durable = self.traffic.durable(self, True) if self.traffic and self.traffic.is_exposed else None
+            known = len(self.outbox.values)
+            drawn = read()
+            is_new = len(self.outbox.values) > known
+            durable = self.traffic.durable(self, True) if is_new and self.traffic and self.traffic.is_exposed else None
         # A request that the SDK does not see could take the value to a model at any moment.
         if durable:
             durable.result()
@@ -382,6 +390,8 @@ class Attempt:
         if not id:
             return False
         del self.calls.by_id[call.id]
+        if call.scope.times and (call.form.is_wait or call.form.needs_approval):
+            call.scope.times.wait(call, id)
         return self._claim(call, id)
 
     def _send_later(self, call: Call) -> None:
@@ -420,6 +430,11 @@ class Attempt:
             scope.outcome = None
             self._close(scope)
         self.record.finish(call)
+        if self.record.passed is not None and (call.form.is_wait or call.form.needs_approval):
+            self.record.passed.append(call.id)
+            if self.traffic and self.traffic.is_exposed:
+                self.outbox.tell_passed()
+                self.push()
         if call.watch:
             call.changes = item.get("changes")
         if call.is_settled:

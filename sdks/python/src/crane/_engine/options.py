@@ -115,6 +115,7 @@ class Form:
         self.undo: Undo | None = _checked_undo(given.pop("undo", None), self.what)
         self.is_local = kind == "step"
         self.is_wait = kind == "wait"
+        self.may_ask = kind == "workflow" or (self.is_wait and target in ("approval", "ask"))
         self.is_child = bool(given.get("child"))
         self.is_once = given.get("idempotent") is False
         self.is_pure = bool(given.get("pure"))

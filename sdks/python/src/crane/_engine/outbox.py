@@ -130,6 +130,12 @@ class Outbox:
         call.is_sent = True
         return Entry(body, results, values, [call], False, record.claims)
 
+    def tell_passed(self) -> None:
+        """Lists the waits that a replay has passed since the last time."""
+        if (passed := self._record.passed) is not None:
+            self.values.append(b'{"id":":passed","value":%b}' % encode(passed))
+            passed.clear()
+
     def restore(self, entry: Entry) -> None:
         """Takes back what a refused entry had, in its order."""
         self.results[:0] = entry.results
@@ -201,7 +207,7 @@ class Outbox:
                 del self.calls[call]
                 call.is_sent = True
             parts.append(b'"calls":[%b]' % b",".join(taken))
-            guarded = self._record.guarded() if self._record.unreached else []
+            guarded = self._record.guarded(entry.calls) if self._record.unreached else []
             self._add_unreached(parts, self.unguarded(entry.calls, guarded) if self.unguarded else guarded)
             if self.missed:
                 parts.append(b'"missed":' + self.missed)

@@ -11,6 +11,8 @@ _Place = tuple[str | None, str, str | None]
 
 RULES = 2
 """The version of the rules for what is recorded. Releases that knew none have recorded under the first."""
+MARK = ":reads."
+"""With the id of a wait, it is the id of the value that `times` keeps for that wait."""
 
 
 class Record:
@@ -24,6 +26,10 @@ class Record:
         self.reached: set[str] = set()
         self.has_notes = False
         """Whether any scope has noted the order of its arrivals."""
+        self.marks: dict[str, list[tuple[int, int, str]]] = {}
+        """By scope: the rank of each wait with a mark, the reads of the time before it, and its id."""
+        self.passed: list[str] | None = None
+        """In a replay: the waits that have ended, until the node is told for the sake of a request to a model."""
         self.overlapped: set[str] = set()
         """The calls that were running when another one recorded changes of the same objects."""
         self.older = 0
@@ -53,6 +59,8 @@ class Record:
         if "value" in item:
             self.values[id] = item["value"]
             self.has_notes = self.has_notes or id.startswith("order.")
+            if id.startswith(MARK):
+                self.marks.setdefault(item.get("parent") or "", []).append((*item["value"], id.removeprefix(MARK)))
             return
         if parent := item.get("parent"):
             self.inside.setdefault(parent, {})[id] = item
@@ -97,8 +105,10 @@ class Record:
                 self.unreached[item["id"]] = item
             self._substitutes = None
 
-    def guarded(self) -> list[str]:
-        """The unreached calls that can hold a new one."""
+    def guarded(self, calls: list[Call]) -> list[str]:
+        """The unreached calls that can hold these. For a question, the node needs to know all that it is not about."""
+        if any(call.form.may_ask for call in calls):
+            return list(self.unreached)
         return [id for id, item in self.unreached.items() if item.get("guarded")]
 
     def substitute(self, call: Call) -> str | None:

@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     from .call import Call
     from .host import Host
     from .order import Order
+    from .times import Times
 
 current: "contextvars.ContextVar[Scope | None]" = contextvars.ContextVar("crane_scope", default=None)
 """Set in a workflow's function, and inherited by its tasks and by the threads that copy its context."""
@@ -56,6 +57,9 @@ class Abandoned(asyncio.CancelledError):
 
 class Scope:
     """The function, or the body of a step. Equal calls are counted within one scope."""
+
+    times: "Times | None" = None
+    """Set at its first wait or read of the time."""
 
     latest: "Latest | None" = None
     """Set once its threads make recorded changes again."""

@@ -56,6 +56,7 @@ class Traffic:
         """For the tools of installed packages: whether each call so far has worked on the state of its graph."""
         self.requests = self.request_bytes = self.largest_request = 0
         """Of the requests that a replay would send again."""
+        attempt.outbox.tell_passed()
         attempt.outbox.notes["proxy"] = {
             "key_sha256": hashlib.sha256(key.encode()).hexdigest(),
             "started_ms": int(attempt.progress.started_at * 1000),
@@ -84,6 +85,8 @@ class Traffic:
     def durable(self, attempt: "Attempt", is_blocking: bool) -> Future[None] | None:
         """Sends all that a request could depend on. Returns what to wait for, unless the node has it already."""
         arrivals.flush(attempt)
+        if attempt.record.passed:
+            attempt.outbox.tell_passed()
         if attempt.is_over or not _is_ahead(attempt):
             return None
         self._waiters.append(waiter := _waiter())

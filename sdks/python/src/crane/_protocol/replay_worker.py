@@ -13,7 +13,7 @@ _VARIABLE = "CRANE_REPLAY_GROUP"
 _PREFIX = "replay:"
 
 steps: set[str] = set()
-"""The names of the steps that are defined outside of workflows. A rehearsal sees from them which ones are gone."""
+"""For rehearsals: the steps that are defined outside of workflows, and the tools and workflows behind `tool:`."""
 
 
 def is_active() -> bool:

@@ -3,7 +3,7 @@
 import logging
 import random
 from collections.abc import Mapping
-from datetime import datetime, timezone
+from datetime import datetime
 from typing import Any, TypeVar, cast, overload
 from uuid import UUID, uuid4
 
@@ -13,6 +13,7 @@ from .._engine.attempt import Attempt
 from .._engine.call import Call
 from .._engine.identity import Unlisted, digest
 from .._engine.scope import Scope, current, running_scope
+from .._engine.times import Times
 from .._engine.turn import Interrupted, ThreadName, state_of
 from .._protocol.text_sender import Text
 from .._protocol.traces import Keeper, new_lines
@@ -127,7 +128,8 @@ class Basics(Unlisted):
 
     def now(self) -> datetime:
         """The time in UTC. A replay gets the same."""
-        return datetime.fromisoformat(self._value(b"now", datetime.now(timezone.utc).isoformat()))
+        scope = self._scope
+        return datetime.fromisoformat(self._attempt.value(lambda: Times.of(scope).read(scope)))
 
     def uuid(self) -> UUID:
         """A random UUID. A replay gets the same."""
@@ -144,8 +146,8 @@ class Basics(Unlisted):
         return scope if scope and scope.attempt is self._attempt else self._attempt.root
 
     def _value(self, kind: bytes, drawn: object) -> Any:
-        scope = self._scope
-        return self._attempt.value(scope, digest(scope.id, kind, b""), drawn)
+        scope, attempt = self._scope, self._attempt
+        return attempt.value(lambda: attempt.remember(scope, scope.next_id(digest(scope.id, kind, b"")), drawn))
 
     def _prepare(self, target: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Call:
         if isinstance(target, str):

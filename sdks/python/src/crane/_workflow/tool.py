@@ -62,6 +62,8 @@ class Tool(Generic[P, R]):
         described = Described(function)
         self.function = function
         self.name = name or described.name
+        if replay_worker.is_active():
+            replay_worker.steps.add(f"tool:{self.name}")
         self.settings = settings
         self.made = Definer(function)
         self.is_async: bool = described.is_async

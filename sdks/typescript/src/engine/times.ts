@@ -1,0 +1,89 @@
+// Which recorded time `ctx.now()` gets, also after an edit has added or removed a read.
+//
+// Reads are numbered. Each wait has a *mark* with the number of reads before it, and a replay counts on from there. A
+// read that a recorded wait has no room for gets an id outside of that count.
+
+import { MARK, type Mark } from './record.js'
+import type { Scope } from './scope.js'
+import { warn } from './warnings.js'
+
+/** The reads and the waits of one scope. */
+export class Times {
+  /** The recorded waits that may still come, the next one last. */
+  readonly #ahead: Mark[]
+  #reads = 0
+  #rank = 0
+  #further = 0
+  /** The id of the last wait. */
+  #wait = ''
+  /** The last time since that wait. */
+  #last: string | undefined
+  /** The mark of that wait, while no time depends on it. */
+  #unwritten: [number, number] | undefined
+  #hasDrawn = false
+
+  private constructor(readonly scope: Scope) {
+    this.#ahead = [...(scope.attempt.record.marks?.get(scope.id) ?? [])].sort((a, b) => b.rank - a.rank)
+  }
+
+  /** Those of a scope, which are made at the first need. */
+  static of(scope: Scope): Times {
+    return (scope.times ??= new Times(scope))
+  }
+
+  /** Returns the time of the next read. */
+  read(): string {
+    const { attempt, id: parent, ids } = this.scope
+    const start = ids.equals('value:now', undefined, '').hash
+    let id = `${start}.${this.#wait}.${this.#reads}.${this.#further}`
+    const isFurther = !!attempt.record.get(id) || (this.#nextWait()?.reads ?? Infinity) <= this.#reads
+    if (isFurther) this.#further++
+    else id = `${start}.${++this.#reads}`
+    const draw = () => {
+      if (this.#unwritten) attempt.remember(MARK + this.#wait, this.#unwritten, parent)
+      if (!parent) attempt.remember(`:clock.${start}`, true)
+      this.#hasDrawn = true
+      return (isFurther && attempt.calls.isReplaying && this.#last) || new Date().toISOString()
+    }
+    return (this.#last = attempt.value(this.scope, 'now', draw, id))
+  }
+
+  /** Follows the mark of a wait that is about to get this id, or writes one. */
+  wait(target: string, id: string): void {
+    const { attempt, id: parent } = this.scope
+    this.#wait = id
+    this.#further = 0
+    this.#last = this.#unwritten = undefined
+    const mark = attempt.record.get(MARK + id)?.value as [number, number] | undefined
+    if (mark) {
+      this.#rank = Math.max(this.#rank, mark[0])
+      this.#reads = Math.max(this.#reads, mark[1])
+      return
+    }
+    const [isNew, ahead] = [!attempt.record.get(id), this.#nextWait()]
+    if (!ahead) this.#rank++
+    else if (isNew && target !== 'sleep' && attempt.record.get(ahead.id)?.target === target)
+      this.#takePlace(target, ahead)
+    this.#unwritten = [this.#rank, this.#reads]
+    // Code that only passes a wait of an earlier release may have counted otherwise than the code that has made it.
+    if (this.#reads && (isNew || this.#hasDrawn)) attempt.remember(MARK + id, this.#unwritten, parent)
+  }
+
+  /** A new wait stands for a recorded one of its kind, as after an edit of its text, if the reads agree. */
+  #takePlace(target: string, { rank, reads }: Mark): void {
+    if (reads === this.#reads) this.#rank = rank
+    else if (this.#reads) {
+      const problem = `a new ${target} follows fewer reads of ctx.now() than the recorded one`
+      const advice = 'remove a read and change a question in separate deployments'
+      warn(this.scope, 'changed_value', `${problem}, so the next read gets a time from before it; ${advice}`)
+    }
+  }
+
+  #nextWait(): Mark | undefined {
+    for (let next = this.#ahead.at(-1); next; next = this.#ahead.at(-1)) {
+      if (next.rank > this.#rank && this.scope.attempt.record.unreached.has(next.id)) return next
+      this.#ahead.pop()
+    }
+    return undefined
+  }
+}
