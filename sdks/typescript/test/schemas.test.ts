@@ -75,6 +75,12 @@ describe('a transform counts once', { concurrency: true }, () => {
     assert.match(warnings, /^changed_value: .* state\.amount again in every turn/)
   })
 
+  it('for a view of a state with other fields', async () => {
+    const view = z.object({ amount: z.int(), fee: z.int() }).transform(({ amount, fee }) => ({ amount: amount + fee }))
+    const { thread } = await afterTurn({ amount: 5, fee: 1 }, () => {})
+    assert.deepEqual((await thread.get(view)).state, { amount: 6 })
+  })
+
   it('and still brings an older state up to date', async () => {
     const schema = z
       .object({ version: z.int(), amount: z.int() })

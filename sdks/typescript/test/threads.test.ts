@@ -100,7 +100,8 @@ describe('the state', options, () => {
       const old = ctx.state({ at: new Date(0), count: -1, file }, schema)
       ctx.setState({ ...old, count: old.count + old.at.getTime() })
     }
-    assert.deepEqual([await watch(bump), await watch(bump)], [[null], [null]])
+    assert.match((await watch(bump)).join('\n'), /^\ndropped_fields: .* without state\.seen, state\.id, .*$/)
+    assert.deepEqual(await watch(bump), [null])
     assert.deepEqual((await thread.get()).state, { at: new Date(5).toISOString(), count: 10, file })
     assert.deepEqual((await thread.get(schema)).state?.at, new Date(5))
   })

@@ -8,7 +8,7 @@ import { files, withFiles } from '../serialization/file-values.js'
 import { sentence } from '../serialization/inputs.js'
 import { parseExactly } from '../serialization/numbers.js'
 import { InvalidOutput } from '../serialization/outputs.js'
-import { transformedParts } from '../serialization/parsed.js'
+import { droppedFields, transformedParts } from '../serialization/parsed.js'
 import { at, type Path, replaced } from '../serialization/paths.js'
 
 /** What comes back from the record for a value of this type: JSON has `null` in place of `undefined`. */
@@ -86,7 +86,8 @@ export function driftingParts(schema: z.ZodType, stored: unknown, parsed: unknow
     const again = new Set(transformedParts(json, rebuildNow(schema, json)).map(String))
     return changed.filter((path) => again.has(String(path)))
   } catch {
-    return changed
+    // A schema that refuses its own result, and gives it other fields, has not produced the stored value.
+    return droppedFields(stored, parsed).length ? [] : changed
   }
 }
 
