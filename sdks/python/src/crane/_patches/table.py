@@ -87,6 +87,7 @@ class Registration:
     """By the name of a library, what registers with it once the program has imported it. It may be called again."""
 
 
+_CONNECTS = "It warns if a library connects to a model provider with an async HTTP client of its own."
 _QUERIES = "It warns of queries outside of steps."
 _ROUTED = When.WORKFLOWS | When.INSTRUMENTED
 _ROUTES = "It warns of requests outside of steps, and after `instrument()` sends those for models to the model proxy."
@@ -133,11 +134,17 @@ TABLE: tuple[Patch | Registration, ...] = (
     Patch(
         ("asyncio",),
         When.WORKFLOWS,
-        "It warns if a library connects to a model provider with an async HTTP client of its own.",
+        _CONNECTS,
         before={
             "BaseEventLoop.create_connection": unrecorded_io.on_async_connection,
             "BaseEventLoop.getaddrinfo": unrecorded_io.on_lookup,
         },
+    ),
+    Patch(
+        (LOOP_CLASS,),
+        When.WORKFLOWS,
+        _CONNECTS,
+        before={"create_connection": unrecorded_io.on_async_connection, "getaddrinfo": unrecorded_io.on_lookup},
     ),
     Patch(
         ("langgraph.store.memory",),
