@@ -17,7 +17,7 @@ from enum import Enum
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from pydantic import SecretStr, ValidationError
+from pydantic import BaseModel, SecretStr, ValidationError, field_validator
 
 from . import kit
 from .kit import current, gate, got, happen, step
@@ -265,6 +265,29 @@ async def value(here: Here, part: Part) -> object:
 @op
 async def unfit(here: Here, part: Part) -> object:
     return pick(part, _UNFIT)(here.tag(part))
+
+
+class Price(BaseModel):
+    amount: int
+
+    @field_validator("amount")
+    @classmethod
+    def in_cents(cls, euros: int) -> int:
+        return euros * 100
+
+
+_PRICES = [
+    (Price, Price(amount=5)),
+    (list[Price], [Price(amount=5)]),
+    (Price | None, Price(amount=5)),
+    (_NONE, Price(amount=5)),
+]
+_VALIDATED = [_returning(f"validated{number}", *case) for number, case in enumerate(_PRICES)]
+
+
+@op
+async def validated(here: Here, part: Part) -> object:
+    return pick(part, _VALIDATED)(here.tag(part))
 
 
 class Declined(ValueError):

@@ -6,8 +6,9 @@ from typing import Any
 from unittest.mock import patch
 
 from crane._client import recorded_requests
-from crane._engine import changes, order, origins, warnings
+from crane._engine import callers, changes, lost_changes, order, origins, times, turn, warnings
 from crane._engine.record import Record
+from crane._serialization.outputs import Output
 
 _patches = ExitStack()
 _selected = [""]
@@ -24,6 +25,10 @@ def select(name: str) -> None:
 
 def _nothing(*_: Any) -> None:
     pass
+
+
+def _same(value: object) -> object:
+    return value
 
 
 def _without_notes(of_timers: bool) -> Any:
@@ -52,6 +57,11 @@ _FAULTS: dict[str, Callable[[], Any]] = {
     "answer_order": lambda: _without_notes(of_timers=False),
     "origins": lambda: patch.object(origins, "_is_other", _nothing),
     "other_runs": lambda: patch.object(recorded_requests, "recording", _nothing),
+    "hidden_changes": lambda: patch.object(lost_changes, "report", _nothing),
+    "contexts": lambda: patch.object(callers, "is_context", _nothing),
+    "validators": lambda: patch.object(Output, "restorer", property(_nothing)),
+    "times": lambda: patch.object(times.Times, "wait", _nothing),
+    "default_state": lambda: patch.object(turn, "copy_of", _same),
     # The jobs of a pool stay outside while a function repeats what an earlier release has recorded.
     "threads": lambda: patch.object(Record, "follows_first_rules", True),
 }

@@ -4,16 +4,21 @@ import asyncio
 import inspect
 import json
 import os
+import random
 import sys
 import time
+import uuid
 from collections import defaultdict
 from collections.abc import Callable
+from datetime import datetime
 from typing import Any
 
 import httpx
 
 settings: dict[str, Any] = json.loads(sys.argv[1])
-way: str = settings["flow"]
+way: str = settings.get("way", settings["flow"])
+version: str = settings.get("version", "")
+"""The code version in a deployment. The plain way changes it for each program."""
 IS_PLAIN = way == "plain"
 _journal = os.open("journal", os.O_WRONLY | os.O_APPEND)
 _gates: defaultdict[str, asyncio.Event] = defaultdict(asyncio.Event)
@@ -66,6 +71,11 @@ class _No(Exception):
 class _Person:
     """`ctx` of the plain way, which gets the answers that the test gives to runs."""
 
+    now, uuid, random = datetime.now, staticmethod(uuid.uuid4), random.random
+
+    async def llm(self, _: str, prompt: str, model: str) -> str:
+        return await ask_model(prompt)
+
     def call(self, function: Any, *args: Any) -> Any:
         return asyncio.to_thread(function, *args) if _is_async_code() else function(*args)
 
@@ -79,7 +89,7 @@ class _Person:
         return True
 
     async def ask(self, text: str, _: type) -> bool:
-        return False
+        return "yes" in text
 
     async def signal(self, name: str, _: type, timeout: float | None = None, default: object = None) -> object:
         await self._reach(name)
@@ -118,8 +128,10 @@ if IS_PLAIN:
 else:
     import crane
 
+    if version:
+        os.environ.update(CRANE_CODE_VERSION=version, CRANE_NEW_RUNS="0" if settings["is_kept"] else "1")
     crane.instrument()
-    worker = crane.Worker(name=way, slots=settings["slots"])
+    worker = crane.Worker(name=settings["flow"], slots=settings["slots"])
     current, Rejected = crane.current, crane.Rejected
 
     def _step(**options: Any) -> Any:
@@ -136,6 +148,11 @@ else:
     step, tool, workflow = _step, _tool, _workflow
 
 
+def options(target: Any, **given: Any) -> Any:
+    """A step or a workflow with those of the options that are set."""
+    return target if IS_PLAIN else target.options(**{name: value for name, value in given.items() if value})
+
+
 @step()
 async def effect(tag: str) -> str:
     return happen(tag)
@@ -146,8 +163,9 @@ def blocking_effect(tag: str) -> str:
     return happen(tag)
 
 
-def _request(prompt: str, streams: bool) -> dict[str, Any]:
-    return {"model": "m", "stream": streams, "messages": [{"role": "user", "content": prompt}]}
+def _request(prompt: str, streams: bool, instructions: str) -> dict[str, Any]:
+    system = [{"role": "system", "content": instructions}] if instructions else []
+    return {"model": "m", "stream": streams, "messages": [*system, {"role": "user", "content": prompt}]}
 
 
 def _answer(response: httpx.Response) -> str:
@@ -158,8 +176,8 @@ def _answer(response: httpx.Response) -> str:
     return "".join(choice["delta"].get("content") or "" for chunk in chunks for choice in chunk["choices"])
 
 
-async def ask_model(prompt: str, streams: bool = False) -> str:
+async def ask_model(prompt: str, streams: bool = False, instructions: str = "") -> str:
     """Blocks if the calling code cannot await."""
     if not _is_async_code():
-        return _answer(blocking_client.post("/v1/chat/completions", json=_request(prompt, streams)))
-    return _answer(await client.post("/v1/chat/completions", json=_request(prompt, streams)))
+        return _answer(blocking_client.post("/v1/chat/completions", json=_request(prompt, streams, instructions)))
+    return _answer(await client.post("/v1/chat/completions", json=_request(prompt, streams, instructions)))

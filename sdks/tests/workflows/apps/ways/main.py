@@ -3,6 +3,7 @@
 import asyncio
 import importlib
 import json
+import signal
 import sys
 import warnings
 from pathlib import Path
@@ -13,15 +14,19 @@ sys.path[0] = str(Path(__file__).parents[3])
 from workflows.apps.ways import kit  # noqa: E402
 from workflows.apps.ways.parts import Here, Part, perform  # noqa: E402
 
-for _name in ("data", "outside", "timing", "versions"):
+for _name in ("data", "outside", "scripts", "timing", "unrecorded", "versions", *["threads"] * bool(kit.version)):
     importlib.import_module(f"workflows.apps.ways.{_name}")
 warnings.filterwarnings("ignore", "coroutine .* was never awaited")
 
 
-def begin(run: str, fault: str, blocks: bool) -> Here:
-    kit.write(run, note="attempt")
+def select(fault: str) -> None:
     if not kit.IS_PLAIN:
         importlib.import_module("workflows.apps.ways.faults").select(fault)
+
+
+def begin(run: str, fault: str, blocks: bool) -> Here:
+    kit.write(run, note="attempt", version=kit.version)
+    select(fault)
     return Here(run, blocks=blocks)
 
 
@@ -38,9 +43,15 @@ def blocking(run: str, body: list[Part], fault: str = "") -> list[str]:
 async def run_plainly() -> None:
     for line in sys.stdin:
         given = json.loads(line)
+        kit.version = given["version"]
         arguments = given["run"], given["body"]
         result = await (asyncio.to_thread(blocking, *arguments) if given["blocks"] else program(*arguments))
         print(json.dumps(result), flush=True)
+
+
+async def serve() -> None:
+    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, kit.worker.stop)
+    await kit.worker.serve(on_ready=Path(kit.settings["ready"]).touch)
 
 
 def replay_always() -> None:
@@ -57,6 +68,16 @@ def replay_always() -> None:
     upkeep.WAITS_SECONDS = 0.05
 
 
+def suspend_soon() -> None:
+    """A kept worker does not, so a version goes while some of its functions are in memory and others are not."""
+    from crane._engine import upkeep
+
+    upkeep.WAITS_SECONDS, upkeep.CALLS_SECONDS = 0.05, 0.3
+
+
+select(kit.settings.get("fault", ""))
 if kit.way == "replayed":
     replay_always()
-asyncio.run(run_plainly() if kit.IS_PLAIN else kit.worker.serve(on_ready=Path(kit.settings["ready"]).touch))
+elif kit.version and not kit.settings["is_kept"]:
+    suspend_soon()
+asyncio.run(run_plainly() if kit.IS_PLAIN else serve())

@@ -1,7 +1,7 @@
 """Parts that reach beyond the function's own calls: thread pools, other runs, and requests."""
 
 import asyncio
-import uuid
+import time
 from concurrent.futures import ThreadPoolExecutor, as_completed
 from typing import Any
 
@@ -96,7 +96,7 @@ async def request(here: Here, part: Part) -> object:
 
 @op
 async def fresh_prompt(here: Here, part: Part) -> object:
-    return bool(await kit.ask_model(here.tag(part, kit.way == "replayed" and uuid.uuid4())))
+    return bool(await kit.ask_model(here.tag(part, kit.way == "replayed" and time.monotonic_ns())))
 
 
 @op

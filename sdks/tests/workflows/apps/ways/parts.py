@@ -103,9 +103,16 @@ async def decide(tag: str, choice: str) -> str:
     return choice
 
 
+@step()
+def blocking_decide(tag: str, choice: str) -> str:
+    happen(tag)
+    return choice
+
+
 async def settle(here: Here, part: Part, choice: object) -> bool:
     """Acts on a choice that plain code may make differently. A replay with another one acts again, or is held."""
-    return await decide(here.tag(part, "decided"), show(choice)) == show(choice)
+    deciding = blocking_decide if here.blocks else decide
+    return await got(deciding(here.tag(part, "decided"), show(choice))) == show(choice)
 
 
 @kit.tool
@@ -180,9 +187,10 @@ async def group(here: Here, part: Part) -> object:
 
 @kit.workflow
 async def inner(run: str, last: str, body: list[Part]) -> list[str]:
+    kit.write(run, version=kit.version)
     return await perform(Here(run, last), body)
 
 
 @op
 async def child(here: Here, part: Part) -> object:
-    return await inner(here.run, here.last, *part["bodies"])
+    return await kit.options(inner, child=part["is_child"])(here.run, here.last, *part["bodies"])

@@ -8,13 +8,13 @@ from .kit import current, got, happen, step
 from .parts import Here, Part, charge, op, pick
 
 
-def _is_deployed(here: Here) -> bool:
-    return os.path.exists(f"{here.run}.deployed")
+def _is_deployed(run: str) -> bool:
+    return os.path.exists(f"{run}.deployed")
 
 
-def _is_first(here: Here) -> bool:
+def is_first(run: str) -> bool:
     """The other ways have only the second version."""
-    return kit.way == "replayed" and not _is_deployed(here)
+    return kit.way == "replayed" and not _is_deployed(run)
 
 
 @step(name="send")
@@ -34,7 +34,7 @@ async def twins(here: Here, part: Part) -> object:
 
 @op
 async def inserted_twin(here: Here, part: Part) -> object:
-    sent = [] if _is_first(here) else [send_text(here.tag(part))]
+    sent = [] if is_first(here.run) else [send_text(here.tag(part))]
     sent.append(send_mail(here.tag(part)))
     await got(current().approve(f"slow yes {part['id']}"))
     return sent
@@ -52,13 +52,13 @@ def look(tag: str) -> None:
 
 @op
 async def harmless_edit(here: Here, part: Part) -> object:
-    ctx, is_first, edit = current(), _is_first(here), pick(part, ["text", "added", "removed", "sleep", "none"])
-    if (edit, is_first) in (("added", False), ("removed", True)):
+    ctx, first, edit = current(), is_first(here.run), pick(part, ["text", "added", "removed", "sleep", "none"])
+    if (edit, first) in (("added", False), ("removed", True)):
         look(here.tag(part))
     if edit == "sleep":
-        await got(ctx.sleep(0.001 if is_first else 0.002))
+        await got(ctx.sleep(0.001 if first else 0.002))
     sent = _before_move(here.tag(part))
-    await got(ctx.approve(f"slow yes {part['id']}" + "?" * (edit == "text" and is_first)))
+    await got(ctx.approve(f"slow yes {part['id']}" + "?" * (edit == "text" and first)))
     return [sent, charge(here.tag(part, "paid"))]
 
 
@@ -72,7 +72,7 @@ async def rollback(here: Here, part: Part) -> object:
     """The newer code asks first and is refused. Then a worker with the older code, which just pays, replays the run."""
     ctx, style = current(), pick(part, ["approve", "sleeps first", "ask", "call"])
     tag = f"{here.run} {part['id']} paid"
-    if _is_deployed(here):
+    if _is_deployed(here.run):
         if style == "sleeps first":
             await got(ctx.sleep(0.001))
         return charge(tag)

@@ -35,7 +35,7 @@ const EDITS: ((s: Any, word: string) => unknown)[] = [
   (s) => s.counts.set(`${s.lines.length}`, (s.counts.get('z') ?? 0) + 1).set('z', s.counts.size),
 ]
 
-function apply(state: Any, edits: number[], text: string): void {
+export function apply(state: Any, edits: number[], text: string): void {
   for (const number of edits) EDITS[number % EDITS.length]!(state, text.split(' ')[0]!)
 }
 
@@ -123,6 +123,9 @@ const [fitting, unfit] = [FITTING, UNFIT].map((cases, kind) =>
   ),
 ) as [Any[], Any[]]
 
+const price = z.object({ cents: z.number() }).transform(({ cents: euros }) => new Money(euros * 100))
+const validated = step('validated', (tag) => (happen(tag), price.parse({ cents: 5 })), { output: price })
+
 class Unlisted extends Error {}
 
 function raise(error: unknown): never {
@@ -206,6 +209,7 @@ export const data: Ops = {
     return [deps.token, !!deps.client]
   },
   value: (here, part) => pick(part, fitting)(here.tag(part)),
+  validated: (here, part) => validated(here.tag(part)),
   unfit: (here, part) => pick(part, unfit)(here.tag(part)),
   error: (here, part) => pick(part, [fail, failInside], 100)(here.tag(part), part.pick % RAISERS.length).catch(handled),
   lost_class: (here, part) => fail(here.tag(part), -1).catch(handled),

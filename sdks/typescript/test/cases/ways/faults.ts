@@ -6,15 +6,28 @@ import { Order } from '../../../dist/engine/order.js'
 import { Watch } from '../../../dist/engine/changes.js'
 import { Origin } from '../../../dist/engine/origins.js'
 import { outside } from '../../../dist/support/context.js'
+import { Times } from '../../../dist/engine/times.js'
+import { Turn } from '../../../dist/engine/turn.js'
+import { Unrecorded } from '../../../dist/engine/unrecorded-changes.js'
 import { Unsent } from '../../../dist/engine/warnings.js'
 
-const [{ add }, { signal }] = [Unsent.prototype, Handle.prototype]
+const [{ add }, { signal }, { state }, { stringify }] = [Unsent.prototype, Handle.prototype, Turn.prototype, JSON]
 const withoutNotes = () => mock.method(Order.prototype, 'flush', () => {})
 const FAULTS: Record<string, (() => unknown) | undefined> = {
   changes: () => mock.method(Watch.prototype, 'settle', () => {}),
   timer_notes: withoutNotes,
   answer_order: withoutNotes,
   origins: () => mock.method(Origin.prototype, 'isOthers', () => false),
+  hidden_changes: () => mock.method(Unrecorded.prototype, 'end', () => {}),
+  contexts: () => mock.method(Watch.prototype, 'addContext', () => {}),
+  // A module's functions cannot be replaced, so the record loses the places that a schema must not transform again.
+  validators: () =>
+    mock.method(JSON, 'stringify', (...args: [unknown]) => stringify(...args)?.replace('[["cents"]]', '[]')),
+  times: () => mock.method(Times.prototype, 'wait', () => {}),
+  default_state: () =>
+    mock.method(Turn.prototype, 'state', function (this: Turn, ...args: Parameters<Turn['state']>) {
+      return state.call(this, null) === null ? args[0] : state.apply(this, args)
+    }),
   other_runs: () =>
     mock.method(Handle.prototype, 'signal', function (this: Handle<unknown>, name: string, data: unknown) {
       return outside(() => signal.call(this, name, data)).catch(() => {})

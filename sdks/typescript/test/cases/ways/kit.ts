@@ -17,11 +17,15 @@ export class Declined extends RangeError {
 }
 
 export const settings = JSON.parse(process.argv[2]!)
-export const way: string = settings.flow
+export const way: string = settings.way ?? settings.flow
+/** The code version in a deployment. The plain way changes it for each program. */
+export const code: { version: string } = { version: settings.version ?? '' }
+if (code.version) Object.assign(process.env, { CRANE_CODE_VERSION: code.version, CRANE_NEW_RUNS: +!settings.is_kept })
 const crane = way === 'plain' ? undefined : await import('crane-runtime')
 crane?.instrument()
 export const worker =
-  crane && new crane.Worker({ name: way, errors: [Declined], onReady: () => writeFileSync(settings.ready, '') })
+  crane &&
+  new crane.Worker({ name: settings.flow, errors: [Declined], onReady: () => writeFileSync(settings.ready, '') })
 export const Rejected: Any = crane?.Rejected ?? class extends Error {}
 
 const journal = openSync('journal', 'a')
@@ -59,7 +63,11 @@ const person = {
     if (!text.includes('yes')) throw new Rejected()
     return { approved: true }
   },
-  ask: async () => false,
+  ask: async (text: string) => text.includes('yes'),
+  llm: (_: string, { prompt }: Any) => askModel(prompt),
+  now: () => new Date(),
+  uuid: () => crypto.randomUUID(),
+  random: Math.random,
   async signal(name: string, _: unknown, options?: { default?: unknown }) {
     await never(name)
     return options?.default ?? 'word'
@@ -88,6 +96,11 @@ export function workflow(name: string, run: (input: Any) => Promise<unknown>): A
   return worker?.workflow(name ? `${way}_${name}` : way, { input: z.looseObject({}), run, lease: '300s' }) ?? run
 }
 
+/** A step or a workflow with those of the options that are set. */
+export function withOptions(target: Any, options: object): Any {
+  return crane ? target.options(Object.fromEntries(Object.entries(options).filter(([, value]) => value))) : target
+}
+
 export const effect = step('effect', happen)
 
 export async function post(path: string, body: object): Promise<string> {
@@ -97,8 +110,9 @@ export async function post(path: string, body: object): Promise<string> {
   return response.text()
 }
 
-export async function askModel(content: string, stream = false): Promise<string> {
-  const text = await post('/v1/chat/completions', { model: 'm', stream, messages: [{ role: 'user', content }] })
+export async function askModel(content: string, stream = false, instructions = ''): Promise<string> {
+  const messages = [...(instructions ? [{ role: 'system', content: instructions }] : []), { role: 'user', content }]
+  const text = await post('/v1/chat/completions', { model: 'm', stream, messages })
   if (!text.startsWith('data:')) return JSON.parse(text).choices[0].message.content
   const chunks = text.split('\n').filter((line) => line.startsWith('data: {'))
   return chunks.map((line) => JSON.parse(line.slice(5)).choices[0]?.delta.content ?? '').join('')

@@ -4,17 +4,20 @@ import { writeFileSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import type { Attempt } from '../../../dist/engine/attempt.js'
 import { data } from './data.js'
-import { settings, way, worker, workflow, write } from './kit.js'
+import { code, settings, way, worker, workflow, write } from './kit.js'
 import { outside } from './outside.js'
 import { Here, ops, perform } from './parts.js'
+import { scripts } from './scripts.js'
 import { timing } from './timing.js'
+import { unrecorded } from './unrecorded.js'
 import { versions } from './versions.js'
 
-Object.assign(ops, data, outside, timing, versions)
+Object.assign(ops, data, outside, scripts, timing, unrecorded, versions)
 const faults = worker && (await import('./faults.js'))
+faults?.select(settings.fault ?? '')
 
 const program = workflow('', ({ run, body, fault = '' }) => {
-  write(run, { note: 'attempt' })
+  write(run, { note: 'attempt', ...code })
   faults?.select(fault)
   return perform(new Here(run), body)
 })
@@ -38,11 +41,20 @@ async function suspendSoon(): Promise<void> {
 }
 
 if (!worker) {
-  for await (const line of createInterface(process.stdin)) console.log(JSON.stringify(await program(JSON.parse(line))))
+  for await (const line of createInterface(process.stdin)) {
+    const given = JSON.parse(line)
+    code.version = given.version
+    console.log(JSON.stringify(await program(given)))
+  }
 } else if (way === 'replayed') {
   const { Server } = await import('crane-runtime/testing')
   await suspendSoon()
   await Object.assign(new Server(''), { url: process.env.CRANE_SERVER }).attach(worker, { replay: true })
   writeFileSync(settings.ready, '')
   setInterval(() => {}, 1_000_000)
-} else await worker.run()
+} else {
+  if (code.version) await import('./threads.js')
+  // So a version goes while some of its functions are in memory and others are not.
+  if (code.version && !settings.is_kept) await suspendSoon()
+  await worker.run()
+}

@@ -1,6 +1,5 @@
 // Parts that reach beyond the function's own calls: other runs and requests.
 
-import { randomUUID } from 'node:crypto'
 import { z } from 'zod'
 import { type Any, askModel, current, effect, happen, post, step, way, workflow } from './kit.js'
 import { type Ops, pick } from './parts.js'
@@ -46,7 +45,7 @@ export const outside: Ops = {
     return handle.result().catch(async () => (await handle.get()).status)
   },
   request: async (here, part) => !!(await post('/notify', { text: here.tag(part) })),
-  fresh_prompt: async (here, part) => !!(await askModel(here.tag(part, way === 'replayed' && randomUUID()))),
+  fresh_prompt: async (here, part) => !!(await askModel(here.tag(part, way === 'replayed' && process.hrtime.bigint()))),
   async unfit_signal(_, { id }) {
     // The test sends its signals first, and during the wait an unfit one would be refused.
     await current().ask(id, z.boolean())

@@ -2,7 +2,20 @@
 
 import { createHash } from 'node:crypto'
 import { z } from 'zod'
-import { type Any, askModel, current, effect, happen, Rejected, step, tool, workflow } from './kit.js'
+import {
+  type Any,
+  askModel,
+  code,
+  current,
+  effect,
+  happen,
+  Rejected,
+  step,
+  tool,
+  withOptions,
+  workflow,
+  write,
+} from './kit.js'
 
 export const line = (name: string, day: Date | null = null) => ({ name, price: 4.2, day, count: 1 })
 
@@ -79,7 +92,7 @@ export function orRejected(error: unknown): string {
 export const charge = step('charge', happen, { idempotent: false })
 const book = tool('book', ({ tag }) => happen(tag))
 const grouped = step('grouped', (run, last, state, body) => perform(new Here(run, last, state), body))
-const inner = workflow('inner', ({ run, last, body }) => perform(new Here(run, last), body))
+const inner = workflow('inner', ({ run, last, body }) => (write(run, code), perform(new Here(run, last), body)))
 
 /** The other files add theirs. */
 export const ops: Ops = {
@@ -103,5 +116,5 @@ export const ops: Ops = {
     return [await Promise.all(branches), await settle(here, part, trail)]
   },
   group: ({ run, last, state }, part) => grouped(run, last, state, part.bodies[0]),
-  child: ({ run, last }, part) => inner({ run, last, body: part.bodies[0] }),
+  child: ({ run, last }, part) => withOptions(inner, { child: part.is_child })({ run, last, body: part.bodies[0] }),
 }

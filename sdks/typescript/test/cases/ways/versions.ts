@@ -3,11 +3,11 @@
 import { existsSync } from 'node:fs'
 import { z } from 'zod'
 import { current, happen, step, way } from './kit.js'
-import { charge, type Here, type Ops, orRejected, pick } from './parts.js'
+import { charge, type Ops, orRejected, pick } from './parts.js'
 
-const isDeployed = ({ run }: Here) => existsSync(`${run}.deployed`)
+const isDeployed = ({ run }: { run: string }) => existsSync(`${run}.deployed`)
 // The other ways have only the second version.
-const isFirst = (here: Here) => way === 'replayed' && !isDeployed(here)
+export const isFirst = (here: { run: string }) => way === 'replayed' && !isDeployed(here)
 
 const sendMail = step('send', (tag) => happen(`${tag} by mail`))
 const sendText = step('send', (tag) => happen(`${tag} by text`))
