@@ -21,7 +21,8 @@ class Edit:
     lines: list[Line]
     may: tuple[str, ...] = ()
     """What it may tell: a kind of warning, "asked again" or "held". "held at a question" allows a hold if the run has
-    asked anything, and "held after an effect" if an effect has followed the approval of the amount."""
+    asked anything, "held after an effect" if an effect has followed the approval of the amount, and "held on the way
+    back" if it returns to a version that it has left."""
     twice: tuple[str, ...] = ()
     """The slots that may get the effects of both versions."""
     needs_approval: bool = False
@@ -119,7 +120,10 @@ class Editor:
     def question_text(self) -> Edit:
         question = self._question()
         reworded = question | {"text": f"please-{question['text']}"}
-        return Edit([*self._edited(question, reworded), self.stop(), PAY], needs_approval=True)
+        # The first version then skips the question of the second.
+        return Edit(
+            [*self._edited(question, reworded), self.stop(), PAY], ("held on the way back",), needs_approval=True
+        )
 
     def _judge(self) -> list[Line]:
         return self._edited(propose("proxy", "verdict", "style"), propose("proxy", "verdict", "kind style"))
@@ -163,7 +167,7 @@ class Editor:
         step, rule = self._choose("step", "mail", "pay"), self._choose("rule", "hold", "hold", "keep", "repeat")
         lines = [*self._edited(*(call(step, f"sent {text}", if_changed=rule) for text in "ab")), self.stop()]
         if rule == "repeat":
-            return Edit(lines, may=("held at a question", "unmatched_calls"), twice=("sent",))
+            return Edit(lines, may=("asked again", "held at a question", "unmatched_calls"), twice=("sent",))
         return Edit(lines, may=("held",) * (rule == "hold"), can_keep=True)
 
     def added_call(self) -> Edit:

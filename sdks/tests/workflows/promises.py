@@ -7,6 +7,7 @@ to leave it may also do what its edit allows. No warning excuses a payment.
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, field
+from itertools import groupby
 
 from workflows.stories import PHASES, Message, Story, versions
 from workflows.ways import Seen, Verdict
@@ -98,6 +99,9 @@ def _alarms(message: Message, history: History) -> Iterator[str]:
     may, asked = set(message.edit.may if history.has_moved else ()), Counter(history.noted("asked"))
     may |= {"held"} if "held at a question" in may and asked else set()
     may |= {"held"} if "held after an effect" in may and _has_moved_after_approved_effect(history) else set()
+    may |= {"held"} if "held on the way back" in may and len(list(groupby(history.noted("version")))) > 2 else set()
+    # A run that has not begun fails if no worker accepts its input.
+    may |= {"failed"} if message.is_old and "v1" not in versions(int(history.noted("phase")[-1])) else set()
     if false := history.told - may - {"dropped_fields"}:
         yield f"false alarm: {sorted(false)} {history.seen.warnings}"
     if max(asked.values(), default=0) > 1 + len(history.plain):

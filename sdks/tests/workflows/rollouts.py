@@ -106,7 +106,7 @@ class Rollout:
     def _attend(self, run: _Run, waits: list[OpenWait]) -> bool:
         """Answers what is due. Returns whether the run may get further in this phase."""
         assert run.case
-        if (run.before and not run.before.history) or (run.message.is_old and "v1" not in versions(self._phase)):
+        if run.before and not run.before.history:
             return False
         if any([self._reply(run, wait) for wait in waits if wait.kind != "diverged"]):
             return True

@@ -82,6 +82,9 @@ NODE_CONTROLS = [
 ]
 """The same for the safeguards that the node of the release 168b84c5 lacks."""
 
+FOUND = [Story("sleep removed", [scripted("deadline", 0, 3, change="sleep", order=("v2", "v1"))])]
+"""Stories that have shown a fault, and that a few random ones would rarely contain."""
+
 
 @pytest.fixture(scope="module")
 def all_ways(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Callable[[str], Ways]]:
@@ -121,7 +124,7 @@ def risks(language: str) -> list[str]:
 @pytest.mark.server_rule
 @pytest.mark.parametrize("first", range(0, PROGRAMS, BATCH))
 def test_keeps_promises_through_rollout_and_rollback(ways: Ways, language: str, first: int):
-    controls = [] if first else [one for group in (NODE_CONTROLS, *SDK_CONTROLS.values()) for one, _ in group]
+    controls = [] if first else [one for group in (NODE_CONTROLS, *SDK_CONTROLS.values()) for one, _ in group] + FOUND
     verdicts = Rollout(ways).compare([*controls, *map(story, seeds(language, first))])
     print(language, dict(Counter(one.outcome for one in verdicts[len(controls) :])))
     assert not faults(verdicts), faults(verdicts)

@@ -11,8 +11,8 @@ from .parts import Here, Part, op
 from .versions import is_first
 
 
-def _effect(tag: str, reference: str) -> None:
-    happen(tag)
+def _effect(tag: str, reference: str) -> str:
+    return happen(tag)
 
 
 def _nothing(tag: str, reference: str) -> None:

@@ -37,7 +37,7 @@ class Script {
       case 'add':
         return (this.amount += text)
       case 'call': {
-        const number = line.uuid ? { [line.uuid]: ctx.uuid() } : {}
+        const number: Record<string, string> = line.uuid ? { [line.uuid]: ctx.uuid() } : {}
         const options = { name: number.label, ifChanged: line.if_changed }
         return withOptions(STEPS[line.step], options)(tag, number.argument ?? '')
       }
