@@ -19,7 +19,7 @@ from harness import SDKS
 
 
 @pytest.mark.timeout(300)
-def test_examples_work_when_copied(language: str, tmp_path: Path):
+def test_examples_work_when_copied(language: str, tmp_path: Path, capfd: pytest.CaptureFixture[str]):
     readme = (SDKS / language / "README.md").read_text().split("## Start in five minutes")[1]
     (tmp_path / "node_modules").symlink_to(os.environ["SDK_NODE_MODULES"])
     (tmp_path / "bin").mkdir()
@@ -39,6 +39,7 @@ def test_examples_work_when_copied(language: str, tmp_path: Path):
             else:
                 output = subprocess.check_output(["bash", "-euc", block], cwd=tmp_path, env=environment, text=True)
     assert checked == 2
+    assert "has the warning" not in capfd.readouterr().err
     check_types(language, tmp_path)
 
 
