@@ -32,6 +32,15 @@ class Session:
 class Context:
     def __init__(self, session): self.session = session
 
+class View:
+    tool_call_id = "a"
+    def __init__(self, session): self._inner, self.session = session, None
+    state = property(lambda self: self._inner.state)
+    deps = property(lambda self: self._inner.deps)
+
+class Unbound:
+    def __getattr__(self, name): raise RuntimeError("outside of a request")
+
 async def directly(tool, session): return await tool(Context(session))
 async def in_task(tool, session): return await asyncio.gather(tool(Context(session)))
 async def in_thread(tool, session): return await asyncio.to_thread(tool, ctx=Context(session))
@@ -78,6 +87,32 @@ def test_its_data_is_there_in_a_replay(way: Way, framework: Any, how: str):
         return [session.state, session.user, session.deps.cents, session.store.get("seen")]
 
     way.check(program, [{"account": "acct-7"}, "ada", 42, True], "looked up")
+
+
+@pytest.mark.parametrize("has_session", [False, True])
+def test_state_behind_properties_is_changed_once(way: Way, framework: Any, has_session: bool):
+    @crane.step
+    def add(ctx: Any) -> None:
+        ctx.state["items"].append("tea")
+        ctx.deps.cents += 1
+
+    def program(_: object):
+        view = framework.View(session := framework.Session(Deps()))
+        view.session, session.state["items"] = session if has_session else None, []
+        session.deps.cents = 0
+        add(view)
+        pause()
+        return [session.state, session.deps.cents]
+
+    way.check(program, [{"items": ["tea"]}, 1])
+
+
+def test_ignored_proxy_may_refuse_every_attribute(way: Way, framework: Any):
+    @crane.step(ignore=["request"])
+    def greet(request: object) -> str:
+        return "hello"
+
+    way.check(lambda _: greet(framework.Unbound()), "hello")
 
 
 def test_object_that_the_user_passes_is_no_context(way: Way, framework: Any):

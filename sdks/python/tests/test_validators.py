@@ -1,10 +1,11 @@
-"""A validator that has changed a result does not change it again when the result is read."""
+"""Validators are skipped only for an instance that a step has returned. Other writers of one get a warning."""
 
 import uuid
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from datetime import date
 from typing import Annotated, Any
+from unittest.mock import Mock
 
 import pydantic.dataclasses
 import pytest
@@ -12,6 +13,7 @@ from pydantic import AfterValidator, BaseModel, BeforeValidator, RootModel, Wrap
 from replays import pause
 
 import crane
+from crane._engine.lenient_outputs import OfStep
 
 pytestmark = [
     pytest.mark.interpreter,
@@ -101,25 +103,72 @@ def sources(name: str, hint: Any, make: Callable[[], object]) -> list[Any]:
 
 
 SOURCES = {name: sources(name, *both) for name, both in VALUES.items()}
-UNVALIDATED = sources("dictionary", Price, lambda: {"amount": 5})
+
+
+class Private(Price):
+    _note: str = ""
+
+
+@dataclass
+class Unchecked:
+    amount: Cents
+
+
+class AtLeast(BaseModel):
+    amount: Annotated[int, AfterValidator(lambda cents: max(cents, 500))]
+
+
+UNVALIDATED = {
+    "dictionary": sources("dictionary", Price, lambda: {"amount": 5}),
+    "hidden": sources("hidden", Private, lambda: {"amount": 5}),
+    "unchecked": sources("unchecked", Unchecked, lambda: Unchecked(5)),
+    "edited": sources("edited", AtLeast, lambda: AtLeast(amount=600).model_copy(update={"amount": 5})),
+}
 
 
 @worker.workflow
 def fetch(name: str) -> list[str]:
-    return [repr(got) for source in SOURCES[name] if (got := source()) != VALUES[name][1]()]
+    return [repr(got) for source in SOURCES[name][:2] if (got := source()) != VALUES[name][1]()]
 
 
 @worker.workflow
-def fetch_dictionary() -> int:
-    return UNVALIDATED[0]().amount
+def fetch_unvalidated(name: str) -> list[int]:
+    return [source().amount for source in UNVALIDATED[name]]
 
 
-@worker.workflow(thread={"key": "${input.name}"})
-def keep(ctx: crane.sync.Flow, name: str) -> bool:
-    hint, make = VALUES[name]
-    ctx.set_state(state := ctx.state(make(), hint))
+@worker.tool
+def foreign() -> dict[str, int]:
+    return {"amount": 5}
+
+
+@worker.workflow
+def fetch_foreign(ctx: crane.sync.Flow) -> list[int]:
+    stub = crane.Worker().tool(UNVALIDATED["dictionary"][2].function, name="foreign")
+    return [ctx.call("foreign", {}, output=Price).amount, stub().amount]
+
+
+@crane.step(idempotent=False)
+def pay(cents: int) -> int:
+    return cents
+
+
+upgrades: list[Callable[[], None]] = []
+
+
+@worker.workflow
+def buy() -> list[int]:
+    paid = [pay(source().amount) for source in (*UNVALIDATED["hidden"], *SOURCES["model"])]
+    if upgrades:
+        upgrades.pop()()
+        raise crane.Transient("replay", retry_after=0.01)
+    return paid
+
+
+@worker.workflow(thread={"key": "${input.key}"})
+def keep(ctx: crane.sync.Flow, key: str) -> int:
+    ctx.set_state(state := ctx.state(Price(amount=0)))
     pause()
-    return state == make()
+    return state.amount
 
 
 class Migrated(BaseModel):
@@ -145,23 +194,50 @@ def server(request: pytest.FixtureRequest) -> Iterator[None]:
 
 
 @pytest.mark.parametrize("name", VALUES)
-def test_results_of_steps_tools_workflows_and_runs(name: str):
+def test_instance_from_a_step_comes_back_as_it_was(name: str):
     assert ((handle := fetch.start(name)).result(), handle.get().warnings or []) == ([], [])
-    assert SOURCES[name][-1].run() == VALUES[name][1]()
 
 
-@pytest.mark.parametrize("name", [name for name in VALUES if name != "parsed"])
-def test_state_of_a_thread(name: str):
-    for _ in range(2):
-        assert ((handle := keep.start(name)).result(), handle.get().warnings or []) == (True, [])
+@pytest.mark.parametrize("name", UNVALIDATED)
+def test_what_was_not_validated_is_validated(name: str):
+    assert (handle := fetch_unvalidated.start(name)).result() == [500] * 4
+    assert "output of workflow" not in str(handle.get().warnings)
+    assert UNVALIDATED[name][-1].run().amount == 500
+
+
+def test_output_of_a_foreign_tool_is_validated():
+    assert fetch_foreign.run() == [500, 500]
+
+
+def test_seeded_state_is_validated():
+    keep.thread(key := uuid.uuid4().hex).set_state({"amount": 5})
+    assert keep.run(key) == 500
+
+
+def test_record_of_an_earlier_release_is_read_as_it_was(monkeypatch: pytest.MonkeyPatch):
+    monkeypatch.setattr(OfStep, "_keep_validated", Mock(return_value=None), raising=False)
+    upgrades.append(monkeypatch.undo)
+    assert buy.run() == [500] * 4 + [50_000] * 4
+
+
+def test_output_that_has_lost_its_mark_gives_a_warning(monkeypatch: pytest.MonkeyPatch):
+    monkeypatch.setattr(OfStep, "_keep_validated", Mock(return_value=b'{"amount":500}'))
+    upgrades.append(monkeypatch.undo)
+    (handle := buy.start()).result()
+    assert any(
+        "undone" in one.message and "not recorded as validated" in one.message for one in handle.get().warnings or ()
+    )
+
+
+def test_other_writers_of_an_instance_are_warned(caplog: pytest.LogCaptureFixture):
+    keep.thread(key := uuid.uuid4().hex).set_state({"amount": 5})
+    for handle, what in ((buy.start(), 'workflow "flow_model"'), (keep.start(key), 'thread "keep"')):
+        handle.result()
+        assert f"{what} is changed again by its validators" in str(handle.get().warnings)
+    assert 'tool "tool_model" has the warning changed_value' in caplog.text
+    assert "tool_hidden" not in caplog.text
 
 
 def test_validator_still_brings_an_old_state_up_to_date():
     migrate.thread(key := uuid.uuid4().hex).set_state({"version": 1, "amount": 5})
     assert migrate.run(key) == 500
-
-
-def test_dictionary_in_place_of_a_model_is_validated_or_warned_of():
-    assert fetch_dictionary.run() == 500
-    (handle := UNVALIDATED[-1].start()).result()
-    assert ["return an instance" in one.message for one in handle.get().warnings] == [True]

@@ -1,4 +1,4 @@
-// A schema transforms a result or a state only once, and drops no field of a state in silence.
+// A schema transforms a result or a state twice, or drops a field of a state, only with a warning.
 
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
@@ -21,9 +21,9 @@ const raw = () => ({ prices: [{ amount: 5 }], tags: [], until: new Date(0) })
 const { worker, serve, start } = prepare()
 const quotes: Record<string, (input: Record<string, never>) => Promise<unknown>> = {
   step: step('quote', raw, { output: offer }),
-  tool: worker.tool('quote_tool', { input: z.object({}), output: offer, run: raw }),
   workflow: worker.workflow('quote_flow', { output: offer, run: raw }),
 }
+const tool = worker.tool('quote_tool', { input: z.object({}), output: price, run: () => ({ amount: 5 }) })
 const turns: Turn[] = []
 const chat = worker.workflow('chat', {
   input: z.object({ key: z.string(), index: z.int() }),
@@ -69,9 +69,25 @@ describe('a transform counts once', { concurrency: true }, () => {
     await check()
   })
 
-  it('for a state', async () => {
-    const { thread, state, warnings } = await afterTurn({ amount: 500 }, through(price))
-    assert.deepEqual([state, (await thread.get(price)).state], [{ amount: 500 }, { amount: 500 }])
+  it('for an instance that the schema has not seen', async () => {
+    class User {
+      name = ' Ada '
+    }
+    const output = z.object({ name: z.string().trim() }).transform((read) => Object.assign(new User(), read))
+    const load = step('user', () => new User(), { output })
+    assert.deepEqual([await watch(async () => (await load()).name), (await load()).name], [['Ada'], 'Ada'])
+  })
+
+  it('or gives a warning, for a tool', async () => {
+    const seen = await watch(async () => (await tool({})).amount)
+    assert.match(seen.join(' '), /^50000 changed_value: .* a second time at output\.amount/)
+  })
+
+  it('for a seeded state, with a warning for the turn that sets the converted one', async () => {
+    const read = await afterTurn({ amount: 5 }, (ctx) => assert.equal(ctx.state({ amount: 0 }, price).amount, 500))
+    assert.deepEqual([(await read.thread.get(price)).state, read.warnings], [{ amount: 500 }, ''])
+    const { state, warnings } = await afterTurn({ amount: 5 }, through(price))
+    assert.deepEqual(state, { amount: 500 })
     assert.match(warnings, /^changed_value: .* state\.amount again in every turn/)
   })
 

@@ -4,11 +4,10 @@ import { inspect } from 'node:util'
 import type { z } from 'zod'
 import { exactJson, exactValue } from '../engine/lenient-outputs.js'
 import { checkOptions } from '../engine/options.js'
-import { driftingParts, rebuild } from '../engine/recorded-outputs.js'
+import { rebuild } from '../engine/recorded-outputs.js'
 import { jsonOf, path, query } from '../http/endpoint.js'
 import type { Call, Transport } from '../http/transport.js'
 import { decode } from '../serialization/decode.js'
-import { withStored } from '../serialization/parsed.js'
 import type { Run, ThreadSummary, ThreadView, Turn } from '../serialization/values.js'
 import { isInTask, outside } from '../support/context.js'
 import type { RunRef } from './client.js'
@@ -71,9 +70,7 @@ export class Thread {
     const read = async (view: ThreadView) => {
       const state = exactValue(view.state ?? null)
       const problem = `the state of thread "${this.name}" does not fit its schema: `
-      if (!schema || state === null) return { ...view, state: state as S | null }
-      const parsed = await rebuild(schema, state, problem)
-      return { ...view, state: withStored(parsed, state, driftingParts(schema, state, parsed)) as S }
+      return { ...view, state: schema && state !== null ? await rebuild(schema, state, problem) : (state as S | null) }
     }
     return this.#request('get', {}, (ask) => ask<ThreadView>('GET', []), read)
   }

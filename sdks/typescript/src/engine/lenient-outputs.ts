@@ -8,8 +8,8 @@ import { withFiles } from '../serialization/file-values.js'
 import { loadClasses, mayHaveValues, MissingClass } from '../serialization/langchain.js'
 import { encodeOutput, InvalidOutput } from '../serialization/outputs.js'
 import { dotted, isLong, isRecord, pack, type Path, unpack, Unpackable } from '../serialization/packing.js'
-import { builtTwice, transformedParts, withStored } from '../serialization/parsed.js'
-import { PLAIN, reader, rebuild, rebuildNow } from './recorded-outputs.js'
+import { transformedParts, withStored } from '../serialization/parsed.js'
+import { builtTwice, PLAIN, reader, rebuild, rebuildNow } from './recorded-outputs.js'
 import { currentScope } from './scope.js'
 import { warn } from './warnings.js'
 
@@ -103,7 +103,8 @@ function readOrWarn(recorded: unknown, source: Source): Promise<unknown> {
   const restore = (parsed: unknown) => {
     const paths = built?.$built ?? (source.isParsed ? transformedParts(json, parsed) : [])
     if (!paths.length) return parsed
-    const value = withStored(parsed, json, paths)
+    // Nothing in a tool's record says who has written it, so that only gets the warning.
+    const value = built ? withStored(parsed, json, paths) : parsed
     const place = transformedParts(json, value).find((left) => paths.some((path) => String(path) === String(left)))
     if (place) changed(source, transformedAgain(place))
     return value
@@ -176,7 +177,7 @@ async function compared(value: unknown, json: string, source: Source): Promise<s
   try {
     const back = await rebuild(schema, decode(json), '')
     if (!difference(value, back, ['output'])) return json
-    const twice = builtTwice(value, back)
+    const twice = builtTwice(schema, value, back)
     if (twice.length && source.mayPack) return `{"$built":${JSON.stringify(twice)},"output":${json}}`
     if (twice[0]) changed(source, transformedAgain(twice[0]))
     const direct = await schema.safeParseAsync(value)

@@ -8,7 +8,7 @@ import { files, withFiles } from '../serialization/file-values.js'
 import { sentence } from '../serialization/inputs.js'
 import { parseExactly } from '../serialization/numbers.js'
 import { InvalidOutput } from '../serialization/outputs.js'
-import { droppedFields, transformedParts } from '../serialization/parsed.js'
+import { droppedFields, isInSameClass, transformedParts } from '../serialization/parsed.js'
 import { at, type Path, replaced } from '../serialization/paths.js'
 
 /** What comes back from the record for a value of this type: JSON has `null` in place of `undefined`. */
@@ -89,6 +89,12 @@ export function driftingParts(schema: z.ZodType, stored: unknown, parsed: unknow
     // A schema that refuses its own result, and gives it other fields, has not produced the stored value.
     return droppedFields(stored, parsed).length ? [] : changed
   }
+}
+
+/** The places at which a schema changes an instance of the user's class whenever it builds that again. */
+export function builtTwice(schema: z.ZodType, value: unknown, parsed: unknown): Path[] {
+  const isBuilt = (path: Path) => isInSameClass(value, parsed, path)
+  return transformedParts(value, parsed).some(isBuilt) ? driftingParts(schema, value, parsed).filter(isBuilt) : []
 }
 
 /** Returns the value for the next round. Throws the issues if there is none. */

@@ -7,7 +7,7 @@ import { decode } from '../serialization/decode.js'
 import { encode } from '../serialization/encode.js'
 import { withFiles } from '../serialization/file-values.js'
 import { dotted } from '../serialization/packing.js'
-import { droppedFields, partAt, withStored } from '../serialization/parsed.js'
+import { droppedFields, partAt } from '../serialization/parsed.js'
 import type { Path } from '../serialization/paths.js'
 import type { Attempt } from './attempt.js'
 import { copyAdded, copyOf, refuseSharedChanges } from './defaults.js'
@@ -97,9 +97,23 @@ export class Turn {
   /** Warns if the function, which has returned, erases fields, or seems to count on a change that it has not set. */
   review(): void {
     this.#reviewDropped()
+    this.#reviewDrift()
     if (this.#watched.every(([value, json]) => jsonOf(value) === json)) return
     const problem = 'the state was changed in place and never set, so the next turn will not see that'
     warn(this.#root, 'unrecorded_change', `${problem}; call ctx.setState(...) after the last change`)
+  }
+
+  #reviewDrift(): void {
+    if (!this.#schema || this.newState === undefined) return
+    try {
+      const state = exactValue(decode(this.newState))
+      const drifting = driftingParts(this.#schema, state, rebuildNow(this.#schema, state))
+      if (!drifting.length) return
+      const problem = `the schema of ctx.state changes ${named(drifting)} again in every turn`
+      warn(this.#root, 'changed_value', `${problem}; convert the value outside of the schema`)
+    } catch {
+      // The next read warns of a state that does not fit.
+    }
   }
 
   #reviewDropped(): void {
@@ -124,12 +138,7 @@ export class Turn {
     try {
       const parsed = copyAdded(rebuildNow(schema, value), value)
       for (const path of droppedFields(value, parsed)) this.#dropped.set(String(path), path)
-      const drifting = driftingParts(schema, value, parsed)
-      if (drifting.length) {
-        const problem = `the schema of ctx.state would change ${named(drifting)} again in every turn`
-        warn(this.#root, 'changed_value', `${problem}, so the stored value counts; convert it before ctx.setState`)
-      }
-      return withStored(parsed, value, drifting)
+      return parsed
     } catch (error) {
       warn(this.#root, 'changed_value', unfit(error))
       return value

@@ -26,12 +26,8 @@ export function partAt(value: unknown, path: Path): unknown {
   return path.reduce((part, key) => memberOf(shown(part), key), value)
 }
 
-/** The places at which a schema has changed an instance of the user's class by building it again. */
-export function builtTwice(value: unknown, parsed: unknown): Path[] {
-  return transformedParts(value, parsed).filter((path) => isInSameClass(value, parsed, path))
-}
-
-function isInSameClass(one: unknown, other: unknown, path: Path): boolean {
+/** Whether a place is inside an instance of the same class of the user's in both values. */
+export function isInSameClass(one: unknown, other: unknown, path: Path): boolean {
   if (!isObject(one) || !isObject(other)) return false
   const isBuiltIn = isPlain(one) || [Array, Map, Set, Date].some((kind) => one instanceof kind)
   if (!isBuiltIn && one.constructor === other.constructor) return true

@@ -11,13 +11,13 @@ import { keepOutput, lenientReader } from '../engine/lenient-outputs.js'
 import { checkApprovers, checkOptions, COMMON_OPTIONS, type CommonOptions, encodeInput } from '../engine/options.js'
 import { members, stepNames, undoOf } from '../engine/options.js'
 import { Origin } from '../engine/origins.js'
-import { reader, type Recorded, writeOutput } from '../engine/recorded-outputs.js'
+import { builtTwice, reader, type Recorded, writeOutput } from '../engine/recorded-outputs.js'
 import { currentScope, type Scope, serving } from '../engine/scope.js'
 import { Unrecorded } from '../engine/unrecorded-changes.js'
 import { CraneError } from '../errors.js'
 import { isReplayWorker, refuseUnrecorded } from '../protocol/replay-worker.js'
 import { decode } from '../serialization/decode.js'
-import { builtTwice, withStored } from '../serialization/parsed.js'
+import { withStored } from '../serialization/parsed.js'
 import { milliseconds } from '../serialization/values.js'
 import { copyMarks } from '../support/callables.js'
 import { stubbed } from './stubs.js'
@@ -174,7 +174,7 @@ function define(name: string, fn: AnyFunction, settings: Settings, origin?: Orig
     const value = await stubbed('step', name, fn).apply(self, args)
     if (!output) return value ?? null
     const back = await reader(output, place)(decode(await writeOutput(value, output)))
-    return withStored(back, value, builtTwice(value, back))
+    return withStored(back, value, builtTwice(output, value, back))
   }
 
   function call(this: unknown, ...args: unknown[]): Promise<unknown> {

@@ -24,6 +24,7 @@ from .attempt import Attempt
 from .call import Call
 from .changes import check_variables
 from .identity import refuse_coroutine
+from .lenient_outputs import Lenient
 from .recorded_outputs import Unfit
 from .scope import Abandoned, Scope, current, running_loop
 from .warnings import standing, warn
@@ -148,10 +149,10 @@ def _output(attempt: Attempt, value: object) -> bytes:
     output = attempt.definition.output
     data = output.write(output.fitted(value))
     try:
-        back = returns.restore(data)
-        if problem := returns.skipped_validators(value, data):
-            warn(attempt.root, "changed_value", problem)
-        if (place := numbers.long_integer(data, ("output",))) and returns.restore(numbers.as_stored(data)) != back:
+        back = returns.read(data)
+        if output.restorer and (problem := Lenient(returns.what, output).validated_again(value, data)):
+            warn(attempt.root, "changed_value", f"the output of {returns.what} {problem}")
+        if (place := numbers.long_integer(data, ("output",))) and returns.read(numbers.as_stored(data)) != back:
             warn(attempt.root, "changed_value", f"{dotted(place[:2])} of {returns.what} has {numbers.ADVICE}")
     except Exception as error:
         if isinstance(error, Unfit):

@@ -7,6 +7,7 @@ import asyncio
 import threading
 import weakref
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any
 
 from .._mutations.snapshots import LEAVES
@@ -26,10 +27,13 @@ _tasks: "weakref.WeakKeyDictionary[Any, frozenset[str]]" = weakref.WeakKeyDictio
 
 def is_context(value: object, is_ignored: bool) -> bool:
     """Whether an argument is the context of a framework that the SDK does not know by name."""
-    package = (cls := type(value)).__module__.partition(".")[0]
+    package = str((cls := type(value)).__module__).partition(".")[0]
     if package in ("builtins", frames.PACKAGE) or frames.owner_of_class(cls) != "package":
         return False
-    return not frameworks.is_supplied(value) and package in packages() and (is_ignored or not has_json(value))
+    # A lazy proxy may raise anything, or load its object, when it is looked at.
+    with suppress(Exception):
+        return package in packages() and not frameworks.is_supplied(value) and (is_ignored or not has_json(value))
+    return False
 
 
 def packages() -> frozenset[str]:

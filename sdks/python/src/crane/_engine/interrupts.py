@@ -33,6 +33,7 @@ def follow(call: Call, error: BaseException | None) -> None:
     try:
         config = sys.modules[CONFIG].get_config()["configurable"]
         scratchpad, task = config["__pregel_scratchpad"], config["checkpoint_ns"]
+        answers = len(scratchpad.resume)
     except (AttributeError, LookupError, RuntimeError):
         # The caller is no node of a graph.
         return
@@ -42,7 +43,7 @@ def follow(call: Call, error: BaseException | None) -> None:
     node.calls[targets := _targets(call)] += 1
     asker, interruption = (targets, node.calls[targets]), sys.modules["langgraph.errors"].GraphInterrupt
     if isinstance(error, interruption):
-        node.askers.setdefault(asker, set()).add(len(scratchpad.resume))
+        node.askers.setdefault(asker, set()).add(answers)
     elif call.body.written is None and call.body.raised is None:
         for _ in node.askers.get(asker, ()):
             with suppress(interruption):

@@ -18,11 +18,11 @@ from .._serialization import frameworks, numbers
 from .._serialization.outputs import Unwritable
 from .._serialization.packing import Unpackable, fields, pack, unpack
 from .._serialization.plain import is_built_in, round_trip
-from .._serialization.shapes import Path, dotted
+from .._serialization.shapes import Path, dotted, walk
 from .._serialization.values import MASK, encode, encode_plain, parts
 from .._support.callables import Described
 from .call import Call
-from .identity import EXACT, canonical
+from .identity import EXACT, canonical, digest
 from .recorded_outputs import Returns, Unfit, not_plain, output_of
 from .warnings import warn
 
@@ -38,7 +38,7 @@ class Lenient(Returns):
 
     def take(self, call: Call, data: bytes) -> Any:
         try:
-            value = self._read_for(call, data)
+            value = self.read(data)
         except Unfit as unfit:
             _warn(call, unfit.advice)
             return from_json(data)
@@ -46,14 +46,32 @@ class Lenient(Returns):
             self._check_numbers(call, data, value)
         return value
 
-    def _read_for(self, call: Call, data: bytes) -> Any:
-        return self.restore(data)
+    def validated_again(self, value: object, data: bytes, root: Path = _ROOT) -> str | None:
+        """What to say of an instance that its validators change whenever it is read, as from euros to cents."""
+        with suppress(Exception):
+            if self._has_validated(value) and _difference(value, back := self.read(data), root):
+                place = _difference(self._build(data, is_validated=True), back, root)
+                if place and not self._is_settled(back):
+                    advice = "let them leave a converted value alone, or convert it outside of the class"
+                    return f"is changed again by its validators at {general(place)} when it is read; {advice}"
+        return None
+
+    def _has_validated(self, value: object) -> bool:
+        if not (self._output and self._output.restorer):
+            return False
+        return any(fields(found) is not None for _, _, found in walk(self._output.layout.shape, value, ()))
+
+    def _is_settled(self, back: object) -> bool:
+        """Validators that leave their own result alone have only changed what they had not seen yet."""
+        with suppress(Exception):
+            return _difference(back, self.read(self.write(back)), _ROOT) is None
+        return False
 
     def _check_numbers(self, call: Call, data: bytes, value: object) -> None:
         """Only the type tells whether a string of digits was an integer in the process that has returned it."""
         for other in itertools.islice(numbers.unquoted(data), _MOST_NUMBERS):
             with suppress(Exception):
-                if place := _difference(value, self.restore(other), _ROOT):
+                if place := _difference(value, self.read(other), _ROOT):
                     problem = f"has digits at {general(place)} that may have been an integer above 64 bits"
                     return _warn(call, f"{problem}, and come back as a string; declare that place as int or str")
 
@@ -92,10 +110,12 @@ class OfStep(Lenient):
             return data
         try:
             stored = numbers.as_stored(data)
-            back = self._read_for(call, stored)
-        except Exception:
+            back = self.read(stored)
+        except Unfit:
             # The caller meets it again.
-            return _framework_form(call, value) or self._past_validators(call, value, data) or data
+            return _framework_form(call, value) or data
+        except Exception:
+            return _framework_form(call, value) or self._keep_validated(call, value, data) or data
         if _is_same_plain(value, back) or (place := _difference(value, back, _ROOT)) is None:
             call.body.read_back = (stored, back)
             return data
@@ -104,37 +124,52 @@ class OfStep(Lenient):
             return packed
         if _difference(value, back, _ROOT, has_zones=False) is None and (packed := _packed(call, value)):
             return packed
-        if packed := self._past_validators(call, value, stored):
-            return packed
-        _warn(call, f"comes back changed at {general(place)}; declare a type that describes it exactly, or none")
+        if (again := self.validated_again(value, stored)) and (kept := self._keep_validated(call, value, data)):
+            return kept
+        advice = "declare a type that describes it exactly, or none"
+        _warn(call, again or f"comes back changed at {general(place)}; {advice}")
         return data
 
     def take(self, call: Call, data: bytes) -> Any:
         if not data.startswith(_PACKED):
+            if self._output and self._output.restorer:
+                with suppress(Unfit):
+                    if _mark(call, data) in call.scope.attempt.record.values:
+                        return self._build(data, is_validated=True)
+                self._check_unmarked(call, data)
             return super().take(call, data)
         try:
             return unpack(from_json(data)["$packed"])
         except Exception as error:
             raise TypeError(f"the recorded output of {self.what} cannot be built again: {error}") from error
 
+    def _check_unmarked(self, call: Call, data: bytes) -> None:
+        """A fork or an evaluation may take over an output without its mark."""
+        if call.body.written is None and (call.form.undo or not self._is_packable):
+            with suppress(Exception):
+                if problem := self.validated_again(self._build(data, is_validated=True), data):
+                    _warn(call, f"is not recorded as validated, so an instance there {problem}")
+
+    def _keep_validated(self, call: Call, value: object, data: bytes) -> bytes | None:
+        """Records instances that only their validators keep from coming back: packed, or else as JSON with a mark."""
+        with suppress(Exception):
+            stored, attempt = numbers.as_stored(data), call.scope.attempt
+            if self._has_validated(value) and not _difference(value, self._build(stored, is_validated=True), _ROOT):
+                if self._is_packable and (packed := _packed(call, value)):
+                    return packed
+                mark = _mark(call, stored)
+                with attempt.host.lock:
+                    attempt.remember(call.scope, mark, True)
+                return data
+        return None
+
     @functools.cached_property
-    def _has_hidden_fields(self) -> bool:
-        """Whether packing would lose a private attribute, or store an excluded field."""
-        return any(
-            getattr(record.cls, "__private_attributes__", None) or any(one.is_excluded for one in record.members)
+    def _is_packable(self) -> bool:
+        """Packing loses private attributes, repeats `model_post_init`, and stores excluded fields."""
+        return not any(
+            getattr(record.cls, "__pydantic_post_init__", None) or any(one.is_excluded for one in record.members)
             for record in (self._output.layout.records if self._output else ())
         )
-
-    def _read_for(self, call: Call, data: bytes) -> Any:
-        # What could have been packed and is not, such as a dictionary in place of a model, needs its validators.
-        return self.restore(data) if call.form.undo or self._has_hidden_fields else self.read(data)
-
-    def _past_validators(self, call: Call, value: object, data: bytes) -> bytes | None:
-        """The packed form of a value that only its validators keep from coming back."""
-        if self._output and self._output.restorer and not self._has_hidden_fields:
-            with suppress(Exception):
-                return None if _difference(value, self._build(data, is_validated=True), _ROOT) else _packed(call, value)
-        return None
 
     def _keep_untyped(self, call: Call, value: object) -> bytes:
         if (both := round_trip(value)) and not both[0].startswith(_PACKED):
@@ -163,6 +198,11 @@ def of_step(what: str, described: Described) -> Returns:
 def _warn(call: Call, text: str) -> None:
     place = f" at {call.place}" if call.place else ""
     warn(call.scope, "changed_value", f"the output of {call.form.what}{place} {text}", call.step)
+
+
+def _mark(call: Call, data: bytes) -> str:
+    """The id of the value which says that the step has validated this output, and not one that a person has given."""
+    return f":validated.{digest(call.id, b'output', canonical(from_json(data)))}"
 
 
 def _packed(call: Call, value: object) -> bytes | None:

@@ -3,7 +3,6 @@
 import functools
 import math
 import re
-from contextlib import suppress
 from typing import TYPE_CHECKING, Any, cast
 
 from pydantic import ValidationError
@@ -13,7 +12,7 @@ from .._serialization.inputs import Misnamed, masks, with_accepted_names
 from .._serialization.outputs import Output, Unwritable
 from .._serialization.packing import INTEGERS
 from .._serialization.plain import round_trip
-from .._serialization.shapes import Path, dotted, walk, with_lists
+from .._serialization.shapes import Path, dotted, with_lists
 from .._serialization.values import encode, encode_plain
 from .identity import refuse_coroutine
 
@@ -64,46 +63,9 @@ class Returns:
             raise Unwritable(f"{dotted(path)} is a {kind}, which would not come back from JSON as one; {self._advice}")
         return encode_plain(value)
 
-    def restore(self, data: bytes, is_checked: bool = False) -> Any:
-        """Like `read`, for what was written from the same type: validators do not change it a second time.
-
-        Those that leave their own result alone still count, since they may bring old data up to date. If the value
-        `is_checked`, they may also refuse it.
-        """
-        if not (self._output and self._output.restorer):
-            return self.read(data)
-        try:
-            value = self.read(data)
-        except Exception:
-            with suppress(Exception):
-                if not is_checked and self._json(value := self._build(data, is_validated=True)) == from_json(data):
-                    return value
-            raise
-        with suppress(Exception):
-            written = self.write(value)
-            if written == data or from_json(written) in (from_json(data), self._json(self.read(written))):
-                return value
-        with suppress(Exception):
-            return self._build(data, is_validated=True)
-        return value
-
-    def skipped_validators(self, value: object, data: bytes) -> str | None:
-        """What to say of a value that is not of its declared classes, if `restore` takes it for validated."""
-        if not ((output := self._output) and output.restorer) or any(walk(output.layout.shape, value, ())):
-            return None
-        restored = validated = None
-        with suppress(Exception):
-            restored = self._json(self.restore(data))
-            validated = self._json(self.read(data))
-        problem = "is not of its declared class, so its caller gets it without the effect of that class's validators"
-        return None if restored == validated else f"the output of {self.what} {problem}; return an instance"
-
-    def _json(self, value: object) -> Any:
-        return from_json(self.write(value))
-
     def read(self, data: bytes) -> Any:
         """Builds the value from a recorded output. Raises `TypeError` if it does not fit the type."""
-        return self._build(data, False)
+        return self._build(data, is_validated=False)
 
     def _build(self, data: bytes, is_validated: bool) -> Any:
         if not (output := self._output):

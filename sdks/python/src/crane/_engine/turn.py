@@ -17,7 +17,7 @@ from .._serialization.shapes import Path, dotted
 from .._serialization.values import encode, encode_plain
 from . import lenient_outputs
 from .recorded_errors import without_retry
-from .recorded_outputs import Returns, Unfit, not_plain, output_of
+from .recorded_outputs import Unfit, not_plain, output_of
 from .scope import Scope
 from .warnings import misused, warn
 
@@ -105,14 +105,14 @@ class Turn:
         self._hint = hint if hint is not None else Any if type(default) in _PLAIN else type(default)
         data = self.new or self._recorded
         try:
-            value = copy_of(default) if data == b"null" else self._returns(self._hint).restore(data, is_checked=True)
+            value = copy_of(default) if data == b"null" else self._returns(self._hint).read(data)
         except TypeError as error:
             problem = str(error).removeprefix("the output of ").replace(": output", ": state").partition(". It was")[0]
             advice = "give new fields a default, or read it without a type and convert it"
             raise without_retry(TypeError(f"{problem}; {advice}")) from None
         self._watched = [*self._watched[1 - _MOST_WATCHED :], (value, seen := _json(value))]
         if self._hint is not Any and not self.new and data not in (b"null", seen):
-            with suppress(ValueError):
+            with suppress(Exception):
                 places = dropped.missing(self._given["state"], from_json(self._returns(self._hint).write(value)))
                 self._dropped |= {tuple(0 if isinstance(part, int) else part for part in path) for path in places}
         return value
@@ -151,8 +151,8 @@ class Turn:
             report_dropped(root, self._dropped, from_json(self.new))
         return b',"state":' + self.new if self.new else b""
 
-    def _returns(self, hint: Any) -> Returns:
-        return Returns(self._what, None if hint is Any else output_of(hint))
+    def _returns(self, hint: Any) -> lenient_outputs.Lenient:
+        return lenient_outputs.Lenient(self._what, None if hint is Any else output_of(hint))
 
     def _written(self, scope: Scope, value: object, hint: Any) -> tuple[bytes, str | None]:
         """The JSON, and how it differs from the value. A state that cannot be read would fail all later turns."""
@@ -160,12 +160,14 @@ class Turn:
             if value is None or hint is None or hint is Any:
                 return _untyped(value)
             returns = self._returns(hint)
-            back = returns.restore(data := numbers.as_stored(returns.write(value)), is_checked=True)
+            back = returns.read(data := numbers.as_stored(returns.write(value)))
         except (TypeError, ValueError) as error:
             problem = error.advice.partition(", so its")[0] if isinstance(error, Unfit) else f"cannot be kept: {error}"
             advice = "set a value of the type that ctx.state has, or name another: ctx.set_state(value, TYPE)"
             raise misused(TypeError(f"{self._what} {problem.replace('(output', '(state')}; {advice}"), scope) from None
         place = lenient_outputs.changed_place(value, back, ("state",))
+        if place and (problem := returns.validated_again(value, data, ("state",))):
+            return data, f"{self._what} {problem}"
         return data, place and f"{place} comes back changed; give ctx.state a type that describes it exactly"
 
 

@@ -38,6 +38,9 @@ class _Data(Keyed):
         """By what their keys begin with."""
         self._objects: dict[int, object] = {id(context): context}
         """All that is not data, by its id."""
+        self._states = dict(_further_states(context))
+        held = [one.holder if isinstance(one, Keyed) else one for one in self._states.values()]
+        self._objects |= {id(one): one for one in held}
         pending = [("", context)]
         for prefix, holder in pending:
             self._holders[prefix] = holder
@@ -51,7 +54,7 @@ class _Data(Keyed):
                     pending.append((f"{prefix}{key}.", value))
 
     def members(self) -> dict[Any, Any]:
-        return {
+        return self._states | {
             prefix + key: value
             for prefix, holder in self._holders.items()
             for key, value in _exposed(holder)
@@ -65,7 +68,7 @@ class _Data(Keyed):
         return self._place(key)[0]
 
     def get(self, key: Any) -> Any:
-        return getattr(*self._place(key))
+        return self._states[key] if key in self._states else getattr(*self._place(key))
 
     def put(self, key: Any, value: Any) -> None:
         object.__setattr__(*self._place(key), value)
@@ -78,6 +81,15 @@ class _Data(Keyed):
         name = key.rpartition(".")[2]
         own = attributes(holder := self._holders[key.removesuffix(name)])
         return holder, f"_{name}" if name not in own and f"_{name}" in own else name
+
+
+def _further_states(context: object) -> Iterator[tuple[str, object]]:
+    """The state under its usual names that a search would miss: behind a property, or in a package's own class."""
+    exposed = dict(_exposed(context))
+    for name, state in frameworks.state_of(context) if frameworks.context_member(context) else ():
+        value = exposed.get(name)
+        if value is None or hasattr(value, "has_delta") or (fields(value) is not None and not _is_users(value)):
+            yield name, state
 
 
 def _exposed(holder: object) -> Iterator[tuple[str, object]]:

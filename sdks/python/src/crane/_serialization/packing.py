@@ -152,9 +152,7 @@ def _record(cls: Any, content: dict[str, Any]) -> Any:
     """Leaves out validators and constructors, which have run when the original was made."""
     members = {name: unpack(item) for name, item in content["fields"].items()}
     if issubclass(cls, BaseModel):
-        # This runs `model_post_init`, which may change its members in place.
-        given = unpack([*content["fields"].values()]) if cls.__pydantic_post_init__ else members.values()
-        model = cls.model_construct(_fields_set=set(content["given"]), **dict(zip(members, given, strict=True)))
+        model = cls.model_construct(_fields_set=set(content["given"]), **members)
         # The constructor prefers aliases, and one may be the name of another field.
         vars(model).update({name: item for name, item in members.items() if name in cls.model_fields})
         return model

@@ -28,9 +28,9 @@ class _Blank:
 
 def restoring_reader(schema: Any) -> SchemaValidator | None:
     """`None` if the type has no validators."""
-    if any(_is_validator(one) or one.get("post_init") or one.get("custom_init") for one in _nodes(schema)):
-        # A type may bring a schema of its own making.
-        with suppress(Exception):
+    # A type may bring a schema of its own making.
+    with suppress(Exception):
+        if any(_is_validator(one) or one.get("post_init") or one.get("custom_init") for one in _nodes(schema)):
             return SchemaValidator(_rewritten(schema, False))
     return None
 
@@ -57,7 +57,10 @@ def _is_validator(node: dict[str, Any]) -> bool:
 
 
 def _is_record(node: dict[str, Any]) -> bool:
-    return node["type"] in _RECORDS or (_is_validator(node) and "schema" in node and _is_record(node["schema"]))
+    """Whether it is a class whose constructor runs validators, which that of a plain dataclass does not."""
+    if node["type"] in _RECORDS:
+        return hasattr(node["cls"], "__pydantic_validator__")
+    return _is_validator(node) and "schema" in node and _is_record(node["schema"])
 
 
 def _rewritten(schema: Any, is_inside: bool) -> Any:
@@ -67,7 +70,7 @@ def _rewritten(schema: Any, is_inside: bool) -> Any:
         return schema.__class__(_rewritten(one, is_inside) for one in schema)
     if not _is_node(schema):
         return {key: _rewritten(one, is_inside) for key, one in schema.items()} if kind is dict else schema
-    is_inside = is_inside or _is_record(schema)
+    is_inside = _is_record(schema) or (is_inside and schema["type"] not in _RECORDS)
     node: Any = {key: one if key in _DATA else _rewritten(one, is_inside) for key, one in schema.items()}
     if node["type"] in _RECORDS:
         build, ref = functools.partial(_built, node["cls"], node.pop("post_init", None)), node.pop("ref", None)

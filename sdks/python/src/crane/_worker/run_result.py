@@ -98,7 +98,7 @@ class Outcome:
         else:
             data = encode(run["result"])
         try:
-            return self._definition.returns.restore(data)
+            return self._definition.returns.read(data)
         except Unfit:
             return from_json(data)
 

@@ -386,8 +386,8 @@ def _write(job: _Job, tool: Tool[..., Any], value: object) -> _Written:
     fitted = tool.output.fitted(value)
     data = tool.output.write(fitted)
     losses.remember(job.context.run_id, tool.output, fitted, data)
-    if fitted is not value and (problem := tool.remote.returns.skipped_validators(value, data)):
-        log.warning("in a workflow, %s", problem)
+    if tool.output.restorer and (problem := tool.remote.returns.validated_again(value, data)):
+        log.warning('tool "%s" has the warning changed_value: its output %s', tool.name, problem)
     return _Written(data)
 
 

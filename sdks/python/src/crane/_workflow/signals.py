@@ -37,6 +37,9 @@ def restarted(call: Call) -> Call | None:
         except Unfit as error:
             with suppress(Unfit):
                 return calls.start(successor(call, error))
+        except Exception:
+            # It belongs to the handle's `result`, and not to `ctx.first`.
+            pass
     return None
 
 
