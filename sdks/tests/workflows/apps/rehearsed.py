@@ -1,6 +1,6 @@
 """A worker whose workflow asks a model through the proxy, and waits: `rehearsed.py SETTINGS`.
 
-The setting `edit` changes its "instructions", its "message", its "input" or the "name" of its step.
+The setting `edit` changes its "instructions", its "message", its "input", or its step's "name" or "undo".
 """
 
 import asyncio
@@ -18,7 +18,12 @@ else:
 edit = world.settings["edit"]
 
 
-@crane.step(name="note" if edit == "name" else "remember")
+@world.worker.tool(name="erase" if edit == "undo" else "forget")
+def forget() -> None:
+    pass
+
+
+@crane.step(name="note" if edit == "name" else "remember", undo=forget)
 def remember(text: str) -> None:
     world.write("any", target="step", text=text)
 
@@ -43,5 +48,6 @@ async def with_amount(ctx: crane.Flow, text: str, amount: int) -> None:
     await main(ctx, text)
 
 
-world.worker.workflow(name=world.settings["flow"])(with_amount if edit == "input" else main)
+name = world.settings.get("workflow", world.settings["flow"])
+world.worker.workflow(name=name)(with_amount if edit == "input" else main)
 world.serve()

@@ -6,7 +6,8 @@ import { settings, worker, write } from './world.js'
 
 const { edit } = settings as unknown as { edit: string }
 const name = edit === 'name' ? 'note' : 'remember'
-const remember = step(name, ({ text }: { text: string }) => write('any', { target: 'step', text }))
+const undo = worker.tool(edit === 'undo' ? 'erase' : 'forget', { input: z.object({}), run() {} })
+const remember = step(name, ({ text }: { text: string }) => write('any', { target: 'step', text }), { undo })
 
 async function consult(text: string): Promise<void> {
   const messages = [
@@ -18,7 +19,7 @@ async function consult(text: string): Promise<void> {
   await (await fetch(`${modelUrl('openai')}/chat/completions`, { method: 'POST', body, headers })).text()
 }
 
-worker.workflow(settings.flow, {
+worker.workflow(settings.workflow ?? settings.flow, {
   input: z.object({ text: z.string(), amount: edit === 'input' ? z.number() : z.number().optional() }),
   async run({ text }, ctx): Promise<void> {
     await remember({ text: `${ctx.key} ${JSON.stringify(ctx.labels)}` })

@@ -2,6 +2,7 @@
 
 mod approvers;
 mod arguments;
+mod callers;
 mod calls;
 mod changes;
 mod chat;
@@ -13,6 +14,7 @@ mod proxy;
 mod questions;
 mod random;
 mod rehearsals;
+mod replaced;
 mod replays;
 mod rounds;
 mod sent;
@@ -258,6 +260,20 @@ impl Flow {
     #[track_caller]
     fn say(&mut self, entry: Value) -> Value {
         self.say_as("order", entry)
+    }
+
+    /// A worker of this version begins the current attempt of a function. Returns the record as it gets it.
+    #[track_caller]
+    fn take_as(&mut self, workflow: &str, version: &str) -> Answer {
+        let code = self.bench.index(&format!("{workflow}:code"));
+        let attempt = self.bench.run.last_attempt(code);
+        let mut input = entry_input(code, attempt, Entry::default(), usize::MAX);
+        if let Input::Entry(entry) = &mut input {
+            entry.code_version = Some(version.into());
+        }
+        let answer = self.turn([input]).answers[0].clone();
+        self.read.insert((code, attempt), answer.after);
+        answer
     }
 
     /// Makes a local call and completes it.

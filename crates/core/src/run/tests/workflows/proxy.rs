@@ -5,6 +5,7 @@ mod conversation;
 mod failures;
 mod matching;
 mod paying;
+mod questions;
 mod storage;
 mod unrecorded;
 
