@@ -41,16 +41,20 @@ pub(in crate::run) struct MadeCall {
 }
 
 impl Versions {
-    pub(in crate::run) fn take(&mut self, version: Option<&Arc<str>>, seq: Seq) {
+    /// A worker has the running attempt. If that `is_known`, a node that has taken the run over may lack its version.
+    pub(in crate::run) fn take(&mut self, version: Option<&Arc<str>>, seq: Seq, is_known: bool) {
         if !std::mem::replace(&mut self.is_taken, true) {
-            if self.latest.as_ref() != version {
-                (self.latest, self.since) = (version.cloned(), seq);
-            }
-            (self.wish.shared, self.is_awaited) = (None, false);
-            (self.kept_back).take_if(|(_, caller)| caller.version.as_ref() == version);
-            self.before = std::mem::replace(&mut self.own, (seq, version.cloned()));
-            (self.wish.has_begun, self.wish.pinned) = (true, version.cloned());
+            self.before.clone_from(&self.own);
+        } else if is_known && (version.is_none() || version == self.latest.as_ref()) {
+            return;
         }
+        if self.latest.as_ref() != version {
+            (self.latest, self.since) = (version.cloned(), seq);
+        }
+        self.own = (seq, version.cloned());
+        (self.wish.has_begun, self.wish.pinned) = (true, version.cloned());
+        (self.wish.shared, self.is_awaited) = (None, false);
+        (self.kept_back).take_if(|(_, caller)| caller.version.as_ref() == version);
     }
 
     pub(in crate::run) fn end_attempt(&mut self) {

@@ -103,12 +103,7 @@ impl Deciding<'_> {
     fn decide(&mut self, input: &EntryInput) -> Result<(), Dropped> {
         let (entry, code) = (&input.entry, input.step);
         let is_cancelled = self.run.phase == Phase::Cancelling;
-        if !is_cancelled
-            && self
-                .run
-                .step(code)
-                .is_some_and(|state| state.lease.is_none())
-        {
+        if !is_cancelled && !self.run.is_held_under(code, &input.lease) {
             let taken = Event::StepTaken {
                 until: self.now.after(limits::LONGEST_DURATION),
                 worker: input.worker.clone(),

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::event::Event;
+use crate::event::{Event, TaskLease};
 use crate::ids::{Seq, StepIndex};
 use crate::run::state::versions::Versions;
 use crate::run::{Decision, Phase, Run};
@@ -39,11 +39,26 @@ impl Run {
         Some(&mut self.record_mut(workflow)?.versions)
     }
 
+    /// Whether the run knows that the session of this lease holds the attempt of a step. An attempt that has never reached
+    /// its worker is given to another one.
+    pub(super) fn is_held_under(&self, step: StepIndex, lease: &TaskLease) -> bool {
+        let known = self.step(step).and_then(|state| state.lease.as_ref());
+        known.is_some_and(|known| known.session == lease.session)
+    }
+
     /// The fold of `step_taken`.
-    pub(in crate::run) fn note_version(&mut self, step: StepIndex, version: Option<&Arc<str>>) {
-        let seq = self.seq;
+    pub(in crate::run) fn note_version(
+        &mut self,
+        step: StepIndex,
+        version: Option<&Arc<str>>,
+        lease: Option<&TaskLease>,
+    ) {
+        let (seq, is_known) = (
+            self.seq,
+            lease.is_none_or(|lease| self.is_held_under(step, lease)),
+        );
         if let Some(versions) = self.versions_mut(step) {
-            versions.take(version, seq);
+            versions.take(version, seq, is_known);
         }
     }
 

@@ -101,7 +101,7 @@ impl Run {
                 code_version,
                 ..
             } => {
-                self.note_version(step, code_version.as_ref());
+                self.note_version(step, code_version.as_ref(), lease.as_deref());
                 self.move_step(step, at, |run| run.give_out(step, *until, lease.clone()))
             }
             Event::StepReleased { input } => {

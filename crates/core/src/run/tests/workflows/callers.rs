@@ -109,3 +109,16 @@ fn a_run_that_an_earlier_release_has_mixed_goes_on() {
     assert_eq!(flow.shared_version(INNER), None);
     assert!(flow.may_run(INNER, "2"));
 }
+
+#[test]
+fn an_attempt_that_is_given_to_another_worker_has_the_version_of_that_one() {
+    let mut flow = called();
+    let code = flow.bench.index("order.child.1:code");
+    let mut lost = entry_input(code, Attempt(1), Entry::default(), usize::MAX);
+    if let Input::Entry(entry) = &mut lost {
+        entry.code_version = Some("1".into());
+        Arc::make_mut(&mut entry.lease).session = Some("paused".into());
+    }
+    flow.turn([lost]);
+    assert!(!flow.may_run(INNER, "2"));
+}

@@ -16,7 +16,7 @@ impl Flow {
     }
 
     #[track_caller]
-    pub(super) fn decide(&mut self, step: &str, is_yes: bool) {
+    pub(super) fn give_verdict(&mut self, step: &str, is_yes: bool) {
         self.turn([answer(step, json!({"approved": is_yes}))]);
     }
 
@@ -52,7 +52,7 @@ fn asked() -> Flow {
 
 fn approved() -> Flow {
     let mut flow = asked();
-    flow.decide("order.approval.1", true);
+    flow.give_verdict("order.approval.1", true);
     flow
 }
 
@@ -85,7 +85,7 @@ fn new_code_asks_again_with_the_reason() {
     let wanted = "Pay? (Asked again: new code has replaced the result of order.propose.1 with a different one, that of order.propose.2.)";
     assert_eq!(step.unwrap().question.as_deref(), Some(wanted));
     assert_eq!(flow.item("q")["seq"], Value::Null);
-    flow.decide("order.approval.2", true);
+    flow.give_verdict("order.approval.2", true);
     flow.move_to("3");
     assert_eq!(flow.pay(&["old"]), "paid");
     flow.say(json!({"results": [done("pay")], "end": {}, "unreached": ["old"]}));
@@ -96,7 +96,7 @@ fn new_code_asks_again_with_the_reason() {
 #[test]
 fn a_rejection_of_the_second_question_fails_the_run() {
     let mut flow = asked_again();
-    flow.decide("order.approval.2", false);
+    flow.give_verdict("order.approval.2", false);
     flow.say(json!({"end": {"error": {"kind": "permanent"}}, "unreached": ["old"]}));
     assert_eq!(flow.status("order"), StepStatus::Failed);
     flow.turn([retry(json!({}))]);
@@ -117,7 +117,7 @@ fn an_open_question_is_withdrawn_and_asked_again() {
 #[test]
 fn a_rollback_and_a_fork_do_not_use_the_answer_about_another_result() {
     let mut flow = asked_again();
-    flow.decide("order.approval.2", true);
+    flow.give_verdict("order.approval.2", true);
     for (unused, wanted) in [("old", "paid"), ("new", "suspended")] {
         let mut fork = flow.fork(&order(json!({})), &[]);
         fork.take_as("order", "2");
@@ -125,7 +125,7 @@ fn a_rollback_and_a_fork_do_not_use_the_answer_about_another_result() {
     }
     flow.move_to("1");
     assert_eq!(flow.pay(&["new"]), "suspended");
-    flow.decide("order.approval.3", true);
+    flow.give_verdict("order.approval.3", true);
     flow.take_as("order", "1");
     assert_eq!(flow.pay(&["new"]), "paid");
 }
@@ -133,7 +133,7 @@ fn a_rollback_and_a_fork_do_not_use_the_answer_about_another_result() {
 #[test]
 fn a_call_that_differs_in_each_replay_asks_once_for_each_version_and_then_warns() {
     let mut flow = asked_again();
-    flow.decide("order.approval.2", true);
+    flow.give_verdict("order.approval.2", true);
     flow.move_to("2");
     flow.propose("third", 7, &["old", "new", "q"]);
     assert_eq!(flow.pay(&["old", "new"]), "paid");
@@ -183,7 +183,7 @@ fn the_approval_of_a_call_stays() {
     flow.take_as("order", "1");
     flow.propose("old", 40, &[]);
     flow.say(json!({"calls": [option(once("pay", "pay"), "approve", json!(true))]}));
-    flow.decide("order.pay.1", true);
+    flow.give_verdict("order.pay.1", true);
     flow.move_to("2");
     flow.propose("new", 900, &["old", "pay"]);
     assert_eq!(flow.pay(&["old"]), "paid");
@@ -196,7 +196,7 @@ fn a_question_in_a_workflow_that_has_ended_holds_its_caller() {
     flow.propose("old", 40, &[]);
     flow.say(json!({"calls": [{"id": "inner", "workflow": "child"}]}));
     flow.say_as("order.child.1", json!({"calls": [approval()]}));
-    flow.decide("order.child.1.approval.1", true);
+    flow.give_verdict("order.child.1.approval.1", true);
     flow.say_as("order.child.1", json!({"end": {}}));
     flow.move_to("2");
     flow.propose("new", 900, &["old", "inner"]);
@@ -211,7 +211,7 @@ fn values(ids: &[&str]) -> Value {
 fn a_question_that_is_asked_again_forgets_the_times_behind_its_answer() {
     let mut flow = asked();
     flow.say(values(&[":clock.t", "t.1"]));
-    flow.decide("order.approval.1", true);
+    flow.give_verdict("order.approval.1", true);
     flow.say(values(&["t.2", "uuid.1"]));
     flow.move_to("2");
     flow.say(values(&["t.prompt"]));

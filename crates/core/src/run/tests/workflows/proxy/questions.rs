@@ -8,7 +8,7 @@ use crate::run::tests::workflows::replaced::approval;
 fn approved() -> Flow {
     let mut flow = recorded(&[("Style", &["Hi"], "draft")]);
     flow.say(json!({"calls": [approval()]}));
-    flow.decide("order.approval.1", true);
+    flow.give_verdict("order.approval.1", true);
     flow
 }
 
