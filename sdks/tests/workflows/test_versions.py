@@ -1,11 +1,13 @@
 """A run is one program through a deployment, and its approvals hold only for what was there when they were asked."""
 
 import os
+import subprocess
 import uuid
 from unittest import mock
 
 import pytest
 
+import crane
 from workflows.programs import GO, call, model, wait, workflow
 from workflows.sites import Case, Site, until
 from workflows.test_rehearsals import rehearse, verdicts
@@ -70,6 +72,9 @@ def test_asks_again_or_holds_after_edited_prompt(site: Site):
     assert held.held()["may_keep"] and held.effects() == ["mail:a"]
     held.decide("keep")
     assert "Asked again" in asked.expect("approval.2", "waiting")["waiting_for"]["text"] and not asked.effects()
+    # Whoever names no step may have read the first question.
+    blind = [crane.testing.binary(), "runs", "approve", asked.id, "--server", site.server.url]
+    assert "name its step" in subprocess.run(blind, capture_output=True, text=True, check=False).stderr
     asked.reply("approval.2", "approve")
     assert [case.result()[0] for case in cases] == ["said 900", "said 40"]
 

@@ -225,8 +225,11 @@ fn question(run: &Run, to: &str) -> Option<String> {
 
 /// Refuses a question that a deployment has asked in place of another, which is the one that the caller may have read.
 fn refuse_replacement(run: &Run, to: &str) -> Result<(), Failure> {
-    let call = run.find(to).and_then(|step| run.recorded_call(step));
-    if call.is_none_or(|call| call.replaces.as_ref().is_none_or(|old| *old == call.id)) {
+    let step = run.find(to);
+    let call = step.and_then(|step| run.recorded_call(step));
+    if step.is_none_or(|step| run.asked_again(step).is_none())
+        && call.is_none_or(|call| call.replaces.as_ref().is_none_or(|old| *old == call.id))
+    {
         return Ok(());
     }
     let question = question(run, to).unwrap_or_default();

@@ -206,11 +206,15 @@ impl Run {
             && (has_returned || call.is_kept || record.acted_on >= call.ended)
     }
 
+    /// Why this question is asked again, if new code has replaced a result that it was about.
+    pub fn asked_again(&self, step: StepIndex) -> Option<&str> {
+        let questions = &self.record_around(step)?.subjects.questions;
+        questions.get(&step)?.reason.as_deref()
+    }
+
     /// The text of a question, with the reason if it is asked again.
     pub(in crate::run) fn with_reason(&self, step: StepIndex, text: String) -> String {
-        let record = self.record_around(step);
-        let asked = record.and_then(|record| record.subjects.questions.get(&step));
-        match asked.and_then(|asked| asked.reason.as_ref()) {
+        match self.asked_again(step) {
             Some(reason) => format!("{text} (Asked again: {reason}.)"),
             None => text,
         }
