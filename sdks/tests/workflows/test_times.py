@@ -1,4 +1,4 @@
-"""`ctx.now()` and `ctx.uuid()` give an edited function the values that it had, and none from the wrong side of a wait."""
+"""An edited function gets the times and ids that it had, and no time from the wrong side of a wait."""
 
 import pytest
 
@@ -19,6 +19,7 @@ EDITS: dict[str, tuple[list[Program], list[Program]]] = {
     "a pure call is added": ([BEFORE, FIRST, BETWEEN], [call("look"), BEFORE, FIRST, BETWEEN]),
     "a sleep is added": ([BEFORE, FIRST, BETWEEN], [NAP, BEFORE, FIRST, BETWEEN]),
     "a sleep is removed": ([BEFORE, NAP, FIRST, BETWEEN], [BEFORE, FIRST, BETWEEN]),
+    "a sleep above is removed": ([NAP, BEFORE, BETWEEN], [BEFORE, BETWEEN]),
     "a sleep is changed": ([BEFORE, LOG, NAP, BETWEEN], [BEFORE, wait("sleep", "2ms"), BETWEEN]),
 }
 
@@ -38,6 +39,7 @@ def test_keeps_recorded_times_and_draws_later_ones_after_edits(site: Site):
         assert case.rest()["status"] == "completed", f"{name}: {case.describe()}"
         *kept, last = [effect for effect in case.effects() if not effect.startswith("look")]
         assert kept == made and last.removeprefix("mail:") not in drawn, name
+        assert not case.get().get("warnings"), name
 
 
 def test_repeats_last_time_until_first_new_call(site: Site):
@@ -45,6 +47,13 @@ def test_repeats_last_time_until_first_new_call(site: Site):
     case.replay(LOG, LOG, call("look"), LOG, GO)
     first, repeated, _, later, _ = case.result()
     assert first == repeated < later
+
+
+def test_warns_where_removed_wait_looks_like_added_read(site: Site):
+    case = site.start(LOG, NAP, LOG, GO, flow="replayed")
+    case.expect("signal.1", "waiting")
+    case.replay(LOG, LOG, GO)
+    assert ["was removed" in warning["message"] for warning in case.end("completed")["warnings"]] == [True]
 
 
 def test_retry_forgets_time_only_if_no_call_has_followed(site: Site):

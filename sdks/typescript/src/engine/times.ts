@@ -7,16 +7,22 @@ import { MARK, type Mark } from './record.js'
 import type { Scope } from './scope.js'
 import { warn } from './warnings.js'
 
+const REMOVED_WAIT =
+  'a wait between two reads of ctx.now() was removed, so the second has got the time of the first; ' +
+  'check what the run has made of it, and let other runs finish on the old code'
+
 /** The reads and the waits of one scope. */
 export class Times {
   /** The recorded waits that may still come, the next one last. */
   readonly #ahead: Mark[]
   #reads = 0
   #rank = 0
+  /** How many reads were outside of the count since the rank has changed. */
   #further = 0
+  #hasRepeated = false
   /** The id of the last wait. */
   #wait = ''
-  /** The last time since that wait. */
+  /** The last time of the count since that wait. */
   #last: string | undefined
   /** The mark of that wait, while no time depends on it. */
   #unwritten: [number, number] | undefined
@@ -39,27 +45,39 @@ export class Times {
     const isFurther = !!attempt.record.get(id) || (this.#nextWait()?.reads ?? Infinity) <= this.#reads
     if (isFurther) this.#further++
     else id = `${start}.${++this.#reads}`
+    // If the edit has removed the wait instead, this is the read's own time.
+    const own =
+      isFurther && (attempt.record.get(`${start}.${this.#reads + this.#further}`)?.value as string | undefined)
     const draw = () => {
       if (this.#unwritten) attempt.remember(MARK + this.#wait, this.#unwritten, parent)
       if (!parent) attempt.remember(`:clock.${start}`, true)
       this.#hasDrawn = true
-      return (isFurther && attempt.calls.isReplaying && this.#last) || new Date().toISOString()
+      return (isFurther && attempt.calls.isReplaying && this.#last) || own || new Date().toISOString()
     }
-    return (this.#last = attempt.value(this.scope, 'now', draw, id))
+    const time = attempt.value(this.scope, 'now', draw, id)
+    if (!isFurther) this.#last = time
+    this.#hasRepeated ||= !!own && own !== time
+    return time
   }
 
   /** Follows the mark of a wait that is about to get this id, or writes one. */
   wait(target: string, id: string): void {
-    const { attempt, id: parent } = this.scope
+    const rank = this.#rank
     this.#wait = id
-    this.#further = 0
     this.#last = this.#unwritten = undefined
-    const mark = attempt.record.get(MARK + id)?.value as [number, number] | undefined
+    const mark = this.scope.attempt.record.get(MARK + id)?.value as [number, number] | undefined
     if (mark) {
-      this.#rank = Math.max(this.#rank, mark[0])
+      if (this.#hasRepeated && mark[1] > this.#reads) warn(this.scope, 'changed_value', REMOVED_WAIT)
+      this.#rank = Math.max(rank, mark[0])
       this.#reads = Math.max(this.#reads, mark[1])
-      return
-    }
+    } else this.#writeMark(target, id)
+    if (this.#rank === rank) return
+    this.#further = 0
+    this.#hasRepeated = false
+  }
+
+  #writeMark(target: string, id: string): void {
+    const { attempt, id: parent } = this.scope
     const [isNew, ahead] = [!attempt.record.get(id), this.#nextWait()]
     if (!ahead) this.#rank++
     else if (isNew && target !== 'sleep' && attempt.record.get(ahead.id)?.target === target)

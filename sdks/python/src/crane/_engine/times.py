@@ -14,6 +14,11 @@ from .record import MARK
 from .scope import Scope
 from .warnings import warn
 
+_REMOVED_WAIT = (
+    "a wait between two reads of ctx.now() was removed, so the second has got the time of the first; "
+    "check what the run has made of it, and let other runs finish on the old code"
+)
+
 
 class Times:
     """The reads and the waits of one scope."""
@@ -22,11 +27,14 @@ class Times:
         record = scope.attempt.record
         self._start = digest(scope.id, b"now", b"")
         self._ahead = deque(sorted(record.marks.get(scope.id, ())))
-        self._reads = self._rank = self._further = 0
+        self._reads = self._rank = 0
+        self._further = 0
+        """How many reads were outside of the count since the rank has changed."""
+        self._has_repeated = False
         self._wait = ""
         """The id of the last wait."""
         self._last: str | None = None
-        """The last time since that wait."""
+        """The last time of the count since that wait."""
         self._unwritten: list[int] | None = None
         """The mark of that wait, while no time depends on it."""
         self._has_drawn = False
@@ -57,19 +65,33 @@ class Times:
             if not scope.id:
                 attempt.remember(scope, f":clock.{self._start}", True)
             self._has_drawn = True
-        repeated = self._last if is_further and not attempt.progress.is_live else None
-        self._last = time = attempt.remember(scope, id, repeated or datetime.now(timezone.utc).isoformat())
+        present = datetime.now(timezone.utc).isoformat()
+        if not is_further:
+            self._last = time = attempt.remember(scope, id, present)
+            return time
+        # If the edit has removed the wait instead, this is the read's own time.
+        own = values.get(f"{self._start}.{self._reads + self._further}")
+        time = attempt.remember(scope, id, (not attempt.progress.is_live and self._last) or own or present)
+        self._has_repeated = self._has_repeated or own not in (None, time)
         return time
 
     def wait(self, call: Call, id: str) -> None:
         """Follows the mark of a wait that is about to get this id, or writes one."""
+        scope, values, rank = call.scope, call.scope.attempt.record.values, self._rank
+        self._wait, self._last, self._unwritten = id, None, None
+        if self._shared in values:
+            return
+        if mark := values.get(MARK + id):
+            if self._has_repeated and mark[1] > self._reads:
+                warn(scope, "changed_value", _REMOVED_WAIT)
+            self._rank, self._reads = max(rank, mark[0]), max(self._reads, mark[1])
+        else:
+            self._write_mark(call, id)
+        if self._rank > rank:
+            self._further, self._has_repeated = 0, False
+
+    def _write_mark(self, call: Call, id: str) -> None:
         scope, record = call.scope, call.scope.attempt.record
-        self._wait, self._further, self._last, self._unwritten = id, 0, None, None
-        if self._shared in record.values:
-            return
-        if mark := record.values.get(MARK + id):
-            self._rank, self._reads = max(self._rank, mark[0]), max(self._reads, mark[1])
-            return
         is_new = id not in record.unreached
         if not (ahead := self._next_wait(scope)):
             self._rank += 1
