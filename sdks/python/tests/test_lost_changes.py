@@ -104,6 +104,13 @@ def test_stays_silent(way: Way, name: str):
     way.check(lambda _: HARMLESS[name](), None)
 
 
+@pytest.mark.parametrize(
+    ("path", "advice"), [("self.log", '"self.log" to `ignore`'), ("found", "the workflow's `quiet`")]
+)
+def test_says_how_to_accept_a_harmless_change(way: Way, path: str, advice: str):
+    assert advice in way.check(lambda _: LOST[path](), None, warns="unrecorded_change").warnings["unrecorded_change"]
+
+
 def test_object_that_another_run_has_used_is_shared(way: Way):
     service = functools.cache(Case)
     way.check(lambda _: service().connect(), None)

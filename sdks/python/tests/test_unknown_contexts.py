@@ -122,6 +122,19 @@ def test_object_that_the_user_passes_is_no_context(way: Way, framework: Any):
     assert "has no JSON form" in way.run(program).warnings["misuse"]
 
 
+def test_row_that_a_library_of_tables_passes_is_no_context(way: Way):
+    numpy = importlib.import_module("numpy")
+
+    @crane.step
+    def pay(row: object) -> int:
+        return 1
+
+    def program(_: object) -> None:
+        numpy.apply_along_axis(pay, 1, [[Deps()]])
+
+    assert "has no JSON form" in way.run(program).warnings["misuse"]
+
+
 @pytest.mark.parametrize(("path", "warns"), [("ctx", "unrecorded_change"), ("ctx.session", "")])
 def test_nothing_ignored_is_stored_and_ignore_can_be_removed(way: Way, framework: Any, path: str, warns: str):
     async def program(_: object):

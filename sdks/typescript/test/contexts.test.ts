@@ -1,7 +1,7 @@
 // What steps change in objects without a JSON form: in any framework's context, in `this`, and in ignored arguments.
 
 import assert from 'node:assert/strict'
-import { EventEmitter } from 'node:events'
+import { EventEmitter, once } from 'node:events'
 import { describe, it } from 'node:test'
 import { type RunRef, step } from 'crane-runtime'
 import { caught, prepare } from './flows.js'
@@ -115,13 +115,27 @@ describe('the context of an unknown framework', { concurrency: true }, () => {
     const shared = new Agent()
     const ignoring = (...ignore: string[]) => step('lookUp', lookUp, { ignore: ['state.account', 'values', ...ignore] })
     await watch(() => invoke(ignoring(), {}, newContext(shared)))
+    const inFramework = () => shared.notes.push('acct-7')
+    const indirect: (...args: unknown[]) => number = () => inFramework()
     for (const run of [
       await start(() => invoke(ignoring('agent'), {}, newContext())),
-      await start(() => invoke(ignoring(), {}, newContext(shared))),
+      await start(() => invoke(ignoring('agent'), {}, newContext(shared))),
+      await start(() => invoke(step('indirect', indirect), {}, newContext(shared))),
     ]) {
       await run.result()
       assert.doesNotMatch(await storedOf(run), /acct-7|unrecorded_change/)
     }
+    const run = await start(() => invoke(ignoring(), {}, newContext(shared)))
+    await run.result()
+    assert.doesNotMatch(await storedOf(run), /acct-7/)
+    assert.match(String(await warningsOf(client, run)), /^unrecorded_change: .* ctx\.agent, which other runs use/)
+  })
+
+  it('may have a member that refuses every look', async () => {
+    const { proxy, revoke } = Proxy.revocable({}, {})
+    revoke()
+    const any = step('any', (...args: unknown[]) => args.length)
+    assert.deepEqual(await watch(() => invoke(any, {}, { toolCallId: 'c', proxy })), [2])
   })
 })
 
@@ -156,6 +170,46 @@ describe('a change that is not recorded', { concurrency: true }, () => {
     const shared = new Agent()
     await watch(() => step('assign', assign).call(shared))
     assert.deepEqual(await watch(() => step('assign', assign).call(shared)), [null])
+  })
+
+  it('gives none if the workflow collects results in `this` while other steps run', async () => {
+    class Crawler {
+      pages: number[] = []
+      events = new EventEmitter()
+      first = once(this.events, 'page')
+      fetch = step('fetch', async function (this: Crawler, page: number) {
+        if (page) await this.first
+        return page
+      })
+      keep = step('keep', function (this: Crawler, page: number) {
+        this.add(page)
+      })
+      add(page: number): void {
+        this.events.emit('page', this.pages.push(page))
+      }
+    }
+    const both = (work: (crawler: Crawler, page: number) => Promise<unknown>) => async () => {
+      const crawler = new Crawler()
+      await Promise.all([1, 0].map((page) => work(crawler, page)))
+    }
+    assert.deepEqual(await watch(both(async (crawler, page) => crawler.add(await crawler.fetch(page)))), [null])
+    assert.match(String(await watch(both((crawler, page) => crawler.keep(page)))), /changes this\.pages/)
+  })
+
+  it('lists the keys of a large ignored table only once', async () => {
+    let listings = 0
+    const table = new Proxy(Object.fromEntries(Array(5_000).fill(0).entries()), {
+      ownKeys: (target) => (listings++, Reflect.ownKeys(target)),
+    })
+    const read = step('read', (key: number, from: Record<string, number>) => from[key], { ignore: [1] })
+    assert.deepEqual([await watch(async () => [await read(1, table), await read(2, table)]), listings], [[[0, 0]], 1])
+  })
+
+  it('leaves an ignored proxy alone once that is revoked', async () => {
+    const { proxy, revoke } = Proxy.revocable({}, {})
+    const finish = step('finish', (...args: unknown[]) => (revoke(), args.length), { ignore: [0] })
+    const seen = await watch(async () => [await finish({ proxy }), await finish({ proxy }), await finish(proxy)])
+    assert.deepEqual(seen, [[1, 1, 1]])
   })
 
   it('gives none in clients, private fields, ignored paths, or data that is also an argument', async () => {

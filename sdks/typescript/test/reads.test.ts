@@ -51,6 +51,13 @@ it('is silent about steps, packages, loggers, monotonic clocks, files and record
   assert.deepEqual(seen, [null])
 })
 
+for (const file of ['lazy.mjs', 'lazy.cjs']) {
+  it(`is silent about the top of ${file}, which the workflow happens to load`, async () => {
+    writeFileSync(`${project}/${file}`, 'const loadedAt = Date.now()')
+    assert.deepEqual(await watch(async () => void (await import(`${project}/${file}`))), [null])
+  })
+}
+
 it('changes no value, and still looks after a package has read much', async () => {
   const before = Date.now()
   const [now, warning] = await watch(async (ctx) => {

@@ -74,8 +74,10 @@ describe('a transform counts once', { concurrency: true }, () => {
       name = ' Ada '
     }
     const output = z.object({ name: z.string().trim() }).transform((read) => Object.assign(new User(), read))
-    const load = step('user', () => new User(), { output })
-    assert.deepEqual([await watch(async () => (await load()).name), (await load()).name], [['Ada'], 'Ada'])
+    for (const schema of [output, output.refine(() => Promise.resolve(true))]) {
+      const load = step('user', () => new User(), { output: schema })
+      assert.deepEqual([await watch(async () => (await load()).name), (await load()).name], [['Ada'], 'Ada'])
+    }
   })
 
   it('or gives a warning, for a tool', async () => {
@@ -123,6 +125,15 @@ describe('the fields of newer code', { concurrency: true }, () => {
       ctx.setState(account)
     })
     assert.deepEqual([state, warnings], [{ hasBonus: true, orders: [{ id: 2 }] }, ''])
+  })
+
+  it('give no warning if the turn clears the state', async () => {
+    assert.equal((await afterTurn(newer, (ctx) => (ctx.state(newer, older), ctx.setState(null)))).warnings, '')
+  })
+
+  it('give no warning if their items only move', async () => {
+    const moved = { ...newer, orders: [...newer.orders].reverse() }
+    assert.equal((await afterTurn(newer, (ctx) => (ctx.state(newer, older), ctx.setState(moved)))).warnings, '')
   })
 
   it('give no warning if the turn only reads, or sets them', async () => {

@@ -4,6 +4,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { Assignments, type Change, isMade } from '../mutations/assignments.js'
 import { holdersIn, isOwnData, isShared, noteUse } from '../mutations/holders.js'
+import { wordsOf } from '../mutations/mentions.js'
 import { Comparison, type Opens, Snapshot } from '../mutations/snapshots.js'
 import { encode } from '../serialization/encode.js'
 import { isKnownMember, stateOf } from '../serialization/frameworks.js'
@@ -94,6 +95,7 @@ export class Watch {
     const earlier = this.given.copies ? this.#handBack(call) : []
     try {
       this.#last = this.#comparison(this.#snapshot!).compare()
+      if (this.#holders) this.#checkShared(call, this.#holders)
     } catch (error) {
       return void this.#warn(call, `has arguments whose changes cannot be read (${String(error)})`)
     }
@@ -206,6 +208,25 @@ export class Watch {
     // The data of other runs must not get into this one's record.
     const holder = this.#holders?.get(path[0])
     return (!!holder && isShared(holder)) || isIgnored(path, this.ignore)
+  }
+
+  /** Warns of a change in a shared instance if the step names its place. Any other may be the framework's own. */
+  #checkShared(call: Call, holders: Map<unknown, object>): void {
+    const shared = [...holders].filter(([, holder]) => isShared(holder)).map(([root]) => root)
+    if (!shared.length) return
+    const words = wordsOf(call.request.body?.fn)
+    const isNamed = ([root, key]: Path) => {
+      if (!shared.includes(root) || !words.has(String(root).split('.').at(-1))) return false
+      return key === undefined || words.has(key) || (words.has('set') && 'set' in holders.get(root)!)
+    }
+    const { changes } = new Comparison(
+      this.#snapshot!,
+      (path) => !isNamed(path) || isIgnored(path, this.ignore),
+    ).compare()
+    const [root] = changes.map(({ at }) => unpack(at) as Path).find(isNamed) ?? []
+    if (typeof root !== 'string') return
+    const advice = `create it inside the workflow; if no later code needs the change, add '${root.replace('ctx.', '')}' to \`ignore\``
+    this.#warn(call, `changes ${root}, which other runs use too, so a replay will lack that; ${advice}`)
   }
 
   /** Returns the ids of the running calls that have one of the changed objects. */

@@ -177,7 +177,7 @@ async function compared(value: unknown, json: string, source: Source): Promise<s
   try {
     const back = await rebuild(schema, decode(json), '')
     if (!difference(value, back, ['output'])) return json
-    const twice = builtTwice(schema, value, back)
+    const twice = await builtTwice(schema, value, back)
     if (twice.length && source.mayPack) return `{"$built":${JSON.stringify(twice)},"output":${json}}`
     if (twice[0]) changed(source, transformedAgain(twice[0]))
     const direct = await schema.safeParseAsync(value)

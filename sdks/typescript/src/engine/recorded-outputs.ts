@@ -78,23 +78,37 @@ export function rebuildNow(schema: z.ZodType, json: unknown): unknown {
  * The places of a state that its schema would change again with every turn, as from euros to cents. A schema that brings
  * an older state up to date leaves its own result alone.
  */
-export function driftingParts(schema: z.ZodType, stored: unknown, parsed: unknown): Path[] {
+export function driftingParts(stored: unknown, parsed: unknown, readAgain: (json: unknown) => unknown): Path[] {
   const changed = transformedParts(stored, parsed)
   if (!changed.length) return changed
   try {
-    const json = withFiles(decode(encode(parsed, 'state')!))
-    const again = new Set(transformedParts(json, rebuildNow(schema, json)).map(String))
+    const json = storedForm(parsed)
+    const again = new Set(transformedParts(json, readAgain(json)).map(String))
     return changed.filter((path) => again.has(String(path)))
   } catch {
-    // A schema that refuses its own result, and gives it other fields, has not produced the stored value.
-    return droppedFields(stored, parsed).length ? [] : changed
+    return refusedParts(stored, parsed)
   }
 }
 
 /** The places at which a schema changes an instance of the user's class whenever it builds that again. */
-export function builtTwice(schema: z.ZodType, value: unknown, parsed: unknown): Path[] {
+export async function builtTwice(schema: z.ZodType, value: unknown, parsed: unknown): Promise<Path[]> {
   const isBuilt = (path: Path) => isInSameClass(value, parsed, path)
-  return transformedParts(value, parsed).some(isBuilt) ? driftingParts(schema, value, parsed).filter(isBuilt) : []
+  if (!transformedParts(value, parsed).some(isBuilt)) return []
+  try {
+    const again = await rebuild(schema, storedForm(parsed), '')
+    return driftingParts(value, parsed, () => again).filter(isBuilt)
+  } catch {
+    return refusedParts(value, parsed).filter(isBuilt)
+  }
+}
+
+/** A schema that refuses its own result, and gives it other fields, has not produced the stored value. */
+function refusedParts(stored: unknown, parsed: unknown): Path[] {
+  return droppedFields(stored, parsed).length ? [] : transformedParts(stored, parsed)
+}
+
+function storedForm(value: unknown): unknown {
+  return withFiles(decode(encode(value, 'state')!))
 }
 
 /** Returns the value for the next round. Throws the issues if there is none. */

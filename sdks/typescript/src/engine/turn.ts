@@ -7,7 +7,7 @@ import { decode } from '../serialization/decode.js'
 import { encode } from '../serialization/encode.js'
 import { withFiles } from '../serialization/file-values.js'
 import { dotted } from '../serialization/packing.js'
-import { droppedFields, partAt } from '../serialization/parsed.js'
+import { droppedFields, hasPart } from '../serialization/parsed.js'
 import type { Path } from '../serialization/paths.js'
 import type { Attempt } from './attempt.js'
 import { copyAdded, copyOf, refuseSharedChanges } from './defaults.js'
@@ -107,7 +107,8 @@ export class Turn {
     if (!this.#schema || this.newState === undefined) return
     try {
       const state = exactValue(decode(this.newState))
-      const drifting = driftingParts(this.#schema, state, rebuildNow(this.#schema, state))
+      const read = (json: unknown) => rebuildNow(this.#schema!, json)
+      const drifting = driftingParts(state, read(state), read)
       if (!drifting.length) return
       const problem = `the schema of ctx.state changes ${named(drifting)} again in every turn`
       warn(this.#root, 'changed_value', `${problem}; convert the value outside of the schema`)
@@ -117,9 +118,9 @@ export class Turn {
   }
 
   #reviewDropped(): void {
-    if (!this.#dropped.size || this.newState === undefined) return
+    if (!this.#dropped.size || this.newState === undefined || this.newState === 'null') return
     const state = exactValue(decode(this.newState))
-    const lost = [...this.#dropped.values()].filter((path) => partAt(state, path) === undefined)
+    const lost = [...this.#dropped.values()].filter((path) => !hasPart(state, path))
     if (!lost.length) return
     const problem = `the turn sets a state without ${named(lost)}, which the schema of ctx.state has dropped`
     warn(this.#root, 'dropped_fields', `${problem}; use z.looseObject at each level to keep the fields of other code`)
@@ -137,7 +138,7 @@ export class Turn {
     if (!schema) return value
     try {
       const parsed = copyAdded(rebuildNow(schema, value), value)
-      for (const path of droppedFields(value, parsed)) this.#dropped.set(String(path), path)
+      for (const path of droppedFields(value, parsed)) this.#dropped.set(dotted(['state', ...path], true), path)
       return parsed
     } catch (error) {
       warn(this.#root, 'changed_value', unfit(error))

@@ -3,6 +3,7 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import { isContainer, isOpaque, isShared, noteUse, publicMembers } from '../mutations/holders.js'
+import { mayReach } from '../mutations/mentions.js'
 import { isPlain } from '../serialization/content.js'
 import { dotted, isRecord, type Path } from '../serialization/packing.js'
 import { type Call, nameOf } from './call.js'
@@ -12,6 +13,9 @@ import { warn } from './warnings.js'
 // An argument may be ignored for its size, so only so many members are compared, the nearest first.
 const MOST_MEMBERS = 2_000
 const OUT_OF_IGNORE = 'take the argument out of `ignore`, which a context does not need if its framework calls the step'
+
+/** The compared keys of each large literal. Listing all of its keys would take longer than most steps. */
+const firstKeys = new WeakMap<object, string[]>()
 
 /** An object with what it held when the step began. */
 interface Part {
@@ -24,6 +28,8 @@ interface Part {
 /** The objects of one call whose changes a replay would lack. */
 export class Unrecorded {
   readonly #parts = new Map<object, Part>()
+  /** How many calls there were when the body began, unless others were open. */
+  #calls: number | undefined
 
   private constructor(
     readonly roots: [name: string, value: object][],
@@ -41,7 +47,12 @@ export class Unrecorded {
   }
 
   /** Notes what the objects hold, before an attempt of the body. */
-  begin({ scope }: Call): void {
+  begin(call: Call): void {
+    this.#calls = call.scope.open.size > 1 ? undefined : call.scope.attempt.cost.calls
+    unlessRefused(() => this.#survey(call))
+  }
+
+  #survey({ scope }: Call): void {
     const add = (value: object, path: Path, owners: object[]) => {
       const isOwner = !isContainer(value) || (path.length === 1 && path[0] === 'this')
       if (isOwner) noteUse(value, scope.attempt.task.run_id)
@@ -64,7 +75,7 @@ export class Unrecorded {
 
   /** Warns of the first change since `begin`. */
   end(call: Call): void {
-    const path = this.#firstChange(call)
+    const path = unlessRefused(() => this.#firstChange(call))
     this.#parts.clear()
     if (!path) return
     const advice = path[0] === 'this' ? 'pass the data as an argument' : OUT_OF_IGNORE
@@ -75,13 +86,19 @@ export class Unrecorded {
     warn(call.scope, 'unrecorded_change', message, call.step)
   }
 
-  #firstChange({ request }: Call): Path | undefined {
+  #firstChange({ request, scope }: Call): Path | undefined {
+    // If the workflow has gone on meanwhile, it may have put the results of other calls into `this`.
+    const isOfWorkflow = ([root, name]: Path) =>
+      root === 'this' &&
+      this.#calls !== scope.attempt.cost.calls &&
+      !mayReach(request.body?.fn, this.roots[0]![1], name)
     for (const [value, { path, owners, members }] of this.#parts) {
-      if (!members || owners.some(isShared)) continue
+      if (!members || (path.length > 1 && isOpaque(value)) || owners.some(isShared)) continue
       const now = membersOf(value)
       for (const key of new Set([...members.keys(), ...now.keys()])) {
         if (isDeepStrictEqual(members.get(key), now.get(key)) || !isData(now.get(key))) continue
         if (isIgnored([...path, key], this.ignore) || request.body?.watch?.covers(value)) continue
+        if (isOfWorkflow([...path, key])) continue
         // The keys of a map are data, too.
         return isContainer(value) && !isPlain(value) ? path : [...path, key]
       }
@@ -93,6 +110,7 @@ export class Unrecorded {
 function membersOf(value: object): Map<unknown, unknown> {
   try {
     if (value instanceof Date) return new Map([[0, Number(value)]])
+    if (isPlain(value)) return firstFields(value)
     if (!(Array.isArray(value) || value instanceof Map || value instanceof Set)) return publicMembers(value)
     const members = new Map<unknown, unknown>([[Symbol.iterator, Array.isArray(value) ? value.length : value.size]])
     for (const [key, item] of value.entries()) {
@@ -102,6 +120,21 @@ function membersOf(value: object): Map<unknown, unknown> {
   } catch {
     // A proxy has thrown, which must not fail the step.
     return new Map()
+  }
+}
+
+function firstFields(literal: object): Map<unknown, unknown> {
+  const keys = firstKeys.get(literal) ?? Object.keys(literal).slice(0, MOST_MEMBERS)
+  if (keys.length === MOST_MEMBERS) firstKeys.set(literal, keys)
+  return new Map(keys.map((key) => [key, Object.getOwnPropertyDescriptor(literal, key)?.value]))
+}
+
+/** A proxy may throw at any look, which must not fail the step. */
+function unlessRefused<T>(look: () => T): T | undefined {
+  try {
+    return look()
+  } catch {
+    return undefined
   }
 }
 

@@ -35,7 +35,7 @@ export class Reads {
     const frame = reader(1) ?? reader(4)
     if (!frame || authorOf(frame) !== 'user') return
     const place = placeOf(frame)
-    if (seen.places.has(place) || isLogging(callers(hook, FRAMES))) return
+    if (seen.places.has(place) || isIncidental(callers(hook, FRAMES))) return
     seen.places.add(place)
     report(scope, `calls ${this.name} at ${place}`, `use ${this.replacement}, or move it into a step`)
   }
@@ -45,7 +45,7 @@ export class Reads {
 export function noteQuery(scope: Scope, hook: Callable, exempt: RegExp): void {
   if (!isWatched(scope)) return
   const frames = callers(hook, FRAMES)
-  if (isLogging(frames) || frames.some((frame) => exempt.test(fileOf(frame)))) return
+  if (isIncidental(frames) || frames.some((frame) => exempt.test(fileOf(frame)))) return
   report(scope, `queries a database at ${usersPlace(frames)}`, 'move the query into a step')
 }
 
@@ -53,8 +53,9 @@ function isWatched({ start, isOver, attempt }: Scope): boolean {
   return !start && !isOver && !attempt.isClosed && !attempt.settings.quiet.includes('unrecorded_read')
 }
 
-function isLogging(frames: NodeJS.CallSite[]): boolean {
-  return frames.some((frame) => LOGGER.test(fileOf(frame)))
+/** A logger and the top of a module are not part of the workflow that happens to run them. */
+function isIncidental(frames: NodeJS.CallSite[]): boolean {
+  return frames.some((frame) => LOGGER.test(fileOf(frame)) || fileOf(frame).startsWith('node:internal/modules/'))
 }
 
 function report(scope: Scope, what: string, advice: string): void {

@@ -37,7 +37,12 @@ export function isContainer(value: object): boolean {
 
 /** Whether an object is a connection, a signal or the like, which changes by itself, or else a buffer. */
 export function isOpaque(value: object): boolean {
-  return [EventEmitter, EventTarget, Promise].some((kind) => value instanceof kind) || ArrayBuffer.isView(value)
+  try {
+    return [EventEmitter, EventTarget, Promise].some((kind) => value instanceof kind) || ArrayBuffer.isView(value)
+  } catch {
+    // A revoked proxy refuses every look.
+    return true
+  }
 }
 
 /** The members that an object shows. A field such as `_state` counts if `state`, or `get` and `set`, give access. */
@@ -75,7 +80,7 @@ export function holdersIn(context: object, skips: (path: string[]) => boolean): 
     const hidden = new Map<unknown, unknown>()
     for (const [name, member] of publicMembers(object) as Map<string, object>) {
       const isSkipped = skips([...path, name])
-      if (!isSkipped && (Object(member) !== member || isContainer(member))) continue
+      if (!isSkipped && (Object(member) !== member || (!isOpaque(member) && isContainer(member)))) continue
       hidden.set(name, member)
       if (isSkipped || typeof member !== 'object' || isOpaque(member) || isCredential(name)) continue
       if (path.length < DEEPEST && !paths.has(member)) paths.set(member, [...path, name])

@@ -21,8 +21,17 @@ export function withStored(parsed: unknown, stored: unknown, paths: Path[]): unk
   return paths.reduce((value, path) => put(value, stored, path), parsed)
 }
 
+/** Whether a value has something at a place. Any item of a list will do, since items move. */
+export function hasPart(value: unknown, [key, ...rest]: Path): boolean {
+  if (key === undefined) return value !== undefined
+  const form = shown(value)
+  return (Array.isArray(form) && typeof key === 'number' ? form : [memberOf(form, key)]).some((part) =>
+    hasPart(part, rest),
+  )
+}
+
 /** The part at a place of a value's JSON form. */
-export function partAt(value: unknown, path: Path): unknown {
+function partAt(value: unknown, path: Path): unknown {
   return path.reduce((part, key) => memberOf(shown(part), key), value)
 }
 

@@ -174,7 +174,7 @@ function define(name: string, fn: AnyFunction, settings: Settings, origin?: Orig
     const value = await stubbed('step', name, fn).apply(self, args)
     if (!output) return value ?? null
     const back = await reader(output, place)(decode(await writeOutput(value, output)))
-    return withStored(back, value, builtTwice(output, value, back))
+    return withStored(back, value, await builtTwice(output, value, back))
   }
 
   function call(this: unknown, ...args: unknown[]): Promise<unknown> {

@@ -30,6 +30,9 @@ def is_context(value: object, is_ignored: bool) -> bool:
     package = str((cls := type(value)).__module__).partition(".")[0]
     if package in ("builtins", frames.PACKAGE) or frames.owner_of_class(cls) != "package":
         return False
+    # An array or the row of a table is what the call is about, as in `frame.apply(pay, axis=1)`.
+    if hasattr(cls, "__array__"):
+        return False
     # A lazy proxy may raise anything, or load its object, when it is looked at.
     with suppress(Exception):
         return package in packages() and not frameworks.is_supplied(value) and (is_ignored or not has_json(value))

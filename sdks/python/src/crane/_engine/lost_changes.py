@@ -58,9 +58,10 @@ class Unrecorded:
             return
         with suppress(Exception):
             if found := next(both[0].changes(), None):
-                report(call, found[0], "return the value, or take the parameter out of `ignore`")
+                report(call, found[0], _advice("take the parameter out of `ignore`", found[0], True))
             elif path := self._own_change(call, both[1]):
-                report(call, path, "return the value, or pass the object as an argument")
+                is_parameter = "self" in inspect.signature(self._function).parameters
+                report(call, path, _advice("pass the object as an argument", path, is_parameter))
 
     def _arguments(self) -> dict[str, object]:
         roots: dict[str, object] = {}
@@ -99,6 +100,12 @@ def report(call: Call, path: str, advice: str) -> None:
     _warned.setdefault(call.scope.attempt, set()).add(call.place)
     problem = f"{call.form.what} at {call.place} changes {path}, which is not recorded, so a replay will lack that"
     warn(call.scope, "unrecorded_change", f"{problem}; {advice}", call.step)
+
+
+def _advice(remedy: str, path: str, is_parameter: bool) -> str:
+    """`ignore` takes only paths inside of parameters."""
+    accept = f'"{path}" to `ignore`' if is_parameter and "." in path else "this kind to the workflow's `quiet`"
+    return f"return the value, or {remedy}; if no later code needs the change, add {accept}"
 
 
 def _is_shared(owner: object, run_id: str) -> bool:
