@@ -100,7 +100,8 @@ class Editor:
 
     def dropped_approval(self) -> Edit:
         question = self._question(self._choose("answer", "yes", "no"))
-        return Edit([*self._edited(question, None), self.stop(), PAY], may=("held",))
+        # A new approval in its place would be the same one with another text.
+        return Edit([*self._edited(question, None), self.stop("signal"), PAY], may=("held",))
 
     def proposal(self) -> Edit:
         """A person approves what a model or a pure step has proposed, and the prompt is edited."""
@@ -137,14 +138,16 @@ class Editor:
         return Edit(lines, may=("held", "asked again", "changed_prompt", "paid_again"), twice=("proposed",))
 
     def prompt_after_wait(self) -> Edit:
-        again = self._choose("again", self._judge(), [propose("proxy", "verdict", "safety")])
-        return Edit([*self._judge(), self.stop(), PAY, *again], may=("changed_prompt",), is_last=True)
+        """The same messages are sent again after a wait. A `sleep` then causes another replay with the same code."""
+        again = self._judge() if self._choose("is_same", True, False) else [propose("proxy", "verdict", "safety")]
+        lines = [*self._judge(), self.stop(), PAY, *again, line("sleep", ms=500)]
+        return Edit(lines, may=("changed_prompt",), is_last=True)
 
     def _above_value(self, edit: str) -> list[Line]:
         edits = {
             "pure call": (None, call("peek", "a")),
             "pure argument": (call("peek", "a"), call("peek", "b")),
-            "sleep": (None, line("sleep")),
+            "sleep": (None, line("sleep", ms=1)),
             "read above": (None, line("now", text="log")),
         }
         return self._edited(*edits.get(edit, (None, None)))
@@ -167,7 +170,11 @@ class Editor:
         step, rule = self._choose("step", "mail", "pay"), self._choose("rule", "hold", "hold", "keep", "repeat")
         lines = [*self._edited(*(call(step, f"sent {text}", if_changed=rule) for text in "ab")), self.stop()]
         if rule == "repeat":
-            return Edit(lines, may=("asked again", "held at a question", "unmatched_calls"), twice=("sent",))
+            return Edit(
+                lines,
+                may=("asked again", "held at a question", "held on the way back", "unmatched_calls"),
+                twice=("sent",),
+            )
         return Edit(lines, may=("held",) * (rule == "hold"), can_keep=True)
 
     def added_call(self) -> Edit:

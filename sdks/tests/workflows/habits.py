@@ -25,7 +25,7 @@ class Risk:
     differs: bool = False
     """Whether a warning excuses a difference, from this part on."""
     beside: tuple[str, ...] = ()
-    """The warnings that may come with it, and excuse nothing."""
+    """What may come with it, and cannot take the place of that."""
     is_early: bool = False
     """Whether an undisturbed run tells of it, too."""
 
@@ -40,7 +40,7 @@ RISKS = {
     "fresh_prompt": Risk(("paid_again",), True, beside=("replaced_result",)),
     "replaced": Risk(("replaced_result",), True, beside=("paid_again",)),
     "read": Risk(("unrecorded_read",), is_early=True),
-    "hidden_change": Risk(("unrecorded_change",), True, is_early=True),
+    "hidden_change": Risk(("unrecorded_change",), True, beside=("held",), is_early=True),
     "forgotten": Risk(("unawaited", "failed"), True),
     "twins": Risk(("same_name",)),
     "far_timer": Risk(("local_timer",)),

@@ -82,7 +82,10 @@ NODE_CONTROLS = [
 ]
 """The same for the safeguards that the node of the release 168b84c5 lacks."""
 
-FOUND = [Story("sleep removed", [scripted("deadline", 0, 3, change="sleep", order=("v2", "v1"))])]
+FOUND = [
+    Story("sleep removed", [scripted("deadline", 0, 3, change="sleep", order=("v2", "v1"))]),
+    Story("same request after wait", [scripted("prompt_after_wait", 0, 3, is_same=True)]),
+]
 """Stories that have shown a fault, and that a few random ones would rarely contain."""
 
 

@@ -75,7 +75,7 @@ class _Script:
             case "order":
                 self.amount += " ".join(sorted(line["names"], key=self.times.__getitem__))
             case "sleep":
-                await got(ctx.sleep(0.001))
+                await got(ctx.sleep(line["ms"] / 1000))
             case "signal":
                 await got(ctx.signal(text, str))
             case _ if line.get("beside"):

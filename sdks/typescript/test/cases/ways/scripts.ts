@@ -52,7 +52,7 @@ class Script {
       case 'order':
         return (this.amount += [...line.names].sort((a, b) => times[a]! - times[b]!).join(' '))
       case 'sleep':
-        return ctx.sleep(1)
+        return ctx.sleep(line.ms)
       case 'signal':
         return ctx.signal(text, z.string())
       default:
