@@ -123,7 +123,9 @@ class Editor:
         reworded = question | {"text": f"please-{question['text']}"}
         # The first version then skips the question of the second.
         return Edit(
-            [*self._edited(question, reworded), self.stop(), PAY], ("held on the way back",), needs_approval=True
+            [*self._edited(question, reworded), self.stop(), PAY],
+            ("asked again", "held on the way back"),
+            needs_approval=True,
         )
 
     def _judge(self) -> list[Line]:
