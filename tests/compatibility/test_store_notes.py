@@ -9,7 +9,10 @@ APPLICATION = (Path(__file__).parent / "notes/claims.py").read_text()
 
 
 def test_a_rollback_follows_the_stored_notes(tmp_path: Path) -> None:
-    with stores.node("notes", tmp_path, "", CRANE_CODE_VERSION="v1") as node, stores.worker(node, APPLICATION) as worker:
+    with (
+        stores.node("notes", tmp_path, "", CRANE_CODE_VERSION="v1") as node,
+        stores.worker(node, APPLICATION) as worker,
+    ):
         client = worker.client
         # The second question was about the amount of v2, so there is a third.
         for step in ("offer.approval.2", "offer.approval.3"):

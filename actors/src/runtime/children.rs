@@ -31,7 +31,7 @@ impl Runtime {
         if let Some(news) = run.news_in(order) {
             run = self.change(id, news, None).await?;
         }
-        let mut report = run.report_to(order);
+        let mut report = (run.report_of_wait(order)).unwrap_or_else(|| run.report(&order.order));
         if let ChildReport::Ended(outcome) = &mut report {
             if let Ok(result) = &mut outcome.result {
                 *result = self.payloads().whole(result).await?;

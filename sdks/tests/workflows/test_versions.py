@@ -8,7 +8,7 @@ from unittest import mock
 import pytest
 
 import crane
-from workflows.programs import GO, call, model, wait, workflow
+from workflows.programs import GO, call, model, plan, wait, workflow
 from workflows.sites import Case, Site, until
 from workflows.test_rehearsals import rehearse, verdicts
 
@@ -21,7 +21,7 @@ def spawn(site: Site, name: str, version: str, new_runs: bool = True, **settings
 
 
 def innermost(case: Case) -> Case:
-    """Waits until the run or its child waits for a signal, and returns that one."""
+    """Waits until the run or its child has an open wait, and returns that one."""
 
     def find() -> str | None:
         family = {case.id, *(event["data"]["child_run"] for event in case.events("child_requested"))}
@@ -103,3 +103,16 @@ def test_rehearsal_names_undo_that_new_code_lacks(site: Site):
     case.expect("approval.1", "waiting")
     found = verdicts(rehearse(site, "--json", "--run", case.id, app="rehearsed", flow=flow, edit="undo"))[case.id]
     assert found["verdict"] == "cannot_start" and "lacks forget, the undo of the recorded call" in found["reason"]
+
+
+@pytest.mark.only_in("python")
+def test_counts_run_for_old_version_of_another_program_that_it_is_in(site: Site):
+    billing, shop = (f"v{uuid.uuid4().hex}" for _ in range(2))
+    spawn(site, billing, billing, app="rehearsed", edit="")
+    spawn(site, shop, shop)
+    site.api("PUT", f"/plans/{shop}-bill", {"steps": [{"id": "bill", "workflow": billing, "input": {"text": "hi"}}]})
+    case = innermost(site.start(plan(f"{shop}-bill", {}), flow=shop))
+    site.stop(billing)
+    spawn(site, billing, billing, False, app="rehearsed", edit="")
+    counts = {one["code_version"]: one["open_runs"] for one in site.api("GET", "/versions")}
+    assert (case.get()["code_version"], counts[shop], counts[billing]) == (shop, 1, 1)

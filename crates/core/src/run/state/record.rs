@@ -52,7 +52,7 @@ impl Run {
     /// Why this function is held for a person.
     pub fn divergence(&self, code: StepIndex) -> Option<&Divergence> {
         self.hold(code).filter(|hold| *hold == Hold::Diverged)?;
-        self.record_around(code)?.divergence.as_deref()
+        self.record_around(code)?.holds.last.as_deref()
     }
 
     /// The class and data of the exception with which a workflow, its function or one of its calls has failed.

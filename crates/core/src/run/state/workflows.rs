@@ -72,10 +72,7 @@ pub(in crate::run) struct Workflow {
     pub(in crate::run) unknown: BTreeSet<(ToolName, StepIndex)>,
     /// The ids of the local calls that do not wake the suspended function.
     pub(in crate::run) ignored: HashSet<Arc<str>>,
-    /// Why the function was held last.
-    pub(in crate::run) divergence: Option<Arc<Divergence>>,
-    /// What its SDK has reported as missed, and a person has let it go on without.
-    pub(in crate::run) waived: BTreeSet<Arc<str>>,
+    pub(in crate::run) holds: Holds,
     /// The guarded calls that the function has ended without.
     pub(in crate::run) unmatched: Vec<Address>,
     /// In a fork: the `call_remembered` event that it takes over next.
@@ -84,6 +81,15 @@ pub(in crate::run) struct Workflow {
     pub(in crate::run) proxy: Option<Box<Proxy>>,
     pub(in crate::run) versions: Versions,
     pub(in crate::run) subjects: Subjects,
+}
+
+/// What is left of the times that a function was held.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(in crate::run) struct Holds {
+    /// Why it was held last.
+    pub(in crate::run) last: Option<Arc<Divergence>>,
+    /// What it has missed, and a person has let it go on without.
+    pub(in crate::run) waived: BTreeSet<Arc<str>>,
 }
 
 /// A place in the record.

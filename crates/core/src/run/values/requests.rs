@@ -164,7 +164,7 @@ impl Run {
 
     /// Whether a person has decided that this call answers only its own request.
     pub(in crate::run) fn is_kept_from_others(&self, step: StepIndex) -> bool {
-        let waived = self.record_around(step).map(|record| &record.waived);
+        let waived = self.record_around(step).map(|record| &record.holds.waived);
         waived.is_some_and(|all| !all.is_empty() && all.contains(&self.match_waiver(step)))
     }
 

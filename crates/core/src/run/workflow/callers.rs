@@ -59,16 +59,13 @@ impl Run {
         Some(Input::VersionsServed(Arc::new([served])))
     }
 
-    /// As [`Run::report`], but it also says that the child [waits for its parent](Run::awaits_parent).
-    pub fn report_to(&self, order: &ChildOrder) -> ChildReport {
-        let awaited = self.awaited_version(OF_CHILD).cloned();
-        match awaited.zip(self.caller_of(OF_CHILD)) {
-            Some((version, &Caller { renewed, .. })) if order.may_have_run => {
-                let awaiting = serde_json::json!(Awaiting { version, renewed });
-                ChildReport::Refused(awaiting.to_string().into())
-            }
-            _ => self.report(&order.order),
-        }
+    /// The response to an order while the child [waits for its parent](Run::awaits_parent).
+    pub fn report_of_wait(&self, order: &ChildOrder) -> Option<ChildReport> {
+        let awaiting = serde_json::json!(Awaiting {
+            version: self.awaited_version(OF_CHILD)?.clone(),
+            renewed: self.caller_of(OF_CHILD)?.renewed,
+        });
+        (order.may_have_run).then(|| ChildReport::Refused(awaiting.to_string().into()))
     }
 
     /// Follows the report of a child that waits for its call. Returns whether the report is such a one.
@@ -110,8 +107,8 @@ impl Run {
     /// Whether a function has to send an open call again when it reaches it.
     pub(super) fn needs_renewal(&self, record: &Workflow, call: StepIndex) -> bool {
         record.versions.calls.get(&call).is_some_and(|made| {
-            let is_agent = (self.recorded_call(call)).is_some_and(|it| it.kind == CallKind::Tool);
-            let has_moved = made.by.version != record.versions.latest && !is_agent;
+            let is_tool = (self.recorded_call(call)).is_some_and(|it| it.kind == CallKind::Tool);
+            let has_moved = made.by.version != record.versions.latest && !is_tool;
             (made.awaited.is_some() || has_moved)
                 && record.calls.get(&call).map(|call| call.stage) == Some(Stage::Open)
                 && !self.is_replay()
@@ -173,7 +170,7 @@ impl Deciding<'_> {
         if is_exempt
             || has_worked
             || !(has_caller || was_one_program)
-            || record.waived.contains(&waiver)
+            || record.holds.waived.contains(&waiver)
         {
             return Ok(());
         } else if has_stayed {

@@ -153,7 +153,7 @@ impl Run {
         let record = self.record(workflow)?;
         let is_new = |request: &Request| !record.ids.contains_key(&request.id);
         let missed = entry.missed.as_ref();
-        if let Some(missed) = missed.filter(|missed| !record.waived.contains(&missed.id))
+        if let Some(missed) = missed.filter(|missed| !record.holds.waived.contains(&missed.id))
             && let Some(request) =
                 (requests.iter().flatten()).find(|request| is_new(request) && request.has_effect())
         {

@@ -45,9 +45,10 @@ impl Workflow {
             return false;
         };
         if answer == Resolution::Repeat {
-            self.waived
+            self.holds
+                .waived
                 .extend(held.passed.iter().map(|new| waiver(*new)));
-            self.waived.insert(id.clone());
+            self.holds.waived.insert(id.clone());
         }
         for (old, new) in held.replaced.iter().zip(&held.passed) {
             if answer == Resolution::Keep {
@@ -74,7 +75,7 @@ impl Position<'_> {
     /// Why a question cannot simply be asked again, if it cannot.
     fn obstacle(&self, question: StepIndex) -> Option<String> {
         let (run, calls) = (self.run, &self.record.calls);
-        if !run.is_wait(question) || run.callers(question).any(|step| self.has_ended(step)) {
+        if !run.is_wait(question) || run.callers(question).any(|step| self.is_ended(step)) {
             return Some("that question is inside of another call".to_owned());
         }
         let answered = calls
@@ -98,9 +99,10 @@ impl Position<'_> {
         let version = record.versions.latest.as_deref().unwrap_or_default();
         let id: Arc<str> = format!("replaced {} in {version}", found.old.first()?).into();
         let is_accepted = |new: &StepIndex| {
-            (run.callers(*new).chain([*new])).any(|step| record.waived.contains(&waiver(step)))
+            (run.callers(*new).chain([*new]))
+                .any(|step| record.holds.waived.contains(&waiver(step)))
         };
-        if record.waived.contains(&id) || found.new.iter().all(is_accepted) {
+        if record.holds.waived.contains(&id) || found.new.iter().all(is_accepted) {
             return None;
         }
         let (replaced, passed) = self.pairs(found);

@@ -68,7 +68,7 @@ impl Run {
             .parent_of(code)
             .and_then(|workflow| self.record_mut(workflow))
         {
-            record.divergence = Some(divergence.clone());
+            record.holds.last = Some(divergence.clone());
             record.versions.hold();
         }
         self.change(code, |state| state.was_lost = false);
@@ -80,7 +80,7 @@ impl Run {
         if let Some(record) = self
             .parent_of(code)
             .and_then(|workflow| self.record_mut(workflow))
-            && let Some(divergence) = record.divergence.take()
+            && let Some(divergence) = record.holds.last.take()
         {
             record.versions.answer();
             if record.resolve_replaced(&divergence, answer) {
@@ -104,7 +104,7 @@ impl Run {
                 }
             }
             match &divergence.unmet {
-                Some(Unmet::Missed(id)) => _ = record.waived.insert(id.clone()),
+                Some(Unmet::Missed(id)) => _ = record.holds.waived.insert(id.clone()),
                 Some(Unmet::Questions(steps)) => {
                     steps.iter().for_each(|step| self.dismiss_question(*step))
                 }

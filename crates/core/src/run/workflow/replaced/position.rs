@@ -70,7 +70,7 @@ impl<'r> Position<'r> {
             || claims.is_some_and(|it| it.is_complete)
     }
 
-    pub(super) fn has_ended(&self, step: StepIndex) -> bool {
+    pub(super) fn is_ended(&self, step: StepIndex) -> bool {
         (self.record.calls.get(&step)).is_some_and(|call| call.stage == Stage::Ended)
     }
 
@@ -78,7 +78,7 @@ impl<'r> Position<'r> {
     fn is_result(&self, step: StepIndex) -> bool {
         match self.run.is_proxied(step) {
             true => self.run.status_of(step) == Some(StepStatus::Completed),
-            false => self.has_ended(step) && (!self.run.is_wait(step) || self.run.is_ask(step)),
+            false => self.is_ended(step) && (!self.run.is_wait(step) || self.run.is_ask(step)),
         }
     }
 
@@ -108,7 +108,7 @@ impl<'r> Position<'r> {
         !callers()
             .chain([step])
             .any(|step| self.unreached.contains(&step))
-            && (callers().any(|caller| self.has_ended(caller)) || is_made())
+            && (callers().any(|caller| self.is_ended(caller)) || is_made())
     }
 
     /// The results that the attempt has not used.

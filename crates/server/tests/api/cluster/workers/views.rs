@@ -185,7 +185,7 @@ async fn a_run_is_shown_found_and_counted_by_its_version() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_child_run_counts_for_its_own_version() {
+async fn a_child_run_has_the_version_of_its_caller_and_counts_for_it() {
     let site = Site::start().await;
     let parent = site.submit("parent").await;
     let call =
@@ -193,13 +193,13 @@ async fn a_child_run_counts_for_its_own_version() {
     site.attempt("v1", &[json!({ "calls": [call], "suspend": true })])
         .await;
     let wait = json!({ "calls": [{ "id": "w", "wait": { "signal": "go" } }], "suspend": true });
-    site.attempt("v2", &[wait]).await;
+    assert_eq!(site.poll("v2", json!({})).await, Value::Null);
+    let counts = json!([["v1", 2, 1, true], ["v2", 0, 1, true]]);
+    assert_eq!(site.versions().await, counts);
+    site.attempt("v1", &[wait]).await;
     let children = site.get(&format!("/runs?parent={parent}")).await;
-    assert_eq!(each(&children, "code_version"), json!(["v2"]));
-    assert_eq!(
-        site.versions().await,
-        json!([["v1", 1, 1, true], ["v2", 1, 1, true]])
-    );
+    assert_eq!(each(&children, "code_version"), json!(["v1"]));
+    assert_eq!(site.versions().await, counts);
 }
 
 #[tokio::test(start_paused = true)]
