@@ -16,20 +16,20 @@ use crate::world::scheduler::Process;
 use crate::world::{Global, ensure, one_in, pick};
 
 const PROGRAM: Program = Program::Workflows {
-    names: &["claim", "refund", "offer"],
+    names: &["claim", "repay", "offer"],
     function: |attempt| Box::pin(function(attempt)),
 };
 const PROPOSE: Service = Service::idempotent("propose");
 const PAY_OUT: Service = Service::idempotent("pay_out");
 
-/// For each claim: the amounts with which its code versions have called `refund`.
+/// For each claim: the amounts with which its code versions have called `repay`.
 static CALLED: Global<BTreeMap<u64, BTreeSet<(u64, u64)>>> = Global::new();
 
 async fn function(attempt: &mut Attempt) -> Option<()> {
     let input = attempt.task["input"].clone();
     let end = match text(&attempt.task["tool"]) {
         "claim" => claim(attempt, input).await?,
-        "refund" => refund(attempt, input).await?,
+        "repay" => repay(attempt, input).await?,
         _ => offer(attempt).await?,
     };
     match end {
@@ -52,14 +52,14 @@ async fn claim(attempt: &mut Attempt, mut input: Value) -> Option<Result<Value, 
         true => json!({ "child_runs": true }),
         false => json!({}),
     };
-    let id = format!("refund{amount}");
+    let id = format!("repay{amount}");
     attempt
-        .call(json!({ "id": id, "workflow": "refund", "input": input, "options": options }))
+        .call(json!({ "id": id, "workflow": "repay", "input": input, "options": options }))
         .await
 }
 
 /// A version gets past its first entry only with an input that it has written itself.
-async fn refund(attempt: &mut Attempt, input: Value) -> Option<Result<Value, Value>> {
+async fn repay(attempt: &mut Attempt, input: Value) -> Option<Result<Value, Value>> {
     _ = attempt
         .call(json!({ "id": "rest", "wait": { "for": input["rest"] } }))
         .await?;
@@ -73,7 +73,7 @@ async fn refund(attempt: &mut Attempt, input: Value) -> Option<Result<Value, Val
     ensure!(
         called.contains(&own),
         attempt.run_id(),
-        "mixes code versions: it refunds with the version and amount {own:?}, and was called with {called:?}"
+        "mixes code versions: it repays with the version and amount {own:?}, and was called with {called:?}"
     );
     Situation::CallRenewed.count_if(called.len() > 1);
     attempt.step(PAY_OUT, json!({}), json!({}), 200).await
