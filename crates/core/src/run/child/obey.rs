@@ -1,11 +1,12 @@
 //! What a child does with an order of its parent, and what it reports.
 
 use crate::budget::Budget;
-use crate::event::{ChildEnd, Command, Event, FailureReason, ParentOrder, Restart};
+use crate::event::{ChildEnd, Command, ErrorDetail, Event, FailureReason, ParentOrder, Restart};
 use crate::ids::{Address, PartIndex, StepIndex};
 use crate::limits::{FAILED_ITEM_CHARS, LISTED_FAILED_ITEMS, Limits};
 use crate::plan::{Delivery, Step};
 use crate::run::machine::round::with_advice_for;
+use crate::run::state::notes::HAS_ASKED;
 use crate::run::{ChildOutcome, ChildReport, ChildRetry, Decision, Phase, Run, StepStatus};
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
@@ -146,6 +147,13 @@ impl Run {
         }
         let spent = Budget::of(|kind| self.spent(None)?.of(kind), None);
         let result = self.result.clone().filter(|_| !self.must_restart(order));
+        let detail = match result {
+            Some(_) => ErrorDetail::new(self.has_questions().then(|| HAS_ASKED.into()), None),
+            None => self
+                .first_failure()
+                .and_then(|step| self.error_detail(step))
+                .cloned(),
+        };
         ChildReport::Ended(Box::new(ChildOutcome {
             end: ChildEnd {
                 is_done: result.is_some(),
@@ -157,10 +165,7 @@ impl Run {
             approvers: self.first_approvers().cloned(),
             miss: self.miss().cloned(),
             result: result.ok_or_else(|| self.error_for_parent(order)),
-            detail: self
-                .first_failure()
-                .and_then(|step| self.error_detail(step))
-                .cloned(),
+            detail,
         }))
     }
 

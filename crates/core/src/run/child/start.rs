@@ -9,6 +9,7 @@ use crate::replay::Miss;
 use crate::run::machine::report::cancelled;
 use crate::run::machine::spending::Shortfall;
 use crate::run::state::children::Child;
+use crate::run::state::notes::HAS_ASKED;
 use crate::run::{ChildOutcome, ChildReport, Decision, Run};
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
@@ -106,13 +107,17 @@ impl Run {
         let Some(ChildOutcome {
             mut end,
             result,
-            detail,
+            mut detail,
             approvers,
             miss,
         }) = outcome_of(child, report)
         else {
             return;
         };
+        let asked = detail.take_if(|it| it.r#type.as_deref() == Some(HAS_ASKED));
+        if asked.is_some() && self.awaits_child(step) {
+            decision.events.extend(self.noted_asking(step));
+        }
         let tolerated = self.tolerate_items(step, &mut end);
         let result = result.and_then(|output| {
             tolerated

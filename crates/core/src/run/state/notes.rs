@@ -8,11 +8,14 @@ use serde::{Deserialize, Serialize};
 use crate::event::{Event, Fact};
 use crate::ids::StepIndex;
 use crate::json::Json;
-use crate::run::Run;
+use crate::run::{Phase, Run};
 use crate::workflow::{Caller, Version};
 
 /// How the id of a note begins.
 pub(in crate::run) const NOTE: &str = ":note.";
+
+/// A child that has completed has no exception. It reports one of this class if it has asked a person.
+pub(in crate::run) const HAS_ASKED: &str = ":asked";
 
 /// A note, which names calls by their ids. It is stored as it stands here.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -24,6 +27,8 @@ pub(in crate::run) enum Note {
     Unused(Arc<str>),
     /// They are asked with it again.
     Used(Arc<str>),
+    /// The workflow in this call has asked a person.
+    Asks(Arc<str>),
     /// This question was just asked again, for this reason.
     AskedAgain {
         question: Arc<str>,
@@ -35,7 +40,9 @@ pub(in crate::run) enum Note {
     CallAwaited { call: Arc<str>, version: Version },
     /// The function has made this open call again.
     CallRenewed(Arc<str>),
-    /// The function in the parent run has done so.
+    /// It has made another call, which takes the result of this open one.
+    CallKept(Arc<str>),
+    /// The function in the parent run has made the call of this run again.
     CalledBy(Caller),
 }
 
@@ -51,6 +58,21 @@ impl Event {
 }
 
 impl Run {
+    /// The note that a person was asked inside of a function's call, unless that function takes none any more.
+    pub(in crate::run) fn noted_asking(&self, call: StepIndex) -> Option<Fact> {
+        let workflow = self
+            .parent_of(call)
+            .filter(|_| !self.part_of(call).is_stopped)?;
+        let note = Note::Asks(self.recorded_call(call)?.id.clone());
+        (self.phase == Phase::Running && !self.is_replay()).then(|| self.noted(workflow, &note))
+    }
+
+    /// Whether a function of the run has asked a person.
+    pub(in crate::run) fn has_questions(&self) -> bool {
+        let mut records = self.facts.workflows.all.values();
+        records.any(|record| !record.subjects.asking.is_empty())
+    }
+
     /// The fact that puts a note into the record of a workflow.
     pub(in crate::run) fn noted(&self, workflow: StepIndex, note: &Note) -> Fact {
         let event = Event::ValueRecorded {

@@ -1,6 +1,6 @@
 //! What the questions of a workflow were about: the results that its function had used when it asked them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::ids::{Seq, StepIndex};
@@ -9,8 +9,10 @@ use crate::workflow::Version;
 /// A question is about every result from before it, except where the notes say otherwise.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(in crate::run) struct Subjects {
-    /// The waits for a person, and the calls of workflows that have such a wait.
+    /// The waits for a person, and the calls of workflows that may have such a wait.
     pub(in crate::run) questions: BTreeMap<StepIndex, Asked>,
+    /// The ids of those that are known to have asked.
+    pub(in crate::run) asking: BTreeSet<Arc<str>>,
     /// What is noted of calls, by their ids.
     pub(in crate::run) usage: BTreeMap<Arc<str>, Usage>,
     /// The calls that get the result of an earlier one, as a person has decided.

@@ -36,6 +36,8 @@ pub(in crate::run) struct Versions {
 #[derive(Clone, Debug, PartialEq)]
 pub(in crate::run) struct MadeCall {
     pub(in crate::run) by: Caller,
+    /// The version that has sent it last, perhaps only for its result.
+    pub(in crate::run) sent_by: Version,
     /// The version that has to make it again before they go on.
     pub(in crate::run) awaited: Option<Version>,
 }

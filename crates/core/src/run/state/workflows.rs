@@ -283,6 +283,8 @@ pub(in crate::run) struct Functions {
     pub(in crate::run) looks: BTreeMap<StepIndex, NextLook>,
     /// The waits that the replay of each workflow has passed, if its SDK tells.
     pub(in crate::run) passed: BTreeMap<StepIndex, BTreeSet<StepIndex>>,
+    /// The questions that it has reached with none of their results replaced.
+    pub(in crate::run) unreplaced: BTreeMap<StepIndex, BTreeSet<StepIndex>>,
     /// The functions whose next entry comes from code that has the workflow of their caller too.
     pub(in crate::run) with_caller: BTreeSet<StepIndex>,
 }

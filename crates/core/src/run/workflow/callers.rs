@@ -18,10 +18,11 @@ use serde::{Deserialize, Serialize};
 use super::entry::{Deciding, Dropped};
 use crate::event::{CallKind, Divergence, Event, Fact, Unmet};
 use crate::ids::{Seq, StepIndex, ToolName};
+use crate::run::machine::round;
 use crate::run::state::notes::Note;
 use crate::run::state::workflows::{Stage, Workflow};
 use crate::run::{ChildOrder, ChildReport, Decision, Input, Run, StepStatus, StepWait};
-use crate::workflow::{Caller, ServedVersion, Version};
+use crate::workflow::{Call, Caller, IfChanged, ServedVersion, Version};
 
 /// The workflow of a child run.
 const OF_CHILD: StepIndex = StepIndex(0);
@@ -108,7 +109,7 @@ impl Run {
     pub(super) fn needs_renewal(&self, record: &Workflow, call: StepIndex) -> bool {
         record.versions.calls.get(&call).is_some_and(|made| {
             let is_tool = (self.recorded_call(call)).is_some_and(|it| it.kind == CallKind::Tool);
-            let has_moved = made.by.version != record.versions.latest && !is_tool;
+            let has_moved = made.sent_by != record.versions.latest && !is_tool;
             (made.awaited.is_some() || has_moved)
                 && record.calls.get(&call).map(|call| call.stage) == Some(Stage::Open)
                 && !self.is_replay()
@@ -160,7 +161,7 @@ impl Deciding<'_> {
         };
         let worked = versions.worked.as_ref();
         let has_worked = worked.is_some_and(|(by, under)| by == own && *under == caller.version);
-        // The caller has run again for this version, and has stayed with its own.
+        // The caller has run again for this version, and the call has stayed that of the old one.
         let has_stayed = versions.kept_back.as_ref().is_some_and(|(kept, then)| {
             kept == own && then.version == caller.version && then.renewed != caller.renewed
         });
@@ -186,7 +187,7 @@ impl Deciding<'_> {
     }
 
     /// Notes that the function has made an open call again, or lets it move to the version that the call waits for.
-    pub(super) fn renew(&mut self, call: StepIndex, id: &Arc<str>) -> Result<(), Dropped> {
+    pub(super) fn renew(&mut self, call: StepIndex, sent: &Call) -> Result<(), Dropped> {
         let versions = &self.record()?.versions;
         let moves = (versions.wish.shared).is_some() && versions.wish.shared != versions.latest;
         if moves && !self.run.runs_at_most_once(self.reply.code) {
@@ -195,7 +196,19 @@ impl Deciding<'_> {
         let inside = self.run.called_in(call).into_iter();
         let released = inside.filter_map(|inner| self.run.release_awaiting(inner));
         self.decision.events.extend(released);
-        self.note(&Note::CallRenewed(id.clone()))
+        match self.is_substitute(call, sent) {
+            true => self.note(&Note::CallKept(sent.id.clone())),
+            false => self.note(&Note::CallRenewed(sent.id.clone())),
+        }
+    }
+
+    /// Whether a call with another input has taken the id of a recorded one, by a person's answer or its own option.
+    fn is_substitute(&self, call: StepIndex, sent: &Call) -> bool {
+        let verdict = self.run.call_state(call).and_then(|it| it.verdict.as_ref());
+        let may_keep = verdict.is_some_and(|verdict| verdict.keep_for.is_some())
+            || (sent.read_options()).is_ok_and(|it| it.if_changed == Some(IfChanged::Keep));
+        let inputs = self.run.recorded_call(call).zip(sent.input.as_ref());
+        may_keep && inputs.is_some_and(|(recorded, input)| !round::is_same(&recorded.input, input))
     }
 }
 
@@ -205,7 +218,7 @@ fn held_for(caller: &Caller, own: &Version, waiver: Arc<str>) -> Divergence {
         None => "code without a version".to_owned(),
     });
     let reason = format!(
-        "{theirs} has called this workflow but does not serve it, and {own} has not taken over its caller {}; let {theirs} serve it, or answer \"repeat\" if its input means the same to both",
+        "{theirs} has called this workflow but does not serve it, and {own} has not made the same call in {}; let {theirs} serve it, or answer \"repeat\" if its input means the same to both",
         caller.workflow
     );
     Divergence {

@@ -64,7 +64,7 @@ impl Deciding<'_> {
                     .start_local(step, call, self.now, self.limits, self.decision);
                 self.commit()?;
             } else if self.run.needs_renewal(self.record()?, step) && !self.is_stopped() {
-                self.renew(step, &call.id)?;
+                self.renew(step, call)?;
             }
             self.reply.sent.push(step);
         }

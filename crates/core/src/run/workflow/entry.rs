@@ -114,6 +114,7 @@ impl Deciding<'_> {
         }
         if !is_cancelled && entry.after.0 == 0 {
             self.run.live.functions.passed.remove(&self.workflow);
+            self.run.live.functions.unreplaced.remove(&self.workflow);
             self.check_caller()?;
         }
         if let Some(warnings) = self.run.warnings_of(code, &entry.warnings, Some(entry.n)) {
@@ -400,6 +401,7 @@ impl Deciding<'_> {
         if error.is_none() {
             self.return_unread(entry)?;
             self.take_state(end.state.as_ref())?;
+            self.tell_of_questions()?;
             self.serving().warn_of_unanswered(end);
         }
         self.report(code, outcome(end.output.as_ref(), end.error.as_ref()))

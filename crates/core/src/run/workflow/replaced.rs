@@ -12,6 +12,7 @@
 
 mod position;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::entry::{Deciding, Dropped};
@@ -38,6 +39,11 @@ fn waiver(new: StepIndex) -> Arc<str> {
     format!("replaced by {new}").into()
 }
 
+/// What a person's `keep` is remembered by. It cannot help twice: the call then differs in each replay.
+fn kept_once(hold: &str) -> Arc<str> {
+    format!("kept {hold}").into()
+}
+
 impl Workflow {
     /// The fold of a person's answer. Returns whether the hold was one for replaced results.
     pub(super) fn resolve_replaced(&mut self, held: &Divergence, answer: Resolution) -> bool {
@@ -49,6 +55,8 @@ impl Workflow {
                 .waived
                 .extend(held.passed.iter().map(|new| waiver(*new)));
             self.holds.waived.insert(id.clone());
+        } else {
+            self.holds.waived.insert(kept_once(id));
         }
         for (old, new) in held.replaced.iter().zip(&held.passed) {
             if answer == Resolution::Keep {
@@ -73,7 +81,7 @@ impl Position<'_> {
     }
 
     /// Why a question cannot simply be asked again, if it cannot.
-    fn obstacle(&self, question: StepIndex) -> Option<String> {
+    fn obstacle(&self, question: StepIndex, found: &[Replacement]) -> Option<String> {
         let (run, calls) = (self.run, &self.record.calls);
         if !run.is_wait(question) || run.callers(question).any(|step| self.is_ended(step)) {
             return Some("that question is inside of another call".to_owned());
@@ -82,10 +90,13 @@ impl Position<'_> {
             .get(&question)
             .filter(|it| it.stage == Stage::Ended)?
             .ended;
+        let new = found.iter().flat_map(|found| &found.new);
+        let around = BTreeSet::from_iter(new.flat_map(|step| run.callers(*step)));
         let (effect, _) = calls.range(question..).find(|(step, state)| {
             let is_behind =
                 |call: &RecordedCall| call.has_effect() && !self.is_ahead(**step, question);
             state.added > answered
+                && !around.contains(step)
                 && run.recorded_call(**step).is_some_and(is_behind)
                 && run.may_have_effect(**step, state)
         })?;
@@ -106,7 +117,7 @@ impl Position<'_> {
             return None;
         }
         let (replaced, passed) = self.pairs(found);
-        let may_keep = !replaced.is_empty();
+        let may_keep = !replaced.is_empty() && !record.holds.waived.contains(&kept_once(&id));
         let reason = format!(
             "new code has replaced {}, but {} was asked about the old one, and {obstacle}; {}\"repeat\" goes on with the new result",
             self.describe(found),
@@ -135,7 +146,7 @@ impl Position<'_> {
         for question in self.questions().filter(|step| self.is_of_other_code(*step)) {
             let found = self.replacements(question);
             let Some(first) = found.first() else { continue };
-            match self.obstacle(question) {
+            match self.obstacle(question, &found) {
                 Some(why) => {
                     held = held.or_else(|| found.iter().find_map(|it| self.hold(it, &why)))
                 }
@@ -231,8 +242,24 @@ impl Deciding<'_> {
                 let warning = message.and_then(|message| self.run.warning(code, kind, &message));
                 warning.map_or(Ok(()), |warning| self.apply(warning))
             }
-            None => Ok(()),
+            None => {
+                let clean = position.into_unreplaced();
+                let known = self.run.live.functions.unreplaced.entry(self.workflow);
+                known.or_default().extend(clean);
+                Ok(())
+            }
         }
+    }
+
+    /// Notes in the record of its caller that a function has asked a person. A fork keeps only the result of that call.
+    pub(super) fn tell_of_questions(&mut self) -> Result<(), Dropped> {
+        let record = self.record()?;
+        let call = record
+            .versions
+            .called_in
+            .filter(|_| !record.subjects.asking.is_empty());
+        let note = call.and_then(|call| self.run.noted_asking(call));
+        note.map_or(Ok(()), |note| self.apply(note))
     }
 
     /// Notes where the new calls of an entry stand to the recorded questions, and what its own questions are about.

@@ -121,7 +121,8 @@ pub struct ChildOutcome {
     pub end: ChildEnd,
     /// Its result or error. The sender replaces a reference by its value.
     pub result: Result<Json, ToolError>,
-    /// The exception with which its workflow has failed.
+    /// The exception with which its workflow has failed. Of a child that has completed, it says whether that has asked
+    /// a person.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub detail: Option<ErrorDetail>,
     /// Approvers whose decision the result may depend on, so that no fork keeps the child as a whole.

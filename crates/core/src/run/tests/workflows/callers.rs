@@ -122,3 +122,21 @@ fn an_attempt_that_is_given_to_another_worker_has_the_version_of_that_one() {
     flow.turn([lost]);
     assert!(!flow.may_run(INNER, "2"));
 }
+
+#[test]
+fn a_call_that_only_keeps_the_result_does_not_give_the_old_input_to_new_code() {
+    let mut flow = called();
+    flow.say(json!({"suspend": true}));
+    assert!(!flow.may_run(INNER, "2"));
+    flow.take_as("order", "2");
+    let kept = option(call("dollars"), "if_changed", json!("keep"));
+    flow.say(json!({"calls": [member(kept, "id", "cents")]}));
+    assert_eq!(flow.item("cents")["again"], Value::Null);
+    assert!(!flow.may_run(INNER, "2"));
+    assert!(
+        flow.bench
+            .run
+            .divergence(flow.bench.index("order.child.1:code"))
+            .is_some()
+    );
+}

@@ -198,9 +198,53 @@ fn a_question_in_a_workflow_that_has_ended_holds_its_caller() {
     flow.say_as("order.child.1", json!({"calls": [approval()]}));
     flow.give_verdict("order.child.1.approval.1", true);
     flow.say_as("order.child.1", json!({"end": {}}));
+    for mut flow in [flow.fork(&order(json!({})), &[]), flow] {
+        flow.move_to("2");
+        flow.propose("new", 900, &["old", "inner"]);
+        assert_eq!(flow.pay(&["old"]), "diverged");
+    }
+}
+
+#[test]
+fn a_further_result_beside_an_equal_one_counts_as_different() {
+    let mut flow = approved();
     flow.move_to("2");
-    flow.propose("new", 900, &["old", "inner"]);
-    assert_eq!(flow.pay(&["old"]), "diverged");
+    flow.propose("new", 40, &["old", "q"]);
+    flow.propose("refined", 900, &["old", "q"]);
+    assert_eq!(flow.pay(&["old"]), "suspended");
+}
+
+#[test]
+fn keep_is_refused_where_it_would_not_give_the_old_result() {
+    let pure = |id| option(once(id, "propose"), "pure", json!(true));
+    let mut differs_again = held();
+    differs_again.turn([answer("order:code", json!("keep"))]);
+    differs_again.take_as("order", "2");
+    differs_again.propose("third", 7, &["old", "new", "q", "mail"]);
+
+    let mut moved = approved();
+    moved.run_local(local("mail", "mail"));
+    moved.move_to("2");
+    let calls = [
+        local("step", "think"),
+        member(pure("inside"), "parent", "step"),
+    ];
+    moved.say(json!({"calls": calls, "unreached": ["old", "q", "mail"]}));
+    moved.say(json!({"results": [done("inside"), done("step")]}));
+
+    let mut parallel = Flow::new();
+    parallel.say(json!({"calls": [pure("old"), pure("new")]}));
+    parallel.say(json!({"results": [done("old"), done("new")], "calls": [approval()]}));
+    parallel.give_verdict("order.approval.1", true);
+    parallel.run_local(local("mail", "mail"));
+    parallel.move_to("2");
+    for id in ["ada", "bob"] {
+        parallel.propose(id, 900, &["old", "new", "q", "mail"]);
+    }
+    for mut flow in [differs_again, moved, parallel] {
+        assert_eq!(flow.pay(&["old", "new"]), "diverged");
+        assert!(flow.try_turn([answer("order:code", json!("keep"))])[0].is_err());
+    }
 }
 
 fn values(ids: &[&str]) -> Value {

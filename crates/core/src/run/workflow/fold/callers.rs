@@ -64,7 +64,29 @@ impl Run {
             version: versions.latest.clone(),
             renewed,
         };
-        versions.calls.insert(call, MadeCall { by, awaited: None });
+        self.set_maker(workflow, call, by);
+    }
+
+    /// The fold of an open call that a function has sent with another input. It stays the call of its old version.
+    pub(super) fn keep_maker(&mut self, workflow: StepIndex, call: StepIndex) {
+        if let Some(by) = self.maker_of(call).cloned() {
+            let renewed = self.seq;
+            self.set_maker(workflow, call, Caller { renewed, ..by });
+        }
+    }
+
+    fn set_maker(&mut self, workflow: StepIndex, call: StepIndex, by: Caller) {
+        if let Some(versions) = self.record_mut(workflow).map(|it| &mut it.versions) {
+            let (sent_by, awaited) = (versions.latest.clone(), None);
+            versions.calls.insert(
+                call,
+                MadeCall {
+                    by,
+                    sent_by,
+                    awaited,
+                },
+            );
+        }
         for inner in self.called_in(call) {
             self.follow_caller(inner);
         }

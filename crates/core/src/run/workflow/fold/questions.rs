@@ -3,7 +3,7 @@
 //! A *question* here is a wait for a person, or a call that has asked for its own approval. `guard/questions.rs`
 //! decides with them.
 
-use crate::event::{ASK, Event, Fact, RecordedCall};
+use crate::event::{ASK, CallKind, Event, Fact, RecordedCall};
 use crate::ids::StepIndex;
 use crate::run::Run;
 use crate::run::state::subjects::Asked;
@@ -70,20 +70,32 @@ impl Run {
         }
     }
 
-    /// The fold of a call that is made, if it is a wait for a person. To each function further out, the call that leads
-    /// to it is a question too.
+    /// The fold of a call that is made, if it is a wait for a person or may lead to one. To each function further out, the
+    /// call that leads to such a wait is a question too.
     pub(super) fn note_asked(&mut self, step: StepIndex) {
-        if !(self.recorded_call(step)).is_some_and(|call| call.kind.asks(&call.target)) {
+        let Some((call, record)) = self.recorded_call(step).zip(self.record_around(step)) else {
             return;
-        }
-        for call in Vec::from_iter(self.outward_steps(step)) {
+        };
+        let asks = call.kind.asks(&call.target) || record.subjects.asking.contains(&call.id);
+        let calls = match (asks, call.kind) {
+            (true, _) => Vec::from_iter(self.outward_steps(step)),
+            (false, CallKind::Workflow) => vec![step],
+            (false, _) => return,
+        };
+        for call in calls {
+            let id = self
+                .recorded_call(call)
+                .filter(|_| asks)
+                .map(|it| it.id.clone());
             let Some((workflow, state)) = self.parent_of(call).zip(self.call_state(call)) else {
                 continue;
             };
-            let last = if call == step { self.seq } else { state.added };
+            let is_asked = call == step && self.is_wait(step);
+            let last = if is_asked { self.seq } else { state.added };
             let Some(record) = self.record_mut(workflow) else {
                 continue;
             };
+            record.subjects.asking.extend(id);
             let asked = Asked {
                 first: last,
                 last,
@@ -95,7 +107,7 @@ impl Run {
                 .questions
                 .entry(call)
                 .or_insert_with(|| asked.clone());
-            if call == step {
+            if is_asked {
                 *known = Asked {
                     first: known.first,
                     ..asked

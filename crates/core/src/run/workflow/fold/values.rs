@@ -38,6 +38,7 @@ impl Run {
                 let usage = record.subjects.usage.entry(call.clone()).or_default();
                 usage.changes.push((seq, matches!(note, Note::Used(_))));
             }
+            Some(Ok(Note::Asks(call))) => _ = record.subjects.asking.insert(call),
             Some(Ok(note)) => return self.follow_note(workflow, note, at).unwrap_or_default(),
             Some(Err(_)) | None => {
                 let slot = Slot::Value(record.values.len());
@@ -73,11 +74,16 @@ impl Run {
                 self.note_maker(workflow, call, self.seq);
                 self.announce(workflow, call, Stage::Open, at);
             }
+            Note::CallKept(call) => {
+                let (call, _) = record.find(&call)?;
+                self.keep_maker(workflow, call);
+                self.announce(workflow, call, Stage::Open, at);
+            }
             Note::CalledBy(caller) => {
                 self.facts.workflows.caller = Some(caller);
                 self.follow_caller(workflow);
             }
-            Note::Ahead { .. } | Note::Used(_) | Note::Unused(_) => {}
+            Note::Ahead { .. } | Note::Asks(_) | Note::Used(_) | Note::Unused(_) => {}
         }
         Some(())
     }

@@ -2,7 +2,7 @@
 //!
 //! 1. the oldest that is equal;
 //! 2. else the oldest that differs only in times, each of which was "now" in its own run of the function;
-//! 3. else the oldest whose answer such a request has taken before, by its [conversation](super::conversation).
+//! 3. unless that is older, the oldest whose answer such a request has taken before, by its [conversation](super::conversation).
 //!
 //! A request that the client sends again gets the call of its first try instead.
 
@@ -261,7 +261,10 @@ impl Serving<'_> {
                     break step;
                 }
                 let own = claims.fitting(run, keys, is_exact);
-                found = own.or_else(|| claims.matched(run, keys, is_exact));
+                found = own
+                    .into_iter()
+                    .chain(claims.matched(run, keys, is_exact))
+                    .min();
                 match found {
                     Some(step) if !is_complete && run.can_answer(step) => {
                         return Found::PerhapsUsed;
@@ -269,7 +272,7 @@ impl Serving<'_> {
                     Some(step) => claims.remove(proxy, step),
                     None => return claims.missed(run, keys, is_exact),
                 }
-                if let Some(step) = found.filter(|step| own.is_none() && run.can_answer(*step)) {
+                if let Some(step) = found.filter(|step| own != found && run.can_answer(*step)) {
                     claims.give_away(proxy, step);
                 }
             };

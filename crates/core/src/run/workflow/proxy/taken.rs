@@ -10,7 +10,7 @@ use std::sync::Arc;
 use super::Serving;
 use super::edit::Divided;
 use super::matching::{Found, Keys};
-use crate::event::{Divergence, ShownCall, Unmet};
+use crate::event::{CallKind, Divergence, ShownCall, Unmet};
 use crate::ids::{StepIndex, ToolName};
 use crate::json::Json;
 use crate::limits::PROXY_QUIET;
@@ -83,12 +83,14 @@ impl Serving<'_> {
         None
     }
 
-    /// The waits and approved calls behind a call that have ended.
+    /// The waits, approved calls and workflows behind a call that have ended.
     fn waits_behind(&self, call: StepIndex) -> Vec<StepIndex> {
         let record = self.run.record(self.workflow).into_iter();
         let later = record.flat_map(|record| record.calls.range(call..));
         let waits = later.filter(|(step, state)| {
-            state.stage == Stage::Ended && (state.question.is_some() || self.run.is_wait(**step))
+            let kind = self.run.recorded_call(**step).map(|call| call.kind);
+            let may_wait = matches!(kind, Some(CallKind::Wait | CallKind::Workflow));
+            state.stage == Stage::Ended && (may_wait || state.question.is_some())
         });
         waits.map(|(step, _)| *step).collect()
     }

@@ -1,6 +1,6 @@
 //! Where a replay stands: which recorded results it has used, and which questions it has reached.
 
-use std::cell::OnceCell;
+use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
@@ -22,6 +22,8 @@ pub(in crate::run::workflow) struct Position<'r> {
     workflow: StepIndex,
     unreached: BTreeSet<StepIndex>,
     unused: OnceCell<BTreeSet<StepIndex>>,
+    /// The questions in which it has found nothing replaced.
+    clean: RefCell<Vec<StepIndex>>,
 }
 
 /// The results of one target and label that a question was about, and those that the function has in their place.
@@ -42,6 +44,7 @@ impl<'r> Position<'r> {
             workflow,
             unreached: unreached.collect(),
             unused: OnceCell::new(),
+            clean: RefCell::default(),
         })
     }
 
@@ -131,6 +134,7 @@ impl<'r> Position<'r> {
     }
 
     /// The questions that it has reached, and that a person has answered or may answer. Silence counts if it means yes.
+    /// Those that an earlier entry has found unreplaced are left out.
     pub(super) fn questions(&self) -> impl Iterator<Item = StepIndex> {
         let run = self.run;
         let counts = move |step: &StepIndex| match run.status_of(*step) {
@@ -140,15 +144,36 @@ impl<'r> Position<'r> {
             {
                 false
             }
-            _ if !run.is_wait(*step) => true,
+            _ if !run.is_wait(*step) => self.is_asking(*step),
             Some(StepStatus::Completed) => run.is_ask(*step) || run.is_granted(*step),
             Some(StepStatus::Failed) => run.is_rejected(*step),
             _ => run.guarded_question(*step).is_some(),
         };
+        let known = run.live.functions.unreplaced.get(&self.workflow);
         let questions = self.record.subjects.questions.keys().copied();
+        let questions =
+            questions.filter(move |step| known.is_none_or(|known| !known.contains(step)));
         questions
             .filter(|step| self.is_reached(*step))
             .filter(counts)
+    }
+
+    fn is_asking(&self, step: StepIndex) -> bool {
+        let call = self.run.recorded_call(step);
+        call.is_some_and(|call| self.record.subjects.asking.contains(&call.id))
+    }
+
+    /// The reached questions that need no further look in this attempt, of those that were looked at.
+    pub(super) fn into_unreplaced(self) -> Vec<StepIndex> {
+        let clean = self.clean.take();
+        let mut noted =
+            (self.record.subjects.usage.keys()).filter_map(|id| self.record.any_call(id));
+        let is_open = |step| self.run.status_of(step).is_some_and(|it| !it.is_ended());
+        if clean.is_empty() || noted.any(is_open) {
+            Vec::new()
+        } else {
+            clean
+        }
     }
 
     fn asked(&self, question: StepIndex) -> Option<&'r Asked> {
@@ -218,19 +243,21 @@ impl<'r> Position<'r> {
             .filter(|(old, new)| self.differ(old, new));
         let mut found = Vec::from_iter(found.map(|(old, new)| Replacement { question, old, new }));
         found.sort_by_key(|found| found.old.first().copied());
+        self.clean
+            .borrow_mut()
+            .extend(found.is_empty().then_some(question));
         found
     }
 
-    /// Whether two lists of results differ by more than calls that were only added, or only removed.
+    /// Whether some new results differ from the old ones. They are paired in their order, unless there are more or fewer.
     fn differ(&self, old: &[StepIndex], new: &[StepIndex]) -> bool {
-        let (fewer, more) = if old.len() < new.len() {
-            (old, new)
-        } else {
-            (new, old)
-        };
-        let mut more = more.iter().map(|step| self.content(*step));
-        let mut fewer = fewer.iter().map(|step| self.content(*step));
-        !fewer.all(|one| more.any(|other| one == other))
+        let differ =
+            |(one, other): (&StepIndex, &StepIndex)| self.content(*one) != self.content(*other);
+        match (old.first(), new.len()) {
+            (None, _) | (_, 0) => false,
+            (_, count) if count == old.len() => old.iter().zip(new).any(differ),
+            (Some(first), _) => old.iter().chain(new).any(|other| differ((first, other))),
+        }
     }
 
     /// What the function gets from a call, without the ids and the usage of a model. A value that is stored apart is
@@ -268,8 +295,8 @@ impl<'r> Position<'r> {
     }
 
     /// The old calls whose results `keep` would give to the first new ones, and all new ones. It gives none if it cannot
-    /// tell which is whose, or if a person was asked about a new one. The later requests of a conversation follow from
-    /// its first answer, and wait for their own turn.
+    /// tell which is whose, if a step has already returned with a new one, or if a person was asked about that. The
+    /// later requests of a conversation follow from its first answer, and wait for their own turn.
     pub(super) fn pairs(&self, found: &Replacement) -> (Vec<StepIndex>, Vec<StepIndex>) {
         let proxy = self.record.proxy.as_deref();
         let length = |step: &StepIndex| Some(proxy?.requests.get(step)?.messages());
@@ -280,18 +307,25 @@ impl<'r> Position<'r> {
         });
         let kinds =
             |calls: &[StepIndex]| Vec::from_iter(calls.iter().map(|it| self.run.is_proxied(*it)));
-        let was_asked = |question| {
-            new.iter()
-                .any(|it| self.was_about(question, *it) == Some(true))
+        let was_asked = |question: &StepIndex| {
+            self.is_asking(*question)
+                && new
+                    .iter()
+                    .any(|it| self.was_about(*question, *it) == Some(true))
         };
-        if kinds(&old) != kinds(&new)
-            || self
+        let overlap = |pair: &[StepIndex]| {
+            let states = self
                 .record
-                .subjects
-                .questions
-                .keys()
-                .copied()
-                .any(was_asked)
+                .calls
+                .get(&pair[0])
+                .zip(self.record.calls.get(&pair[1]));
+            states.is_none_or(|(first, second)| second.added < first.ended)
+        };
+        let is_sealed = |step: &StepIndex| self.run.callers(*step).any(|it| self.is_ended(it));
+        if kinds(&old) != kinds(&new)
+            || old.windows(2).chain(new.windows(2)).any(overlap)
+            || new.iter().any(is_sealed)
+            || self.record.subjects.questions.keys().any(was_asked)
         {
             old.clear();
         }

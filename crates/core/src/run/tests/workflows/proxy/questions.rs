@@ -77,3 +77,15 @@ fn a_third_prompt_holds_the_run_until_the_replay_has_passed_a_wait() {
         );
     }
 }
+
+#[test]
+fn a_request_keeps_its_match_after_an_equal_one_was_sent() {
+    let mut flow = approved();
+    for wanted in [["draft", "new"], ["draft", "later"]] {
+        flow.deploy("2");
+        assert_eq!(
+            [(); 2].map(|()| flow.get(digest("Kind", &["Hi"])).0),
+            wanted
+        );
+    }
+}
