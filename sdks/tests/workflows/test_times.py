@@ -2,7 +2,7 @@
 
 import pytest
 
-from workflows.programs import GO, Program, call, note, throw, value, wait
+from workflows.programs import GO, Program, call, note, throw, value, wait, workflow
 from workflows.sites import Site
 
 pytestmark = pytest.mark.server_rule
@@ -10,6 +10,8 @@ pytestmark = pytest.mark.server_rule
 LOG, NAP = value("{now}"), wait("sleep", "1ms")
 BEFORE, BETWEEN, AFTER = call("charge", "{now} {uuid}"), call("bill", "{now}"), call("mail", "{now}")
 FIRST = wait("signal", "first")
+# A workflow gets its position and the last text as its input.
+INNER, SAME = workflow(NAP), value("same")
 
 EDITS: dict[str, tuple[list[Program], list[Program]]] = {
     "a read is removed": ([BEFORE, LOG, FIRST, BETWEEN, LOG], [BEFORE, FIRST, BETWEEN]),
@@ -20,6 +22,8 @@ EDITS: dict[str, tuple[list[Program], list[Program]]] = {
     "a sleep is added": ([BEFORE, FIRST, BETWEEN], [NAP, BEFORE, FIRST, BETWEEN]),
     "a sleep is removed": ([BEFORE, NAP, FIRST, BETWEEN], [BEFORE, FIRST, BETWEEN]),
     "a sleep above is removed": ([NAP, BEFORE, BETWEEN], [BEFORE, BETWEEN]),
+    "a sleep before a call is removed": ([BEFORE, NAP, call("post"), BETWEEN], [BEFORE, call("post"), BETWEEN]),
+    "a read before a workflow is removed": ([[BEFORE, LOG, SAME], INNER, BETWEEN], [[BEFORE, SAME], INNER, BETWEEN]),
     "a sleep is changed": ([BEFORE, LOG, NAP, BETWEEN], [BEFORE, wait("sleep", "2ms"), BETWEEN]),
 }
 

@@ -71,7 +71,7 @@ export class Calls {
     if (body) checkTwins(scope, equals, request)
     const id = origin && origin.namesakes.size > 1 ? freeId(scope, equals, origin) : scope.ids.next(equals)
     const call = new Call(scope, request, equals, id)
-    if (isWait(request) && !scope.isOver) Times.of(scope).wait(request.target, id)
+    if (mayWait(request) && !scope.isOver) Times.of(scope).wait(request.target, id)
     const item = this.attempt.record.claim(id)
     if (!scope.start) this.attempt.record.made++
     this.attempt.cost.calls++
@@ -202,7 +202,7 @@ export class Calls {
       this.#awaited.delete(call.id)
       call.id = id
       call.scope.ids.take(id)
-      if (isWait(call.request)) Times.of(call.scope).wait(target, id)
+      if (mayWait(call.request)) Times.of(call.scope).wait(target, id)
       this.#match(call, this.attempt.record.claim(id))
       hasTaken = true
     }
@@ -287,7 +287,8 @@ export class Calls {
     call.changes = item.changes
     this.unsent.delete(call)
     this.#ended.push(call)
-    if (!this.attempt.record.passed || !isWait(call.request)) return
+    call.scope.times?.followEnd(item.seq!)
+    if (!this.attempt.record.passed || !mayWait(call.request)) return
     this.attempt.record.passed.push(call.id)
     if (this.attempt.traffic?.isExposed) this.attempt.traffic.tellPassed()
   }
@@ -330,8 +331,8 @@ export function make<T>(scope: Scope, build: () => Request): Promise<T> {
   }
 }
 
-function isWait({ kind, needsApproval }: Request): boolean {
-  return kind === 'wait' || !!needsApproval
+function mayWait({ kind, needsApproval }: Request): boolean {
+  return kind === 'wait' || kind === 'workflow' || !!needsApproval
 }
 
 function isElsewhere({ request }: Call): boolean {

@@ -76,6 +76,12 @@ export class Times {
     this.#hasRepeated = false
   }
 
+  /** Notes the end of a call. If that came after the next recorded wait, the last time is too old to repeat. */
+  followEnd(seq: number): void {
+    const ahead = this.#nextWait()
+    if (ahead && (this.scope.attempt.record.get(ahead.id)?.seq ?? seq) < seq) this.#last = undefined
+  }
+
   #writeMark(target: string, id: string): void {
     const { attempt, id: parent } = this.scope
     const [isNew, ahead] = [!attempt.record.get(id), this.#nextWait()]

@@ -111,7 +111,7 @@ class Attempt:
                 origins.note(self, call, origin)
         if record.older and not scope.id:
             record.made += 1
-        if call.form.is_wait or call.form.needs_approval:
+        if call.form.may_wait:
             Times.of(scope).wait(call, id)
         self.calls.open[call] = scope.open[call] = None
         if record.unreached:
@@ -390,7 +390,7 @@ class Attempt:
         if not id:
             return False
         del self.calls.by_id[call.id]
-        if call.scope.times and (call.form.is_wait or call.form.needs_approval):
+        if call.scope.times and call.form.may_wait:
             call.scope.times.wait(call, id)
         return self._claim(call, id)
 
@@ -430,7 +430,9 @@ class Attempt:
             scope.outcome = None
             self._close(scope)
         self.record.finish(call)
-        if self.record.passed is not None and (call.form.is_wait or call.form.needs_approval):
+        if times := call.scope.times:
+            times.follow_end(call.scope, seq)
+        if self.record.passed is not None and call.form.may_wait:
             self.record.passed.append(call.id)
             if self.traffic and self.traffic.is_exposed:
                 self.outbox.tell_passed()

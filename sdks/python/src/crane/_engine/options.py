@@ -123,6 +123,7 @@ class Form:
         if "approvers" in given:
             given["approvers"] = checked_approvers(given["approvers"], self.what, given.setdefault("approve", True))
         self.needs_approval = bool(given.get("approve"))
+        self.may_wait = self.is_wait or self.needs_approval or kind == "workflow"
         self.timeout = seconds(given["timeout"]) if self.is_local and "timeout" in given else None
         if self.name is not None and not isinstance(cast(object, self.name), str):
             raise TypeError(f"invalid name {self.name!r} for a call of {self.what}; use a string")

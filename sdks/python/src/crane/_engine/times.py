@@ -90,6 +90,11 @@ class Times:
         if self._rank > rank:
             self._further, self._has_repeated = 0, False
 
+    def follow_end(self, scope: Scope, seq: int) -> None:
+        """Notes the end of a call. If that came after the next recorded wait, the last time is too old to repeat."""
+        if (ahead := self._next_wait(scope)) and scope.attempt.record.unreached[ahead[2]].get("seq", seq) < seq:
+            self._last = None
+
     def _write_mark(self, call: Call, id: str) -> None:
         scope, record = call.scope, call.scope.attempt.record
         is_new = id not in record.unreached
