@@ -29,6 +29,8 @@ class _Run:
     shown: dict[object, str] = field(default_factory=dict[object, str])
     """For each question, the amount that the function had when the question appeared."""
     answered: set[object] = field(default_factory=set[object])
+    unanswered: set[object] = field(default_factory=set[object])
+    """These do not count as asked again if one version withdraws them, and the other opens them anew."""
     keeps: int = 0
 
     @property
@@ -125,11 +127,14 @@ class Rollout:
         key, text = (wait.run_id, wait.step, wait.since), wait.text or ""
         if wait.kind != "signal" and key not in run.shown:
             run.shown[key] = ["", *(one["shows"] for one in self._site.journal()[run.name] if "shows" in one)][-1]
-            # A question that is asked again has the reason beside its text.
-            self._note(run, asked=(re.findall(r"\S+-until-\d", text) or [text])[0])
+            if key[:2] not in run.unanswered:
+                # A question that is asked again has the reason beside its text.
+                self._note(run, asked=(re.findall(r"\S+-until-\d", text) or [text])[0])
+            run.unanswered.add(key[:2])
         if key in run.answered or not self._is_due(wait):
             return False
         run.answered.add(key)
+        run.unanswered.discard(key[:2])
         if "yes-amount-" in text:
             self._note(run, granted=run.shown[key])
         self._ways.reply(run.message.program, wait)
