@@ -24,6 +24,7 @@ EDITS: dict[str, tuple[list[Program], list[Program]]] = {
     "a sleep above is removed": ([NAP, BEFORE, BETWEEN], [BEFORE, BETWEEN]),
     "a sleep before a call is removed": ([BEFORE, NAP, call("post"), BETWEEN], [BEFORE, call("post"), BETWEEN]),
     "a read before a workflow is removed": ([[BEFORE, LOG, SAME], INNER, BETWEEN], [[BEFORE, SAME], INNER, BETWEEN]),
+    "a read is moved behind a workflow": ([[BETWEEN, SAME], INNER], [[SAME], INNER, BETWEEN]),
     "a sleep is changed": ([BEFORE, LOG, NAP, BETWEEN], [BEFORE, wait("sleep", "2ms"), BETWEEN]),
 }
 

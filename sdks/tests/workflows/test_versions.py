@@ -8,7 +8,7 @@ from unittest import mock
 import pytest
 
 import crane
-from workflows.programs import GO, call, model, plan, value, wait, workflow
+from workflows.programs import GO, attempt, call, model, plan, throw, value, wait, workflow
 from workflows.sites import Case, Site, until
 from workflows.test_rehearsals import rehearse, verdicts
 
@@ -82,16 +82,19 @@ def test_asks_again_or_holds_after_edited_prompt(site: Site):
 @pytest.mark.only_in("python")
 def test_holds_run_whose_child_has_asked_about_replaced_result(site: Site):
     spawn(site, flow := f"v{uuid.uuid4().hex}", "v1")
-    rests = [[value("same"), workflow(one, child=True), call("charge")] for one in (wait("approve", "Pay?"), GO)]
-    asking, silent = cases = [site.start(model("llm", "40"), *rest, flow=flow) for rest in rests]
+    question = wait("approve", "Pay?")
+    bodies = [[question], [question, throw("declined")], [GO]]
+    rests = [[value("same"), attempt(workflow(*body, child=True)), call("charge")] for body in bodies]
+    *asking, silent = cases = [site.start(model("llm", "40"), *rest, flow=flow) for rest in rests]
     children = [innermost(case) for case in cases]
     site.stop(flow)
     spawn(site, flow, "v2")
     for case, rest in zip(cases, rests, strict=True):
         case.deploy(model("llm", "900"), *rest)
-    children[0].post(f"steps/{flow}_part.approval.1/approve")
-    children[1].signal("go")
-    assert asking.held()["may_keep"] and not asking.effects()
+    children.pop().signal("go")
+    for case, child in zip(asking, children, strict=True):
+        child.post(f"steps/{flow}_part.approval.1/approve")
+        assert case.held()["may_keep"] and not case.effects()
     assert silent.result()[0] == "said 900"
 
 

@@ -71,7 +71,7 @@ export class Calls {
     if (body) checkTwins(scope, equals, request)
     const id = origin && origin.namesakes.size > 1 ? freeId(scope, equals, origin) : scope.ids.next(equals)
     const call = new Call(scope, request, equals, id)
-    if (mayWait(request) && !scope.isOver) Times.of(scope).wait(request.target, id)
+    if (mayWait(request) && !scope.isOver) Times.of(scope).wait(request, id)
     const item = this.attempt.record.claim(id)
     if (!scope.start) this.attempt.record.made++
     this.attempt.cost.calls++
@@ -202,7 +202,7 @@ export class Calls {
       this.#awaited.delete(call.id)
       call.id = id
       call.scope.ids.take(id)
-      if (mayWait(call.request)) Times.of(call.scope).wait(target, id)
+      if (mayWait(call.request)) Times.of(call.scope).wait(call.request, id)
       this.#match(call, this.attempt.record.claim(id))
       hasTaken = true
     }

@@ -3,6 +3,7 @@
 // Reads are numbered. Each wait has a *mark* with the number of reads before it, and a replay counts on from there. A
 // read that a recorded wait has no room for gets an id outside of that count.
 
+import type { Request } from './call.js'
 import { MARK, type Mark } from './record.js'
 import type { Scope } from './scope.js'
 import { warn } from './warnings.js'
@@ -20,6 +21,8 @@ export class Times {
   /** How many reads were outside of the count since the rank has changed. */
   #further = 0
   #hasRepeated = false
+  /** How many reads are missing before the last wait, if that is a workflow. They may have moved behind it. */
+  #moved = 0
   /** The id of the last wait. */
   #wait = ''
   /** The last time of the count since that wait. */
@@ -45,9 +48,10 @@ export class Times {
     const isFurther = !!attempt.record.get(id) || (this.#nextWait()?.reads ?? Infinity) <= this.#reads
     if (isFurther) this.#further++
     else id = `${start}.${++this.#reads}`
-    // If the edit has removed the wait instead, this is the read's own time.
+    // If the edit has removed the wait or moved the read instead, this is the read's own time.
     const own =
-      isFurther && (attempt.record.get(`${start}.${this.#reads + this.#further}`)?.value as string | undefined)
+      isFurther &&
+      (attempt.record.get(`${start}.${this.#reads + this.#further - this.#moved}`)?.value as string | undefined)
     const draw = () => {
       if (this.#unwritten) attempt.remember(MARK + this.#wait, this.#unwritten, parent)
       if (!parent) attempt.remember(`:clock.${start}`, true)
@@ -61,13 +65,15 @@ export class Times {
   }
 
   /** Follows the mark of a wait that is about to get this id, or writes one. */
-  wait(target: string, id: string): void {
+  wait({ kind, target, needsApproval }: Request, id: string): void {
     const rank = this.#rank
     this.#wait = id
+    this.#moved = 0
     this.#last = this.#unwritten = undefined
     const mark = this.scope.attempt.record.get(MARK + id)?.value as [number, number] | undefined
     if (mark) {
       if (this.#hasRepeated && mark[1] > this.#reads) warn(this.scope, 'changed_value', REMOVED_WAIT)
+      if (kind !== 'wait' && !needsApproval) this.#moved = Math.max(mark[1] - this.#reads, 0)
       this.#rank = Math.max(rank, mark[0])
       this.#reads = Math.max(this.#reads, mark[1])
     } else this.#writeMark(target, id)

@@ -31,6 +31,8 @@ class Times:
         self._further = 0
         """How many reads were outside of the count since the rank has changed."""
         self._has_repeated = False
+        self._moved = 0
+        """How many reads are missing before the last wait, if that is a workflow. They may have moved behind it."""
         self._wait = ""
         """The id of the last wait."""
         self._last: str | None = None
@@ -69,8 +71,8 @@ class Times:
         if not is_further:
             self._last = time = attempt.remember(scope, id, present)
             return time
-        # If the edit has removed the wait instead, this is the read's own time.
-        own = values.get(f"{self._start}.{self._reads + self._further}")
+        # If the edit has removed the wait or moved the read instead, this is the read's own time.
+        own = values.get(f"{self._start}.{self._reads + self._further - self._moved}")
         time = attempt.remember(scope, id, (not attempt.progress.is_live and self._last) or own or present)
         self._has_repeated = self._has_repeated or own not in (None, time)
         return time
@@ -78,12 +80,14 @@ class Times:
     def wait(self, call: Call, id: str) -> None:
         """Follows the mark of a wait that is about to get this id, or writes one."""
         scope, values, rank = call.scope, call.scope.attempt.record.values, self._rank
-        self._wait, self._last, self._unwritten = id, None, None
+        self._wait, self._last, self._unwritten, self._moved = id, None, None, 0
         if self._shared in values:
             return
         if mark := values.get(MARK + id):
             if self._has_repeated and mark[1] > self._reads:
                 warn(scope, "changed_value", _REMOVED_WAIT)
+            if not (call.form.is_wait or call.form.needs_approval):
+                self._moved = max(mark[1] - self._reads, 0)
             self._rank, self._reads = max(rank, mark[0]), max(self._reads, mark[1])
         else:
             self._write_mark(call, id)

@@ -233,8 +233,9 @@ fn keep_is_refused_where_it_would_not_give_the_old_result() {
     moved.say(json!({"results": [done("inside"), done("step")]}));
 
     let mut parallel = Flow::new();
-    parallel.say(json!({"calls": [pure("old"), pure("new")]}));
-    parallel.say(json!({"results": [done("old"), done("new")], "calls": [approval()]}));
+    parallel.say(json!({"calls": [local("slow", "load"), pure("old")]}));
+    parallel.say(json!({"results": [done("old"), done("slow")], "calls": [pure("new")]}));
+    parallel.say(json!({"results": [done("new")], "calls": [approval()]}));
     parallel.give_verdict("order.approval.1", true);
     parallel.run_local(local("mail", "mail"));
     parallel.move_to("2");

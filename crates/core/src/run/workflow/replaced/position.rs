@@ -158,9 +158,12 @@ impl<'r> Position<'r> {
             .filter(counts)
     }
 
+    /// Whether a person was asked in a call. That is assumed of a failed workflow whose record is in another run.
     fn is_asking(&self, step: StepIndex) -> bool {
         let call = self.run.recorded_call(step);
         call.is_some_and(|call| self.record.subjects.asking.contains(&call.id))
+            || self.run.status_of(step) == Some(StepStatus::Failed)
+                && (self.run.child(step).is_some() || self.run.is_kept(step))
     }
 
     /// The reached questions that need no further look in this attempt, of those that were looked at.
@@ -313,17 +316,12 @@ impl<'r> Position<'r> {
                     .iter()
                     .any(|it| self.was_about(*question, *it) == Some(true))
         };
-        let overlap = |pair: &[StepIndex]| {
-            let states = self
-                .record
-                .calls
-                .get(&pair[0])
-                .zip(self.record.calls.get(&pair[1]));
-            states.is_none_or(|(first, second)| second.added < first.ended)
-        };
         let is_sealed = |step: &StepIndex| self.run.callers(*step).any(|it| self.is_ended(it));
         if kinds(&old) != kinds(&new)
-            || old.windows(2).chain(new.windows(2)).any(overlap)
+            || old.len() > 1
+                && [&old, &new]
+                    .into_iter()
+                    .any(|calls| self.had_branches(calls))
             || new.iter().any(is_sealed)
             || self.record.subjects.questions.keys().any(was_asked)
         {
@@ -331,6 +329,22 @@ impl<'r> Position<'r> {
         }
         new.extend(later);
         (old, new)
+    }
+
+    /// Whether another call was open beside one of these, and has ended before the last. Their order then depends on
+    /// timing.
+    fn had_branches(&self, steps: &[StepIndex]) -> bool {
+        let (run, calls) = (self.run, &self.record.calls);
+        let own = || steps.iter().filter_map(|step| calls.get_key_value(step));
+        let last = own().map(|(_, call)| call.ended).max().unwrap_or_default();
+        let is_inside = |inner, outer| run.callers(inner).chain([inner]).any(|step| step == outer);
+        own().any(|(step, call)| {
+            calls.iter().any(|(other, state)| {
+                state.added < call.ended
+                    && (call.added..=last).contains(&state.ended)
+                    && !(is_inside(*step, *other) || is_inside(*other, *step))
+            })
+        })
     }
 
     /// The notes for those of some new calls that may replace a result: one of their target and label is unused, and a
