@@ -76,6 +76,16 @@ impl Run {
             .mark(RunId::from_key(&self.id.to_string(), &key))
     }
 
+    /// The divergence of a replay whose child has diverged.
+    fn diverged_in_child(&self, step: StepIndex, miss: &Miss) -> Event {
+        let step = format!("{}/{}", self.name_of(step), miss.step);
+        let miss = Miss {
+            step: step.trim_end_matches('/').to_owned(),
+            ..miss.clone()
+        };
+        Event::ReplayDiverged(miss.into())
+    }
+
     /// The response to an order has come. One for an earlier attempt, or a repeated one, changes nothing.
     pub(in crate::run) fn child_reported(
         &self,
@@ -131,12 +141,7 @@ impl Run {
         if let Some(miss) = miss.filter(|_| {
             self.is_replay() && self.awaits_child(step) && !self.part_of(step).is_stopped
         }) {
-            let step = format!("{}/{}", self.name_of(step), miss.step);
-            let miss = Miss {
-                step: step.trim_end_matches('/').to_owned(),
-                ..(*miss).clone()
-            };
-            decision.note(Event::ReplayDiverged(miss.into()));
+            decision.note(self.diverged_in_child(step, &miss));
         }
         decision.note(self.about(step, Event::ChildEnded(Box::new(end))));
         match result {

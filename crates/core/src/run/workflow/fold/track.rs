@@ -46,13 +46,7 @@ impl Run {
             && let Some(state) = record.calls.remove(&old)
         {
             record.changes.remove(&(state.changed, Slot::Call(old)));
-            let questions = &mut record.subjects.questions;
-            if let Some(asked) = questions.remove(&old) {
-                questions.insert(step, asked);
-                if state.stage == Stage::Ended {
-                    record.forget_times_behind(state.ended);
-                }
-            }
+            record.pass_question_on((old, &state), step);
         }
         let state = CallState::new(call, seq, record.code.is_none());
         record.calls.insert(step, state);

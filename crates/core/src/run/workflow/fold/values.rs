@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::ids::{Seq, StepIndex};
 use crate::json::Json;
 use crate::run::state::notes::{NOTE, Note};
-use crate::run::state::workflows::{DrawnValue, Slot, Stage, Workflow};
+use crate::run::state::workflows::{CallState, DrawnValue, Slot, Stage, Workflow};
 use crate::run::{Run, StepStatus};
 use crate::time::Timestamp;
 
@@ -103,9 +103,23 @@ impl Run {
 }
 
 impl Workflow {
+    /// Gives a new step the place among the questions of the one whose id it has taken.
+    pub(super) fn pass_question_on(
+        &mut self,
+        (old, state): (StepIndex, &CallState),
+        new: StepIndex,
+    ) {
+        if let Some(asked) = self.subjects.questions.remove(&old) {
+            self.subjects.questions.insert(new, asked);
+            if state.stage == Stage::Ended {
+                self.forget_times_behind(state.ended);
+            }
+        }
+    }
+
     /// Forgets the times that the function has read behind an answer which counts no more. Those that new code has read
     /// on its way to that question stay.
-    pub(super) fn forget_times_behind(&mut self, answered: Seq) {
+    fn forget_times_behind(&mut self, answered: Seq) {
         let noted = self.subjects.usage.iter();
         let ahead = noted.filter(|(_, usage)| usage.ahead_of.is_some());
         let ahead = ahead.filter_map(|(id, _)| Some(self.calls.get(&self.any_call(id)?)?.added));
