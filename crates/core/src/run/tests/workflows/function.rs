@@ -358,6 +358,8 @@ impl Function {
             return false;
         }
         self.entry.after = answer.after;
+        let again = answer.record.iter().filter(|item| item.again);
+        let again = Vec::from_iter(again.map(|item| item.id.clone()));
         for item in answer.record {
             let parent = self
                 .record
@@ -380,6 +382,10 @@ impl Function {
         self.entry
             .calls
             .extend(answer.ready.iter().filter_map(awaited));
+        let again = again.iter().filter_map(awaited);
+        self.entry
+            .calls
+            .extend(again.filter(|call| call.step.is_none()));
         let started = Vec::from_iter(
             answer
                 .start

@@ -73,6 +73,8 @@ struct Worker<'f> {
     made: BTreeSet<String>,
     /// The names of the steps whose bodies have run, and of the requests that a model has got.
     effects: Vec<usize>,
+    /// Whether the node has ended the attempt so that the function starts over.
+    is_interrupted: bool,
 }
 
 impl<'f> Worker<'f> {
@@ -90,6 +92,7 @@ impl<'f> Worker<'f> {
             record: BTreeMap::new(),
             made: BTreeSet::new(),
             effects: Vec::new(),
+            is_interrupted: false,
         };
         if worker.say(json!({}))["rehearsal"] == true {
             worker.say(json!({ "rehearsal": declared }));
@@ -121,6 +124,7 @@ impl<'f> Worker<'f> {
             run.lend_source(&input, source, None);
         }
         let answer = json!(self.flow.turn([Input::Entry(input)]).answers[0]);
+        self.is_interrupted |= answer["reason"] == "suspended";
         self.after = answer["after"].as_u64().unwrap();
         for item in answer["record"].as_array().into_iter().flatten() {
             self.record
@@ -139,7 +143,7 @@ impl<'f> Worker<'f> {
 
     fn is_over(&self) -> bool {
         let (code, attempt) = self.task();
-        self.flow.bench.run.over_reason(code, attempt).is_some()
+        self.is_interrupted || self.flow.bench.run.over_reason(code, attempt).is_some()
     }
 
     /// Returns whether the request has got an answer.
@@ -220,13 +224,23 @@ impl<'f> Worker<'f> {
                 Model => self.ask(op),
                 _ => self.call(op, asked <= approvals && self.source.is_none()),
             };
-            if !goes_on {
+            if self.is_interrupted {
+                return self.start_over(program, approvals);
+            } else if !goes_on {
                 self.rest(true);
                 return self.effects;
             }
         }
         self.say(json!({"end": {"output": 1}}));
-        self.effects
+        match self.is_interrupted {
+            true => self.start_over(program, approvals),
+            false => self.effects,
+        }
+    }
+
+    fn start_over(self, program: &[Op], approvals: usize) -> Vec<usize> {
+        let next = Self::begin(self.flow, self.source, self.version, Value::Null);
+        [self.effects, next.run(program, approvals)].concat()
     }
 }
 

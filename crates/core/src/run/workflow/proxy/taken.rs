@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   the recorded request comes after all ─────────────────────────┬─> proxy_closed ──> code_diverged
-//!   the same messages come with a third prompt, before any wait ──┘
+//!   the same messages come with a third prompt, before the wait ──┘
 //! ```
 
 use std::sync::Arc;
@@ -62,7 +62,9 @@ impl Serving<'_> {
         let Some((conversation, taken)) = found.filter(is_third) else {
             return Some(Found::Nothing);
         };
-        let waits = self.waits_behind(taken.call);
+        let Some(waits) = self.ended_waits_behind(taken.call) else {
+            return Some(Found::Nothing);
+        };
         // An earlier SDK does not tell which ones it has passed.
         let passed = self.run.live.functions.passed.get(&self.workflow);
         if waits
@@ -83,16 +85,20 @@ impl Serving<'_> {
         None
     }
 
-    /// The waits, approved calls and workflows behind a call that have ended.
-    fn waits_behind(&self, call: StepIndex) -> Vec<StepIndex> {
+    /// The waits, approved calls and workflows behind a call that have ended; `None` if there is not even an open one.
+    /// The earlier attempt may then have died at any point, and a new request is the next in turn.
+    fn ended_waits_behind(&self, call: StepIndex) -> Option<Vec<StepIndex>> {
         let record = self.run.record(self.workflow).into_iter();
         let later = record.flat_map(|record| record.calls.range(call..));
         let waits = later.filter(|(step, state)| {
             let kind = self.run.recorded_call(**step).map(|call| call.kind);
             let may_wait = matches!(kind, Some(CallKind::Wait | CallKind::Workflow));
-            state.stage == Stage::Ended && (may_wait || state.question.is_some())
+            may_wait || state.question.is_some()
         });
-        waits.map(|(step, _)| *step).collect()
+        let mut waits = waits.peekable();
+        waits.peek()?;
+        let ended = waits.filter(|(_, state)| state.stage == Stage::Ended);
+        Some(ended.map(|(step, _)| *step).collect())
     }
 
     /// Holds the function, whose request may be that of a call which has answered another prompt.
