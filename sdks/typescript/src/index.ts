@@ -41,7 +41,7 @@ export type {
   Subscription,
   Tenant,
 } from './serialization/values.js'
-export type { ChatPass, Delay, ThreadSummary, ThreadView, Turn } from './serialization/values.js'
+export type { Approval, ChatPass, Delay, ThreadSummary, ThreadView, Turn } from './serialization/values.js'
 export { client, configure, defaultWorker, running, serve, tool, workflow } from './worker/default.js'
 export type { Handle } from './worker/run-handles.js'
 export type { Running } from './worker/serving.js'
@@ -57,4 +57,4 @@ export type { AgentInput, AgentOptions, AgentTool, LlmInput, LlmOptions } from '
 export { step, type StepFunction, type StepSettings } from './workflow/step.js'
 export { recorded, type StoreMethods } from './workflow/stores.js'
 export type { StepInput, StepOptions, Tool, ToolDefinition, ToolOptions, WorkerTool } from './workflow/tool.js'
-export type { Approval, ApprovalOptions, InboxOptions, SleepOptions, WaitOptions } from './workflow/waits.js'
+export type { ApprovalOptions, InboxOptions, SleepOptions, WaitOptions } from './workflow/waits.js'

@@ -23,7 +23,7 @@ import type { Evictable } from './stays.js'
 import { dropTimers, hasNearTimer } from './timers.js'
 import { Upkeep } from './upkeep.js'
 import { Unsent } from './warnings.js'
-import type { Answer } from './wire.js'
+import { type Answer, START } from './wire.js'
 
 // A task that cannot go on is released, but not so soon that workers would pass it around in a busy loop.
 const REFUSED_MS = 5_000
@@ -307,6 +307,7 @@ export class Execution implements EntrySource, Evictable {
       if (calls.size && !entry.isTentative) this.refusedAt = undefined
     }
     for (const item of record) {
+      if (item.id.startsWith(START)) Object.assign(start.find(({ id }) => START + id === item.id) ?? {}, item.value)
       if (!attempt.calls.update(item, results)) continue
       this.#wantsReplay ||= this.host.replays
       this.#isOutdated = this.#definition !== this.host.definition(this.task.tool)

@@ -1,6 +1,7 @@
 // The JSON of `POST /work/calls`, as far as the SDK reads it.
 
 import type { Change } from '../mutations/assignments.js'
+import type { Approval } from '../serialization/values.js'
 import type { Warning } from './warnings.js'
 
 /** Why a recorded call has failed. */
@@ -35,12 +36,19 @@ export interface Item {
   value?: unknown
 }
 
+/** With the id of a call, it is the id of an item whose value has more members of that call's `Start`. */
+export const START = ':start.'
+
 /** An attempt of a step whose body is to run now. */
 export interface Start {
   id: string
   attempt: number
   step: string
   key: string
+  /** How often the call has started over, after an undo or by a person's order. It comes in the item `START`. */
+  repeats?: number
+  /** Comes in the same item. */
+  approval?: Approval
 }
 
 /** The answer to an entry. */

@@ -1,6 +1,7 @@
 // The JSON of `POST /work`, and the messages between the tools' thread and the session's thread.
 
 import type { Connection } from '../http/endpoint.js'
+import type { Approval } from '../serialization/values.js'
 import { hidden } from '../support/redaction.js'
 
 const MESSAGE_CHARACTERS = 4_000
@@ -18,6 +19,8 @@ export interface Task {
   attempt: number
   key: string
   timeout_ms: number
+  /** Missing from a node of an earlier release. */
+  call?: { reference: string; approval?: Approval }
   trace_id?: string
   traceparent?: string
   /** Set if the task is the function of a workflow. */

@@ -30,6 +30,15 @@ export interface Approvers {
   not_submitter?: boolean
 }
 
+/** A person's yes. */
+export interface Approval {
+  approved: true
+  /** The name of the token that approved. */
+  by?: string | null
+  comment?: string | null
+  at: string
+}
+
 /** What a running step reported with `progress`. */
 export interface Progress {
   step: string

@@ -7,6 +7,7 @@ import { Call, type Request } from '../engine/call.js'
 import { make } from '../engine/calls.js'
 import { type CallOptions, type Target, targetOf } from '../engine/options.js'
 import type { Recorded } from '../engine/recorded-outputs.js'
+import { referenceOf } from '../engine/references.js'
 import { currentScope, type Scope } from '../engine/scope.js'
 import { Times } from '../engine/times.js'
 import { Turn } from '../engine/turn.js'
@@ -14,13 +15,13 @@ import { CraneError } from '../errors.js'
 import { keeping, type Logger } from '../protocol/logger.js'
 import type { Interrupted, ThreadId } from '../protocol/messages.js'
 import { Text } from '../protocol/text-sender.js'
-import type { Duration } from '../serialization/values.js'
+import type { Approval, Duration } from '../serialization/values.js'
 import type { Runnable } from './definition.js'
 import { type AgentOptions, ask, type LlmOptions } from './llm.js'
 import { remote } from './remote.js'
 import { step, type StepSettings } from './step.js'
 import type { Tool } from './tool.js'
-import { type Approval, type ApprovalOptions, inbox, type InboxOptions, question, sleep } from './waits.js'
+import { type ApprovalOptions, inbox, type InboxOptions, question, sleep } from './waits.js'
 import { type SleepOptions, untilFit, type WaitOptions } from './waits.js'
 
 /** The options of a call by name. `output` parses the result, and gives it a type. */
@@ -67,7 +68,20 @@ export class Flow<M = unknown> {
     return Turn.of(this.#attempt, 'ctx.interrupted').interrupted
   }
 
-  /** Inside a step: the same for all its attempts. Pass it to other services as an idempotency key. */
+  /**
+   * Inside a step, a tool or a look-up: 32 characters that identify the call to other services, for example as an
+   * idempotency key. It changes only after an undo, or a repeat that a person has ordered.
+   */
+  get reference(): string {
+    return referenceOf(this.#scope)
+  }
+
+  /** Inside a step, a tool or a look-up: the yes that the call has waited for, if it has needed one. */
+  get approval(): Approval | undefined {
+    return (this.#scope.start ?? this.#attempt.task.call)?.approval
+  }
+
+  /** Inside a step: the same for all its attempts. A retry of the run can change it, so prefer `reference`. */
   get key(): string {
     return (this.#scope.start ?? this.#attempt.task).key.replace(this.#attempt.task.run_id, this.runId)
   }

@@ -48,15 +48,6 @@ export interface InboxOptions extends Omit<SleepOptions, 'background'> {
   limit?: number
 }
 
-/** A person's yes. */
-export interface Approval {
-  approved: true
-  /** The name of the token that approved. */
-  by?: string | null
-  comment?: string | null
-  at: string
-}
-
 const SLEEP_OPTIONS = ['name', 'signal', 'background']
 const WAIT_OPTIONS = [...SLEEP_OPTIONS, 'timeout', 'default']
 const MORE_OPTIONS = { approval: ['files', 'approvers'], ask: ['files'], signal: [] }
