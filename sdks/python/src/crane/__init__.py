@@ -8,9 +8,21 @@ from ._client.text import Delta, Message
 from ._client.thread_handles import ThreadHandle
 from ._engine.turn import Interrupted
 from ._engine.warnings import ReplayWarning
-from ._errors import ApiError, CallFailed, Error, OutcomeUnknown, Permanent, Rejected, Transient, Unreachable
+from ._errors import (
+    ApiError,
+    CallFailed,
+    Error,
+    Expired,
+    NoEffect,
+    OutcomeUnknown,
+    Permanent,
+    Rejected,
+    Transient,
+    Unreachable,
+)
 from ._model_proxy.addresses import model_env, model_url
 from ._patches.install import instrument
+from ._protocol.call_facts import Approval
 from ._protocol.tool_context import Context
 from ._serialization.values import Approvers, Priority
 from ._support import lazy as _lazy
@@ -27,7 +39,6 @@ from ._workflow.plan_steps import agent_step, llm_step
 from ._workflow.step import StepFunction, step
 from ._workflow.stores import recorded
 from ._workflow.tool import Step, Tool
-from ._workflow.waits import Approval
 
 if TYPE_CHECKING:
     from . import models, testing
@@ -80,12 +91,14 @@ __all__ = [
     "Delta",
     "Error",
     "Event",
+    "Expired",
     "File",
     "Flow",
     "FollowLink",
     "Hook",
     "Interrupted",
     "Message",
+    "NoEffect",
     "OpenWait",
     "OutcomeUnknown",
     "Permanent",

@@ -45,6 +45,12 @@ class Rejected(CallFailed):
     kind = "rejected"
 
 
+class Expired(CallFailed):
+    """Raised in a workflow when nobody has answered a wait in time. A call whose approval expires is not made."""
+
+    kind = "timeout"
+
+
 class OutcomeUnknown(CallFailed):
     """Raised by a tool that may have had its effect. Its step fails with `outcome_unknown` and is not repeated.
 
@@ -60,6 +66,16 @@ class Transient(Exception):
     def __init__(self, message: str, *, retry_after: Duration | None = None) -> None:
         super().__init__(message)
         self.retry_after = None if retry_after is None else duration(retry_after)
+
+
+class NoEffect(Transient):
+    """Says that a call has had no effect, and can have none any more. With `reconcile`, it is then made again.
+
+    A step or a tool raises it, and a look-up returns it.
+    """
+
+    def __init__(self, message: str = "", *, retry_after: Duration | None = None) -> None:
+        super().__init__(message, retry_after=retry_after)
 
 
 class Error(Exception):

@@ -272,6 +272,8 @@ class Attempt:
         if outbox.calls or outbox.cancels:
             outbox.calls.pop(call, None)
             outbox.cancels.pop(call.id, None)
+        if record.starts:
+            scope.facts = record.starts.pop(call.id, {})
         if record.inside:
             record.reopen(call.id)
         if record.has_notes and value_id(call.id, 1) in record.values:

@@ -13,6 +13,7 @@ RULES = 2
 """The version of the rules for what is recorded. Releases that knew none have recorded under the first."""
 MARK = ":reads."
 """With the id of a wait, it is the id of the value that `times` keeps for that wait."""
+_START = ":start."
 
 
 class Record:
@@ -21,6 +22,8 @@ class Record:
     def __init__(self) -> None:
         self.unreached: dict[str, Item] = {}
         self.values: dict[str, Any] = {}
+        self.starts: dict[str, Any] = {}
+        """By the id of a call: the value that has come for its next start."""
         self.claims = 0
         """Grows whenever a call stops being unreached."""
         self.reached: set[str] = set()
@@ -61,6 +64,8 @@ class Record:
             self.has_notes = self.has_notes or id.startswith("order.")
             if id.startswith(MARK):
                 self.marks.setdefault(item.get("parent") or "", []).append((*item["value"], id.removeprefix(MARK)))
+            elif id.startswith(_START):
+                self.starts[id.removeprefix(_START)] = self.values.pop(id)
             return
         if parent := item.get("parent"):
             self.inside.setdefault(parent, {})[id] = item

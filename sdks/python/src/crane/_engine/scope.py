@@ -8,6 +8,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from .._http import caller
+from .._protocol.call_facts import Approval, Facts, approval_in, reference_from, reference_in
 
 if TYPE_CHECKING:
     from .._mutations.assignments import Latest
@@ -64,6 +65,9 @@ class Scope:
     latest: "Latest | None" = None
     """Set once its threads make recorded changes again."""
 
+    facts: Facts = {}
+    """What has come with the start of a body that is approved, or repeated under a new reference."""
+
     def __init__(self, attempt: "Attempt", call: "Call | None", start: dict[str, Any]) -> None:
         self.attempt = attempt
         self.call = call
@@ -96,6 +100,17 @@ class Scope:
         """Whether the worker's event loop stands still until this body returns."""
         self.outer_loop: asyncio.AbstractEventLoop | None = None
         """The loop whose thread a body without `async` runs on."""
+
+    @property
+    def reference(self) -> str:
+        """Identifies the call to the outside. The node computes the same for its look-up."""
+        of_function = reference_in(self.attempt.task.get("call", {}))
+        return reference_from(f"{of_function}/{self.id}/{self.facts.get('repeats', 0)}") if self.call else of_function
+
+    @property
+    def approval(self) -> Approval | None:
+        """The approval that the call has waited for."""
+        return approval_in(self.facts if self.call else self.attempt.task.get("call", {}))
 
     def next_id(self, digest: str) -> str:
         """The id of the next call with this digest."""

@@ -8,10 +8,14 @@ from collections import deque
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
+from .call_facts import Approval, Facts, approval_in, reference_from, reference_in
 from .traces import Keeper, new_lines
 
 is_in_tool = contextvars.ContextVar("is_in_tool", default=False)
 """True in a call of a tool, and in all tasks that it starts."""
+
+running_context: "contextvars.ContextVar[Context | None]" = contextvars.ContextVar("crane_context", default=None)
+"""Set in a call of a tool or a look-up."""
 
 # One for all contexts: cancellations are rare, and an event for each task costs more than a quick tool.
 _cancellations = threading.Condition()
@@ -26,7 +30,7 @@ class Context:
     """The step's address."""
     attempt: int = 1
     key: str = "test/test/1"
-    """The same for all attempts of this step. Pass it to other services as an idempotency key."""
+    """The same for all attempts of this step. Unlike `reference`, it may change when the run is retried."""
     deadline: float = field(default_factory=lambda: time.time() + 30)
     """When the attempt times out, on the clock of `time.time()`."""
     trace_id: str | None = None
@@ -40,8 +44,20 @@ class Context:
     on_text: Callable[[str], object] | None = None
     tenant: str | None = None
     """The value of the run's label that `[tenants]` names, if it has one."""
+    facts: Facts | None = field(default=None, repr=False)
+    """The `reference` and the `approval` as the node has sent them. Without them, the reference follows from `key`."""
     logged: deque[str] | None = field(default=None, init=False, repr=False, compare=False)
     """The last lines of `logger`."""
+
+    @property
+    def reference(self) -> str:
+        """Identifies this call to other services, as an idempotency key or to look it up by. It has 32 hex digits."""
+        return reference_from(self.key) if self.facts is None else reference_in(self.facts)
+
+    @property
+    def approval(self) -> Approval | None:
+        """The approval that this call has waited for, if any."""
+        return approval_in(self.facts or {})
 
     @property
     def cancelled(self) -> bool:

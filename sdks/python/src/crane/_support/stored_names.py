@@ -21,6 +21,7 @@ _MOVED = {
     "_engine.warnings": ("_workflows.warnings", "ReplayWarning"),
     "_integrations.mcp": ("_instrument.mcp", "McpFailure McpRefusal"),
     "_patches.isolation": ("_isolation", "Exited"),
+    "_protocol.call_facts": ("_workflows.waits", "Approval"),
     "_protocol.tool_context": ("_context", "Context"),
     "_serialization.inputs": ("_inputs", "Misnamed"),
     "_serialization.outputs": ("_outputs", "Unwritable"),
@@ -36,7 +37,6 @@ _MOVED = {
     "_workflow.step": ("_workflows.steps", "StepFunction"),
     "_workflow.sync_flow": ("_workflows.sync_flow", "CallHandle Flow"),
     "_workflow.tool": ("_tool", "Step Tool"),
-    "_workflow.waits": ("_workflows.waits", "Approval"),
 }
 _STORED = {f"{PACKAGE}.{home}": f"{PACKAGE}.{stored}" for home, (stored, _) in _MOVED.items()}
 

@@ -28,7 +28,7 @@ from .._protocol.late_results import Completed, LateResults
 from .._protocol.ledger import INLINE_BYTES, Ledger, invalid_output, success
 from .._protocol.session import Session
 from .._protocol.text_sender import Text, TextSender
-from .._protocol.tool_context import Context, is_in_tool
+from .._protocol.tool_context import Context, is_in_tool, running_context
 from .._protocol.traces import trace
 from .._serialization import losses
 from .._serialization.outputs import Unwritable
@@ -210,6 +210,7 @@ class Runner:
                 labels=task.get("labels") or {},
                 tenant=task.get("tenant"),
                 on_text=functools.partial(self._add_text, task["task"]),
+                facts=task.get("call", {}),
             )
             job = self._jobs[task["task"]] = _Job(task["task"], task, context)
             self._running[job.id] = self._loop.create_task(self._run(job, received))
@@ -221,6 +222,7 @@ class Runner:
         result = None
         is_in_tool.set(True)
         tool_task.set((self._nodes, job.id))
+        running_context.set(job.context)
         calling_tool.set(job.task)
         tool_caller.set(Caller(self._nodes, lambda: job.context.cancelled or job.ended_at < math.inf))
         try:

@@ -8,12 +8,13 @@ from pydantic import BaseModel
 
 from .._engine.calls import perform
 from .._engine.options import CallOptions
+from .._protocol.call_facts import Approval
 from .._serialization.values import Approvers, Duration
 from . import signals, waits
-from .flow_base import Basics, running_attempt
+from .flow_base import Basics, current_as
 from .llm import AgentOptions, LlmOptions, model_call
 from .remote import named
-from .waits import NO_DEFAULT, Approval
+from .waits import NO_DEFAULT
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -168,5 +169,8 @@ class Flow(Basics):
 
 
 def current() -> Flow:
-    """Returns `ctx` of the running workflow, from any depth. Raises `RuntimeError` outside of one."""
-    return Flow(running_attempt())
+    """Returns `ctx` of the running workflow, from any depth.
+
+    In a tool or a look-up it describes that call, and can make no calls. Elsewhere it raises `RuntimeError`.
+    """
+    return current_as(Flow)

@@ -15,12 +15,16 @@ from .._engine.identity import Unlisted, digest
 from .._engine.scope import Scope, current, running_scope
 from .._engine.times import Times
 from .._engine.turn import Interrupted, ThreadName, state_of
+from .._protocol.call_facts import Approval
 from .._protocol.text_sender import Text
+from .._protocol.tool_context import running_context
 from .._protocol.traces import Keeper, new_lines
 from .remote import named
 from .step import step_of
+from .tool_view import ToolView
 
 T = TypeVar("T")
+F = TypeVar("F", bound="Basics")
 
 _random = random.SystemRandom()
 
@@ -50,8 +54,21 @@ class Basics(Unlisted):
         return self._attempt.task.get("tenant")
 
     @property
+    def reference(self) -> str:
+        """Identifies the current call to other services, as an idempotency key or to look it up by.
+
+        Its 32 hex digits change only after an undo, or a repeat that a person has ordered.
+        """
+        return self._scope.reference
+
+    @property
+    def approval(self) -> Approval | None:
+        """The approval that the current call has waited for, if any."""
+        return self._scope.approval
+
+    @property
     def key(self) -> str:
-        """The same in all attempts of the current step. Pass it to other services as an idempotency key."""
+        """The same in all attempts of the current step. Unlike `reference`, it may change when the run is retried."""
         return self._scope.key.replace(self._attempt.task["run_id"], self.run_id)
 
     @property
@@ -177,6 +194,8 @@ class _Logger(logging.LoggerAdapter):  # pyright: ignore[reportMissingTypeArgume
         return not is_repeated and super().isEnabledFor(level)
 
 
-def running_attempt() -> Attempt:
-    """The attempt that the calling code belongs to."""
-    return running_scope("crane.current()").attempt
+def current_as(flow: type[F]) -> F:
+    """`ctx` for the calling code."""
+    if not current.get() and (context := running_context.get()):
+        return cast(F, ToolView(context, flow))
+    return flow(running_scope("crane.current()").attempt)

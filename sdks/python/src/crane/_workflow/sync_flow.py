@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING, Any, Generic, ParamSpec, TypeVar, overload
 from .._engine import calls
 from .._engine.call import Call
 from .._engine.options import CallOptions
+from .._protocol.call_facts import Approval
 from .._serialization.values import Approvers, Duration
 from . import flow, signals
 from .flow import Files, Input, Later
-from .flow_base import Basics, running_attempt
+from .flow_base import Basics, current_as
 from .llm import AgentOptions, LlmOptions
-from .waits import Approval
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -196,5 +196,5 @@ class Flow(Basics):
 
 
 def current() -> Flow:
-    """Returns `ctx` of the running workflow, for code without `async`. Raises `RuntimeError` outside of one."""
-    return Flow(running_attempt())
+    """Like `crane.current`, for code without `async`."""
+    return current_as(Flow)

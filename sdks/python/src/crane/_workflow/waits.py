@@ -4,7 +4,6 @@ from collections.abc import Iterable, Mapping
 from datetime import date, datetime
 from typing import Any, cast
 
-from pydantic import BaseModel
 from pydantic_core import from_json
 
 from .._engine.call import Call
@@ -13,22 +12,10 @@ from .._engine.options import Form, checked_approvers
 from .._engine.recorded_outputs import Returns, Unfit, output_of, typed
 from .._engine.scope import Scope
 from .._engine.turn import state_of
+from .._protocol.call_facts import Approval
 from .._serialization.values import Approvers, Duration, duration, encode, present, seconds
 
 NO_DEFAULT: Any = ...
-
-
-class Approval(BaseModel):
-    """The answer to `ctx.approve`. It is true unless the timeout has passed and the default says no."""
-
-    approved: bool
-    by: str | None = None
-    """The name of the person or the token, if there is one."""
-    comment: str | None = None
-    at: datetime | None = None
-
-    def __bool__(self) -> bool:
-        return self.approved
 
 
 class _WithDefault(Returns):

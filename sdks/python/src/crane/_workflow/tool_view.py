@@ -1,0 +1,28 @@
+"""What `crane.current()` returns in a tool or a look-up."""
+
+from typing import Any
+
+from .._engine.identity import Unlisted
+from .._protocol.tool_context import Context
+
+
+class ToolView(Unlisted):
+    """A tool's `Context` in the place of `flow`, the class of `ctx`, whose other members need a workflow."""
+
+    __slots__ = ("_context", "_flow")
+
+    replaying = False
+
+    def __init__(self, context: Context, flow: type) -> None:
+        self._context = context
+        self._flow = flow
+
+    def __getattr__(self, name: str) -> Any:
+        if name.startswith("_"):
+            raise AttributeError(name)
+        if hasattr(self._flow, name) and not hasattr(Context, name):
+            raise RuntimeError(
+                f"crane.current().{name} is used outside of a workflow, in the tool or look-up of step "
+                f"{self._context.step}, where nothing is recorded; use it in a workflow or in one of its steps"
+            )
+        return getattr(self._context, name)
