@@ -196,8 +196,8 @@ async def operate(node: dict[str, Any], scope: Scope) -> Any:
             background.add(task)
             task.add_done_callback(background.discard)
         case "many":
-            timeouts = (f"{1000 + n * node['forms']}s" for n in range(node["count"]))
-            calls = (filler.options(timeout=timeout)(n, node["size"]) for n, timeout in enumerate(timeouts))
+            pauses = (f"{1000 + n * node['forms']}s" for n in range(node["count"]))
+            calls = (filler.options(retry={"max": pause})(n, node["size"]) for n, pause in enumerate(pauses))
             return sum(map(len, await asyncio.gather(*calls)))
         case "note":
             world.write(ctx.run_id, note=node["text"])

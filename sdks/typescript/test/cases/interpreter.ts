@@ -179,7 +179,8 @@ async function operate(node: Program, scope: Scope, signal?: AbortSignal): Promi
     case 'spawn':
       return void run(node.body, scope).catch(() => {})
     case 'many': {
-      const call = (_: unknown, n: number) => filler.options({ timeout: `${1000 + n * node.forms}s` })(n, node.size)
+      const call = (_: unknown, n: number) =>
+        filler.options({ retry: { max: `${1000 + n * node.forms}s` } })(n, node.size)
       return (await Promise.all(Array.from({ length: node.count }, call))).join('').length
     }
     case 'note':
