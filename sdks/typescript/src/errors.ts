@@ -22,6 +22,15 @@ export class Transient extends Error {
   }
 }
 
+/** Thrown by a step or a tool, or returned by its look-up: the call has had no effect, and can have none any more. */
+export class NoEffect extends Transient {
+  override name = 'NoEffect'
+
+  constructor(message = '', options?: ErrorOptions & { retryAfter?: Duration }) {
+    super(message, options)
+  }
+}
+
 /**
  * A call of a workflow has failed, after all its attempts.
  *
@@ -40,6 +49,11 @@ export class CallFailed extends CraneError {
 /** A person has said no to an approval. */
 export class Rejected extends CallFailed {
   override name = 'Rejected'
+}
+
+/** Nobody has answered a wait or the approval of a call in time. Its kind is 'timeout', and the call was not made. */
+export class Expired extends CallFailed {
+  override name = 'Expired'
 }
 
 /** The run of a workflow has failed or was cancelled. `cause` is what its function threw, if it ran in this process. */
@@ -83,6 +97,12 @@ for (const base of [Permanent, Transient, OutcomeUnknown, CallFailed]) {
     },
   })
 }
+
+// Only the call's own wait expires, whatever a step has thrown under that name.
+Object.defineProperty(Expired, Symbol.hasInstance, { value: Function.prototype[Symbol.hasInstance] })
+
+/** Errors in the use of Crane. They say nothing about the effect of the step that they end. */
+export const misuses = new WeakSet<object>()
 
 /** The nodes that this process keeps running itself. */
 export const embeddedUrls = new Set<string>()

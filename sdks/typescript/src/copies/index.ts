@@ -6,4 +6,4 @@ export const { client, configure, defaultWorker, running, serve, step, tool, wor
 export const { agentStep, current, instrument, llmStep, modelEnv, modelUrl, recorded } = first
 export const { Client, File, Worker } = first
 export const { ApiError, CallFailed, CraneError, OutcomeUnknown, Permanent, Rejected, ReplayWarning } = first
-export const { RunFailed, Transient, Unreachable } = first
+export const { Expired, NoEffect, RunFailed, Transient, Unreachable } = first

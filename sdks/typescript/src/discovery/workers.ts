@@ -13,6 +13,8 @@ export interface Registered {
   readonly isServing: boolean
   /** The way to its server, which may start the embedded node. */
   connection(): Promise<Connection>
+  /** Serves what the process has defined since the worker's start. */
+  renew(): void
 }
 
 let registered: WeakRef<Registered>[] = []

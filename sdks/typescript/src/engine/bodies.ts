@@ -5,7 +5,7 @@ import { Transient } from '../errors.js'
 import { describe } from '../protocol/causes.js'
 import { type Failure, invalid, type LateResult, shortened } from '../protocol/messages.js'
 import { trace } from '../protocol/traces.js'
-import { isVerdict, verdict } from '../protocol/verdicts.js'
+import { inDoubtUnlessRefused, isVerdict, verdict } from '../protocol/verdicts.js'
 import { isSignal } from '../serialization/langchain.js'
 import { InvalidOutput } from '../serialization/outputs.js'
 import { LONGEST_TIMER_MS } from '../support/wakeup.js'
@@ -241,13 +241,14 @@ export class Bodies {
     const more = details(error, this.attempt.surroundings.errors)
     if (error instanceof InvalidOutput) return { ...invalid(error.reason, !isIdempotent), ...more }
     const known = passedOn(error)
-    if (!known && isSignal(error)) {
+    if (!known && isSignal(error) && !scope.call?.request.body?.reconciles) {
       const problem = `throws a ${error.name} whose content does not fit the record; keep that small and plain`
       if (isCutSignal(more)) warn(scope, 'changed_value', `${nameOf(scope.call!.request)} ${problem}`)
       return { kind: 'permanent', message: describe(error), ...more }
     }
     if (!known && !isVerdict(error)) this.#log(scope, `failed: ${inspect(error)}`)
-    return known ?? { ...verdict(error, isIdempotent), ...more }
+    const failure = known ?? { ...verdict(error, isIdempotent), ...more }
+    return isIdempotent ? failure : inDoubtUnlessRefused(failure, error)
   }
 
   #failure(error: unknown): Failure {

@@ -22,6 +22,8 @@ export interface Code {
 /** A step's code with its arguments. */
 export interface Body extends Code {
   isIdempotent: boolean
+  /** Whether it has the option `reconcile`. */
+  reconciles?: boolean
   timeoutMs: number | undefined
   /** What the record cannot tell apart: the closure, and `this` if the function uses it. */
   fn: unknown
@@ -45,10 +47,12 @@ export interface Request {
   identity: string
   /** The members of its JSON, but for `id` and `parent`. */
   members: string
+  /** Returns `members` with what the functions of its `Approve` say. A call that has ended is not judged again. */
+  judge?: () => string
   /** Whether it takes the place of a recorded call with another input. */
   keeps: boolean
   isGuarded: boolean
-  /** Whether it waits for its approval. */
+  /** Whether it may wait for its approval. */
   needsApproval?: boolean
   /** Whether it has a run of its own, for which the function only waits. */
   isChild?: boolean

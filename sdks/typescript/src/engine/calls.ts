@@ -1,6 +1,6 @@
 // The calls of one attempt: their match with the record, and the order in which their ends are handed over.
 
-import { CraneError, Permanent } from '../errors.js'
+import { CraneError, misuses, Permanent } from '../errors.js'
 import { decode } from '../serialization/decode.js'
 import { encode } from '../serialization/encode.js'
 import { isSignal, renewInterrupt } from '../serialization/langchain.js'
@@ -11,12 +11,12 @@ import { sizeOf } from './cost.js'
 import { EndedCalls } from './ended-calls.js'
 import { checkNamesake, freeId, noteOrigin } from './origins.js'
 import type { Result } from './outbox.js'
-import { rebuildError } from './recorded-errors.js'
+import { markExpired, rebuildError } from './recorded-errors.js'
 import type { Scope } from './scope.js'
 import { Times } from './times.js'
 import { checkLateFailure, noteFailure, review } from './unawaited.js'
 import { misused } from './warnings.js'
-import type { Item } from './wire.js'
+import type { Item, RecordedError } from './wire.js'
 
 // A larger output is more likely to be refused, and gains little from sharing a request.
 const AHEAD_CHARACTERS = 100_000
@@ -65,11 +65,13 @@ export class Calls {
       return new Promise(() => {})
     }
     if (scope.isOver && scope.start) throw lateError(scope, request.target)
+    scope.checkUse()
     request.signal?.throwIfAborted()
     const equals = scope.ids.equals(request.target, request.name, request.identity)
     const { body, origin } = request
     if (body) checkTwins(scope, equals, request)
     const id = origin && origin.namesakes.size > 1 ? freeId(scope, equals, origin) : scope.ids.next(equals)
+    if (request.judge && this.attempt.record.get(id)?.seq === undefined) request.members = scope.judge(request.judge)
     const call = new Call(scope, request, equals, id)
     if (mayWait(request) && !scope.isOver) Times.of(scope).wait(request, id)
     const item = this.attempt.record.claim(id)
@@ -266,6 +268,7 @@ export class Calls {
     // The next attempt of a step gets the outputs of its calls again, and this one may change them.
     if (!error) return call.succeed(scope.id && typeof output === 'object' ? structuredClone(output) : output)
     const rebuilt = rebuildError(step, error, this.attempt.surroundings.errors)
+    if (hasExpired(request, error)) markExpired(rebuilt)
     if (isSignal(rebuilt) && !call.hasRun) call.context?.runInAsyncScope(renewInterrupt, undefined, rebuilt)
     noteFailure(call, rebuilt)
     call.fail(rebuilt)
@@ -335,6 +338,11 @@ function mayWait({ kind, needsApproval }: Request): boolean {
   return kind === 'wait' || kind === 'workflow' || !!needsApproval
 }
 
+/** Whether the call's own wait has timed out, and not its work or a wait inside it. */
+function hasExpired({ kind }: Request, error: RecordedError): boolean {
+  return error.kind === 'timeout' && (kind === 'wait' || error.message.startsWith('nobody answered within'))
+}
+
 function isElsewhere({ request }: Call): boolean {
   return request.kind !== 'step' && request.kind !== 'wait' && !request.isChild
 }
@@ -361,10 +369,12 @@ function checkTwins(scope: Scope, equals: Equals, request: Request): void {
 /** The error of code that has gone on without its wait. */
 export function forgotten({ request }: Call): Error {
   const [method, signal] = request.target.replace('approval', 'approve').split(':')
-  return new Permanent(
+  const error = new Permanent(
     `the workflow has gone on without waiting for ctx.${method}(${signal ? `'${signal}'` : ''}); ` +
       `put \`await\` before it${request.takesMessages ? '' : ', or pass { background: true } if you await it later'}`,
   )
+  misuses.add(error)
+  return error
 }
 
 /** The error of code that goes on after its step or its attempt has ended. */

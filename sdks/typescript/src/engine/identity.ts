@@ -95,6 +95,26 @@ export function inputOf(
   return toolCallId === undefined || !isStable(toolCallId) ? input : { ...input, tool_call_id: toolCallId }
 }
 
+/** The recorded arguments at their positions, with holes for the others. */
+export function positional({ own }: Arguments, ignore: Ignored[] = []): unknown[] {
+  const args: unknown[] = []
+  for (const { index, value } of own) args[index] = isLiteral(value) ? without(value, ignore) : value
+  return args
+}
+
+/** Reverses `inputOf`, as far as that is possible. An ignored argument is `undefined`. */
+export function argumentsOf(input: unknown, ignore: Ignored[] = []): unknown[] {
+  const fields = without(input, ['tool_call_id']) as Record<string, unknown>
+  const count = Object.keys(fields).length
+  const values: unknown[] = count === 1 && Array.isArray(fields.args) ? fields.args : count ? [fields] : []
+  const args: unknown[] = []
+  for (const value of values) {
+    while (ignore.includes(args.length)) args.push(undefined)
+    args.push(value)
+  }
+  return args
+}
+
 /** Refuses the instance of a class as an argument: the fields of a client or a pool say nothing about the call. */
 export function refuseInstance(value: object): string | undefined {
   if (value instanceof Map || value instanceof Set || 'toJSON' in value) return undefined
@@ -122,7 +142,8 @@ function hasJson(value: unknown): boolean {
   }
 }
 
-function isLiteral(value: unknown): value is Record<string, unknown> {
+/** Whether a value is a plain object. */
+export function isLiteral(value: unknown): value is Record<string, unknown> {
   return typeof value === 'object' && value !== null && isPlain(value)
 }
 

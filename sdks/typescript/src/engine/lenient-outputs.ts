@@ -190,7 +190,7 @@ async function compared(value: unknown, json: string, source: Source): Promise<s
 }
 
 /** The first place at which two values differ, apart from `undefined` and `null`, and private fields. */
-function difference(value: unknown, back: unknown, path: Path): Path | undefined {
+export function difference(value: unknown, back: unknown, path: Path): Path | undefined {
   if (Object.is(value ?? null, back ?? null) || value === back || path.length > DEEPEST) return undefined
   if (typeof value !== 'object' || typeof back !== 'object' || !value || !back) return path
   if ((value.constructor ?? Object) !== (back.constructor ?? Object)) return path

@@ -4,9 +4,12 @@ import { inspect } from 'node:util'
 import type { z } from 'zod'
 import { encode, type Rules } from '../serialization/encode.js'
 import { type Approvers, type Duration, duration } from '../serialization/values.js'
+import type { Approve } from './approvals.js'
 import type { Request } from './call.js'
 import { canonical } from './identity.js'
 import { misused } from './warnings.js'
+
+export { checkOptions } from '../support/option-names.js'
 
 /** How often a call is tried, with the fields that plans have. */
 export interface Retry {
@@ -52,7 +55,7 @@ export interface CommonOptions<A extends unknown[]> {
    */
   ifChanged?: 'hold' | 'repeat' | 'keep'
   /** Whether the call first waits for a person, who sees its input. A no throws `Rejected`. */
-  approve?: boolean
+  approve?: boolean | Approve<A>
   /** Who may decide that approval, such as `{ groups: ['finance'] }`. It implies `approve`. */
   approvers?: Approvers
   /** How long an attempt may take. */
@@ -86,6 +89,8 @@ export interface Target {
   /** Whether the caller has given `output` to check the result, so that one which does not fit is an error. */
   isChecked?: boolean
   isPure?: boolean
+  /** Whether its declaration has an approval. */
+  needsApproval?: boolean
   hasThread?: boolean
   /** The JSON Schema of its input. */
   schema?: { properties?: Record<string, unknown>; required?: string[] }
@@ -126,25 +131,14 @@ export function namesOf(callees: readonly Callee[] | undefined, place: string): 
   })
 }
 
-/** Refuses an option with an unknown name. A misspelled `idempotent` must not go unnoticed in JavaScript. */
-export function checkOptions(options: object, known: string[], place: string): void {
-  for (const name of Object.keys(options)) {
-    if (!known.includes(name)) throw new TypeError(`unknown option "${name}" of ${place}; use ${known.join(', ')}`)
-  }
-}
-
-/** Refuses approvers that would not restrict anything. A mistake must not leave an approval open to everybody. */
-export function checkApprovers(
-  { approve, approvers }: { approve?: boolean; approvers?: Approvers },
-  place: string,
-): void {
-  if (approvers === undefined) return
-  if (approve === false) throw new TypeError(`${place} has approvers but needs no approval; leave out one of the two`)
-  const isObject = typeof approvers === 'object' && approvers !== null && !Array.isArray(approvers)
-  if (isObject) checkOptions(approvers, ['groups', 'not_submitter'], `the approvers of ${place}`)
-  if (!isObject || !Array.isArray(approvers.groups ?? []) || !(approvers.groups?.length || approvers.not_submitter)) {
-    throw new TypeError(`invalid approvers of ${place}; use { groups: ['NAME'] }, { not_submitter: true } or both`)
-  }
+/** The options of any kind of call, with its approval as the API takes it. */
+interface SentOptions extends Omit<CallOptions, 'undo' | 'approve'> {
+  approve?: boolean | object
+  pure?: boolean
+  idempotent?: boolean
+  reconcile?: 'ask' | 'look_up'
+  replay?: 'enter'
+  callIdIn?: string
 }
 
 /** The members of a call's JSON. */
@@ -152,7 +146,7 @@ export function members(
   kind: Request['kind'],
   target: unknown,
   input: string | undefined,
-  options: Omit<CallOptions, 'undo'> & { pure?: boolean; idempotent?: boolean; replay?: 'enter'; callIdIn?: string },
+  options: SentOptions,
   undo?: object,
 ): string {
   const { name, ifChanged, approve, timeout, startWithin, retry, delivery, budget, child, pure, idempotent } = options
@@ -163,6 +157,7 @@ export function members(
   const sent = {
     pure,
     idempotent,
+    reconcile: options.reconcile,
     approve: approve || (options.approvers && true),
     approvers: options.approvers,
     if_changed: ifChanged,

@@ -1,7 +1,7 @@
 // Errors on their way into the record and back. The function gets what the record has, in the first attempt as well.
 
 import { ApiError, CallFailed, CraneError, type ErrorClass, OutcomeUnknown, Permanent, recorded } from '../errors.js'
-import { Rejected, RunFailed, Transient, Unreachable } from '../errors.js'
+import { Expired, Rejected, RunFailed, Transient, Unreachable } from '../errors.js'
 import type { Failure } from '../protocol/messages.js'
 import { encode } from '../serialization/encode.js'
 import { isSignal, ownFields, restoreSignal } from '../serialization/langchain.js'
@@ -204,6 +204,13 @@ export function rebuildError(step: string, { kind, message, type, data }: Record
       losses.set(error, `${problem}; list the class in the worker's \`errors\`, or catch it in the step`)
   }
   return error
+}
+
+/** Makes the error of a call an `Expired`. */
+export function markExpired(error: Error): void {
+  Object.setPrototypeOf(error, Expired.prototype)
+  error.stack = error.stack?.replace(error.name, 'Expired')
+  error.name = 'Expired'
 }
 
 function rebuildMembers(error: Error, step: string, { members, omitted }: Data, known: ErrorClass[]): void {

@@ -5,6 +5,7 @@ import type { Nodes } from '../http/nodes.js'
 import type { Way } from '../http/transfers.js'
 import type { Task } from '../protocol/messages.js'
 import type { Text } from '../protocol/text-sender.js'
+import type { ToolContext } from '../protocol/tool-context.js'
 import { outside, storage } from '../support/context.js'
 import type { Attempt } from './attempt.js'
 import { CallIds } from './call-ids.js'
@@ -16,7 +17,7 @@ import type { Start } from './wire.js'
 const KEYLESS_CALLS = ['cancel_run', 'stop_thread', 'set_thread_state']
 
 /** The way of a tool to its node, and its whole task. */
-type InTool = Way & { nodes: Nodes; calling: Task; isOver(): boolean }
+type InTool = Way & { nodes: Nodes; calling: Task; context: ToolContext; isOver(): boolean }
 
 /** The function of a workflow, or one attempt of a step. Occurrences count within it. */
 export class Scope {
@@ -48,6 +49,7 @@ export class Scope {
   /** Whether it is, or runs inside, a step that is not idempotent. */
   readonly isAtMostOnce: boolean
   readonly ref: ScopeRef = new ScopeRef(this)
+  #isJudging = false
   #ids: CallIds | undefined
   #controller: AbortController | undefined
 
@@ -80,6 +82,22 @@ export class Scope {
   abort(reason: string): void {
     const message = (this.ref.abortReason ??= reason)
     this.run(() => this.#controller?.abort(Object.assign(new Error(message), { name: 'AbortError' })))
+  }
+
+  /** Calls the functions of an `Approve`. */
+  judge<T>(fn: () => T): T {
+    this.#isJudging = true
+    try {
+      return this.run(fn)
+    } finally {
+      this.#isJudging = false
+    }
+  }
+
+  /** Refuses calls and recorded values meanwhile, since a replay leaves those functions out. */
+  checkUse(): void {
+    if (!this.#isJudging) return
+    throw new TypeError('a function of the option `approve` uses ctx or makes a call; pass that value as an argument')
   }
 
   /** Calls a function, whose calls belong to this scope. */

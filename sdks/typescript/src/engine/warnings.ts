@@ -1,5 +1,6 @@
 // Warnings: what a replay may not repeat. Each goes to the worker's log, and with the next entry to the run.
 
+import { misuses } from '../errors.js'
 import { outside } from '../support/context.js'
 import { usersPlace } from '../support/frames.js'
 import { hidden } from '../support/redaction.js'
@@ -28,6 +29,8 @@ export const KINDS = [
   'crossed_caps',
   'unanswered_call',
   'text_arithmetic',
+  'repeated_effect',
+  'abandoned_effect',
 ] as const
 
 /** The kind of a warning of a run. */
@@ -107,6 +110,7 @@ export function warn({ attempt, start }: Scope, kind: WarningKind, text: string,
 
 /** Gives the warning for an error in using Crane, since a framework may show that only to its model. */
 export function misused(error: Error, scope = currentScope()): Error {
+  misuses.add(error)
   if (scope) warn(scope, 'misuse', `${error.message} (at ${usersPlace()})`)
   return error
 }

@@ -5,13 +5,15 @@ import { ApiError, embeddedUrls, Unrecognized } from '../errors.js'
 import { endpoints, path } from '../http/endpoint.js'
 import { Nodes } from '../http/nodes.js'
 import { Ledger } from './ledger.js'
-import type { Command, Notice, Setup } from './messages.js'
+import { type Command, LOOK_UP, LOOK_UP_SLOTS, type Notice, type Setup } from './messages.js'
 import { Session } from './session.js'
 
 const PARENT_MS = 500
 
 interface SessionState {
   session?: Session
+  /** Polls for look-ups, with slots of its own, so that tools which hang cannot keep them waiting. */
+  lookUps?: Session
   /** The tool or workflow whose declaration is on its way. */
   declaring?: string
   isOver: boolean
@@ -23,7 +25,7 @@ export function obey(port: MessagePort): void {
   let state: SessionState
   port.on('message', (command: Command) => {
     if (command.type === 'start') state = start(command.setup, port)
-    else if (state.session) handle(state.session, command, state.send)
+    else if (state.session) handle(state.session, command, state)
   })
 }
 
@@ -51,7 +53,8 @@ function start(setup: Setup, port: MessagePort): SessionState {
   return own
 }
 
-function handle(session: Session, command: Command, send: SessionState['send']): void {
+function handle(main: Session, command: Command, { lookUps, send }: SessionState): void {
+  const session = lookUps && 'task' in command && lookUps.ledger.running.has(command.task) ? lookUps : main
   switch (command.type) {
     case 'finish':
       return session.finish(command.task, command)
@@ -64,13 +67,15 @@ function handle(session: Session, command: Command, send: SessionState['send']):
     case 'timeout':
       return session.late.timeOut(command.task)
     case 'late':
-      return session.late.keep(command)
+      // What a look-up returns is not the result of its call.
+      return session === main ? session.late.keep(command) : undefined
     case 'settle':
       return void session.settle().then(() => send({ type: 'settled' }))
     case 'drain':
+      lookUps?.drain()
       return session.drain()
     case 'close':
-      return void session.close(command.timeoutMs).then(() => send({ type: 'closed' }))
+      return void Promise.all([main, lookUps].map((one) => one?.close(command.timeoutMs))).then(() => send({ type: 'closed' }))
   }
 }
 
@@ -87,6 +92,11 @@ async function serve(setup: Setup, own: SessionState): Promise<void> {
   const identity = { worker: setup.name, session: setup.session, group: setup.group, tools, ...newRuns }
   const ledger = new Ledger(identity, setup.slots, setup.workflowSlots, version)
   const session = (own.session = new Session(nodes, ledger, send))
+  if (setup.lookUps.length) {
+    const names = setup.lookUps.map((name) => LOOK_UP + name)
+    const looking = { worker: setup.name, session: `${setup.session}.0`, group: setup.group, tools: names }
+    own.lookUps = new Session(nodes, new Ledger(looking, LOOK_UP_SLOTS), send)
+  }
   for (const [name, body] of setup.declarations) {
     own.declaring = name
     const request = { path: path('tools', name), timeoutMs: 10_000 }
@@ -110,5 +120,5 @@ async function serve(setup: Setup, own: SessionState): Promise<void> {
   if (!setup.isQuiet) nodes.log(`serving ${served} for ${nodes.current.url}${terms}`)
   send({ type: 'ready' })
   // Without any, another worker of this program has the workflows, or a later service will.
-  if (tools.length) await session.run()
+  if (tools.length) await Promise.all([session.run(), own.lookUps?.run()])
 }

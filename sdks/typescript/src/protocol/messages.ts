@@ -9,6 +9,15 @@ const MESSAGE_CHARACTERS = 4_000
 /** Begins the message of a call that may have had its effect. */
 export const UNKNOWN = 'outcome unknown: '
 
+/** Begins the message of a call that has certainly had no effect. */
+export const NO_EFFECT = 'no effect: '
+
+/** With the name of a tool or a workflow, it is the `tool` of their look-ups. */
+export const LOOK_UP = 'reconcile:'
+
+/** How many look-ups a worker runs at a time, besides its tools. */
+export const LOOK_UP_SLOTS = 64
+
 /** An attempt of a step. `input` is missing if it is too large for the response. */
 export interface Task {
   task: string
@@ -92,6 +101,8 @@ export interface Setup extends Connection {
   isQuiet?: boolean
   /** The encoded declaration of each tool. */
   declarations: [string, string][]
+  /** The tools and workflows whose calls it can look up. */
+  lookUps: string[]
 }
 
 /** How a task ended: with an encoded output, an encoded failure, or neither if it was cancelled. */
@@ -148,17 +159,14 @@ export function invalidOutput(task: string, reason: string): string {
 
 /** Encodes what is sent in place of a result that the server refuses. It reports the same about the effect. */
 export function substitute(task: string, result: string, reason: string): string {
-  const { error } = JSON.parse(result) as { error?: { message: string } }
+  const { error } = JSON.parse(result) as { error?: Failure }
   if (!error) return invalidOutput(task, `cannot send it: ${reason}`)
-  return failure(
-    task,
-    'permanent',
-    `${error.message.startsWith(UNKNOWN) ? UNKNOWN : ''}cannot send the result: ${reason}`,
-  )
+  const prefix = [UNKNOWN, NO_EFFECT].find((one) => error.message.startsWith(one)) ?? ''
+  return failure(task, error.kind, `${prefix}cannot send the result: ${reason}`)
 }
 
 /** Encodes the result of a failed attempt. */
-export function failure(task: string, kind: 'transient' | 'permanent', message: string): string {
+export function failure(task: string, kind: Failure['kind'], message: string): string {
   return JSON.stringify({ task, error: shortened({ kind, message }) })
 }
 

@@ -1,5 +1,6 @@
 // What a tool knows about the attempt that it executes.
 
+import type { Approval } from '../serialization/values.js'
 import type { Logger } from './logger.js'
 
 /** The attempt that a tool executes. */
@@ -8,7 +9,7 @@ export interface Context {
   /** The step's address. */
   step: string
   attempt: number
-  /** The same for all attempts of this step. Pass it to other services as an idempotency key. */
+  /** The same for all attempts of this step. A retry of the run can change it, so prefer `reference`. */
   key: string
   /** When the attempt times out, on the clock of `Date.now()`. */
   deadline: number
@@ -23,6 +24,10 @@ export interface Context {
 
 /** What the function of a tool gets. */
 export interface ToolContext extends Context {
+  /** Identifies the call to other services. On a node of an earlier release, it is missing here and `current()` throws. */
+  reference?: string
+  /** The yes that the call has waited for, if it has needed one. */
+  approval?: Approval
   /** The labels of the run. Whoever has started it has set them, and no model can. */
   labels: Readonly<Record<string, string>>
   /** The value of the run's label that `[tenants]` names, if it has one. */

@@ -1,10 +1,10 @@
 // What an error of a tool or a step means for its call.
 
-import { OutcomeUnknown, Permanent, Transient } from '../errors.js'
+import { misuses, NoEffect, OutcomeUnknown, Permanent, Transient } from '../errors.js'
 import { InvalidOutput } from '../serialization/outputs.js'
 import { duration } from '../serialization/values.js'
 import { describe, isUnanswered, members } from './causes.js'
-import { type Failure, UNKNOWN } from './messages.js'
+import { type Failure, NO_EFFECT, UNKNOWN } from './messages.js'
 
 /** Whether the error says itself what is to happen. Any other one is worth a line in the log. */
 export function isVerdict(error: unknown): boolean {
@@ -16,8 +16,18 @@ export function verdict(error: unknown, isIdempotent: boolean): Failure {
   const message = describe(error)
   if (isUnknown(error)) return { kind: 'permanent', message: UNKNOWN + message }
   if (isPermanent(error)) return { kind: 'permanent', message }
-  if (error instanceof Transient) return { kind: 'transient', message, retry_after: duration(error.retryAfter) }
+  if (error instanceof Transient) {
+    // The words of another service must not pass for the verdict.
+    const prefix = error instanceof NoEffect ? NO_EFFECT : message.startsWith(NO_EFFECT) ? 'Transient: ' : ''
+    return { kind: 'transient', message: prefix + message, retry_after: duration(error.retryAfter) }
+  }
   return { kind: 'transient', message: !isIdempotent && isUnanswered(error) ? UNKNOWN + message : message }
+}
+
+/** The failure of code that runs at most once. The node reads a plain 'permanent' as "it has had no effect". */
+export function inDoubtUnlessRefused(failure: Failure, error: unknown): Failure {
+  const isRefusal = isPermanent(error) && !misuses.has(error as object)
+  return isRefusal || failure.message.startsWith(UNKNOWN) ? failure : { ...failure, kind: 'transient' }
 }
 
 function isUnknown(error: unknown): boolean {

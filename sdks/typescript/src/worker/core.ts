@@ -63,7 +63,7 @@ export class WorkerCore {
       this.declared.clear()
     }
     this.options = options
-    this.#renew()
+    this.renew()
   }
 
   /**
@@ -77,7 +77,7 @@ export class WorkerCore {
     for (const one of new Set([this, ...alike])) {
       if (!one.definitions.dropBefore(definer)) continue
       one.codeVersion.forget()
-      one.#renew()
+      one.renew()
     }
     const isOutdated = (other: WorkerCore) => {
       const earlier = other.definitions.all.get(name)
@@ -102,10 +102,10 @@ export class WorkerCore {
   #set(defined: Defined): void {
     if (this.definitions.all.has(defined.name)) this.codeVersion.forget()
     this.definitions.set(defined)
-    this.#renew()
+    this.renew()
   }
 
-  #renew(): void {
+  renew(): void {
     this.borrowed?.giveBack()
     for (const one of [...this.#tests.map(({ serving }) => serving), this.own, this.borrowed]) one?.renew(this.log)
   }

@@ -1,14 +1,10 @@
 // Turns a worker's definitions and settings into what it declares, and into the service that runs their tasks.
 
 import { randomUUID } from 'node:crypto'
-import { clients } from '../client/starter.js'
 import { nextSession } from '../discovery/embedded.js'
 import { workers } from '../discovery/workers.js'
-import { wrapped } from '../engine/around.js'
-import { inTool } from '../engine/scope.js'
 import { CraneError } from '../errors.js'
 import { isReplayWorker, replayGroup, withoutTriggers } from '../protocol/replay-worker.js'
-import { files } from '../serialization/file-values.js'
 import { role } from './child.js'
 import type { WorkerCore } from './core.js'
 import { Processes } from './processes.js'
@@ -16,6 +12,7 @@ import type { ServerAccess } from './server-access.js'
 import { Service } from './service.js'
 import type { Offer } from './serving.js'
 import { checkSlots, defaultName, isWorkProcess, placeOf, stayLimits, type WorkerOptions } from './settings.js'
+import { lookUpNames, toolCaller } from './tool-calls.js'
 
 /** How a worker serves this time. */
 export interface ServeOptions {
@@ -75,6 +72,7 @@ function offer(
   const code = hasWorkflows && { workflowSlots, version: core.codeVersion.read(definitions.frames) }
   const refusesNewRuns = !replaying && !core.codeVersion.takesNewRuns()
   const stays = { ...stayLimits(options), ...(refusesNewRuns && { maxStayMs: 0 }) }
+  const lookUps = replaying ? [] : lookUpNames(core)
   const around = () => core.options.aroundStep
   const start = async (declared: () => void) => {
     const { connection, embedded, isTest } = await connect()
@@ -96,6 +94,7 @@ function offer(
       name,
       slots,
       declarations,
+      lookUps,
       session,
       group,
       refusesNewRuns,
@@ -107,14 +106,7 @@ function offer(
       ...code,
     }
     return new Service(setup, {
-      call(task, context, nodes, isOver) {
-        const [{ runId, step, attempt }, wrapper] = [context, around()]
-        const body = () => definitions.tool(task.tool)!(task.input as never, context)
-        const call = wrapper ? () => wrapped(wrapper, { name: task.tool, runId, step, attempt }, body, log) : body
-        // Tracking the context slows all promises down, so it is left out where nothing would use it.
-        const isTracked = hasWorkflows || isTest || files.isUsed || clients.areUsed || task.labels
-        return isTracked ? inTool({ nodes, task: task.task, calling: task, isOver }, call) : call()
-      },
+      call: toolCaller(core, hasWorkflows || !!isTest),
       isIdempotent: (tool) => definitions.tool(tool)?.declaration.idempotent !== false,
       errors,
       logger,
@@ -129,7 +121,7 @@ function offer(
       },
     })
   }
-  const settings = JSON.stringify([placeOf(options), name, slots, graceMs, code, refusesNewRuns, stays])
+  const settings = JSON.stringify([placeOf(options), name, slots, graceMs, code, refusesNewRuns, stays, lookUps])
   const terms = [settings, logger, ...errors, ...declarations.flat()]
   return { names: new Set(declarations.map(([name]) => name)), hasWorkflows, terms, graceMs, start }
 }

@@ -152,6 +152,8 @@ export class Runner {
       step: task.step,
       attempt: task.attempt,
       key: task.key,
+      reference: task.call?.reference,
+      approval: task.call?.approval,
       deadline: Date.now() + Math.floor(deadline - performance.now()),
       traceId: task.trace_id,
       traceparent: task.traceparent,

@@ -7,7 +7,7 @@ import { endpoints } from '../http/endpoint.js'
 import { Nodes } from '../http/nodes.js'
 import { installForWorker } from '../patches/install.js'
 import { logUnkept } from '../protocol/late-results.js'
-import type { Command, Notice, Setup, Task } from '../protocol/messages.js'
+import { type Command, LOOK_UP, LOOK_UP_SLOTS, type Notice, type Setup, type Task } from '../protocol/messages.js'
 import { isReplayWorker, strayTask } from '../protocol/replay-worker.js'
 import { explained, returnThread, takeThread } from '../protocol/session-threads.js'
 import { TextSender } from '../protocol/text-sender.js'
@@ -27,6 +27,7 @@ export type Hooks = Pick<Tools, 'call' | 'isIdempotent' | 'errors' | 'logger' | 
 export class Service {
   readonly #thread = takeThread()
   readonly #runner: Runner
+  readonly #lookUps: Runner
   readonly #host: Host | undefined
   readonly #nodes: Nodes
   readonly #texts: TextSender
@@ -50,6 +51,7 @@ export class Service {
     const nodes = (this.#nodes = new Nodes(endpoints(setup), () => {}, true))
     const texts = (this.#texts = new TextSender(nodes, setup.session, hooks.log))
     this.#runner = new Runner({ ...hooks, slots: setup.slots, texts, send, onIdle })
+    this.#lookUps = new Runner({ ...this.#runner.tools, slots: LOOK_UP_SLOTS })
     if (!setup.workflowSlots) return
     this.#host = new Host(hooks.workflows, new EntrySender(nodes, setup.session), texts, send, onIdle)
   }
@@ -76,6 +78,7 @@ export class Service {
     await this.#until(() => this.isIdle || this.#stops > 1, deadline - performance.now())
     this.#texts.close()
     this.#runner.close()
+    this.#lookUps.close()
     this.#host?.close()
     await this.#until(() => this.isIdle, CLEANUP_MS)
     this.#send({ type: 'close', timeoutMs: Math.max(this.#stops > 1 ? 0 : deadline - performance.now(), CLEANUP_MS) })
@@ -86,7 +89,7 @@ export class Service {
 
   /** Whether all functions have returned. */
   get isIdle(): boolean {
-    return this.#runner.isIdle && (this.#host?.isIdle ?? true)
+    return this.#runner.isIdle && this.#lookUps.isIdle && (this.#host?.isIdle ?? true)
   }
 
   /** Begins to stop, or hurries. */
@@ -131,6 +134,7 @@ export class Service {
         return this.#nodes.learn(notice.urls)
       case 'stop':
         this.#host?.stop(notice.task, notice.reason)
+        this.#lookUps.stop(notice.task, notice.reason)
         return this.#runner.stop(notice.task, notice.reason)
       case 'log':
         return this.hooks.log(notice.message)
@@ -152,6 +156,8 @@ export class Service {
       this.#error ??= strayTask(stray)
       return this.stop()
     }
+    // Look-ups come from a session of their own.
+    if (all[0]?.tool.startsWith(LOOK_UP)) return this.#lookUps.start(all, receivedAt)
     const tasks = all.filter(({ workflow }) => !workflow)
     if (tasks.length) this.#runner.start(tasks, receivedAt)
     this.#host?.start(all.filter(({ workflow }) => workflow))
@@ -166,9 +172,10 @@ export class Service {
 
 function refusal({ status, body, declaring }: Notice & { type: 'refused' }): ApiError {
   const error = new ApiError(status, body)
-  const lacksThreads = /unknown field .thread\b/.test(error.message)
-  if (!declaring || (status !== 422 && !lacksThreads)) return error
-  const reason = lacksThreads ? 'the server is of a release without threads; upgrade it' : error.message
+  const [, lacking] = /unknown field .(thread|reconcile|approve)\b/.exec(error.message) ?? []
+  if (!declaring || (status !== 422 && !lacking)) return error
+  const feature = lacking === 'thread' ? 'threads' : `the option ${lacking} of tools`
+  const reason = lacking ? `the server is of a release without ${feature}; upgrade it` : error.message
   const message = `cannot declare "${declaring}": ${reason}`
   return Object.assign(error, { stack: error.stack?.replace(error.message, () => message), message })
 }

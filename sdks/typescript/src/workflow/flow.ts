@@ -20,6 +20,7 @@ import type { Runnable } from './definition.js'
 import { type AgentOptions, ask, type LlmOptions } from './llm.js'
 import { remote } from './remote.js'
 import { step, type StepSettings } from './step.js'
+import { toolFlow } from './tool-flow.js'
 import type { Tool } from './tool.js'
 import { type ApprovalOptions, inbox, type InboxOptions, question, sleep } from './waits.js'
 import { type SleepOptions, untilFit, type WaitOptions } from './waits.js'
@@ -239,6 +240,7 @@ export class Flow<M = unknown> {
   /** A library that queues callbacks can lose the caller's context, or bring that of another workflow. */
   get #scope(): Scope {
     const scope = currentScope()
+    scope?.checkUse()
     return scope?.attempt === this.#attempt ? scope : this.#attempt.root
   }
 
@@ -267,11 +269,17 @@ export class Flow<M = unknown> {
   }
 }
 
-/** Returns the `ctx` of the running workflow, from any depth. Throws outside of a workflow. `M` is as in `Flow`. */
+/**
+ * Returns the `ctx` of the running workflow, from any depth. `M` is as in `Flow`.
+ *
+ * In a tool or a look-up, it describes the call, and can make no calls or waits. Anywhere else it throws.
+ */
 export function current<M = unknown>(): Flow<M> {
   const scope = currentScope()
   if (scope) return Flow.of(scope.attempt) as Flow<M>
+  const ofTool = toolFlow(Flow.prototype)
+  if (ofTool) return ofTool as Flow<M>
   throw new CraneError(
-    'current() is called outside of a workflow; call it in the function of a workflow, or in one of its steps',
+    'current() is called outside of a workflow; call it in the function of a workflow, a step or a tool',
   )
 }

@@ -1,6 +1,7 @@
 // The built-in tools `llm` and `agent`: as calls of a workflow, and as steps of a plan.
 
 import type { z } from 'zod'
+import { type ApproveRule, isApprove, ruleOf } from '../engine/approvals.js'
 import type { Request } from '../engine/call.js'
 import { type AnyTool, CALL_OPTIONS, type CallOptions, checkOptions, targetOf } from '../engine/options.js'
 import { reader } from '../engine/recorded-outputs.js'
@@ -41,7 +42,7 @@ export interface AgentTool {
   /** The name of a stored plan. */
   plan?: string
   /** Which calls wait for a person. Default: 'destructive'. */
-  approve?: 'destructive' | 'always' | 'never'
+  approve?: 'destructive' | 'always' | 'never' | ApproveRule
   /** After this time, the model reads that nobody has approved the call. */
   approveTimeout?: Duration
   /** Who may decide. With them, every call waits for an approval. */
@@ -129,7 +130,9 @@ function agentTool(entry: AnyTool | string | AgentTool): unknown {
   // JSON would drop a missing value, and so leave it to the model. As null it fails the step.
   const fixed = input && Object.fromEntries(Object.entries(input).map(([name, value]) => [name, value ?? null]))
   const times = { timeout: duration(timeout), approve_timeout: duration(approveTimeout) }
-  return { name: tool && toolName(tool), ...rest, input: fixed, ...times }
+  const name = tool && toolName(tool)
+  const rule = isApprove(rest.approve) && { approve: ruleOf(rest.approve, `the agent's tool "${name ?? rest.plan}"`) }
+  return { name, ...rest, ...rule, input: fixed, ...times }
 }
 
 function toolName(tool: AnyTool | string): string {

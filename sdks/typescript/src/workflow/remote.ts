@@ -1,9 +1,10 @@
 // Calls that the node carries out or hands to a worker: of tools, workflows and plans.
 
+import { checkApprovers, isApprove, judged } from '../engine/approvals.js'
 import type { Request } from '../engine/call.js'
 import { identityOf } from '../engine/identity.js'
 import { lenientReader } from '../engine/lenient-outputs.js'
-import { CALL_OPTIONS, type CallOptions, checkApprovers, checkOptions, encodeInput } from '../engine/options.js'
+import { CALL_OPTIONS, type CallOptions, checkOptions, encodeInput } from '../engine/options.js'
 import { members, type Target, undoOf } from '../engine/options.js'
 import { reader } from '../engine/recorded-outputs.js'
 import { misused } from '../engine/warnings.js'
@@ -17,15 +18,21 @@ export function remote(target: Target, input: unknown = {}, options: CallOptions
   checkOptions(options, CALL_OPTIONS, `a call of ${place}`)
   checkApprovers(options, place)
   const json = encodeInput(input, place)
+  const { approve } = options
+  const undo = undoOf(options.undo, input, [input], place)
+  const judge = isApprove(approve)
+    ? () => members(kind, name, json, { ...options, approve: judged(approve, [input], place) }, undo)
+    : undefined
   return {
     kind,
     target: name,
     name: options.name,
     identity: identityOf(input, target.defaults ?? new Map()),
-    members: members(kind, name, json, options, undoOf(options.undo, input, [input], place)),
+    members: members(kind, name, json, judge ? { ...options, approve: true } : options, undo),
+    judge,
     keeps: options.ifChanged === 'keep',
     isGuarded: !target.isPure,
-    needsApproval: !!(options.approve || options.approvers),
+    needsApproval: !!(approve || options.approvers || target.needsApproval),
     isChild: options.child,
     signal: options.signal,
     read: target.isChecked

@@ -1,14 +1,15 @@
 // Any function as a recorded step, which runs in the process of the workflow that calls it.
 
 import type { z } from 'zod'
+import { type Approve, checkApprovers, isApprove, judged } from '../engine/approvals.js'
 import { wrapped } from '../engine/around.js'
 import type { Request } from '../engine/call.js'
 import { make } from '../engine/calls.js'
 import { Watch } from '../engine/changes.js'
-import { canonical, type Ignored, inputOf, refuseInstance, sortArguments } from '../engine/identity.js'
+import { canonical, type Ignored, inputOf, isLiteral, positional, refuseInstance, sortArguments } from '../engine/identity.js'
 import { Interrupts } from '../engine/interrupts.js'
 import { keepOutput, lenientReader } from '../engine/lenient-outputs.js'
-import { checkApprovers, checkOptions, COMMON_OPTIONS, type CommonOptions, encodeInput } from '../engine/options.js'
+import { checkOptions, COMMON_OPTIONS, type CommonOptions, encodeInput } from '../engine/options.js'
 import { members, stepNames, undoOf } from '../engine/options.js'
 import { Origin } from '../engine/origins.js'
 import { builtTwice, reader, type Recorded, writeOutput } from '../engine/recorded-outputs.js'
@@ -20,12 +21,19 @@ import { decode } from '../serialization/decode.js'
 import { withStored } from '../serialization/parsed.js'
 import { milliseconds } from '../serialization/values.js'
 import { copyMarks } from '../support/callables.js'
+import { byName } from '../support/parameters.js'
+import { addLookUp, checkArguments, type Finding, reconcileOf } from './look-ups.js'
 import { stubbed } from './stubs.js'
 
-/** The settings of a step. `A` are its arguments. */
-export interface StepSettings<A extends unknown[]> extends Omit<CommonOptions<A>, 'name' | 'signal'> {
+/** The settings of a step. `A` are its arguments, and `R` is its result. */
+export interface StepSettings<A extends unknown[], R = never> extends Omit<CommonOptions<A>, 'name' | 'signal'> {
   /** Whether a repeat with the same key has no further effect (the default). If not, the step runs at most once. */
   idempotent?: boolean
+  /**
+   * Settles a call that may have had its effect: by this function, which must only look, and else by asking a person.
+   * The function runs in any worker, and gets the recorded arguments. It implies `idempotent: false`.
+   */
+  reconcile?: 'ask' | ((...args: A) => Finding<R> | Promise<Finding<R>>)
   /** Whether a repeat changes nothing and costs nothing. Default: false. */
   pure?: boolean
   /** The arguments that are not recorded, such as a client: positions from 0, or names or paths of their fields. */
@@ -44,10 +52,11 @@ export interface StepFunction<A extends unknown[], R, This = unknown> {
 }
 
 type AnyFunction = (...args: unknown[]) => unknown
-type Settings = StepSettings<unknown[]> & CommonOptions<unknown[]> & { output?: z.ZodType }
+type Settings = StepSettings<unknown[], unknown> & CommonOptions<unknown[]> & { output?: z.ZodType }
 
 const SETTINGS = [
   'idempotent',
+  'reconcile',
   'pure',
   'approve',
   'approvers',
@@ -68,7 +77,7 @@ const ARGUMENTS = {
 export function step<A extends unknown[], S extends z.ZodType, This = unknown>(
   name: string,
   fn: (this: This, ...args: A) => z.input<S> | Promise<z.input<S>>,
-  settings: StepSettings<NoInfer<A>> & { output: S },
+  settings: StepSettings<NoInfer<A>, NoInfer<z.input<S>>> & { output: S },
 ): StepFunction<A, z.output<S>, This>
 /**
  * Makes a function a step. Once a call has ended, every replay of the workflow gets its result from the record.
@@ -78,7 +87,7 @@ export function step<A extends unknown[], S extends z.ZodType, This = unknown>(
 export function step<A extends unknown[], R, This = unknown>(
   name: string,
   fn: (this: This, ...args: A) => R,
-  settings?: StepSettings<NoInfer<A>>,
+  settings?: StepSettings<NoInfer<A>, NoInfer<Awaited<R>>>,
 ): StepFunction<A, Recorded<Awaited<R>>, This>
 export function step(name: string, fn: AnyFunction, settings: Settings = {}): StepFunction<unknown[], unknown> {
   if (typeof name !== 'string' || !name || typeof fn !== 'function') {
@@ -91,23 +100,28 @@ export function step(name: string, fn: AnyFunction, settings: Settings = {}): St
   if (settings.replay !== undefined && settings.replay !== 'enter') {
     throw new TypeError(`invalid replay "${settings.replay}" of step "${name}"; use 'enter', or leave it out`)
   }
-  return copyMarks(define(name, fn, settings, currentScope() ? undefined : new Origin(name, fn)), fn)
+  const defined = define(name, fn, settings, currentScope() ? undefined : new Origin(name, fn))
+  const { reconcile, ignore, output, undo } = settings
+  if (typeof reconcile === 'function') addLookUp(name, { fn: reconcile, ignore, output, mayPack: !undo })
+  return copyMarks(defined, fn)
 }
 
 function define(name: string, fn: AnyFunction, settings: Settings, origin?: Origin): StepFunction<unknown[], unknown> {
-  const { output, ignore, undo } = settings
+  const { output, ignore, undo, approve } = settings
   const place = `step "${name}"`
   checkApprovers(settings, place)
-  const needsApproval = settings.approve || !!settings.approvers
+  const needsApproval = !!(approve || settings.approvers)
   const timeoutMs = milliseconds(settings.timeout, `timeout of ${place}`)
-  const isIdempotent = settings.idempotent !== false
+  const reconcile = reconcileOf(settings, place)
+  const isIdempotent = settings.idempotent !== false && !reconcile
   const source = { what: origin ? `${place} at ${origin.place}` : place, schema: output, mayPack: true }
   const read = lenientReader(source)
   // An undo is a tool, which gets plain JSON.
   const write = (value: unknown) => keepOutput(value, undo ? { ...source, mayPack: false } : source)
   const isReplayed = isReplayWorker()
   // A node of an earlier release refuses the option `replay`.
-  const options = { ...settings, idempotent: isIdempotent, replay: isReplayed ? settings.replay : undefined }
+  const replay = isReplayed ? settings.replay : undefined
+  const options = { ...settings, idempotent: isIdempotent, approve: isApprove(approve) || approve, reconcile, replay }
   // Without an undo, the members differ only by the input.
   const fixed = members('step', name, undefined, options)
   let usesThis: boolean | undefined
@@ -117,6 +131,7 @@ function define(name: string, fn: AnyFunction, settings: Settings, origin?: Orig
     const input = inputOf(sorted, ignore, isStable)
     // To the person who approves a call, the id from a framework's context would look like an argument.
     const json = encodeArguments(needsApproval ? inputOf(sorted, ignore, () => false) : input, place)
+    if (reconcile === 'look_up') checkArguments(positional(sorted, ignore), json, ignore, place)
     if (self !== undefined) usesThis ??= /\bthis\b/.test(String(fn))
     // A model that is asked anew gives its call another id.
     const hasCallId = isReplayed && !needsApproval && sorted.toolCallId !== undefined
@@ -128,6 +143,13 @@ function define(name: string, fn: AnyFunction, settings: Settings, origin?: Orig
     const watch = Watch.of(sorted, ignore)?.hold(args, attempt.changes, needsApproval ? shown : undefined)
     if (sorted.unfamiliar) watch?.addContext(sorted.unfamiliar, attempt.task.run_id)
     const body = () => stubbed('step', name, fn).apply(self, watch?.given.args ?? args)
+    const undone = undoOf(undo, input, args, place)
+    const judge = isApprove(approve)
+      ? () => {
+          const approval = judged(approve, args, place, named(positional(sorted, ignore), fn, approve))
+          return members('step', name, json, { ...options, approve: approval }, undone)
+        }
+      : undefined
     return {
       kind: 'step',
       target: name,
@@ -135,9 +157,10 @@ function define(name: string, fn: AnyFunction, settings: Settings, origin?: Orig
       identity: canonical(input),
       members:
         undo || callIdIn
-          ? members('step', name, json, { ...options, callIdIn }, undoOf(undo, input, args, place))
+          ? members('step', name, json, { ...options, callIdIn }, undone)
           : `${fixed},"input":${json}`,
-      needsApproval: !!(settings.approve || settings.approvers),
+      judge,
+      needsApproval,
       keeps: settings.ifChanged === 'keep',
       isGuarded: !settings.pure,
       signal: settings.signal,
@@ -153,6 +176,7 @@ function define(name: string, fn: AnyFunction, settings: Settings, origin?: Orig
         },
         write,
         isIdempotent,
+        reconciles: !!reconcile,
         timeoutMs,
         fn,
         self: usesThis ? self : undefined,
@@ -191,6 +215,12 @@ function define(name: string, fn: AnyFunction, settings: Settings, origin?: Orig
       return copyMarks(define(name, fn, { ...settings, ...more }, origin), call)
     },
   })
+}
+
+/** The arguments by name, unless they are the fields of one object. */
+function named(args: unknown[], fn: AnyFunction, { text, when }: Approve): object | undefined {
+  const given = args.filter((value) => value !== undefined)
+  return given.length < 2 && given.every(isLiteral) ? undefined : byName(args, [fn, text, when])
 }
 
 function isStable(callId: string): boolean {

@@ -1,6 +1,8 @@
 // A function as a tool: its declaration, its input, and steps that call it. Nothing here uses the network.
 
+import { randomUUID } from 'node:crypto'
 import { z } from 'zod'
+import { type ApproveRule, isApprove, ruleOf } from '../engine/approvals.js'
 import { make } from '../engine/calls.js'
 import { type CallOptions, register, type Target } from '../engine/options.js'
 import { currentScope } from '../engine/scope.js'
@@ -8,8 +10,9 @@ import { CraneError } from '../errors.js'
 import { refuseUnrecorded } from '../protocol/replay-worker.js'
 import type { Context, ToolContext } from '../protocol/tool-context.js'
 import { checkInput } from '../serialization/inputs.js'
-import { checkOutput } from '../serialization/outputs.js'
+import { checkOutput, encodeOutput } from '../serialization/outputs.js'
 import { type Duration, duration, type Step } from '../serialization/values.js'
+import { type Finding, type LookUp, reconcileOf } from './look-ups.js'
 import { remote } from './remote.js'
 import { stubbed } from './stubs.js'
 
@@ -40,6 +43,13 @@ export interface ToolOptions<S extends z.ZodType, O> {
 /** What `worker.tool` takes: `ToolOptions` whose function may use all of a `ToolContext`. */
 export interface ToolDefinition<S extends z.ZodType, O> extends Omit<ToolOptions<S, O>, 'run'> {
   run: (input: z.output<S>, context: ToolContext) => O | Promise<O>
+  /**
+   * Settles a call that may have had its effect: by this function, which must only look, and else by asking a person.
+   * It implies `idempotent: false`.
+   */
+  reconcile?: 'ask' | NoInfer<(input: z.output<S>, context: ToolContext) => Finding<O> | Promise<Finding<O>>>
+  /** Which calls first wait for a person. The node enforces that for every caller. */
+  approve?: boolean | ApproveRule
 }
 
 /** A tool's input in which any value may be an expression such as '${input.email}'. */
@@ -66,6 +76,17 @@ export interface WorkerTool<I, O> extends Tool<I, O> {
   options(options: CallOptions<I>): (input: I) => Promise<O>
 }
 
+/** What a worker runs of a tool, once the node has let a call pass. */
+interface Served {
+  run(input: never, context: ToolContext): Promise<unknown>
+  lookUp(context: ToolContext): LookUp | undefined
+  /** Whether it is likely to call `current()`, or could not be tried again if that failed. */
+  needsContext: boolean
+}
+
+/** The code of each tool. */
+export const servedTools = new WeakMap<object, Served>()
+
 /** Returns a context for a call outside of a run. */
 export function testContext(): ToolContext {
   const { signal } = new AbortController()
@@ -74,6 +95,7 @@ export function testContext(): ToolContext {
     step: 'test',
     attempt: 1,
     key: 'test/test/1',
+    reference: randomUUID().replaceAll('-', ''),
     deadline: Date.now() + 30_000,
     signal,
     progress() {},
@@ -92,24 +114,31 @@ export function defineTool<S extends z.ZodType, O>(
   if (!(input instanceof z.core.$ZodType)) {
     throw new CraneError(`invalid input schema of tool "${name}"; use z.object({ ... }) of zod 4, which may be empty`)
   }
+  const place = `tool "${name}"`
+  const reconcile = reconcileOf(options, place)
+  const approve = options.approve ? ruleOf(options.approve === true ? {} : options.approve, place) : undefined
+  const isGuarded = !!(approve || reconcile)
   const plain = async (value: z.input<S>, given?: Context) => {
-    refuseUnrecorded(`tool "${name}"`)
+    refuseUnrecorded(place)
     const context = given && 'text' in given ? (given as ToolContext) : { ...testContext(), ...given }
     const result = await stubbed('tool', name, run)(await checkInput(input, value), context)
     return output ? checkOutput(output, result) : result
   }
   const recorded = (value: z.input<S>, options?: CallOptions<z.input<S>>): Promise<O> => {
     const scope = currentScope()
-    return scope ? make(scope, () => remote(target, value, options)) : plain(value)
+    if (scope) return make(scope, () => remote(target, value, options))
+    return approve || isApprove(options?.approve) ? Promise.reject(unapproved(place)) : plain(value)
   }
+  // A framework passes a context of its own, which must not take a call past its protection.
   const call = (value: z.input<S>, context?: Context) =>
-    typeof context === 'object' ? plain(value, context) : recorded(value)
+    typeof context === 'object' && !approve && !(reconcile && currentScope()) ? plain(value, context) : recorded(value)
   const schema = z.toJSONSchema(input, { io: 'input', unrepresentable: 'any' })
   const target = register(call, {
     kind: 'tool',
     name,
     output,
     isPure: options.pure,
+    needsApproval: !!approve,
     schema: schema as Target['schema'],
   })
   const tool: WorkerTool<z.input<S>, O> = Object.assign(call, {
@@ -118,6 +147,8 @@ export function defineTool<S extends z.ZodType, O>(
     step: (id: string, input: unknown, more?: StepOptions) => ({ id, tool: name, input, ...more }) as Step,
     declaration: {
       ...rest,
+      ...(reconcile && { reconcile, idempotent: false }),
+      ...('approve' in rest && { approve }),
       description,
       input_schema: schema,
       output_schema: output && z.toJSONSchema(output, { unrepresentable: 'any' }),
@@ -127,5 +158,23 @@ export function defineTool<S extends z.ZodType, O>(
       rate_limit: rateLimit,
     },
   })
+  const needsContext = isGuarded || options.idempotent === false || /\bcurrent\b/.test(String(run))
+  servedTools.set(tool, { run: plain, lookUp: (context) => lookUpOf(options, context), needsContext })
   return tool
+}
+
+function lookUpOf<S extends z.ZodType, O>(
+  { input, output, reconcile }: ToolDefinition<S, O>,
+  context: ToolContext,
+): LookUp | undefined {
+  if (typeof reconcile !== 'function') return undefined
+  return {
+    find: async (value) => reconcile(await checkInput(input, value), context),
+    write: async (value) => encodeOutput(output ? await checkOutput(output, value) : value),
+  }
+}
+
+function unapproved(place: string): Error {
+  const advice = "call it from a workflow, or in a test with `call` of 'crane-runtime/testing'"
+  return new CraneError(`${place} needs an approval, and is called outside of a workflow; ${advice}`)
 }

@@ -1,10 +1,11 @@
 // The requests for timers, approvals, questions, signals and the messages of a thread.
 
 import { z } from 'zod'
+import { approversOf, type Deciders } from '../engine/approvals.js'
 import { Call, type Request } from '../engine/call.js'
 import { make } from '../engine/calls.js'
 import { canonical } from '../engine/identity.js'
-import { checkApprovers, checkOptions, members } from '../engine/options.js'
+import { checkOptions, members } from '../engine/options.js'
 import { reader } from '../engine/recorded-outputs.js'
 import type { Scope } from '../engine/scope.js'
 import { warn } from '../engine/warnings.js'
@@ -26,14 +27,14 @@ export interface SleepOptions {
 export interface WaitOptions<D = never> extends SleepOptions {
   /** How long to wait. With zero or less, it takes only what is there already. Default: for ever. */
   timeout?: Duration
-  /** The result when the timeout has passed. Without it, the wait throws `CallFailed` with the kind 'timeout'. */
+  /** The result when the timeout has passed. Without it, the wait throws `Expired`. */
   default?: D
   /** Files that the person is shown with the question. */
   files?: FileValue[]
 }
 
 /** The options of `ctx.approve`. */
-export interface ApprovalOptions<D = never> extends WaitOptions<D> {
+export interface ApprovalOptions<D = never> extends WaitOptions<D>, Deciders {
   /** Who may decide, such as `{ groups: ['finance'] }`. */
   approvers?: Approvers
 }
@@ -50,7 +51,7 @@ export interface InboxOptions extends Omit<SleepOptions, 'background'> {
 
 const SLEEP_OPTIONS = ['name', 'signal', 'background']
 const WAIT_OPTIONS = [...SLEEP_OPTIONS, 'timeout', 'default']
-const MORE_OPTIONS = { approval: ['files', 'approvers'], ask: ['files'], signal: [] }
+const MORE_OPTIONS = { approval: ['files', 'groups', 'notSubmitter', 'approvers'], ask: ['files'], signal: [] }
 const METHODS = { approval: 'ctx.approve', ask: 'ctx.ask', signal: 'ctx.signal' }
 
 /** The request for a timer. It keeps its recorded end when its time is edited. */
@@ -73,7 +74,7 @@ export function question(
 ): Request {
   const method = METHODS[kind]
   checkOptions(options, [...WAIT_OPTIONS, ...MORE_OPTIONS[kind]], method)
-  checkApprovers(options, method)
+  const approvers = approversOf(options, method)
   if (typeof text !== 'string') throw new TypeError(`invalid first argument of ${method}; use a string`)
   // The console and the page of a link show the files whose values stand in a question.
   for (const file of options.files ?? []) text += ` ${encode(file, 'files')}`
@@ -91,7 +92,7 @@ export function question(
     [kind]: text,
     schema: schema && jsonSchema(schema),
     default: fallback && (options.default ?? null),
-    approvers: options.approvers,
+    approvers,
   }
   const read = reader(schema, method)
   return {

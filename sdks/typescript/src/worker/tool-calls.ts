@@ -1,0 +1,44 @@
+// Finds the function for the task of a tool or a look-up, and calls it in its context.
+
+import { clients } from '../client/starter.js'
+import { wrapped } from '../engine/around.js'
+import { inTool } from '../engine/scope.js'
+import { LOOK_UP, type Task } from '../protocol/messages.js'
+import type { ToolContext } from '../protocol/tool-context.js'
+import { files } from '../serialization/file-values.js'
+import { hasLookUps, look, lookUpOfStep } from '../workflow/look-ups.js'
+import { contexts } from '../workflow/tool-flow.js'
+import { servedTools } from '../workflow/tool.js'
+import type { WorkerCore } from './core.js'
+import type { Tools } from './runner.js'
+
+/** The tools and workflows whose calls a worker can look up. Any workflow may call any step. */
+export function lookUpNames({ tools, workflows }: WorkerCore): string[] {
+  const names = [...tools].filter(([, { declaration }]) => declaration.reconcile === 'look_up').map(([name]) => name)
+  return hasLookUps() ? [...names, ...workflows.keys()] : names
+}
+
+/** Returns the function that runs a worker's tasks. With `tracks`, each has its asynchronous context. */
+export function toolCaller(core: WorkerCore, tracks: boolean): Tools['call'] {
+  return (task, context, nodes, isOver) => {
+    const way = { nodes, task: task.task, calling: task, context, isOver }
+    if (task.tool.startsWith(LOOK_UP)) return inTool(way, () => lookUp(core, task, context))
+    const [{ runId, step, attempt }, wrapper] = [context, core.options.aroundStep]
+    const tool = core.definitions.tool(task.tool)!
+    // A program may have put a function of its own into `worker.tools`.
+    const served = servedTools.get(tool)
+    const body = () => (served?.run ?? tool)(task.input as never, context)
+    const call = wrapper ? () => wrapped(wrapper, { name: task.tool, runId, step, attempt }, body, core.log) : body
+    // Tracking the context slows all promises down, so it is left out where nothing would use it.
+    const isUsed = files.isUsed || clients.areUsed || contexts.areMissed || served?.needsContext || task.labels
+    return tracks || isUsed ? inTool(way, call) : call()
+  }
+}
+
+function lookUp({ definitions, options }: WorkerCore, task: Task, context: ToolContext): Promise<object> {
+  const { step, input } = task.input as { step?: string; input: unknown }
+  const tool = definitions.tool(task.tool.slice(LOOK_UP.length))
+  // The text of a look-up is not that of its call.
+  context.text = () => {}
+  return look(step ? lookUpOfStep(step) : tool && servedTools.get(tool)?.lookUp(context), input, options.errors ?? [])
+}
