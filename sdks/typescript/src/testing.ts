@@ -1,13 +1,14 @@
 // Helpers for tests: call a tool without a server, or start a real server.
 
 import { type ChildProcess, spawn } from 'node:child_process'
+import { randomUUID } from 'node:crypto'
 import { setMaxListeners } from 'node:events'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { Client, type RunRef } from './client/client.js'
+import { Client, type RunRef, type Settlement, type SettleOptions } from './client/client.js'
 import { program } from './discovery/binary.js'
 import { targetOf } from './engine/options.js'
 import { bursts } from './engine/scope.js'
@@ -21,17 +22,28 @@ import type { Serving } from './worker/serving.js'
 import type { Brief } from './worker/summaries.js'
 import { cores, type Worker } from './worker/worker.js'
 import type { StepFunction } from './workflow/step.js'
-import { type Stub, stubs } from './workflow/stubs.js'
-import { testContext, type Tool } from './workflow/tool.js'
+import { losses, type Stub, stubs } from './workflow/stubs.js'
+import { tested } from './workflow/tool-flow.js'
+import { servedTools, testContext, type Tool } from './workflow/tool.js'
 
 export { ReplayWarning }
 
 const START_MS = 60_000
 const PATIENCE_MS = 10_000
 
+/** How a test decides an approval. With `by` or `groups`, it acts for somebody, and needs no token. */
+export interface Decision {
+  comment?: string
+  /** The approver's name. */
+  by?: string
+  /** The groups that the approver is in. */
+  groups?: string[]
+}
+
 /** Calls a tool as a worker does, with checked input and a context. */
 export function call<I, O>(tool: Tool<I, O>, input: I, context: Partial<ToolContext> = {}): Promise<O> {
-  return tool(input, { ...testContext(), ...context })
+  const whole = { ...testContext(), ...context }
+  return tested.run(whole, () => (servedTools.get(tool)?.run ?? tool)(input as never, whole) as Promise<O>)
 }
 
 /**
@@ -69,6 +81,8 @@ export class Server {
   #ended: Promise<unknown> | undefined
   readonly #workers: Serving[] = []
   readonly #stubs: Stub[] = []
+  /** Lets the test act for any approver. */
+  readonly #token = randomUUID()
   #isClosed = false
   readonly #closed = new AbortController()
   readonly #raised = new Set<string>()
@@ -89,6 +103,7 @@ export class Server {
     // The developer's own settings could point a test at a real database.
     const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('CRANE_')))
     env.CRANE_MODELS_FROM_ENV = 'true'
+    env._CRANE_KIT_TOKEN = this.#token
     const child = spawn(program(), ['serve', '--listen', new URL(this.url).host], { cwd: this.directory, env })
     const kill = () => child.kill('SIGKILL')
     const watchdog = setTimeout(kill, START_MS)
@@ -137,17 +152,25 @@ export class Server {
   /** The same for a tool, whose input and output are still checked. */
   stub<I, O>(tool: Tool<I, O>, fn: NoInfer<(input: I, context: ToolContext) => O | Promise<O>>): void
   stub(target: Partial<StepFunction<never, unknown> & Tool<never, unknown>>, fn: Stub['replacement']): void {
-    const tool = targetOf(target)
-    const kind = tool?.kind === 'tool' ? 'tool' : target?.function && 'step'
-    if (!kind || typeof fn !== 'function') {
+    const callee = calleeOf(target)
+    if (!callee || typeof fn !== 'function') {
       throw new TypeError(
         "invalid arguments of stub; use a step or a tool and a function, as in (charge, () => 'paid')",
       )
     }
     if (this.#isClosed) throw new CraneError('this server is closed; call stub on the one that gets the runs')
-    const stub: Stub = { kind, name: (tool ?? (target as { name: string })).name, server: this, replacement: fn }
+    const stub: Stub = { ...callee, server: this, replacement: fn }
     this.#stubs.push(stub)
     stubs.add(stub)
+  }
+
+  /** The next call of a step or a tool runs, and then fails as if the connection had broken before the answer. */
+  loseAnswer(target: (...args: never[]) => Promise<unknown>, { times = 1 }: { times?: number } = {}): void {
+    const callee = calleeOf(target)
+    if (!callee || !Number.isInteger(times) || times < 1) {
+      throw new TypeError('invalid arguments of loseAnswer; use a step or a tool, as in (pay) or (pay, { times: 2 })')
+    }
+    losses.add({ ...callee, server: this, times })
   }
 
   /** Lets no turn begin until `send` has ended, so that the first one finds the other messages in its inbox. */
@@ -159,8 +182,6 @@ export class Server {
 
   /** Ends the run's next timer: a delay, a sleep, a timeout or a backoff. It waits for one, and moves no clock. */
   async skip(run: RunRef): Promise<void> {
-    const refused = (error: unknown) =>
-      error instanceof ApiError && error.status === 409 ? false : Promise.reject(error)
     await this.#until(run, 'timer to skip', (client) => client.skipTimer(run).then(() => true, refused))
   }
 
@@ -176,21 +197,43 @@ export class Server {
   }
 
   /** Says yes to the run's next `question`. */
-  async approve(run: RunRef, options: { comment?: string } = {}): Promise<void> {
-    const wait = await this.question(run)
-    await this.client().approve(wait, wait.step, options)
+  approve(run: RunRef, options: Decision = {}): Promise<void> {
+    return this.#decide('approve', run, options)
   }
 
   /** Says no to the run's next `question`. */
-  async reject(run: RunRef, options: { comment?: string } = {}): Promise<void> {
-    const wait = await this.question(run)
-    await this.client().reject(wait, wait.step, options)
+  reject(run: RunRef, options: Decision = {}): Promise<void> {
+    return this.#decide('reject', run, options)
+  }
+
+  /** Waits for a call in doubt, hurries its remaining looks, and returns the question about its outcome. */
+  outcome(run: RunRef): Promise<OpenWait> {
+    return this.#until(run, 'question about an outcome', async (client) => {
+      const { run_id, execution_log: steps } = await client.get(run)
+      for (const { id, in_doubt: doubt } of steps) {
+        if (doubt && !doubt.asked_at) await client.tryNow(run, id).catch(refused)
+      }
+      return (await client.waits({ kind: 'outcome', limit: 10_000 })).find((wait) => wait.run_id === run_id)
+    })
+  }
+
+  /** Answers the run's next question about an `outcome`. */
+  async settle(run: RunRef, how: Settlement, options: Pick<SettleOptions, 'output' | 'comment'> = {}): Promise<void> {
+    const wait = await this.outcome(run)
+    await this.client().settle(wait, wait.step, how, options)
   }
 
   /** Answers the run's next `question`. */
   async answer(run: RunRef, data: unknown): Promise<void> {
     const wait = await this.question(run)
     await this.client().answer(wait, wait.step, data)
+  }
+
+  async #decide(verb: 'approve' | 'reject', run: RunRef, decision: Decision): Promise<void> {
+    const wait = await this.question(run)
+    const isForOther = decision.by !== undefined || decision.groups !== undefined
+    const client = isForOther ? new Client({ server: this.url, token: this.#token, proxy: '' }) : this.client()
+    await client[verb](wait, wait.step, decision)
   }
 
   /** Repeats `attempt` until it has a result. Throws if the run ends first, or if that takes too long. */
@@ -226,6 +269,7 @@ export class Server {
     await Promise.allSettled(this.#workers.map(({ done }) => done))
     this.#closed.abort(new CraneError("the test's server was closed before the run had ended; await it before close"))
     for (const stub of this.#stubs) stubs.delete(stub)
+    for (const loss of losses) if (loss.server === this) losses.delete(loss)
     await this.#raiseRest()
     await this.kill()
     await rm(this.directory, { recursive: true, force: true })
@@ -250,4 +294,17 @@ export class Server {
       this.#raised.add(key)
     }
   }
+}
+
+/** What tells the calls of a step or a tool from others. */
+function calleeOf(target: unknown): Pick<Stub, 'kind' | 'name'> | undefined {
+  const tool = targetOf(target)
+  if (tool?.kind === 'tool') return { kind: 'tool', name: tool.name }
+  return typeof target === 'function' && 'function' in target ? { kind: 'step', name: target.name } : undefined
+}
+
+/** Turns the node's "not now" into `false`. */
+function refused(error: unknown): false {
+  if (error instanceof ApiError && error.status === 409) return false
+  throw error
 }

@@ -35,7 +35,14 @@ export interface CapOptions {
 
 /** What a subscription can be told of. */
 export type EventName =
-  'run.completed' | 'run.failed' | 'run.cancelled' | 'run.outcome_unknown' | 'wait.opened' | 'wait.closed'
+  | 'run.completed'
+  | 'run.failed'
+  | 'run.cancelled'
+  | 'run.outcome_unknown'
+  | 'wait.opened'
+  | 'wait.closed'
+  | 'outcome.asked'
+  | 'outcome.settled'
 
 /** A subscription, with one of `url` and `plan`. */
 export interface SubscriptionOptions {

@@ -14,6 +14,7 @@ import { type Duration, duration, type Event, type FollowLink, type ForkPreview 
 import { isPayload, type Message, type OpenWait, type Plan, type Priority } from '../serialization/values.js'
 import type { Progress, Run, RunSummary, Schedule, Score, Step, TextEvent } from '../serialization/values.js'
 import type { ThreadSummary } from '../serialization/values.js'
+import { checkOptions } from '../support/option-names.js'
 import { type File, uploadBy } from '../workflow/files.js'
 import { Administration } from './administration.js'
 import { type ChatPassOptions, passRequest, sendPass } from './passes.js'
@@ -50,6 +51,8 @@ export interface Submission extends Delay {
   prompt?: string
   input?: object
   labels?: Record<string, string>
+  /** The person for whom the application acts. An approval with `notSubmitter` excludes them. */
+  onBehalfOf?: string
   /** Default: that of the plan, or 'normal'. */
   priority?: Priority
   /** The same key again returns the same run. */
@@ -86,12 +89,17 @@ export interface FollowOptions {
 export interface RetryOptions {
   assume?: Record<string, unknown>
   repeat?: string[]
+  /**
+   * Throws `ApiError` (409) if the retry would repeat a call that has thrown after it may have had its effect, and which
+   * neither `assume` nor `repeat` names. Its `details.steps` lists such calls.
+   */
+  refuseUnknownOutcomes?: boolean
   /** Is added to the budget of the run. */
   budget?: { usd?: number; tokens?: number; model_calls?: number; tool_calls?: number; time?: string }
 }
 
 /** What a fork changes. */
-export interface ForkOptions extends Pick<Submission, 'input' | 'labels' | 'priority' | 'key' | 'wait'> {
+export interface ForkOptions extends Pick<Submission, 'input' | 'labels' | 'onBehalfOf' | 'priority' | 'key' | 'wait'> {
   plan?: Plan
   /** Steps that run again, with all behind them. */
   from?: string | string[]
@@ -105,7 +113,14 @@ export interface ForkOptions extends Pick<Submission, 'input' | 'labels' | 'prio
 }
 
 /** What `bulk` does to each run. */
-export type BulkAction = 'cancel' | 'retry' | 'pause' | 'resume' | 'try-now' | 'keep' | 'repeat'
+export type BulkAction = 'cancel' | 'retry' | 'pause' | 'resume' | 'try-now' | 'keep' | 'repeat' | 'fail'
+
+/** How `bulk` starts. */
+export interface BulkOptions extends Pick<RetryOptions, 'refuseUnknownOutcomes'> {
+  /** How many runs must match. */
+  expect: number
+  key?: string
+}
 
 /** Which runs `bulk` changes; at least one condition. */
 export interface BulkFilter {
@@ -154,6 +169,8 @@ export interface RunFilter {
   warnings?: boolean
   /** Only the runs of workflows that have this code version. */
   codeVersion?: string
+  /** Only the runs with a wait of this kind, such as 'outcome'. */
+  waitingFor?: string
 }
 
 /** Which question of a step is approved, rejected or answered. */
@@ -166,9 +183,23 @@ export interface ReplyOptions {
   since?: string
 }
 
+/** What a person decides about a call in doubt: it has succeeded, it is to be made again, or it has failed. */
+export type Settlement = 'assume' | 'repeat' | 'fail'
+
+/** The details of such a decision. */
+export interface SettleOptions extends ReplyOptions {
+  /** For 'assume': the call's result. Pass `null` if it has none. */
+  output?: unknown
+  /** The attempt that was checked. It is the default if the run is given as the step's `OpenWait`. */
+  attempt?: number
+  comment?: string
+}
+
 /** Which waits to list. */
 export interface WaitFilter {
-  kind?: 'approval' | 'ask' | 'signal' | 'diverged'
+  kind?: 'approval' | 'ask' | 'signal' | 'diverged' | 'outcome'
+  /** Whether the questions about calls in doubt are listed with the others. Default: false. */
+  outcomes?: boolean
   labels?: Record<string, string>
   /** Default: 100. */
   limit?: number
@@ -187,8 +218,24 @@ export class Client extends Administration {
   }
 
   /** Starts a run. It is on disk when the promise resolves. */
-  async submit({ steps, plan, planName, key, wait, timeout, workerGroup, ...more }: Submission): Promise<Run> {
-    const rest = { ...more, ...delayOf(more), timeout: duration(timeout), worker_group: workerGroup }
+  async submit({
+    steps,
+    plan,
+    planName,
+    key,
+    wait,
+    timeout,
+    workerGroup,
+    onBehalfOf,
+    ...more
+  }: Submission): Promise<Run> {
+    const rest = {
+      ...more,
+      ...delayOf(more),
+      timeout: duration(timeout),
+      worker_group: workerGroup,
+      on_behalf_of: onBehalfOf,
+    }
     if (steps && plan) throw new TypeError('invalid submission with both steps and plan; pass one of them')
     const target = `/runs${query({ wait: duration(wait) })}`
     if (!isYaml(plan)) {
@@ -261,6 +308,7 @@ export class Client extends Administration {
       paused: paused?.toString(),
       warnings: options.warnings ? 'true' : undefined,
       code_version: options.codeVersion,
+      waiting_for: options.waitingFor,
       id_prefix: idPrefix,
       forked_from: forkedFrom && runId(forkedFrom),
     }
@@ -300,14 +348,14 @@ export class Client extends Administration {
     return this.#json('POST', runPath(run, 'resume'))
   }
 
-  /** Repeats the undos that have failed in a failed or cancelled run. */
-  undo(run: RunRef): Promise<Run> {
-    return this.#json('POST', runPath(run, 'undo'))
+  /** Runs the undos that have failed or were kept back in a failed or cancelled run. */
+  undo(run: RunRef, { refuseUnknownOutcomes }: Pick<RetryOptions, 'refuseUnknownOutcomes'> = {}): Promise<Run> {
+    return this.#json('POST', runPath(run, 'undo'), { data: guard(refuseUnknownOutcomes) })
   }
 
   /** Resumes a failed or cancelled run. Name each step with an unknown outcome in `assume` or in `repeat`. */
-  retry(run: RunRef, options: RetryOptions = {}): Promise<Run> {
-    return this.#json('POST', runPath(run, 'retry'), { data: options })
+  retry(run: RunRef, { refuseUnknownOutcomes, ...rest }: RetryOptions = {}): Promise<Run> {
+    return this.#json('POST', runPath(run, 'retry'), { data: { ...rest, ...guard(refuseUnknownOutcomes) } })
   }
 
   /** Starts the next attempt of a step before its time. Throws `ApiError` (409) unless it waits for one. */
@@ -321,9 +369,9 @@ export class Client extends Administration {
   }
 
   /** Starts a new run that keeps each step which `run` has completed with the same input. */
-  async fork(run: RunRef, { key, wait, refuseUnknownOutcomes, ...edits }: ForkOptions = {}): Promise<Run> {
+  async fork(run: RunRef, { key, wait, refuseUnknownOutcomes, onBehalfOf, ...edits }: ForkOptions = {}): Promise<Run> {
     checkForkPlan(edits.plan)
-    const data = refuseUnknownOutcomes ? { ...edits, refuse_unknown_outcomes: true } : edits
+    const data = { ...edits, ...guard(refuseUnknownOutcomes), on_behalf_of: onBehalfOf }
     return this.#json('POST', runPath(run, 'fork') + query({ wait: duration(wait) }), { data, key })
   }
 
@@ -334,8 +382,8 @@ export class Client extends Administration {
   }
 
   /** Starts the run that applies an action to all runs that match. Throws `ApiError` (409) unless `expect` do. */
-  bulk(action: BulkAction, filter: BulkFilter, { expect, key }: { expect: number; key?: string }): Promise<Run> {
-    return this.#json('POST', '/runs/bulk', { data: { action, filter, expect }, key })
+  bulk(action: BulkAction, filter: BulkFilter, { expect, key, refuseUnknownOutcomes }: BulkOptions): Promise<Run> {
+    return this.#json('POST', '/runs/bulk', { data: { action, filter, expect, ...guard(refuseUnknownOutcomes) }, key })
   }
 
   /** Counts the runs that `bulk` would change. */
@@ -367,12 +415,25 @@ export class Client extends Administration {
     return this.#reply(run, step, 'answer', data, since)
   }
 
+  /** Settles the call in doubt with this address. Needs the role `operate`. */
+  async settle(run: RunRef, step: string, outcome: Settlement, options: SettleOptions = {}): Promise<RunSummary> {
+    checkOptions(options, ['output', 'attempt', 'comment', 'since'], 'settle')
+    const { output, attempt = waitOf(run, step).outcome?.attempt, comment, since } = options
+    if ((outcome === 'assume') !== (output !== undefined)) {
+      throw new TypeError("invalid output of settle; pass one only with 'assume', and null if the call has no result")
+    }
+    return this.#reply(run, step, 'answer', { outcome, output, attempt, comment }, since)
+  }
+
   /** Returns the steps that wait for an approval, an answer or a signal. */
-  async waits({ kind, labels, limit = 100 }: WaitFilter = {}): Promise<OpenWait[]> {
+  async waits({ kind, outcomes, labels, limit = 100 }: WaitFilter = {}): Promise<OpenWait[]> {
     const waits: OpenWait[] = []
     let before: string | undefined
     do {
-      const page = query({ kind, before, limit: Math.min(limit - waits.length, 100) }, labels)
+      const page = query(
+        { kind, outcomes: outcomes ? 'true' : undefined, before, limit: Math.min(limit - waits.length, 100) },
+        labels,
+      )
       const response = await this.#transport.request('GET', `/waits${page}`)
       waits.push(...(jsonOf(response) as OpenWait[]))
       before = response.headers['x-next']?.toString()
@@ -441,9 +502,13 @@ export class Client extends Administration {
   /** Runs a stored plan now. Throws `ApiError` (409) if the `overlap` of its schedule refuses that. */
   async runPlan(
     name: string,
-    { key, ...data }: Pick<Submission, 'input' | 'labels' | 'priority' | 'key' | 'delay' | 'at'> = {},
+    {
+      key,
+      onBehalfOf,
+      ...data
+    }: Pick<Submission, 'input' | 'labels' | 'onBehalfOf' | 'priority' | 'key' | 'delay' | 'at'> = {},
   ): Promise<Run> {
-    return this.#start(path('plans', name, 'run'), { ...data, ...delayOf(data) }, key)
+    return this.#start(path('plans', name, 'run'), { ...data, ...delayOf(data), on_behalf_of: onBehalfOf }, key)
   }
 
   /** Returns the thread with this name and key, without a request. */
@@ -537,8 +602,7 @@ export class Client extends Administration {
   }
 
   #reply(run: RunRef, step: string, verb: string, data: unknown, since?: string): Promise<RunSummary> {
-    const wait: Partial<OpenWait> = typeof run === 'string' ? {} : run
-    if (wait.step === step) since ??= wait.since
+    since ??= waitOf(run, step).since
     // Without `since`, the repeat of a request that has arrived could answer the step's next question.
     const repeat = typeof since === 'string'
     return this.#json('POST', runPath(run, 'steps', step, verb) + query({ since }), { data, repeat })
@@ -560,6 +624,16 @@ function fresh(delta: Delta, seen: Map<string, number>): Delta {
   const characters = [...delta.text].slice(from - delta.from)
   seen.set(delta.step, from + characters.length)
   return { ...delta, from, text: characters.join('') }
+}
+
+/** The wait of this step, if the run is given as that. */
+function waitOf(run: RunRef, step: string): Partial<OpenWait> {
+  return (run as Partial<OpenWait>).step === step ? (run as OpenWait) : {}
+}
+
+/** A node of an earlier release refuses the member, so it is sent only when it matters. */
+function guard(refusesUnknownOutcomes: boolean | undefined): object | undefined {
+  return refusesUnknownOutcomes ? { refuse_unknown_outcomes: true } : undefined
 }
 
 function checkForkPlan(plan: unknown): void {

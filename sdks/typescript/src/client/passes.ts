@@ -8,7 +8,7 @@ import type { Transport } from '../http/transport.js'
 import { type ChatPass, type Duration, duration } from '../serialization/values.js'
 import { withTenant } from './starter.js'
 
-const OPTIONS = ['input', 'labels', 'ttl', 'steps', 'tools', 'confirm', 'regenerate']
+const OPTIONS = ['input', 'labels', 'ttl', 'steps', 'tools', 'confirm', 'regenerate', 'onBehalfOf']
 
 /** What a chat pass lets a browser do and see. `I` is the input of the workflow. */
 export interface ChatPassOptions<I = Record<string, unknown>> {
@@ -26,6 +26,8 @@ export interface ChatPassOptions<I = Record<string, unknown>> {
   confirm?: readonly Callee[]
   /** Whether the page may regenerate or edit the latest turn. Default: false. */
   regenerate?: boolean
+  /** The person for whom the application acts. An approval with `notSubmitter` excludes them. */
+  onBehalfOf?: string
 }
 
 /** Returns the body of `POST /passes`. */
@@ -39,8 +41,10 @@ export function passRequest(workflow: string, options: ChatPassOptions): object 
       "a workflow's own code cannot make a chat pass, since each replay would get another one; make it in a step",
     )
   }
+  const { onBehalfOf, ...rest } = options
   return {
-    ...options,
+    ...rest,
+    on_behalf_of: onBehalfOf,
     workflow,
     labels: withTenant(options.labels),
     ttl: duration(options.ttl),

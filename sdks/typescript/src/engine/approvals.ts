@@ -109,7 +109,7 @@ export function judged(approve: Approve, args: unknown[], place: string, named?:
 export function ruleOf(rule: ApproveRule, place: string): object {
   checkApprove(rule, OF_RULES, place)
   const when = typeof rule.when === 'boolean' ? `\${${rule.when}}` : rule.when
-  return { when, text: rule.text, files: rule.files && [rule.files].flat(), ...termsOf(rule) }
+  return { when, text: rule.text, files: rule.files, ...termsOf(rule) }
 }
 
 function termsOf({ groups, notSubmitter, timeout }: Approve | ApproveRule): object {

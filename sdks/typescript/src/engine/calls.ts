@@ -14,7 +14,7 @@ import type { Result } from './outbox.js'
 import { markExpired, rebuildError } from './recorded-errors.js'
 import type { Scope } from './scope.js'
 import { Times } from './times.js'
-import { checkLateFailure, noteFailure, review } from './unawaited.js'
+import { checkLateFailure, noteFailure, review, warnOfAbandoned } from './unawaited.js'
 import { misused } from './warnings.js'
 import type { Item, RecordedError } from './wire.js'
 
@@ -177,6 +177,7 @@ export class Calls {
         result.json = `${head},"error":${encode(outcome.failure, 'error')}}`
         continue
       }
+      if (!call.scope.open.has(call)) warnOfAbandoned(call)
       result.output = outcome.output
       result.isAhead = !isUnique && outcome.output.length < AHEAD_CHARACTERS && this.#isAlone(call)
       result.json = `${head},"output":${outcome.output}${result.isAhead ? ',"ahead":true' : ''}}`
@@ -304,6 +305,8 @@ export class Calls {
   }
 
   #withdraw(call: Call): void {
+    const hasReturned = call.hasRun && !call.hasFailed && !this.attempt.bodies.has(call.id)
+    if (call.end ? !call.end.error : hasReturned) warnOfAbandoned(call)
     if (call.isSent && (!call.end || call.request.takesMessages) && !this.attempt.bodies.has(call.id))
       this.attempt.outbox.push({ list: 'cancel', json: `"${call.id}"` })
     this.#close(call)

@@ -1,7 +1,6 @@
 // Where code runs: in the function of a workflow, in the body of a step, in a tool, or elsewhere.
 
 import type { Caller, CallerContext } from '../http/caller.js'
-import type { Nodes } from '../http/nodes.js'
 import type { Way } from '../http/transfers.js'
 import type { Task } from '../protocol/messages.js'
 import type { Text } from '../protocol/text-sender.js'
@@ -17,7 +16,7 @@ import type { Start } from './wire.js'
 const KEYLESS_CALLS = ['cancel_run', 'stop_thread', 'set_thread_state']
 
 /** The way of a tool to its node, and its whole task. */
-type InTool = Way & { nodes: Nodes; calling: Task; context: ToolContext; isOver(): boolean }
+type InTool = Way & Caller & { calling: Task; context: ToolContext }
 
 /** The function of a workflow, or one attempt of a step. Occurrences count within it. */
 export class Scope {
@@ -138,7 +137,8 @@ export class ScopeRef implements CallerContext {
     const { scope } = this
     const { attempt, call } = scope
     const mayRepeat = !!call && KEYLESS_CALLS.includes(call.request.target) && !scope.isAtMostOnce
-    return { nodes: attempt.surroundings.nodes, isOver: () => scope.isOver || attempt.isClosed, mayRepeat }
+    const isOver = () => scope.isOver || attempt.isClosed
+    return { runId: attempt.task.run_id, nodes: attempt.surroundings.nodes, isOver, mayRepeat }
   }
 
   #rebuild(): Scope {

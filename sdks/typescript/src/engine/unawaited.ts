@@ -77,3 +77,11 @@ export function claimHandled(promise: object): boolean {
   scopes.get(promise)?.unhandled?.delete(promise)
   return claimed.has(promise)
 }
+
+/** Warns if a step that runs at most once has succeeded, and its caller will not learn that. */
+export function warnOfAbandoned({ scope, request, step }: Call): void {
+  if (request.body?.isIdempotent !== false) return
+  const problem = 'has had its effect, although its caller has stopped waiting for it'
+  const advice = 'await it, and limit the wait for its approval with approve: { timeout }'
+  warn(scope, 'abandoned_effect', `${nameOf(request)} ${problem}; ${advice}`, step)
+}

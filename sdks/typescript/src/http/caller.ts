@@ -7,6 +7,7 @@ import { isOfCrane, isOutage } from './outages.js'
 
 /** The code of a task. */
 export interface Caller {
+  runId: string
   nodes: Nodes
   isOver(): boolean
   /** Whether a replay would repeat its request anyway. */

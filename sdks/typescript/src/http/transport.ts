@@ -46,6 +46,9 @@ export class Transport {
     const headers: Record<string, string> = {}
     if (key !== undefined) headers['idempotency-key'] = key
     if (yaml !== undefined) headers['content-type'] = 'application/yaml'
+    // Who may not approve in the calling run may not do so in one that this request starts.
+    const starter = method !== 'GET' && caller()?.runId
+    if (starter) headers['crane-started-by'] = starter
     const request = { method, path, body: yaml ?? encode(data, 'request'), headers, signal, timeoutMs }
     let giveUp: number | undefined
     const task = this.#caller()

@@ -75,7 +75,9 @@ function handle(main: Session, command: Command, { lookUps, send }: SessionState
       lookUps?.drain()
       return session.drain()
     case 'close':
-      return void Promise.all([main, lookUps].map((one) => one?.close(command.timeoutMs))).then(() => send({ type: 'closed' }))
+      return void Promise.all([main, lookUps].map((one) => one?.close(command.timeoutMs))).then(() =>
+        send({ type: 'closed' }),
+      )
   }
 }
 
@@ -110,7 +112,11 @@ async function serve(setup: Setup, own: SessionState): Promise<void> {
         return error instanceof ApiError && error.status === 404 ? declare() : Promise.reject(error)
       })
       tools.push(name)
-    } else tools.push({ name, schema: JSON.parse(await declare()).schema })
+    } else {
+      const stored = JSON.parse(await declare()) as { schema: string }
+      warnOfKept(name, stored, body, nodes)
+      tools.push({ name, schema: stored.schema })
+    }
   }
   own.declaring = undefined
   nodes.hasServed = true
@@ -121,4 +127,12 @@ async function serve(setup: Setup, own: SessionState): Promise<void> {
   send({ type: 'ready' })
   // Without any, another worker of this program has the workflows, or a later service will.
   if (tools.length) await Promise.all([session.run(), own.lookUps?.run()])
+}
+
+/** The node keeps the protections of a tool, so that an old worker which restarts does not drop them. */
+function warnOfKept(name: string, stored: Record<string, unknown>, declared: string, { log }: Nodes): void {
+  for (const option of ['approve', 'reconcile']) {
+    if (!stored[option] || option in JSON.parse(declared)) continue
+    log(`warning: tool "${name}" keeps the ${option} of an earlier declaration; to remove it, set ${option}: false`)
+  }
 }

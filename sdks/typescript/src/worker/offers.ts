@@ -106,7 +106,7 @@ function offer(
       ...code,
     }
     return new Service(setup, {
-      call: toolCaller(core, hasWorkflows || !!isTest),
+      call: toolCaller(core, hasWorkflows || !!isTest || workers().some((one) => one.workflows.size)),
       isIdempotent: (tool) => definitions.tool(tool)?.declaration.idempotent !== false,
       errors,
       logger,

@@ -17,8 +17,8 @@ const MENTIONED_RUNS = 5
 
 /** What starts a run, but for its key. */
 export function submission({ name }: Definition, input: unknown, options: RunOptions): Submission {
-  const { labels, priority, budget, timeout } = options
-  const settings = { labels, priority, budget: budgetOf(budget), timeout, ...delayOf(options) }
+  const { labels, onBehalfOf, priority, budget, timeout } = options
+  const settings = { labels, onBehalfOf, priority, budget: budgetOf(budget), timeout, ...delayOf(options) }
   return { workflow: name, input: input as object, ...settings }
 }
 

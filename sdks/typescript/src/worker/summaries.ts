@@ -29,9 +29,10 @@ export class Summaries {
   ) {}
 
   /** Like `Client.submit`, for a workflow. */
-  submit({ key, wait, timeout, workerGroup, ...more }: Submission): Promise<Brief> {
+  submit({ key, wait, timeout, workerGroup, onBehalfOf, ...more }: Submission): Promise<Brief> {
+    const data = { ...more, timeout: duration(timeout), worker_group: workerGroup, on_behalf_of: onBehalfOf }
     const send = async (labels: Submission['labels']) => {
-      const call = { data: { ...more, timeout: duration(timeout), worker_group: workerGroup, labels }, key }
+      const call = { data: { ...data, labels }, key }
       const post = (view?: string) => this.#json('POST', `/runs${query({ wait: duration(wait), view })}`, call)
       return (await this.#ifOffered(() => post('summary'))) ?? post()
     }

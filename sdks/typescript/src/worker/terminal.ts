@@ -16,6 +16,7 @@ const MOST_TURNS = 8
 const PROMPTS: Record<string, string | undefined> = {
   approval: 'y or n, and a comment if you like: ',
   ask: 'answer: ',
+  outcome: 'assume JSON, repeat, fail or look: ',
 }
 
 type DivergentCall = NonNullable<OpenWait['divergence']>['recorded'][number]
@@ -42,6 +43,8 @@ export class Questions {
   readonly #shown = new Map<string, AbortController>()
   /** When the holds began in which runs were joined just now. New code may end those by itself. */
   readonly #earlierHolds = new Set<string>()
+  /** Whether the server has not refused `outcomes`, as a node of an earlier release does. */
+  #hasOutcomes = true
   #asking = Promise.resolve()
   #polling: AbortController | undefined
 
@@ -86,7 +89,7 @@ export class Questions {
 
   async #look(signal: AbortSignal): Promise<void> {
     const open = new Set<string>()
-    const waits = await this.place.client.waits({ limit: 100 + this.#runs.size })
+    const waits = await this.#waits()
     const runs = waits.length ? await this.#withTurnsAhead() : this.#runs
     for (const wait of waits) {
       const watchers = runs.get(wait.run_id) ?? runs.get(await this.#root(wait.run_id))
@@ -106,6 +109,15 @@ export class Questions {
         )
     }
     this.#retain(open)
+  }
+
+  #waits(): Promise<OpenWait[]> {
+    const outcomes = this.#hasOutcomes
+    return this.place.client.waits({ outcomes, limit: 100 + this.#runs.size }).catch((error: unknown) => {
+      if (!outcomes || !(error instanceof ApiError && error.status === 400)) throw error
+      this.#hasOutcomes = false
+      return this.#waits()
+    })
   }
 
   /** The watchers by run. A message also watches the turn that it waits for, or that has taken it. */
@@ -160,6 +172,7 @@ export class Questions {
   /** Sends what a line means, or returns what is wrong with it. */
   async #answer(wait: OpenWait, line: string): Promise<string | undefined> {
     const { client } = this.place
+    if (wait.kind === 'outcome') return settle(client, wait, line)
     if (wait.kind === 'approval') {
       const [, word, comment] = /^(y|yes|n|no)(?:[\s,]+(.*))?$/i.exec(line) ?? []
       if (!word) return 'type y or n'
@@ -168,6 +181,16 @@ export class Questions {
     else await client.answer(wait, wait.step, wait.schema?.type === 'string' ? line : typed(line, wait))
     return undefined
   }
+}
+
+/** Sends what a line says about a call in doubt, or returns why the question stays. */
+async function settle(client: Client, wait: OpenWait, line: string): Promise<string | undefined> {
+  if (line === 'look') return client.tryNow(wait, wait.step).then(() => 'looking the call up again')
+  const [, json] = /^assume\s+(.+)$/.exec(line) ?? []
+  if (json) await client.settle(wait, wait.step, 'assume', { output: decode(json) })
+  else if (line === 'repeat' || line === 'fail') await client.settle(wait, wait.step, line)
+  else return "type assume and the call's result if it has had its effect, or else repeat or fail"
+  return undefined
 }
 
 function typed(line: string, { schema }: OpenWait): unknown {
@@ -179,7 +202,7 @@ function typed(line: string, { schema }: OpenWait): unknown {
   }
 }
 
-function describe({ run_id, step, kind, text, divergence }: OpenWait): string {
+function describe({ run_id, step, kind, text, divergence, call, outcome }: OpenWait): string {
   const show = ({ target, input }: DivergentCall) => `${target} ${encode(input, 'input') ?? ''}`
   const lines = [`${step} of run ${run_id} ${kind === 'signal' ? 'waits for the signal' : 'asks:'} ${text ?? ''}`]
   if (divergence) {
@@ -187,6 +210,13 @@ function describe({ run_id, step, kind, text, divergence }: OpenWait): string {
     if (divergence.call) lines.push(`  new call: ${show(divergence.call)}`)
     if (divergence.error) lines.push(`  error:    ${divergence.error}`)
     for (const call of divergence.recorded) lines.push(`  recorded: ${show(call)} (${call.step})`)
+  }
+  // The question that Crane words itself has the arguments already.
+  const { reference, error, problem, late_result: late } = outcome ?? {}
+  const values = call?.text ? call.arguments : outcome?.arguments
+  for (const fields of [values ?? {}, { reference, error, 'look-up': problem, 'late result': late }]) {
+    const given = Object.entries(fields).filter(([, value]) => value !== undefined)
+    lines.push(...given.map(([name, value]) => `  ${name.replaceAll('\n', ' ')}: ${encode(value, name)}`))
   }
   // The text may come from a model or a web page, and must not steer the terminal.
   return lines.join('\n').replace(/(?!\n)\p{Cc}/gu, ' ')
@@ -211,6 +241,10 @@ function command(wait: OpenWait, flag: string): string {
   const where = `${run_id} ${word(kind === 'signal' ? (text ?? '') : step)}${flag}`
   if (kind === 'approval') return `to answer: crane runs approve ${where}   # or reject, in place of approve`
   if (kind === 'signal') return `to continue: crane runs signal ${where} --data JSON`
+  if (kind === 'outcome') {
+    const answer = `crane runs answer ${where}`
+    return `if it has had its effect: ${answer} --assume JSON\n  if not: ${answer} --repeat   # or --fail`
+  }
   if (kind !== 'diverged') return `to answer: crane runs answer ${where} --data JSON`
   const lines = Object.entries(choices(wait)).map(
     ([answer, why]) => `${why}: crane runs answer ${where} --data ${answer}`,

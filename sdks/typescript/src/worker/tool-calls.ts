@@ -21,7 +21,7 @@ export function lookUpNames({ tools, workflows }: WorkerCore): string[] {
 /** Returns the function that runs a worker's tasks. With `tracks`, each has its asynchronous context. */
 export function toolCaller(core: WorkerCore, tracks: boolean): Tools['call'] {
   return (task, context, nodes, isOver) => {
-    const way = { nodes, task: task.task, calling: task, context, isOver }
+    const way = { runId: task.run_id, nodes, task: task.task, calling: task, context, isOver }
     if (task.tool.startsWith(LOOK_UP)) return inTool(way, () => lookUp(core, task, context))
     const [{ runId, step, attempt }, wrapper] = [context, core.options.aroundStep]
     const tool = core.definitions.tool(task.tool)!

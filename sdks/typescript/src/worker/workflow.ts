@@ -14,7 +14,7 @@ import type { Definition, Runnable, RunOptions } from '../workflow/definition.js
 import { onlyStart, remote } from '../workflow/remote.js'
 import type { Handle } from './run-handles.js'
 
-const RUN_OPTIONS = ['key', 'labels', 'priority', 'budget', 'timeout', 'delay', 'at']
+const RUN_OPTIONS = ['key', 'labels', 'onBehalfOf', 'priority', 'budget', 'timeout', 'delay', 'at']
 
 declare module '../workflow/definition.js' {
   interface Runnable<I, O> {
@@ -85,13 +85,16 @@ export function callable(
       throw new CraneError(`${place} has no threads; declare it with the option \`thread\``)
     },
     async chatPass(more: ChatPassOptions = {}) {
-      const unused = Object.keys(options).find((one) => one !== 'labels')
+      const unused = Object.keys(options).find((one) => one !== 'labels' && one !== 'onBehalfOf')
       if (unused) {
         const advice = "set a budget or a timeout in the workflow's settings"
-        throw new TypeError(`"${unused}" is not an option of a chat pass, which takes only labels; ${advice}`)
+        throw new TypeError(
+          `"${unused}" is not an option of a chat pass, which takes only labels and onBehalfOf; ${advice}`,
+        )
       }
+      const onBehalfOf = more.onBehalfOf ?? options.onBehalfOf
       const labels = { ...options.labels, ...more.labels }
-      return starter().chatPass(definition, passRequest(name, { ...more, labels }))
+      return starter().chatPass(definition, passRequest(name, { ...more, labels, onBehalfOf }))
     },
     async run(input: unknown = {}) {
       check('run')

@@ -95,6 +95,8 @@ export interface RunOptions extends Delay {
   /** The same key again returns the same run. With another input, it throws `ApiError` (409). */
   key?: string
   labels?: Record<string, string>
+  /** The person for whom the application acts. An approval with `notSubmitter` excludes them. */
+  onBehalfOf?: string
   priority?: Priority
   budget?: Budget
   timeout?: Duration

@@ -54,7 +54,7 @@ export function reconcileOf(
   { reconcile, idempotent, pure }: { reconcile?: unknown; idempotent?: boolean; pure?: boolean },
   place: string,
 ): 'ask' | 'look_up' | undefined {
-  if (reconcile === undefined) return undefined
+  if (reconcile === undefined || reconcile === false) return undefined
   if (idempotent || pure) {
     throw new TypeError(`${place} has reconcile, so it runs at most once; leave out ${pure ? 'pure' : 'idempotent'}`)
   }
@@ -70,7 +70,8 @@ export function addLookUp(name: string, own: OfStep): void {
     throw misused(new TypeError(`${problem}; define it at the top of a module, or use reconcile: 'ask'`))
   }
   const [earlier, definer] = [ofSteps.get(name), new Definer()]
-  const isSame = earlier?.fn === own.fn && earlier.output === own.output && isDeepStrictEqual(earlier.ignore, own.ignore)
+  const isSame =
+    earlier?.fn === own.fn && earlier.output === own.output && isDeepStrictEqual(earlier.ignore, own.ignore)
   if (earlier && !isSame && !definer.mayRepeat(earlier.definer)) {
     throw new TypeError(
       `step "${name}" has another look-up at ${earlier.definer.place}, and a worker finds a look-up by that name; ` +

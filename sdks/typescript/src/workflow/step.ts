@@ -6,7 +6,15 @@ import { wrapped } from '../engine/around.js'
 import type { Request } from '../engine/call.js'
 import { make } from '../engine/calls.js'
 import { Watch } from '../engine/changes.js'
-import { canonical, type Ignored, inputOf, isLiteral, positional, refuseInstance, sortArguments } from '../engine/identity.js'
+import {
+  canonical,
+  type Ignored,
+  inputOf,
+  isLiteral,
+  positional,
+  refuseInstance,
+  sortArguments,
+} from '../engine/identity.js'
 import { Interrupts } from '../engine/interrupts.js'
 import { keepOutput, lenientReader } from '../engine/lenient-outputs.js'
 import { checkOptions, COMMON_OPTIONS, type CommonOptions, encodeInput } from '../engine/options.js'
@@ -156,9 +164,7 @@ function define(name: string, fn: AnyFunction, settings: Settings, origin?: Orig
       name: settings.name,
       identity: canonical(input),
       members:
-        undo || callIdIn
-          ? members('step', name, json, { ...options, callIdIn }, undone)
-          : `${fixed},"input":${json}`,
+        undo || callIdIn ? members('step', name, json, { ...options, callIdIn }, undone) : `${fixed},"input":${json}`,
       judge,
       needsApproval,
       keeps: settings.ifChanged === 'keep',

@@ -45,9 +45,9 @@ export interface ToolDefinition<S extends z.ZodType, O> extends Omit<ToolOptions
   run: (input: z.output<S>, context: ToolContext) => O | Promise<O>
   /**
    * Settles a call that may have had its effect: by this function, which must only look, and else by asking a person.
-   * It implies `idempotent: false`.
+   * It implies `idempotent: false`. The node keeps this option and `approve` until they are declared as `false`.
    */
-  reconcile?: 'ask' | NoInfer<(input: z.output<S>, context: ToolContext) => Finding<O> | Promise<Finding<O>>>
+  reconcile?: 'ask' | false | NoInfer<(input: z.output<S>, context: ToolContext) => Finding<O> | Promise<Finding<O>>>
   /** Which calls first wait for a person. The node enforces that for every caller. */
   approve?: boolean | ApproveRule
 }
@@ -80,7 +80,7 @@ export interface WorkerTool<I, O> extends Tool<I, O> {
 interface Served {
   run(input: never, context: ToolContext): Promise<unknown>
   lookUp(context: ToolContext): LookUp | undefined
-  /** Whether it is likely to call `current()`, or could not be tried again if that failed. */
+  /** Whether it is likely to use its asynchronous context, or could not be tried again if it missed that. */
   needsContext: boolean
 }
 
@@ -116,7 +116,7 @@ export function defineTool<S extends z.ZodType, O>(
   }
   const place = `tool "${name}"`
   const reconcile = reconcileOf(options, place)
-  const approve = options.approve ? ruleOf(options.approve === true ? {} : options.approve, place) : undefined
+  const approve = options.approve && ruleOf(options.approve === true ? {} : options.approve, place)
   const isGuarded = !!(approve || reconcile)
   const plain = async (value: z.input<S>, given?: Context) => {
     refuseUnrecorded(place)
@@ -158,7 +158,7 @@ export function defineTool<S extends z.ZodType, O>(
       rate_limit: rateLimit,
     },
   })
-  const needsContext = isGuarded || options.idempotent === false || /\bcurrent\b/.test(String(run))
+  const needsContext = isGuarded || options.idempotent === false || /\b(current|Client)\b/.test(String(run))
   servedTools.set(tool, { run: plain, lookUp: (context) => lookUpOf(options, context), needsContext })
   return tool
 }
