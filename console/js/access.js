@@ -11,6 +11,9 @@ const EXCEPT = /^\/runs\/(bulk|[^/]+\/(fork|case|comparison))$|^\/(runs|threads)
  * @property {string} role
  * @property {boolean} token_required
  * @property {string[]} [groups]
+ * @property {boolean} [approves]
+ * @property {boolean} [only_approves]
+ * @property {boolean} [decides_all]
  * @property {string} [tenant_label]
  * @property {string} [tenant]
  * @property {string[]} [starts]
@@ -24,6 +27,9 @@ export const session = Object.assign(new EventTarget(), { me: null, trouble: "" 
 
 /** Whether the user is bound to one tenant. */
 export const isBound = () => session.me?.tenant != null;
+
+/** Whether the user has the role approve and no other. The console is then only an inbox. */
+export const onlyApproves = () => Boolean(session.me?.only_approves);
 
 /** The label that tells the tenants apart, if the user sees more than one. */
 export const tenantLabel = () => (isBound() ? undefined : session.me?.tenant_label);
@@ -41,7 +47,8 @@ export function isOpen(url) {
  * Whether the user's role includes `role`, and `url` is open to the user.
  * @param {string} role
  */
-export const may = (role, url = "/runs") => ROLES.indexOf(session.me?.role ?? "") >= ROLES.indexOf(role) && isOpen(url);
+export const may = (role, url = "/runs") =>
+  !onlyApproves() && ROLES.indexOf(session.me?.role ?? "") >= ROLES.indexOf(role) && isOpen(url);
 
 /**
  * Whether the user may start the workflow or stored plan `name`, or without a name, anything at all.

@@ -69,18 +69,43 @@ export function parse(text) {
   return JSON.parse(text, (_, value, context = undefined) => (isInexact(value) ? raw(context.source) : value));
 }
 
+const escaped = (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`;
+
 /** Escapes the characters that reorder text: they could disguise what a person approves. */
-export const undisguised = (text) =>
-  text.replace(
-    /[\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/g,
-    (one) => `\\u${one.charCodeAt(0).toString(16).padStart(4, "0")}`,
-  );
+export const undisguised = (text) => text.replace(/[\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/g, escaped);
 
 /** Indented JSON. */
 export const json = (value) => undisguised(JSON.stringify(value ?? null, null, 2));
 
 /** Any value as a string. `String` throws on some objects that JSON can describe. */
 export const asText = (value) => (typeof value === "object" ? json(value) : String(value));
+
+/** The text for an object that stands for one value: a file, a large value or a long integer. */
+function standIn(value) {
+  if (JSON["isRawJSON"]?.(value)) return value.rawJSON;
+  if (Object.keys(value).length !== 1) return undefined;
+  if (typeof value.$payload?.bytes === "number") return `${size(value.$payload.bytes)}, too large to show`;
+  return value.$file && fileValue(JSON.stringify(value)) && `the file “${value.$file.name}”`;
+}
+
+/**
+ * The members of an object, or the numbered items of a list.
+ * @returns {[string, unknown][]}
+ */
+export function membersOf(value) {
+  if (value == null || typeof value !== "object" || standIn(value)) return [];
+  return Array.isArray(value) ? value.map((item, index) => [`${index + 1}.`, item]) : Object.entries(value);
+}
+
+/** A value without the notation of JSON, as in `who: (name: Ada), urgent: yes`. */
+export function inWords(value) {
+  if (value == null) return "none";
+  if (typeof value === "boolean") return value ? "yes" : "no";
+  if (typeof value !== "object") return String(value).replace(/(?!\r?\n|\t)\p{Cc}/gu, escaped) || "empty";
+  const inner = (one) => (membersOf(one).length ? `(${inWords(one)})` : inWords(one));
+  const members = membersOf(value).map(([name, one]) => (Array.isArray(value) ? "" : `${name}: `) + inner(one));
+  return standIn(value) || members.join(", ") || "empty";
+}
 
 /** The JSON of a file, as it stands in a text. */
 const FILE = /(\{"\$file":\{(?:"(?:[^"\\]|\\.){0,1024}"|[^{}"]){0,128}\}\})/;
@@ -103,22 +128,30 @@ export function withFileNames(question) {
 }
 
 /** What a run waits for, if anything. */
-export function runWaiting({ joined, delayed_until: due, completed_at: ended, waiting_for: wait }) {
+export function runWaiting({
+  joined,
+  delayed_until: due,
+  completed_at: ended,
+  waiting_for: wait,
+  calls_in_doubt: doubts,
+}) {
+  if (doubts && !ended && wait?.kind !== "paused") return waiting({ kind: "outcome", text: doubts.join(", ") });
   if (joined && !ended) return "Has joined a running turn, and ends as that does";
   return due && !ended && wait?.kind !== "paused" ? `Delayed · due ${relative(due)}` : wait && waiting(wait);
 }
 
 /** What a run or step waits for. */
 export function waiting({ kind, text, tool, model, origin, until, next_call_at: nextCall, ...queued }) {
-  const { turn, turn_waits_for: held } = queued;
+  const { turn, turn_waits_for: held, call } = queued;
   const name = model ? `the model ${model}` : (origin ?? tool ?? "the tool");
-  const asked = withFileNames(text ?? "").text;
+  const asked = call && !call.text ? `${call.target} (${inWords(call.arguments)})` : withFileNames(text ?? "").text;
   const reasons = {
     time: "Waits for a time",
     signal: `Waits for the signal ${text}`,
     approval: `Needs approval: ${asked}`,
     ask: `Needs an answer: ${asked}`,
     diverged: line("Held, since its code differs from what it has recorded", text),
+    outcome: line("A call is in doubt, and may have had its effect", text),
     paused: "Paused",
     gathering: "Gathers messages",
     child: "Waits for a child run",

@@ -1,14 +1,15 @@
 // Keyboard shortcuts. Pages mark what `j` and `k` visit with `data-item`, and its buttons with `aria-keyshortcuts`.
 
+import { onlyApproves } from "./access.js";
 import { h } from "./dom.js";
 import { openPages } from "./pages.js";
 import { dialog } from "./parts/forms.js";
 import { facts } from "./parts/widgets.js";
 
 const help = () => ({
-  "/": "Search",
+  "/": !onlyApproves() && "Search",
   "j, k": "Next and previous run, turn, step, case or question",
-  Enter: "Open it",
+  Enter: !onlyApproves() && "Open it",
   "a, e, r": "Approve, edit or reject the chosen question",
   ...Object.fromEntries(openPages().map(({ key, title }) => [`g ${key}`, `Go to ${title}`])),
   Esc: "Leave a field, close a dialog",
@@ -44,7 +45,7 @@ export function onKey(event) {
   const button = item?.querySelector(`[aria-keyshortcuts="${CSS.escape(key)}"]`);
   if (isJump) jump(key);
   else if (key === "j" || key === "k") move(item, key === "j" ? 1 : -1);
-  else if (key === "/") search();
+  else if (key === "/" && !onlyApproves()) search();
   else if (key === "?") showKeys();
   else if (button && !event.repeat) button.click();
   else return;

@@ -1,15 +1,15 @@
 // The frame of the console: signing in, the top bar, and which page is shown.
 
-import { isBound, may, session } from "./access.js";
+import { isBound, may, onlyApproves, session } from "./access.js";
 import { address, here } from "./address.js";
-import { get, list } from "./api.js";
+import { get } from "./api.js";
 import { h, patch } from "./dom.js";
 import { cut, shownName } from "./format.js";
 import { onKey, showKeys } from "./keys.js";
 import { paced, poll } from "./pace.js";
 import { obstacle, openPages, pageAt } from "./pages.js";
 import { askForAccount, signInPage, useToken } from "./pages/sign-in.js";
-import { FOR_PEOPLE } from "./parts/question.js";
+import { listWaits } from "./parts/question.js";
 import { button, notify } from "./parts/widgets.js";
 import { EXPIRED, finishSignIn, leaveFor } from "./provider.js";
 
@@ -43,14 +43,14 @@ function drawTop() {
   patch(
     document.querySelector("#top"),
     h("a.brand", { href: "#/runs" }, h("img", { src: "console/icon.svg", alt: "", width: 22, height: 22 }), "Crane"),
-    h("nav", { "aria-label": "Pages" }, links),
+    links.length > 0 && h("nav", { "aria-label": "Pages" }, links),
     h(
       ".row.end",
       {},
       isBound() && h("span.label", { title: tenant }, `tenant ${cut(tenant, 32)}`),
       button(`Theme: ${theme}`, nextTheme, ".quiet"),
       button("Keys", showKeys, ".quiet.wide-only"),
-      h("a.button.quiet", { href: "docs" }, "API"),
+      !onlyApproves() && h("a.button.quiet", { href: "docs" }, "API"),
       hasToken && button(signOut, () => useToken(""), ".quiet"),
     ),
     h(".trouble", { role: "status" }, trouble),
@@ -137,7 +137,7 @@ async function start(provider) {
   route();
   if (!may("read")) return;
   const recount = poll(signedIn.signal, 5000, async () => {
-    questions = (await list(`/waits?kind=${FOR_PEOPLE}&limit=${MOST_COUNTED}`)).items.length;
+    questions = (await listWaits({ limit: MOST_COUNTED })).items.length;
     drawTop();
   });
   session.addEventListener("answered", recount);

@@ -16,6 +16,7 @@ const STATUS_AFTER = {
   child_requested: "waiting",
   code_suspended: "waiting",
   code_diverged: "waiting",
+  call_in_doubt: "waiting",
   step_failed: "failed",
   step_skipped: "skipped",
   step_cancelled: "cancelled",
@@ -68,6 +69,7 @@ export class Run {
     this.children = Map.groupBy(snapshot.execution_log, (step) => step.parent ?? "");
     this.#addChildren("", 0);
     this.#nameGathering();
+    this.#nameDoubts();
     this.#recent = this.#recent.filter((event) => event.seq > snapshot.seq);
     for (const event of this.#recent) this.#fold(event);
   }
@@ -77,6 +79,16 @@ export class Run {
     const inbox = this.steps.find((step) => isInbox(step) && step.waiting_for);
     for (const { waiting_for: wait } of inbox ? [this.view, ...this.steps] : []) {
       if (wait?.kind === "time" && wait.until === inbox.waiting_for.until) wait.kind = "gathering";
+    }
+  }
+
+  /** For the sake of earlier clients, the node says that a call in doubt waits for a retry. */
+  #nameDoubts() {
+    for (const call of this.steps.filter((step) => step.in_doubt && !hasEnded(step))) {
+      call.waiting_for = { kind: "outcome", since: call.in_doubt.since };
+      for (const around of [this.view, ...this.steps.filter((step) => isInside(call.id, step.id))]) {
+        if (around.waiting_for?.kind === "retry") around.waiting_for = call.waiting_for;
+      }
     }
   }
 

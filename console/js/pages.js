@@ -2,7 +2,7 @@
 //
 // A page is a function `(root, signal, id)`. It draws into `root` and stops all its work when `signal` aborts.
 
-import { isBound, isOpen, may, mayStart, session } from "./access.js";
+import { isBound, isOpen, may, mayStart, onlyApproves, session } from "./access.js";
 import { comparisonPage } from "./pages/comparison.js";
 import { evaluationPage } from "./pages/evaluation.js";
 import { evaluationsPage } from "./pages/evaluations.js";
@@ -51,11 +51,18 @@ const PAGES = [
 ];
 
 /**
+ * The only page of the role approve. Every address leads to it, such as that of a run in a notification.
+ * @type {Page}
+ */
+const INBOX = { name: "waiting", title: "Approvals", key: "w", api: "/waits", show: waitingPage };
+
+/**
  * The page for the parts of an address.
  * @param {string[]} parts
  * @returns {Page | undefined}
  */
 export function pageAt([name, id, view]) {
+  if (onlyApproves()) return INBOX;
   const page = PAGES.find((one) => one.name === (name || "runs"));
   if (page && view === "comparison") return { ...page, api: `/runs/${id}/comparison`, show: comparisonPage };
   return page && { ...page, show: (id && page.one) || page.show };
@@ -66,11 +73,12 @@ export function pageAt([name, id, view]) {
  * @param {Page} page
  */
 export function obstacle({ name, api }) {
+  if (onlyApproves()) return "";
   const role = name === "new" ? "submit" : "read";
   if (!isOpen(api)) return `It is about all tenants, and you have access only to the tenant ${session.me?.tenant}.`;
   if (!may(role)) return `It needs the role ${role}, and you have the role ${session.me?.role}.`;
   return name === "new" && !mayStart() ? "No workflow or stored plan has been allowed for you to start." : "";
 }
 
-/** The pages that the user can open. */
-export const openPages = () => PAGES.filter((page) => !obstacle(page));
+/** The pages among which the user can choose. */
+export const openPages = () => (onlyApproves() ? [] : PAGES.filter((page) => !obstacle(page)));

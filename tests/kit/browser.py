@@ -82,6 +82,9 @@ class Browser:
     def text(self) -> str:
         return self.run("return document.body.innerText")
 
+    def has(self, selector: str, text: str = "") -> bool:
+        return self.run(f"return Boolean({element(selector, text)})")
+
     def see(self, selector: str, text: str = "") -> None:
         self.until(f"Boolean({element(selector, text)})")
 
@@ -90,6 +93,11 @@ class Browser:
 
     def fill(self, selector: str, value: str) -> None:
         self.until(f"({element(selector, '')}.value = {json.dumps(value)})")
+
+    def choose(self, selector: str, value: str) -> None:
+        """Chooses an option of a `select`, and tells the page."""
+        chosen = f"Object.assign({element(selector, '')}, {json.dumps({'value': value})})"
+        self.until(f"{chosen}.dispatchEvent(new Event('change'))")
 
     def press(self, keys: str, holding: str = "") -> None:
         """Types into the element that has the focus."""

@@ -11,6 +11,7 @@ import { field, form, jsonField, problems, submit } from "../parts/forms.js";
 import { picture } from "../parts/graph.js";
 import { copy } from "../parts/value.js";
 import { badge, button, card, chip, note } from "../parts/widgets.js";
+import { startAgain } from "./new/again.js";
 import { workflowFields } from "./new/workflow.js";
 
 const SOURCES = { plan: "Plan", prompt: "Prompt", stored: "Stored plan", workflow: "Workflow" };
@@ -96,7 +97,11 @@ export async function newRunPage(root, signal) {
     h(
       ".halves",
       {},
-      h(".card", { oninput: changed }, form(start, tabs, editor.elements, buttons)),
+      h(
+        ".card",
+        { oninput: changed },
+        form(() => startAgain(start), tabs, editor.elements, buttons),
+      ),
       card("Check", verdict, drawing),
     ),
   );

@@ -90,7 +90,7 @@ export async function runPage(root, signal, id) {
   addEventListener("hashchange", navigate, { signal });
   navigate();
   listen();
-  // What the turn in front of this one waits for changes without an event of this run.
-  poll(signal, 2000, () => void (run.view.waiting_for?.turn && reloadSoon()));
+  // What the turn in front of this one waits for changes without an event of this run, and so do late results.
+  poll(signal, 2000, () => void ((run.view.waiting_for?.turn || run.view.calls_in_doubt) && reloadSoon()));
   poll(signal, 1000, () => void (hasEnded(run.view) || draw()));
 }

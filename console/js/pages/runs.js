@@ -99,7 +99,9 @@ class RunList {
     // A search has no exact counts.
     const recount = paced(signal, 3000, async () => {
       const start = performance.now();
-      for (const status of text || content || tool || warnings || waiting_for ? [] : STATUSES) {
+      for (const status of text || content || tool || warnings || waiting_for || filter.unknown_outcomes
+        ? []
+        : STATUSES) {
         this.counts[status] = (
           await list(`/runs${query({ view: "summary", limit: 1, status, since, ...indexed })}`, signal)
         ).total;
@@ -132,10 +134,11 @@ class RunList {
   }
 
   matches(run) {
-    const { status, retrying, paused, warnings, waiting_for: waits, since } = this.filter;
+    const { status, retrying, paused, warnings, waiting_for: waits, unknown_outcomes: unknown, since } = this.filter;
     return (
       (!status || status.split(",").includes(run.status)) &&
-      (!waits || waits.split(",").includes(run.waiting_for?.kind)) &&
+      (!waits || waits.split(",").includes(run.waiting_for?.kind) || (waits === "outcome" && run.calls_in_doubt)) &&
+      (!unknown || unknown === String(run.unknown_outcome_count > 0)) &&
       (!retrying || retrying === String(run.retrying > 0)) &&
       (!paused || paused === String(run.waiting_for?.kind === "paused")) &&
       (!warnings || warnings === String("warnings" in run)) &&
@@ -210,8 +213,9 @@ class RunList {
   }
 
   chips() {
-    const { status, retrying, paused, warnings, waiting_for: waits } = this.filter;
-    const only = (state) => refine({ status: "", retrying: "", paused: "", warnings: "", waiting_for: "", ...state });
+    const { status, retrying, paused, warnings, waiting_for: waits, unknown_outcomes: unknown } = this.filter;
+    const only = (state) =>
+      refine({ status: "", retrying: "", paused: "", warnings: "", waiting_for: "", unknown_outcomes: "", ...state });
     const of = (one) =>
       chip(
         only({ status: one }),
@@ -221,12 +225,14 @@ class RunList {
         one in this.counts && h("b", {}, number(this.counts[one])),
       );
     return [
-      chip(only({}), !status && !retrying && !paused && !warnings && !waits, "all"),
+      chip(only({}), !status && !retrying && !paused && !warnings && !waits && !unknown, "all"),
       STATUSES.map(of),
       chip(only({ retrying: "true" }), retrying === "true", "retrying"),
       chip(only({ paused: "true" }), paused === "true", "paused"),
       chip(only({ warnings: "true" }), warnings === "true", "with warnings"),
       !waits && chip(only({ waiting_for: "diverged" }), false, "held"),
+      !waits && chip(only({ waiting_for: "outcome" }), false, "in doubt"),
+      chip(only({ unknown_outcomes: "true" }), unknown === "true", "unknown outcome"),
       removable(this.filter),
     ];
   }
@@ -252,7 +258,11 @@ class RunList {
       "li",
       { "data-key": id },
       this.checkbox(`Choose ${name}`, [id]),
-      h("span", {}, verdict || badge(status, run.retrying && !run.completed_at ? "retrying" : status)),
+      h(
+        "span",
+        {},
+        verdict || badge(status, run.retrying && !run.calls_in_doubt && !run.completed_at ? "retrying" : status),
+      ),
       h(
         ".what",
         {},
@@ -264,6 +274,8 @@ class RunList {
           run.joined && h("a.label", { href: runLink(run.joined) }, "joined a turn"),
           labels(run.labels, (label) => narrow("label", label)),
           scoreTags(run.scores),
+          run.unknown_outcome_count > 0 && h("span.badge", { "data-status": "waiting" }, "unknown outcome"),
+          run.undos_kept_back && h("span.badge", { "data-status": "waiting" }, "undos kept back"),
           run.warnings && warningMark(run.warnings),
         ),
         gist(run),

@@ -1,15 +1,18 @@
-// The inbox: approvals, questions and signals that runs wait for, and workflows that are held.
+// The inbox: approvals, questions and signals that runs wait for, calls in doubt, and workflows that are held.
+// The role approve gets only its approvals, and nothing that leads to a run.
 //
 // A card never moves, so that a click cannot land on another question: new cards come last, and one that is decided
-// stays with its outcome.
+// stays with its answer.
 
+import { onlyApproves } from "../access.js";
 import { here, param, runLink } from "../address.js";
-import { get, list, path, query } from "../api.js";
+import { get, path } from "../api.js";
 import { h, patch } from "../dom.js";
-import { cut, line, shownName } from "../format.js";
+import { cut } from "../format.js";
 import { poll } from "../pace.js";
-import { FOR_PEOPLE, controls, question, waitKey } from "../parts/question.js";
+import { controls, deadline, listWaits, question, waitKey } from "../parts/question.js";
 import { badge, button, chip, empty, labels, moment, note, soft } from "../parts/widgets.js";
+import { endingOf } from "./waiting/ending.js";
 import { history } from "./waiting/history.js";
 
 const PAGE = 25;
@@ -18,6 +21,7 @@ const KINDS = {
   "": "for a person",
   approval: "approvals",
   ask: "questions",
+  outcome: "calls in doubt",
   diverged: "held workflows",
   signal: "signals",
 };
@@ -35,13 +39,15 @@ export function waitingPage(root, signal) {
 }
 
 function inbox(root, signal, restart) {
-  const [kind, label, before] = ["kind", "label", "before"].map(param);
+  const [kind, label] = onlyApproves() ? ["approval"] : ["kind", "label"].map(param);
+  const before = param("before");
   const waits = new Map();
   let page;
 
-  async function settle(wait) {
-    wait.outcome ??= await outcomeOf(wait, signal);
-    if (!wait.outcome) return;
+  async function settle(wait, own) {
+    const ending = await endingOf(wait, signal, own);
+    if (!ending || (wait.ending && !own)) return;
+    wait.ending = ending;
     const element = root.querySelector(`[data-key="${CSS.escape(waitKey(wait))}"]`);
     wait.height = element?.getBoundingClientRect().height;
     if (element?.matches(":focus-within")) element.focus();
@@ -51,27 +57,28 @@ function inbox(root, signal, restart) {
   function draw() {
     const all = [...waits.values()];
     const open = all
-      .filter((wait) => !wait.outcome)
+      .filter((wait) => !wait.ending)
       .map((wait) => wait.since)
       .sort();
+    const needed = onlyApproves() ? "something needs your approval" : "a run needs an approval or an answer";
     patch(
       root,
       h(
         ".row.spread",
         {},
-        h("h1", {}, "Waiting"),
-        all.some((wait) => wait.outcome) && button("Hide answered", restart, ".quiet"),
+        h("h1", {}, onlyApproves() ? "Approvals" : "Waiting"),
+        all.some((wait) => wait.ending) && button("Hide answered", restart, ".quiet"),
       ),
-      h(
-        ".row",
-        {},
-        Object.entries(KINDS).map(([one, text]) => chip(here({ kind: one, before: "" }), one === kind, text)),
-        label && chip(here({ label: "", before: "" }), true, `${label} ×`),
-      ),
+      !onlyApproves() &&
+        h(
+          ".row",
+          {},
+          Object.entries(KINDS).map(([one, text]) => chip(here({ kind: one, before: "" }), one === kind, text)),
+          label && chip(here({ label: "", before: "" }), true, `${label} ×`),
+        ),
       note(`${open.length} open on this page`, open.length > 0 && [", the oldest asked ", moment(open[0])]),
-      all.map((wait) => drawWait(wait, history(wait, signal, draw), () => settle(wait))),
-      !all.length &&
-        h(".card", {}, empty("Nothing is waiting. When a run needs an approval or an answer, it appears here.")),
+      all.map((wait) => drawWait(wait, !onlyApproves() && history(wait, signal, draw), (own) => settle(wait, own))),
+      !all.length && h(".card", {}, empty(`Nothing is waiting. When ${needed}, it appears here.`)),
       h(
         ".row",
         {},
@@ -82,19 +89,19 @@ function inbox(root, signal, restart) {
   }
 
   poll(signal, 2000, async () => {
-    page = await list(`/waits${query({ kind: kind || FOR_PEOPLE, label, before, limit: PAGE })}`, signal);
+    page = await listWaits({ kind, label, before, limit: PAGE }, signal);
     const fresh = page.items.filter((wait) => !waits.has(waitKey(wait)));
     if (waits.size + fresh.length > MOST_CARDS) return restart();
-    const named = [...Map.groupBy(fresh, (wait) => wait.run_id)].map(async ([id, ofRun]) => {
+    const named = [...Map.groupBy(onlyApproves() ? [] : fresh, (wait) => wait.run_id)].map(async ([id, ofRun]) => {
       const { goal } = await get(path`/runs/${id}?view=summary`, signal);
       for (const wait of ofRun) wait.goal = goal;
     });
     await Promise.all(named);
-    for (const wait of fresh) waits.set(waitKey(wait), wait);
+    for (const wait of page.items) waits.set(waitKey(wait), Object.assign(waits.get(waitKey(wait)) ?? {}, wait));
     draw();
     // A wait that is not listed anymore has ended, or is now on another page. A few are checked each time.
     const listed = new Set(page.items.map(waitKey));
-    const missing = [...waits.values()].filter((wait) => !wait.outcome && !listed.has(waitKey(wait)));
+    const missing = [...waits.values()].filter((wait) => !wait.ending && !listed.has(waitKey(wait)));
     for (const wait of missing.sort((a, b) => (a.checks ?? 0) - (b.checks ?? 0)).slice(0, 5)) {
       wait.checks = (wait.checks ?? 0) + 1;
       await settle(wait);
@@ -102,53 +109,27 @@ function inbox(root, signal, restart) {
   });
 }
 
-/** How a wait has ended, as `[status, text]`; `null` while it is open. Sets its `edited` and `answeredBy`. */
-async function outcomeOf(wait, signal) {
-  const events = await get(path`/runs/${wait.run_id}/events?step=${wait.step}&last=100`, signal).catch((error) =>
-    error.status === 404 ? [] : Promise.reject(error),
-  );
-  const last = events.at(-1);
-  if (["step_waiting", "code_diverged"].includes(last?.type) && last.at === wait.since) return null;
-  const answer = events.find(
-    (event) => event.type === "signal_received" && event.step === wait.step && event.at >= wait.since,
-  );
-  if (!answer) return ["cancelled", "No longer waiting"];
-  const by = answer.by ? ` by ${shownName(answer.by)}` : "";
-  wait.answeredBy = answer.by;
-  if (wait.divergence) return ["completed", `Answered "${answer.data.data}"${by}`];
-  if (wait.kind !== "approval") return ["completed", `Answered${by}`];
-  const { approved, comment, input } = answer.data.data;
-  if (approved === undefined) return ["completed", `Decided${by}`];
-  wait.edited = approved && input;
-  return [
-    approved ? "completed" : "failed",
-    line(
-      `${approved ? "Approved" : "Rejected"}${wait.edited ? " with changes" : ""}${by}`,
-      comment && cut(comment, 60),
-    ),
-  ];
-}
-
 function drawWait(wait, before, done) {
-  const { outcome, height } = wait;
+  const { ending, height } = wait;
   const style = height && { minHeight: `${height}px` };
   return h(
-    `article.card.stack${outcome ? "" : ".question"}`,
+    `article.card.stack${ending ? "" : ".question"}`,
     { "data-key": waitKey(wait), "data-item": true, tabindex: -1, style },
     h(
       ".row.spread",
       {},
-      h(
-        ".row",
-        {},
-        h("h2", {}, h("a", { href: runLink(wait.run_id, wait.step) }, cut(wait.goal || wait.run_id, 80))),
-        soft(wait.step),
-        labels(wait.labels, (label) => here({ label, before: "" })),
-      ),
-      h("span.note", {}, "asked ", moment(wait.since), wait.expires_at && [" · expires ", moment(wait.expires_at)]),
+      !onlyApproves() &&
+        h(
+          ".row",
+          {},
+          h("h2", {}, h("a", { href: runLink(wait.run_id, wait.step) }, cut(wait.goal || wait.run_id, 80))),
+          soft(wait.step),
+          labels(wait.labels, (label) => here({ label, before: "" })),
+        ),
+      h("span.note", {}, "asked ", moment(wait.since), deadline(wait.expires_at)),
     ),
-    question(wait),
+    question(wait, ending?.edited),
     before,
-    outcome ? h("p", { role: "status", title: wait.answeredBy }, badge(...outcome)) : controls(wait, done),
+    ending ? h("p", { role: "status", title: ending.by }, badge(ending.status, ending.text)) : controls(wait, done),
   );
 }

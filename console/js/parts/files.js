@@ -3,14 +3,15 @@
 // A blob has the console's origin. So it never gets the type that its uploader has claimed, unless that is one of the
 // images below, none of which can hold a script.
 
-import { ApiError, path, request } from "../api.js";
+import { onlyApproves } from "../access.js";
+import { ApiError, path, query, request } from "../api.js";
 import { h } from "../dom.js";
 import { count, line, size } from "../format.js";
 import { dialog } from "./forms.js";
 import { button, note, soft } from "./widgets.js";
 
 /**
- * @typedef {{id: string, name: string, type: string, bytes: number}} StoredFile
+ * @typedef {{id: string, name: string, type: string, bytes: number, run?: string}} StoredFile
  * @typedef {{$file?: StoredFile, name: string, type: string, bytes: number, url?: string}} Attachment
  */
 
@@ -27,6 +28,9 @@ const images = new Map();
 
 /** @param {Record<string, unknown> | undefined} file */
 const isFile = (file) => ["id", "name", "type"].every((key) => typeof file?.[key] === "string");
+
+/** @param {StoredFile} file Its `run` tells the node which approval shows it to the role approve. */
+const urlOf = ({ id, run }) => path`/files/${id}` + query({ run: onlyApproves() && run });
 
 /**
  * The files anywhere in a value, each once.
@@ -81,7 +85,7 @@ export function gallery(files) {
 function drawFile(file, mayShow) {
   const isShown = mayShow && IMAGES.includes(file.type) && !(file.bytes > MOST_IMAGE_BYTES);
   const enlarge = () => dialog(file.name, h(".file", {}, image(file)));
-  const download = button("Download", () => save(path`/files/${file.id}`, file.name), ".quiet");
+  const download = button("Download", () => save(urlOf(file), file.name), ".quiet");
   download.setAttribute("aria-label", `Download ${file.name}`);
   return h(
     ".file",
@@ -101,7 +105,8 @@ function image(file) {
  * Reads an image, which needs the token, and gives it to the elements that wait for it.
  * @param {StoredFile} file
  */
-async function load({ id, name, type }) {
+async function load(file) {
+  const { id, name, type } = file;
   /** @type {Record<string, string>} */
   const attributes = {};
   images.set(id, attributes);
@@ -110,7 +115,7 @@ async function load({ id, name, type }) {
     images.delete(old);
   }
   try {
-    attributes.src = await blobUrl(path`/files/${id}`, type);
+    attributes.src = await blobUrl(urlOf(file), type);
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
     attributes.alt = `${name} cannot be shown: ${error.message}`;

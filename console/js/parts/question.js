@@ -1,62 +1,59 @@
 // An approval, question, signal or decision that a run waits for, with the means to answer it.
 
-import { may, session } from "../access.js";
-import { path, post } from "../api.js";
+import { may, onlyApproves, session } from "../access.js";
+import { list, path, post, query } from "../api.js";
 import { h } from "../dom.js";
-import { json, parse, withFileNames } from "../format.js";
+import { withFileNames } from "../format.js";
+import { approvers, whyNotDecide } from "./approvers.js";
 import { choices, comparison } from "./divergence.js";
+import { doubt, settling } from "./doubt.js";
 import { filesIn, gallery } from "./files.js";
 import { budgetFields, dialog, field, form, jsonField, schemaFields, submit } from "./forms.js";
-import { code } from "./value.js";
-import { button, note } from "./widgets.js";
+import { namedArguments } from "./named.js";
+import { button, moment, note } from "./widgets.js";
 
-/** The kinds of waits that need a person, as `GET /waits` takes them. */
-export const FOR_PEOPLE = "approval,ask,diverged";
-
-/** Identifies a wait. A step that asks again has a new one. */
-export const waitKey = (wait) => `${wait.run_id}/${wait.step}/${wait.since}`;
-
-/** The call that an agent wants to make, if the wait is about one. Only such steps have addresses like `solve.2.1`. */
-function callOf({ kind, step, text }) {
-  const pattern = /^(?:(Warning: [^{]*?\.) )?Call (\S+) with (\{.*\})\?$/s;
-  const match = kind === "approval" && /\.\d+\.\d+$/.test(step) && text.match(pattern);
-  try {
-    return match && { warning: match[1], tool: match[2], input: parse(match[3]) };
-  } catch {
-    return null;
-  }
+/** Reads a page of `GET /waits`. Without a `kind`, it has all that needs a person. */
+export function listWaits({ kind, ...filter }, signal) {
+  if (kind) return list(`/waits${query({ kind, ...filter })}`, signal);
+  const url = `/waits${query({ kind: "approval,ask,diverged", ...filter })}`;
+  // During an upgrade, a load balancer may choose a node that does not know the parameter.
+  return list(`${url}&outcomes=true`, signal).catch((error) =>
+    error.details?.parameter === "outcomes" ? list(url, signal) : Promise.reject(error),
+  );
 }
 
-/** The same for a workflow's call, whose arguments cannot be edited. Its address is like `order.charge.1`. */
-function workflowCallOf({ kind, step, text }) {
-  const match = kind === "approval" && /\.\D[^.]*\.\d+$/.test(step) && text.match(/^Call (\S+) with (\{.*\})\?$/s);
-  try {
-    // A question that only looks like a call must lose nothing, such as a repeated name.
-    return match && JSON.stringify(parse(match[2])) === match[2] && { tool: match[1], input: parse(match[2]) };
-  } catch {
-    return null;
-  }
+/** Identifies a wait. A step that asks again has a new one, but another look-up does not make one. */
+export const waitKey = (wait) => `${wait.run_id}/${wait.step}/${wait.outcome?.attempt ?? wait.since}`;
+
+/** When a wait ends by itself. The date is written out, since a phone shows no tooltips. */
+export function deadline(at) {
+  const date = at && new Date(at).toLocaleString(undefined, { dateStyle: "medium", timeStyle: "short" });
+  return at && [" · expires ", moment(at), ` (${date})`];
 }
 
-/** What is asked. It is never shortened, since a person decides by it. */
-export function question(wait) {
+/** What is asked. It is never shortened, since a person decides by it. `edited` replaces the arguments of a call. */
+export function question(wait, edited) {
   if (wait.divergence) return comparison(wait);
-  const input = (value) => [code(json(value)), gallery(filesIn(value))];
-  const own = workflowCallOf(wait);
-  if (own) return [h("p.asked", {}, "Call ", h("code", {}, own.tool), " with this input?"), input(own.input)];
-  const call = callOf(wait);
-  if (call) {
-    const tool = h("code", {}, call.tool);
-    const words = wait.edited ? ["The call of ", tool, " was changed to"] : ["The agent wants to call ", tool];
-    const warning = call.warning ? [h("p.error", {}, call.warning)] : [];
-    return [...warning, h("p.asked", {}, words), input(wait.edited || call.input)];
-  }
+  if (wait.outcome) return doubt(wait);
   if (wait.kind === "signal") return h("p.asked", {}, "Waits for the signal ", h("code", {}, wait.text));
-  const { text, values } = withFileNames(wait.text);
-  return [h("p.asked", {}, text), gallery(filesIn(values))];
+  const { call, run_id: run } = wait;
+  const { text, values } = withFileNames((call ?? wait).text ?? "");
+  return [
+    call?.warning && h("p.error", {}, call.warning),
+    h("p.asked", {}, call && (edited || !text) ? sentenceFor(call, edited) : text),
+    call && namedArguments(edited ?? call.arguments),
+    gallery(filesIn([values, edited ?? call?.files]).map((file) => ({ ...file, run }))),
+    wait.approvers && approvers(wait),
+  ];
 }
 
-/** The buttons or the form for an entry of `GET /waits`. Calls `done` when the answer is saved. */
+function sentenceFor({ target, editable }, edited) {
+  const name = h("code", {}, target);
+  if (edited) return ["The call of ", name, " was changed to"];
+  return editable ? ["The agent wants to call ", name, "."] : ["Approve this call of ", name, "?"];
+}
+
+/** The buttons or the form for an entry of `GET /waits`. Calls `done`, with any decision, when the answer is saved. */
 export function controls(wait, done) {
   try {
     return buildControls(wait, done);
@@ -66,34 +63,24 @@ export function controls(wait, done) {
   }
 }
 
-/** Who may decide an approval, in words. */
-function named({ groups, not_submitter: notSubmitter }) {
-  const members = groups?.length ? `Only members of ${groups.join(" or ")} can decide this` : "";
-  if (!notSubmitter) return `${members}.`;
-  return members
-    ? `${members}, and not whoever has started the run.`
-    : "Whoever has started the run cannot decide this.";
-}
-
 function buildControls(wait, done) {
-  const groups = wait.approvers?.groups ?? [];
-  if (groups.length && !groups.some((group) => session.me.groups?.includes(group))) return note(named(wait.approvers));
-  const role = (wait.kind === "approval" && !groups.length) || wait.divergence ? "operate" : "submit";
-  if (!may(role)) return note(`To answer this, you need the role ${role}.`);
-  const answer = async (verb, body) => {
-    const url = verb === "signal" ? path`/signals/${wait.text}` : path`/steps/${wait.step}/${verb}?since=${wait.since}`;
-    await send(url, body);
-  };
-  const send = async (url, body) => {
+  const send = async (url, body, decided) => {
     await post(path`/runs/${wait.run_id}` + url, body);
     session.dispatchEvent(new Event("answered"));
-    await done();
+    await done(decided);
   };
+  const answer = (verb, body) => {
+    const url = verb === "signal" ? path`/signals/${wait.text}` : path`/steps/${wait.step}/${verb}?since=${wait.since}`;
+    return send(url, body, wait.kind === "approval" && { ...body, approved: verb === "approve" });
+  };
+  if (wait.outcome) return settling(wait, send);
+  if (wait.kind === "approval") return whyNotDecide(wait) ? note(whyNotDecide(wait)) : decision(wait, answer);
+  const role = wait.divergence ? "operate" : "submit";
+  if (!may(role)) return note(`To answer this, you need the role ${role}.`);
   if (wait.divergence) {
     const runAgain = () => send(path`/steps/${wait.step}/try-now`);
     return choices(wait, (choice) => answer("answer", choice), runAgain);
   }
-  if (wait.kind === "approval") return decision(wait, answer);
   if (wait.kind === "signal") {
     const { element, read } = schemaFields("Data", wait.schema);
     return h(
@@ -113,28 +100,29 @@ function buildControls(wait, done) {
 }
 
 function decision(wait, answer) {
-  const call = callOf(wait);
-  const isBudget = wait.text.startsWith("budget exhausted");
+  const { call } = wait;
+  const mayEdit = call?.editable && may("submit");
+  const isBudget = !call && !wait.approvers && wait.text.startsWith("budget exhausted");
+  const name = onlyApproves() ? "this request" : wait.step;
   const decide = (title, verb, fields) => {
-    const comment = h("input");
-    const hint = call && verb === "Reject" && "The agent reads this, and continues without the call.";
-    dialog(title, [fields?.element, field("Comment (optional)", comment, hint)], verb, () => {
+    const comment = h("input", { autofocus: !fields });
+    const hint = call?.editable && verb === "Reject" && "The agent reads this, and continues without the call.";
+    dialog(title, [fields?.element ?? question(wait), field("Comment (optional)", comment, hint)], verb, () => {
       const input = fields?.read();
       if (fields && input == null) throw new Error("Enter a value, or close this and approve without a change.");
       return answer(verb.toLowerCase(), { comment: comment.value || undefined, input });
     });
   };
   const edit = () => {
-    if (call) decide(`Call ${call.tool} with other arguments`, "Approve", jsonField("Arguments", call.input));
+    if (mayEdit) decide(`Call ${call.target} with other arguments`, "Approve", jsonField("Arguments", call.arguments));
     else if (isBudget) decide("Add to the budget", "Approve", budgetFields());
-    else decide(`Approve ${wait.step}`, "Approve");
+    else decide(`Approve ${name}`, "Approve");
   };
   return h(
-    ".row",
+    ".row.answers",
     {},
     button("Approve", () => answer("approve"), ".primary", "a"),
-    button(call || isBudget ? "Edit and approve…" : "Approve with comment…", edit, "", "e"),
-    button("Reject…", () => decide(`Reject ${wait.step}`, "Reject"), "", "r"),
-    wait.approvers && note(named(wait.approvers)),
+    button(mayEdit || isBudget ? "Edit and approve…" : "Approve with comment…", edit, "", "e"),
+    button("Reject…", () => decide(`Reject ${name}`, "Reject"), "", "r"),
   );
 }

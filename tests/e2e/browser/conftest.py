@@ -1,10 +1,11 @@
-"""One browser and one node for all tests."""
+"""The browser and the nodes that the tests share."""
 
 from collections.abc import Iterator
 
 import pytest
 from fixtures import Desk, example_model
 from kit.browser import Browser
+from payments import Office
 
 
 @pytest.fixture
@@ -13,6 +14,12 @@ def browser(chromium: Browser) -> Iterator[Browser]:
     errors = chromium.errors()
     chromium.open("about:blank")
     assert errors == []
+
+
+@pytest.fixture(scope="session")
+def office(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Office]:
+    with Office(tmp_path_factory.mktemp("office")) as office:
+        yield office
 
 
 @pytest.fixture(scope="session")

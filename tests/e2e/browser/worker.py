@@ -68,4 +68,18 @@ def support(model: str) -> str:
     return "answered"
 
 
+@crane.step(approve=True)
+def insert_claim(claim: dict[str, object]) -> None:
+    pass
+
+
+@worker.workflow
+def file_claim(claim: dict[str, object]) -> None:
+    body = json.dumps({"model": "priced", "messages": [{"role": "user", "content": "Hi"}], "stream": True}).encode()
+    url = f"{crane.model_url('openai')}/chat/completions"
+    with urllib.request.urlopen(urllib.request.Request(url, body, {"content-type": "application/json"})) as answer:
+        answer.read()
+    insert_claim(claim)
+
+
 worker.run()

@@ -84,7 +84,7 @@ fn shows_an_edit_raises_a_budget_and_blocks_models() {
     console.fill("dialog textarea", r#"{"amount":20}"#);
     console.confirm();
     console.see("article", "Approved with changes");
-    console.see("article pre", "20");
+    console.see("article dd", "20");
 
     console.visit(&format!("{run}?step=-"));
     console.see(".step", "refund · edited");

@@ -5,6 +5,7 @@ import { param, runLink } from "../../address.js";
 import { ApiError, get, path, post } from "../../api.js";
 import { h } from "../../dom.js";
 import { field, form, jsonField, submit } from "../../parts/forms.js";
+import { startAgain } from "./again.js";
 
 /**
  * @param {HTMLElement} root
@@ -20,7 +21,11 @@ export async function namedRunPage(root, signal) {
   root.classList.add("narrow");
   root.replaceChildren(
     h("h1", {}, "New run"),
-    h(".card", {}, form(start, field("What to start", name), input.element, h(".row", {}, submit("Start run")))),
+    h(
+      ".card",
+      {},
+      form(() => startAgain(start), field("What to start", name), input.element, h(".row", {}, submit("Start run"))),
+    ),
   );
 }
 

@@ -6,9 +6,10 @@ import { path, post } from "../../api.js";
 import { h } from "../../dom.js";
 import { count, line } from "../../format.js";
 import { hasEnded } from "../../model.js";
+import { GUARD, askToRepeat, callList, consent, placesIn } from "../../parts/effects.js";
 import { dialog } from "../../parts/forms.js";
+import { currentLateResults } from "../../parts/late.js";
 import { button } from "../../parts/widgets.js";
-import { currentLateResults, lateResult } from "./late.js";
 
 export function relatives({ id, view, steps }) {
   const children = steps.filter((step) => step.child_run).length;
@@ -34,17 +35,40 @@ export function tryNowButton(view, { id, waiting_for: wait, parts }) {
   return button("Try now", () => post(path`/runs/${view.run_id}/steps/${id}/try-now`), ".primary");
 }
 
-/** How far the run has taken its steps back. `reopened` is called when its failed undos are repeated. */
+function keptBack(view, undo) {
+  const open = async () => {
+    const content = [
+      h("p", {}, "The undos take the run's steps back, whether or not these calls have had their effect."),
+      await callList(placesIn(view.run_id, view.unknown_outcomes)),
+      consent("I have checked what these calls have done", { required: true }).element,
+    ];
+    dialog("Run the undos?", content, "Run the undos", undo);
+  };
+  return h(
+    ".callout.row.spread",
+    { "data-status": "waiting" },
+    "The undos are kept back, because the run has ended while a call was in doubt.",
+    hasEnded(view) && may("operate") && button("Run the undos…", open),
+  );
+}
+
+/** How far the run has taken its steps back. `reopened` is called when a person has started undos. */
 export function undos(view, reopened) {
+  const url = path`/runs/${view.run_id}`;
+  const send = (options) => post(`${url}/undo`, options).then(() => reopened());
+  const repeat = async () => {
+    const late = (await currentLateResults(url)).map(({ step }) => step);
+    const doubtful = new Set([...late, ...(view.unknown_outcomes ?? []), ...(view.possible_effects ?? [])]);
+    const own = [...doubtful].filter((step) => step.endsWith(":undo"));
+    const ask = (places) => askToRepeat(places, "Repeat them anyway", send);
+    if (own.length) return ask(placesIn(view.run_id, own));
+    await send(GUARD).catch((error) =>
+      error.details?.possible_effects ? ask(error.details.possible_effects) : Promise.reject(error),
+    );
+  };
+  if (view.undos_kept_back) return keptBack(view, repeat);
   if (!view.undo) return null;
   const { completed, failed, pending } = view.undo;
-  const url = path`/runs/${view.run_id}`;
-  const send = () => post(`${url}/undo`).then(() => reopened());
-  const repeat = async () => {
-    const late = (await currentLateResults(url)).filter(({ step }) => step.endsWith(":undo"));
-    if (late.length === 0) return send();
-    dialog("These undos may have had their effect", late.map(lateResult), "Repeat them anyway", send);
-  };
   return h(
     ".callout.row.spread",
     { "data-status": failed ? "failed" : "waiting" },

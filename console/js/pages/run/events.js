@@ -6,13 +6,14 @@ import { h, patch } from "../../dom.js";
 import { count, cut, duration, line, shownName, words } from "../../format.js";
 import { isInside } from "../../model.js";
 import { paced } from "../../pace.js";
+import { SETTLEMENTS } from "../../parts/doubt.js";
 import { dialog } from "../../parts/forms.js";
 import { virtualList } from "../../parts/rows.js";
 import { value } from "../../parts/value.js";
 import { button, chip } from "../../parts/widgets.js";
 
 const PAGE = 100;
-/** What the events of threads and delays say. */
+/** What the events say that have no text or error of their own. */
 const DETAILS = {
   run_delayed: ({ until }) => `until ${new Date(until).toLocaleString()}`,
   run_addressed: ({ name, key }) => `to the thread ${key} of ${name}`,
@@ -21,6 +22,12 @@ const DETAILS = {
   run_released: () => "to wait for a turn of its own",
   turn_interrupted: () => "gets the messages that no turn has completed",
   messages_taken: ({ runs }) => count(runs.length, "message"),
+  reconcile_set: () => "if the call is ever in doubt, it stays open",
+  look_up_ended: ({ problem }) => problem,
+  outcome_asked: () => "a person has to say what has happened",
+  call_settled: ({ how, comment }) => line(SETTLEMENTS[how]?.word ?? how, comment),
+  people_named: ({ on_behalf_of: person, submitters = [], persons = [] }) =>
+    line(person && `on behalf of ${person}`, [...submitters, ...persons].map(shownName).join(", ")),
 };
 
 export function eventsPanel({ run, url, signal, chosen }) {
@@ -76,7 +83,7 @@ export function eventsPanel({ run, url, signal, chosen }) {
 }
 
 /** An event without its values, which may be large. */
-function brief({ seq, at, type, step, attempt, by, data }) {
+function brief({ seq, at, type, step, attempt, by, data = {} }) {
   const text =
     DETAILS[type]?.(data) ??
     data.error?.message ??

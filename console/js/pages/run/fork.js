@@ -6,17 +6,17 @@ import { get, path, post } from "../../api.js";
 import { h, patch } from "../../dom.js";
 import { count, cut, json, number } from "../../format.js";
 import { workflowOf } from "../../model.js";
+import { GUARD, callList, consent, placesIn } from "../../parts/effects.js";
 import { dialog, jsonField, problems } from "../../parts/forms.js";
 import { button, note } from "../../parts/widgets.js";
-import { currentLateResults, lateResult } from "./late.js";
 
 /** The button that forks the run `id`; with `from`, that step and all behind it run again. */
 export function forkButton(id, from) {
   const url = path`/runs/${id}`;
-  return may("submit", `${url}/fork`) && button(from ? "Fork from here…" : "Fork…", () => open(url, from));
+  return may("submit", `${url}/fork`) && button(from ? "Fork from here…" : "Fork…", () => open(id, url, from));
 }
 
-async function open(url, from) {
+async function open(id, url, from) {
   const [{ data }] = await get(`${url}/events?limit=1`);
   const isCode = Boolean(workflowOf(data.plan));
   const fields = {
@@ -27,20 +27,20 @@ async function open(url, from) {
   const edited = ({ input, read }) => (input.value === input.defaultValue ? undefined : read());
   const edits = () => ({ from, input: changes(edited(fields.input), data.input), plan: edited(fields.plan) });
   const verdict = h(".stack.tight", { role: "status" });
-  // The calls with an unknown outcome that the person has allowed the fork to make again.
-  let repeat = [];
-  const allow = (steps) => (repeat = steps);
-  const show = (outcome, late) => {
-    // A confirmation holds only for the calls that it was given for.
-    if (json(outcome.unknown_outcomes ?? []) !== json(repeat)) repeat = [];
-    return [late.map(lateResult), describe(outcome, repeat.length > 0, allow)];
+  const doubtful = (outcome) => [...placesIn(id, outcome.unknown_outcomes), ...(outcome.possible_effects ?? [])];
+  // A confirmation holds only for the calls that it was given for.
+  let [allowed, timer] = ["", undefined];
+  const show = (outcome, calls) => {
+    const listed = json(doubtful(outcome));
+    const onchange = ({ target }) => void (allowed = target.checked ? listed : "");
+    const { element } = consent("Make these calls again", { checked: allowed === listed, onchange });
+    return [describe(outcome), doubtful(outcome).length > 0 && [calls, element]];
   };
-  let timer;
   const preview = async () => {
     const asked = timer;
     const render = await Promise.resolve()
       .then(() => post(`${url}/fork?preview`, edits()))
-      .then(async (outcome) => [outcome, outcome.unknown_outcomes?.length ? await currentLateResults(url) : []])
+      .then(async (outcome) => [outcome, await callList(doubtful(outcome))])
       .then(
         (found) => () => show(...found),
         (error) => () => problems(error),
@@ -66,16 +66,15 @@ async function open(url, from) {
     verdict,
   );
   dialog(from ? `Fork from ${from}` : "Fork this run", content, "Start fork", async () => {
-    try {
-      location.hash = runLink(
-        (await post(`${url}/fork`, { ...edits(), refuse_unknown_outcomes: true, repeat })).run_id,
-      );
-    } catch (error) {
-      // The source or the edits may have changed since the last preview.
+    // The source or the edits may have changed since the last preview, and the node guards only unknown outcomes.
+    const request = edits();
+    const outcome = await post(`${url}/fork?preview`, request);
+    if (doubtful(outcome).length > 0 && allowed !== json(doubtful(outcome))) {
       await preview();
-      if (!error.details?.unknown_outcomes) throw error;
-      throw new Error("No fork was started. Check the calls whose outcome is unknown, and confirm that above.");
+      throw new Error("No fork was started. Check the calls that may have had their effect, and confirm that above.");
     }
+    const fork = await post(`${url}/fork`, { ...request, ...GUARD, repeat: outcome.unknown_outcomes });
+    location.hash = runLink(fork.run_id);
   });
   await preview();
 }
@@ -86,8 +85,7 @@ function changes(input, before) {
   return Object.fromEntries(Object.entries(input).filter(([name, value]) => json(value) !== json(before[name])));
 }
 
-function describe({ kept, called, uncertain, error, unknown_outcomes: unknown }, isAllowed, allow) {
-  const onchange = ({ target }) => allow(target.checked ? unknown : []);
+function describe({ kept, called, uncertain, error, unknown_outcomes: unknown, possible_effects: effects }) {
   return [
     h("p", {}, `Keeps ${count(kept.length, "step")} and runs ${number(called.length)}.`),
     called.length > 0 && note(cut(called.join(", "), 400)),
@@ -99,8 +97,7 @@ function describe({ kept, called, uncertain, error, unknown_outcomes: unknown },
         `The fork may repeat calls whose outcome is unknown: ${cut(unknown.join(", "), 400)}. `,
         "Check first that they had no effect.",
       ),
-    unknown?.length > 0 &&
-      h("label.row", {}, h("input", { type: "checkbox", checked: isAllowed, onchange }), "Make these calls again"),
+    effects?.length > 0 && h("p.error", {}, "The fork may repeat calls that have failed, perhaps after their effect."),
     error && h("p.error", {}, `It would fail: ${cut(error, 400)}`),
   ];
 }

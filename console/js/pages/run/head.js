@@ -2,20 +2,21 @@
 
 import { isBound, may, mayStart } from "../../access.js";
 import { here, param, runLink, runsLink } from "../../address.js";
-import { path, post, query, request } from "../../api.js";
+import { path, query, request } from "../../api.js";
 import { h } from "../../dom.js";
 import { ESTIMATED, cut, dollars, duration, milliseconds, number, runWaiting } from "../../format.js";
 import { elapsed, hasEnded } from "../../model.js";
-import { budgetFields, dialog, field, jsonField } from "../../parts/forms.js";
+import { budgetFields, dialog } from "../../parts/forms.js";
+import { lateResult } from "../../parts/late.js";
 import { scoreButton, scoreTiles } from "../../parts/scores.js";
 import { copy } from "../../parts/value.js";
 import { badge, button, labels, meter, moment, note, soft, threadLabel, tile } from "../../parts/widgets.js";
 import { verdictOf } from "../evaluation/status.js";
 import { pauseButton, relatives, undos } from "./control.js";
 import { forkButton } from "./fork.js";
-import { currentLateResults, lateResult } from "./late.js";
 import { purpose } from "./purpose.js";
 import { isAnswerable } from "./questions.js";
+import { retry } from "./retry.js";
 
 /** `retried` is called after a retry, and `reload` after a new score or verdict. */
 export function head(run, retried, reload) {
@@ -45,6 +46,7 @@ export function head(run, retried, reload) {
           h("code", {}, run.id),
           button("Copy", () => copy(run.id), ".quiet"),
           soft("created ", moment(view.created_at), view.node && ` · on ${view.node}`),
+          view.on_behalf_of && soft(`· on behalf of ${view.on_behalf_of}`),
           view.priority && soft(`· ${view.priority} priority`),
           view.code_version &&
             h("a.label", { href: runsLink({ code_version: view.code_version }) }, `version ${view.code_version}`),
@@ -57,7 +59,7 @@ export function head(run, retried, reload) {
     ),
     purpose(view),
     why(run),
-    view.late_results?.map(lateResult),
+    view.late_results?.filter(({ step }) => !view.calls_in_doubt?.includes(step)).map(lateResult),
     undos(view, retried),
     warnings(view.warnings),
     !view.joined &&
@@ -90,7 +92,7 @@ function why(run) {
       isHidden && h("a", { href: here({ step }) }, "Show the step"),
     );
   // The banner of a joined run says it all.
-  const text = !run.view.joined && !isAnswerable(wait) && runWaiting(run.view);
+  const text = !run.view.joined && !isAnswerable(wait) && runWaiting({ ...run.view, calls_in_doubt: undefined });
   const holder = wait?.turn && [" ", h("a", { href: runLink(wait.turn) }, "Show that turn")];
   return text && h("p.callout", { "data-status": "waiting" }, cut(text, 600), holder);
 }
@@ -137,32 +139,27 @@ function actions(view, retried) {
   const cancel = () =>
     dialog(
       "Cancel this run?",
-      h("p", {}, "Running steps are stopped. Finished steps are kept unless they have an undo. You can retry later."),
+      [
+        h("p", {}, "Running steps are stopped. Finished steps are kept unless they have an undo. You can retry later."),
+        view.calls_in_doubt &&
+          h("p.error", {}, "A call is in doubt. Its outcome stays unknown, and the undos are kept back."),
+      ],
       "Cancel run",
       () => request(url, { method: "DELETE" }),
     );
-  const retry = async (options) => {
-    try {
-      await post(`${url}/retry`, options);
-      retried();
-    } catch (error) {
-      if (!error.details?.steps || options.repeat || isBound()) throw error;
-      askForOutcomes(error.details.steps, await currentLateResults(url), (known) => retry({ ...options, ...known }));
-    }
-  };
   const raise = () => {
     const limit = view.error?.match(/\((usd|tokens|model_calls|tool_calls|time)\)/)?.[1];
     const { element, read } = budgetFields({ [limit]: view.budget?.[limit] });
     dialog("Add to the budget", [h("p.note", {}, view.error), element], "Retry", () => {
       // The budget of a label is not the run's own, and has room again the next day.
       if (limit && !read()) throw new Error("Enter how much to add.");
-      return retry({ budget: read() });
+      return retry(view.run_id, { budget: read() }, retried);
     });
   };
   const retryButton =
     view.reason === "budget_exhausted" && !isBound()
       ? button("Retry with more budget…", raise, ".primary")
-      : button("Retry unfinished steps", () => retry({}), ".primary");
+      : button("Retry unfinished steps", () => retry(view.run_id, {}, retried), ".primary");
   const cancelButton = may("operate") && !hasEnded(view) && button("Cancel…", cancel);
   // A replay promises to call no tool, so it offers nothing that would.
   if (view.replay) return cancelButton;
@@ -177,35 +174,4 @@ function actions(view, retried) {
     forkButton(view.run_id),
     mayStart(name) && h("a.button", { href: again }, "Run again…"),
   ];
-}
-
-/** Steps that may have had their effect are only repeated if a person decides so. */
-function askForOutcomes(steps, lateResults, retry) {
-  const late = new Map(lateResults.map((result) => [result.step, result]));
-  const options = {
-    "": "Choose…",
-    repeat: "It had no effect: run it again",
-    assume: "It is done: do not run it again",
-  };
-  const rows = steps.map((step) => ({
-    step,
-    choice: h(
-      "select",
-      { required: true },
-      Object.entries(options).map(([value, text]) => h("option", { value }, text)),
-    ),
-    output: jsonField("Its output, if it is done", late.get(step)?.output),
-  }));
-  const having = (value) => rows.filter((row) => row.choice.value === value);
-  const fields = rows.map(({ step, choice, output }) => [
-    late.has(step) && lateResult(late.get(step)),
-    field(step, choice),
-    output.element,
-  ]);
-  dialog("The outcome of these steps is unknown", fields, "Retry", () =>
-    retry({
-      repeat: having("repeat").map((row) => row.step),
-      assume: Object.fromEntries(having("assume").map((row) => [row.step, row.output.read() ?? null])),
-    }),
-  );
 }

@@ -4,30 +4,38 @@ import { here } from "../../address.js";
 import { get, path } from "../../api.js";
 import { h, patch } from "../../dom.js";
 import { paced } from "../../pace.js";
-import { controls, question, waitKey } from "../../parts/question.js";
-import { moment, note } from "../../parts/widgets.js";
+import { readCall } from "../../parts/effects.js";
+import { controls, deadline, question, waitKey } from "../../parts/question.js";
+import { note } from "../../parts/widgets.js";
 
 const MOST_SHOWN = 3;
 
 /** Whether a person can end a wait. A wait for a budget has a text only if it asks for more. */
 export const isAnswerable = (wait) =>
-  wait?.kind === "diverged" || (["approval", "ask", "signal", "budget"].includes(wait?.kind) && wait.text != null);
+  ["diverged", "outcome"].includes(wait?.kind) ||
+  (["approval", "ask", "signal", "budget"].includes(wait?.kind) && wait.text != null);
 
 /** `link` gives the address of the run's page with some parameters. */
 export function questionsPanel({ run, url, signal, chosen, reload, link = here }) {
   const element = h(".questions");
   let waits = [];
 
-  async function read({ id, waiting_for: { since } }) {
+  async function read({ id, waiting_for: { kind, since }, in_doubt: doubt }) {
+    const place = { run_id: run.id, step: id };
+    if (kind === "outcome") {
+      return { ...place, kind, outcome: { ...(await readCall(place)), ...doubt }, isLooking: !doubt.asked_at };
+    }
     const known = waits.find((wait) => wait.step === id && wait.since === since);
     if (known) return known;
     const { waiting_for: wait, options, divergence } = await get(url + path`/steps/${id}`, signal);
     if (!isAnswerable(wait)) return null;
+    // Only this list names the excluded people. A node of an earlier version does not have it.
+    const approvals = wait.approvers?.not_submitter ? await get(`${url}/approvals`, signal).catch(() => []) : [];
     return {
+      ...approvals.find(({ step }) => step === id),
       ...wait,
       kind: wait.kind === "budget" ? "approval" : wait.kind,
-      run_id: run.id,
-      step: id,
+      ...place,
       divergence,
       schema: options?.wait?.schema,
     };
@@ -37,11 +45,7 @@ export function questionsPanel({ run, url, signal, chosen, reload, link = here }
     h(
       ".card.stack.question",
       { "data-key": waitKey(wait), "data-item": true, tabindex: -1 },
-      note(
-        "Step ",
-        h("a", { href: link({ step: wait.step }) }, wait.step),
-        wait.until && [" · expires ", moment(wait.until)],
-      ),
+      note("Step ", h("a", { href: link({ step: wait.step }) }, wait.step), deadline(wait.until)),
       question(wait),
       controls(wait, reload),
     );

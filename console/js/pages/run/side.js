@@ -7,6 +7,7 @@ import { h, patch } from "../../dom.js";
 import { count, cut, dollars, duration, line, number, sum, waiting, words } from "../../format.js";
 import { elapsed, hasEnded, isCode, isInside, isProxied } from "../../model.js";
 import { paced } from "../../pace.js";
+import { SETTLEMENTS } from "../../parts/doubt.js";
 import { writing } from "../../parts/message.js";
 import { excerpt, value } from "../../parts/value.js";
 import { badge, facts, meter, note, section, soft } from "../../parts/widgets.js";
@@ -41,6 +42,7 @@ export function sidePanel({ run, url, signal, chosen }) {
       // The traceback of a workflow is that of its function.
       step.status === "failed" && run.byId.has(`${step.id}:code`) && get(stepUrl + path`${":code"}`, signal),
     ]);
+    if (step.waiting_for?.kind === "outcome") detail.waiting_for = step.waiting_for;
     return [
       [
         stepFacts(detail, step.parent, run.view, child),
@@ -126,6 +128,8 @@ function stepFacts(step, parent, view, child) {
     facts([
       ["Function", step.local && `${step.target}, in the workflow's process`],
       ["Label", step.called_by && step.name],
+      ["Was in doubt", !step.in_doubt && SETTLEMENTS[step.settled]?.text],
+      ["Reference", step.reference && h("code.reference", {}, step.reference)],
       ["Has changed", step.changes && h("code", {}, step.changes.join(", "))],
       ["Kind of error", step.status === "failed" && step.error_kind && words(step.error_kind)],
       ["Exception", step.error_type && h("code", {}, step.error_type)],

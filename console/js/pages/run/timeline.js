@@ -4,6 +4,7 @@ import { here, param } from "../../address.js";
 import { h, patch } from "../../dom.js";
 import { count, duration, line, number, words } from "../../format.js";
 import { elapsed, isActive, isCode, tally } from "../../model.js";
+import { SETTLEMENTS } from "../../parts/doubt.js";
 import { untouched, virtualList } from "../../parts/rows.js";
 import { chip, empty, searchField, sign } from "../../parts/widgets.js";
 import { timeAxis } from "./axis.js";
@@ -78,10 +79,13 @@ function row(run, step, isChosen) {
   const detail = line(
     kindOf(step),
     step.edited && "edited",
+    SETTLEMENTS[step.settled]?.word,
     until - since >= LONG_WAIT_MS && `waited ${duration(until - since)}`,
     step.model,
     attempts > 1 && count(attempts, "attempt"),
-    step.waiting_for && !isCode(step) && words(step.waiting_for.kind),
+    step.waiting_for &&
+      !isCode(step) &&
+      (step.waiting_for.kind === "outcome" ? "in doubt" : words(step.waiting_for.kind)),
   );
   return h(
     "a.step",

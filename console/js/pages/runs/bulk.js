@@ -1,9 +1,11 @@
 // Cancels or retries several runs. It acts on the runs that its dialog lists, never on a filter.
 
+import { runLink } from "../../address.js";
 import { path, post, request } from "../../api.js";
 import { h } from "../../dom.js";
 import { count, cut } from "../../format.js";
 import { hasEnded } from "../../model.js";
+import { CHECK_FIRST, GUARD, callList, consent, repeating } from "../../parts/effects.js";
 import { dialog } from "../../parts/forms.js";
 import { button, soft } from "../../parts/widgets.js";
 
@@ -20,7 +22,7 @@ export function bulkActions(runs, clear) {
     {},
     `${runs.length} chosen`,
     action("Cancel", active, (id) => request(path`/runs/${id}`, { method: "DELETE" })),
-    action("Retry", stopped, (id) => post(path`/runs/${id}/retry`)),
+    action("Retry", stopped, (id, effects) => post(path`/runs/${id}/retry`, effects ? repeating(effects) : GUARD)),
     button("Clear", clear, ".quiet"),
   );
 }
@@ -28,14 +30,33 @@ export function bulkActions(runs, clear) {
 function confirm(title, runs, act, done) {
   const left = new Set(runs.map((run) => run.run_id));
   const names = runs.map((run) => h("li", {}, cut(run.goal, 60), " ", soft(run.run_id)));
+  // For each run that has refused, the calls that a person has since allowed it to repeat.
+  const allowed = new Map();
+  async function refusal(id, { message, details: { steps = [], possible_effects: effects = [] } }) {
+    const link = h("a", { href: runLink(id) }, id);
+    const hasUnknown = steps.some((step) => !effects.some(({ via }) => via === step));
+    if (!effects.length || hasUnknown) return h("p.error", {}, link, `: ${message}`);
+    const onchange = ({ target }) => allowed.set(id, target.checked && effects);
+    const { element } = consent("Make these calls again", { onchange });
+    return h(
+      ".stack.tight",
+      { "data-key": id },
+      h("p", {}, link, ` was not retried. ${CHECK_FIRST}`),
+      await callList(effects),
+      element,
+    );
+  }
   dialog(`${title}?`, h("ul", {}, names), title, async () => {
-    const errors = [];
+    const refusals = [];
     for (const id of left) {
-      await act(id).then(
+      await act(id, allowed.get(id)).then(
         () => left.delete(id),
-        (error) => errors.push(h("p.error", {}, `${id}: ${error.message}`)),
+        async (error) => refusals.push(await refusal(id, error)),
       );
     }
-    return errors.length ? h("div", {}, `${runs.length - left.size} of ${runs.length} succeeded.`, errors) : done();
+    allowed.clear();
+    return left.size
+      ? h(".stack", {}, h("b", {}, `${runs.length - left.size} of ${runs.length} succeeded.`), refusals)
+      : done();
   });
 }

@@ -8,7 +8,8 @@ import { button, chip } from "../../parts/widgets.js";
 
 /** @typedef {Record<string, string | string[]>} Filter */
 
-const SINGLE = "text content tool plan code_version status retrying paused warnings waiting_for parent".split(" ");
+const SINGLE =
+  "text content tool plan code_version status retrying paused warnings waiting_for unknown_outcomes parent".split(" ");
 const COMPARISONS = { "<": "is below", "<=": "is at most", ">=": "is at least", ">": "is above" };
 
 /**

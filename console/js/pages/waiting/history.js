@@ -3,20 +3,28 @@
 import { runLink } from "../../address.js";
 import { get, path } from "../../api.js";
 import { h } from "../../dom.js";
-import { count, cut, duration, line, undisguised } from "../../format.js";
-import { Run, elapsed } from "../../model.js";
+import { count, cut, duration, inWords, line } from "../../format.js";
+import { Run, elapsed, isProxied } from "../../model.js";
 import { badge, note, soft } from "../../parts/widgets.js";
 
 const MOST_SHOWN = 6;
 const VALUE_CHARS = 200;
 
-const brief = (value) => cut(undisguised(typeof value === "string" ? value : JSON.stringify(value)), VALUE_CHARS);
+const brief = (value) => cut(inWords(value), VALUE_CHARS);
 
 /** An error or output in short. Of a model that is its text, or else the tools that it calls. */
 function outcome({ error, output, tool_name: tool }) {
   const calls = tool === "llm" && Array.isArray(output?.calls) && output.calls.map((call) => call?.name).join(", ");
   const value = error ?? ((tool === "llm" && (output?.text || (calls && `Calls ${calls}`))) || output);
   return value != null && brief(value);
+}
+
+/** A request through the model proxy is stored as the provider's bytes, so its output is taken from its messages. */
+async function readStep(url, signal) {
+  const step = await get(url, signal);
+  if (!isProxied(step) || step.error) return step;
+  const last = (await get(`${url}/messages`, signal)).at(-1);
+  return { ...step, output: last?.role === "assistant" ? last : null };
 }
 
 async function read(wait, signal) {
@@ -26,7 +34,7 @@ async function read(wait, signal) {
     get(`${url}/events?limit=1`, signal),
   ]);
   const all = new Run(snapshot).stepsBefore(wait.step, wait.since);
-  const steps = await Promise.all(all.slice(-MOST_SHOWN).map(({ id }) => get(url + path`/steps/${id}`, signal)));
+  const steps = await Promise.all(all.slice(-MOST_SHOWN).map(({ id }) => readStep(url + path`/steps/${id}`, signal)));
   const { prompt, input } = accepted.data;
   return {
     start: line(prompt && brief(prompt), Object.keys(input ?? {}).length > 0 && brief(input)),

@@ -1,8 +1,8 @@
 // What at-most-once calls have reported after the end of their attempts.
 
-import { get } from "../../api.js";
-import { h } from "../../dom.js";
-import { cut, json, number } from "../../format.js";
+import { get } from "../api.js";
+import { h } from "../dom.js";
+import { cut, inWords, number } from "../format.js";
 
 /**
  * @typedef {object} LateResult
@@ -13,12 +13,25 @@ import { cut, json, number } from "../../format.js";
  * @property {string} [error]
  */
 
+/** The requests under way, which all calls of a dialog share. */
+const reading = new Map();
+
 /**
  * The late results of a run's last attempts. They are read anew, since no event announces them.
  * @param {string} url
  * @returns {Promise<LateResult[]>}
  */
-export async function currentLateResults(url) {
+export function currentLateResults(url) {
+  if (!reading.has(url))
+    reading.set(
+      url,
+      read(url).finally(() => reading.delete(url)),
+    );
+  return reading.get(url);
+}
+
+/** @param {string} url */
+async function read(url) {
   /** @type {{late_results?: LateResult[], execution_log: {id: string, attempts: number}[]}} */
   const { late_results: all = [], execution_log: steps } = await get(`${url}?view=steps`);
   const attempts = new Map(steps.map((step) => [step.id, step.attempts]));
@@ -27,7 +40,7 @@ export async function currentLateResults(url) {
 
 /** @param {LateResult} late */
 export function lateResult({ step, attempt, output, output_bytes: bytes, error }) {
-  const returned = bytes === undefined ? json(output) : `an output of ${number(bytes)} bytes`;
+  const returned = bytes === undefined ? inWords(output) : `an output of ${number(bytes)} bytes`;
   const end = error === undefined ? `returned ${returned}` : `raised an error, perhaps after its effect: ${error}`;
   return h(
     "p.callout.late",

@@ -1,0 +1,84 @@
+// A call in doubt: what is known about it, and the ways in which a person settles it.
+
+import { isBound, may } from "../access.js";
+import { path } from "../api.js";
+import { h } from "../dom.js";
+import { cut } from "../format.js";
+import { consent, drawCall, evidence, readCall } from "./effects.js";
+import { dialog, field, jsonField } from "./forms.js";
+import { button, note, notify } from "./widgets.js";
+
+/**
+ * @typedef {import("./effects.js").Call & {attempt: number, problem?: string}} Outcome
+ * @typedef {{run_id: string, step: string, outcome: Outcome, isLooking?: boolean}} Doubt
+ */
+
+/**
+ * How a call was settled: a word for lists, and a sentence.
+ * @type {Record<string, {word: string, status: string, text: string} | undefined>}
+ */
+export const SETTLEMENTS = {
+  reconciled: { word: "reconciled", status: "completed", text: "Reconciled: the look-up has found its result" },
+  late: { word: "late result", status: "completed", text: "Its result has arrived late" },
+  no_effect: { word: "had no effect", status: "completed", text: "The attempt in doubt had no effect" },
+  failed: { word: "settled as failed", status: "failed", text: "Settled as failed" },
+  assumed: { word: "assumed", status: "completed", text: "Assumed to be done" },
+  repeated: { word: "repeated", status: "completed", text: "A repeat was ordered" },
+};
+
+const CHOICES = {
+  assume: {
+    verb: "Assume it is done",
+    consequence: "The call is not made again. The run continues with the output that you enter.",
+  },
+  repeat: {
+    verb: "Repeat the call",
+    consequence: "The call is made again with a new reference. If the first one still arrives, both take effect.",
+  },
+  fail: {
+    verb: "Fail the call",
+    consequence: "The call counts as having had no effect. Unless the run handles that, it fails and its undos run.",
+  },
+};
+
+/** @param {Doubt} wait */
+export function doubt({ outcome, isLooking }) {
+  return [
+    h("p.asked", {}, "Has this call of ", h("code", {}, outcome.target), " had its effect?"),
+    evidence(outcome, ["Last look-up", outcome.problem && cut(outcome.problem, 600)]),
+    isLooking && note("Crane is looking the call up, and asks a person only if it finds nothing."),
+  ];
+}
+
+/**
+ * No answer is the main button or has a shortcut, since none is safe without checking.
+ * @param {Doubt} wait
+ * @param {(url: string, body?: object) => Promise<void>} send Posts to an address below the run's.
+ */
+export function settling(wait, send) {
+  if (!may("operate")) return note("To answer this, you need the role operate.");
+  const url = path`/steps/${wait.step}`;
+  const look = () => send(`${url}/try-now`).then(() => notify("The call is being looked up."));
+  const again = Boolean(wait.isLooking || wait.outcome.problem) && button("Look again", look);
+  if (isBound()) return h(".row", {}, again, note("An answer needs an operator of the whole installation."));
+
+  /** @param {[string, {verb: string, consequence: string}]} choice */
+  async function open([outcome, { verb, consequence }]) {
+    const [call, comment] = [await readCall(wait), h("input")];
+    const hint = 'What the call would have returned, such as {"id": 7}, or null if it returns nothing.';
+    const output = outcome === "assume" ? jsonField("Its output", call.late_result?.output, hint) : undefined;
+    const content = [
+      h("p", {}, consequence),
+      drawCall(call),
+      (output ?? consent("I have checked that it had no effect", { required: true })).element,
+      field("Comment (optional)", comment),
+    ];
+    dialog(`${verb}?`, content, verb, () => {
+      if (output && output.read() === undefined) throw new Error("Enter the output, or null if the call has none.");
+      const { attempt } = wait.outcome;
+      return send(`${url}/answer`, { outcome, attempt, output: output?.read(), comment: comment.value || undefined });
+    });
+  }
+  const answers = Object.entries(CHOICES).map((choice) => button(`${choice[1].verb}…`, () => open(choice)));
+  return h(".row.answers", {}, again, answers);
+}

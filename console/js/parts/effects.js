@@ -1,0 +1,96 @@
+// Calls that may have had their effect, as a person sees them before anything repeats them.
+
+import { isBound } from "../access.js";
+import { runLink } from "../address.js";
+import { get, path } from "../api.js";
+import { h } from "../dom.js";
+import { count, cut } from "../format.js";
+import { dialog } from "./forms.js";
+import { currentLateResults, lateResult } from "./late.js";
+import { namedArguments } from "./named.js";
+import { facts, note } from "./widgets.js";
+
+/**
+ * @typedef {{run_id: string, step: string, via?: string}} Place `via` is the step that has started the call's run.
+ * @typedef {{arguments: unknown, reference?: string, error?: string}} Attempt
+ * @typedef {Attempt & {target: string, late_result?: import("./late.js").LateResult}} Call
+ */
+
+export const MOST_CALLS = 10;
+export const MAY_HAVE_ACTED = "These calls may have had their effect";
+export const CHECK_FIRST = "An error can come after the effect. Check what each call has done before you repeat it.";
+/** Makes the node refuse a retry or an undo that would repeat such a call. */
+export const GUARD = { refuse_unknown_outcomes: true };
+
+/** @type {(run: string, steps?: string[]) => Place[]} */
+export const placesIn = (run, steps = []) => steps.map((step) => ({ run_id: run, step }));
+
+/**
+ * The options of a retry that repeats these calls. A user who is bound to a tenant cannot name any.
+ * @param {Place[]} effects
+ */
+export const repeating = (effects) =>
+  isBound() ? {} : { ...GUARD, repeat: [...new Set(effects.map(({ via }) => via))] };
+
+/** @type {(place: Place) => Promise<Place & Call>} */
+export async function readCall({ run_id: run, step }) {
+  const url = path`/runs/${run}`;
+  const [detail, late] = await Promise.all([get(url + path`/steps/${step}`), currentLateResults(url)]);
+  return {
+    run_id: run,
+    step,
+    target: detail.target ?? detail.tool_name,
+    arguments: detail.tool_input,
+    reference: detail.reference,
+    error: detail.in_doubt?.error ?? detail.error,
+    late_result: late.find((one) => one.step === step),
+  };
+}
+
+/**
+ * What a person needs to find the call in another system.
+ * @type {(call: Call, ...more: [string, unknown][]) => unknown[]}
+ */
+export const evidence = ({ arguments: input, reference, error, late_result: late }, ...more) => [
+  namedArguments(input),
+  facts([
+    ["Reference", reference && h("code.reference", {}, reference)],
+    ["Error", error && h("span.error", {}, cut(error, 600))],
+    ...more,
+  ]),
+  late && lateResult(late),
+];
+
+/** @param {Place & Call} call */
+export function drawCall(call) {
+  const link = h("a.note", { href: runLink(call.run_id, call.step) }, call.step);
+  return h(".effect.stack.tight", {}, h(".row", {}, h("h3", {}, call.target), link), evidence(call));
+}
+
+/**
+ * Reads the first of these calls, and draws them.
+ * @param {Place[]} places
+ */
+export async function callList(places) {
+  const [calls, rest] = [await Promise.all(places.slice(0, MOST_CALLS).map(readCall)), places.slice(MOST_CALLS)];
+  const names = cut(rest.map(({ step }) => step).join(", "), 400);
+  return [calls.map(drawCall), rest.length > 0 && note(`And ${count(rest.length, "more call")}: ${names}`)];
+}
+
+/**
+ * A checkbox, so that no stray click or key repeats a call.
+ * @type {(text: string, attributes?: object) => {element: HTMLElement, input: HTMLInputElement}}
+ */
+export function consent(text, attributes = {}) {
+  const input = h("input", { type: "checkbox", ...attributes });
+  return { element: h("label.row.consent", {}, input, text), input };
+}
+
+/**
+ * Opens a dialog with the calls, whose button `verb` runs `action`.
+ * @type {(places: Place[], verb: string, action: () => unknown, remark?: string) => Promise<void>}
+ */
+export async function askToRepeat(places, verb, action, remark = CHECK_FIRST) {
+  const { element } = consent("Make these calls again", { required: true });
+  dialog(MAY_HAVE_ACTED, [h("p", {}, remark), await callList(places), element], verb, action);
+}
