@@ -2,7 +2,7 @@
 
 import first from './first.js'
 
-export const { client, configure, defaultWorker, running, serve, step, tool, workflow } = first
+export const { client, configure, defaultWorker, running, serve, step, tool, transaction, workflow } = first
 export const { agentStep, current, instrument, llmStep, modelEnv, modelUrl, recorded } = first
 export const { Client, File, Worker } = first
 export const { ApiError, CallFailed, CraneError, OutcomeUnknown, Permanent, Rejected, ReplayWarning } = first

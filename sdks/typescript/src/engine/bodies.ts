@@ -99,22 +99,22 @@ export class Bodies {
     body.unrecorded?.begin(call)
     body.interrupts?.begin(call)
     const { timeoutMs } = body
-    if (timeoutMs !== undefined && timeoutMs <= LONGEST_TIMER_MS) {
-      step.timer = setTimeout(() => {
-        this.attempt.overdue.add(step.scope)
-        this.#finish(step.scope, {
-          failure: {
-            kind: 'timeout',
-            message: `timed out after ${timeoutMs}ms`,
-            ...trace(this.attempt.task, undefined, step.scope.logged),
-          },
-        })
-        step.scope.abort('timeout')
-        // The changes of an attempt that is running include those of this one.
-        void step.returned?.then(() => this.#isRunning(call) || body.watch?.outlive(call))
-      }, timeoutMs)
+    if (timeoutMs !== undefined && timeoutMs <= LONGEST_TIMER_MS && !body.isTransaction) {
+      step.timer = setTimeout(() => this.timeOut(step.scope), timeoutMs)
     }
     step.returned = call.context!.runInAsyncScope(() => this.#run(step.scope, body))
+  }
+
+  /** Ends the running attempt of a step, whose body may go on. */
+  timeOut(scope: Scope): void {
+    const { call, returned } = this.#steps.get(scope.id!)!
+    const { timeoutMs, watch } = call.request.body!
+    const message = `timed out after ${timeoutMs}ms`
+    this.attempt.overdue.add(scope)
+    this.#finish(scope, { failure: { kind: 'timeout', message, ...trace(this.attempt.task, undefined, scope.logged) } })
+    scope.abort('timeout')
+    // The changes of an attempt that is running include those of this one.
+    void returned?.then(() => this.#isRunning(call) || watch?.outlive(call))
   }
 
   /** Notes that the caller no longer waits for a step, whose body may go on. */
@@ -196,7 +196,7 @@ export class Bodies {
       const ignored = scope.waits.find((call) => call.isForgotten)
       if (ignored) throw forgotten(ignored)
       if (!scope.start) this.attempt.turn?.review()
-      const written = scope.run(() => code.write(value))
+      const written = scope.committed ?? scope.run(() => code.write(value))
       const output = typeof written === 'string' ? written : await written
       if (scope.text?.sent) await this.#awaitText(scope)
       if (!scope.isOver && !this.attempt.isClosed) this.#finish(scope, { output })

@@ -24,6 +24,8 @@ export interface Body extends Code {
   isIdempotent: boolean
   /** Whether it has the option `reconcile`. */
   reconciles?: boolean
+  /** Whether it is a transaction, which keeps its own time and makes no calls. */
+  isTransaction?: boolean
   timeoutMs: number | undefined
   /** What the record cannot tell apart: the closure, and `this` if the function uses it. */
   fn: unknown

@@ -66,6 +66,7 @@ export class Calls {
     }
     if (scope.isOver && scope.start) throw lateError(scope, request.target)
     scope.checkUse()
+    if (scope.call?.request.body?.isTransaction) throw inTransaction(request, scope.call.request)
     request.signal?.throwIfAborted()
     const equals = scope.ids.equals(request.target, request.name, request.identity)
     const { body, origin } = request
@@ -335,6 +336,11 @@ export function make<T>(scope: Scope, build: () => Request): Promise<T> {
   } catch (error) {
     return Promise.reject(error)
   }
+}
+
+function inTransaction({ kind, target }: Request, outer: Request): Error {
+  const problem = `${kind} "${target}" is called inside the transaction "${outer.target}", which could not roll it back`
+  return new Permanent(`${problem}; call it before or after`)
 }
 
 function mayWait({ kind, needsApproval }: Request): boolean {

@@ -30,6 +30,8 @@ export class Scope {
   unhandled: Map<object, Call> | undefined
   /** What its code has ended with, if it has thrown. */
   thrown: unknown
+  /** The JSON of the output that a transaction has in its database. */
+  committed: string | undefined
   /** Its requests about other runs, which end before it does. */
   runRequests: Promise<unknown> | undefined
   /** The latest call whose end it has got. */

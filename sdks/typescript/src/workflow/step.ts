@@ -60,9 +60,11 @@ export interface StepFunction<A extends unknown[], R, This = unknown> {
 }
 
 type AnyFunction = (...args: unknown[]) => unknown
-type Settings = StepSettings<unknown[], unknown> & CommonOptions<unknown[]> & { output?: z.ZodType }
+type Settings = StepSettings<unknown[], unknown> &
+  CommonOptions<unknown[]> & { output?: z.ZodType; isTransaction?: boolean }
 
-const SETTINGS = [
+/** The names of the settings of a step. */
+export const SETTINGS = [
   'idempotent',
   'reconcile',
   'pure',
@@ -114,8 +116,14 @@ export function step(name: string, fn: AnyFunction, settings: Settings = {}): St
   return copyMarks(defined, fn)
 }
 
-function define(name: string, fn: AnyFunction, settings: Settings, origin?: Origin): StepFunction<unknown[], unknown> {
-  const { output, ignore, undo, approve } = settings
+/** Returns a step whose settings have been checked. */
+export function define(
+  name: string,
+  fn: AnyFunction,
+  settings: Settings,
+  origin?: Origin,
+): StepFunction<unknown[], unknown> {
+  const { output, ignore, undo, approve, isTransaction } = settings
   const place = `step "${name}"`
   checkApprovers(settings, place)
   const needsApproval = !!(approve || settings.approvers)
@@ -183,6 +191,7 @@ function define(name: string, fn: AnyFunction, settings: Settings, origin?: Orig
         write,
         isIdempotent,
         reconciles: !!reconcile,
+        isTransaction,
         timeoutMs,
         fn,
         self: usesThis ? self : undefined,
@@ -195,9 +204,10 @@ function define(name: string, fn: AnyFunction, settings: Settings, origin?: Orig
 
   async function plain(self: unknown, args: unknown[]): Promise<unknown> {
     refuseUnrecorded(place)
-    if (serving.count && (needsApproval || !isIdempotent)) {
+    if (serving.count && (needsApproval || !isIdempotent || isTransaction)) {
+      const why = needsApproval ? 'needs an approval' : isTransaction ? 'is a transaction' : 'is not idempotent'
       throw new CraneError(
-        `${place} ${needsApproval ? 'needs an approval' : 'is not idempotent'}, and is called without the context ` +
+        `${place} ${why}, and is called without the context ` +
           'of a workflow; if a callback has lost it, wrap that in AsyncResource.bind, or call .function on purpose',
       )
     }

@@ -1,0 +1,93 @@
+// A step whose writes to the application's own database happen exactly once.
+
+import { AsyncLocalStorage } from 'node:async_hooks'
+import type { z } from 'zod'
+import { checkOptions } from '../engine/options.js'
+import { Origin } from '../engine/origins.js'
+import type { Recorded } from '../engine/recorded-outputs.js'
+import { currentScope } from '../engine/scope.js'
+import type { Database } from '../engine/transaction-table.js'
+import { transact, Transaction } from '../engine/transactions.js'
+import { Permanent } from '../errors.js'
+import { fromPool, type PgClient, type PgPool } from '../integrations/pg-pool.js'
+import { knownNames, parameterNames } from '../support/parameters.js'
+import { current } from './flow.js'
+import { define, SETTINGS, type StepFunction, type StepSettings } from './step.js'
+
+const ONLY_FOR_STEPS = ['idempotent', 'pure', 'reconcile', 'replay'] as const
+const TIMEOUT = '1m'
+
+/** The settings of a transaction. `A` are its arguments, without the database. */
+export type TransactionSettings<A extends unknown[]> = Omit<StepSettings<A>, (typeof ONLY_FOR_STEPS)[number]>
+
+const enclosing = new AsyncLocalStorage<{ isOpen: boolean }>()
+
+/** Makes a function a transaction, whose result is rebuilt from the record by the schema `output`. */
+export function transaction<C, A extends unknown[], S extends z.ZodType>(
+  name: string,
+  database: PgPool<C> | Database<C>,
+  fn: (db: NoInfer<C>, ...args: A) => z.input<S> | Promise<z.input<S>>,
+  settings: TransactionSettings<NoInfer<A>> & { output: S },
+): StepFunction<A, z.output<S>>
+/**
+ * Makes a function a step that runs in one transaction of PostgreSQL or SQLite, which commits exactly once.
+ *
+ * `database` is a `pg.Pool`, or a `Database` for another library. The function's first parameter gets the client, and
+ * its callers leave that out. The default `timeout` is a minute.
+ */
+export function transaction<C, A extends unknown[], R>(
+  name: string,
+  database: PgPool<C> | Database<C>,
+  fn: (db: NoInfer<C>, ...args: A) => R,
+  settings?: TransactionSettings<NoInfer<A>>,
+): StepFunction<A, Recorded<Awaited<R>>>
+export function transaction(
+  name: string,
+  given: unknown,
+  fn: (db: unknown, ...args: unknown[]) => unknown,
+  settings: TransactionSettings<unknown[]> = {},
+): StepFunction<unknown[], unknown> {
+  if (typeof name !== 'string' || !name || typeof fn !== 'function') {
+    throw new TypeError("invalid arguments of transaction; write transaction('book', pool, (db, claim) => ...)")
+  }
+  const what = `transaction "${name}"`
+  const known = SETTINGS.filter((option) => !ONLY_FOR_STEPS.some((other) => other === option))
+  checkOptions(settings, known, what)
+  const database = checkedDatabase(given, what)
+
+  async function body(...args: unknown[]): Promise<unknown> {
+    if (enclosing.getStore()?.isOpen) {
+      throw new Permanent(`${what} begins inside an open transaction, but needs its own; end that one first`)
+    }
+    const work = (db: unknown) => enclose(() => fn(db, ...args))
+    const scope = currentScope()
+    if (scope?.call?.request.body?.fn !== body) return transact(database, work, new AbortController().signal)
+    scope.committed = await new Transaction(scope, current().reference, database, work).run()
+    return undefined
+  }
+
+  Object.defineProperty(body, 'length', { value: Math.max(fn.length - 1, 0) })
+  knownNames.set(body, parameterNames(fn).slice(1))
+  const all = { ...settings, timeout: settings.timeout ?? TIMEOUT, isTransaction: true }
+  return define(name, body, all, currentScope() ? undefined : new Origin(name, fn))
+}
+
+async function enclose(fn: () => unknown): Promise<unknown> {
+  const state = { isOpen: true }
+  try {
+    return await enclosing.run(state, fn)
+  } finally {
+    state.isOpen = false
+  }
+}
+
+function checkedDatabase(given: unknown, what: string): Database<unknown> {
+  const { totalCount, connect, dialect, transaction, query } = Object(given) as Record<string, unknown>
+  if (typeof totalCount === 'number' && typeof connect === 'function') return fromPool(given as PgPool<PgClient>, what)
+  const hasMethods = typeof transaction === 'function' && typeof query === 'function'
+  if (hasMethods && (dialect === 'postgresql' || dialect === 'sqlite')) return given as Database<unknown>
+  throw new TypeError(
+    `invalid database of ${what}; use a pg.Pool, or an object with the dialect 'postgresql' or 'sqlite' and the ` +
+      'methods transaction and query',
+  )
+}
