@@ -19,7 +19,7 @@ SUITES = {"python/tests": "python", "tests/wires": "python", "tests/frameworks":
 
 def pytest_configure(config: pytest.Config) -> None:
     os.environ["CRANE_BIN"] = kit.program()
-    for wait in (crane.testing.Server.question, crane.testing.Server.skip):
+    for wait in (crane.testing.Server.question, crane.testing.Server.skip, crane.testing.Server.outcome):
         wait.__kwdefaults__ = {"timeout": kit.PATIENCE}
     # The scripts of CI prepare before they cut off the network, and the processes of xdist inherit the result.
     if "SDK_BUILD" not in os.environ:

@@ -6,6 +6,7 @@ from . import sync
 from ._client.streams import Progress
 from ._client.text import Delta, Message
 from ._client.thread_handles import ThreadHandle
+from ._engine.approvals import Approve
 from ._engine.turn import Interrupted
 from ._engine.warnings import ReplayWarning
 from ._errors import (
@@ -82,6 +83,7 @@ _lazy.export(
 __all__ = [
     "ApiError",
     "Approval",
+    "Approve",
     "Approvers",
     "CallFailed",
     "Cap",

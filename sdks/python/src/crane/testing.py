@@ -1,35 +1,42 @@
 """Helpers for tests: call a tool without a server, or start a real server for a `with` block."""
 
 import asyncio
+import functools
 import inspect
 import os
 import re
+import secrets
 import subprocess
 import sys
 import tempfile
 import threading
 import time
-from collections.abc import Callable, Generator
+from collections.abc import Awaitable, Callable, Generator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import ContextDecorator, ExitStack, contextmanager, suppress
+from contextlib import ContextDecorator, ExitStack, closing, contextmanager, suppress
 from pathlib import Path
 from typing import Any, TypeVar, cast
+from urllib.parse import urlencode
 
 from . import sync
-from ._client.client import RunRef
+from ._client.client import NO_OUTPUT, RunRef, Settlement
 from ._discovery.binary import binary
 from ._discovery.destination import Destination
 from ._engine import pool_jobs
 from ._engine.scope import current
 from ._errors import ApiError, Error
+from ._http.endpoint import path
 from ._http.transfers import tool_task
-from ._protocol.tool_context import Context
+from ._protocol.tool_context import Context, running_context
+from ._serialization.values import encode, present
+from ._support.blocking import finish
 from ._worker.default import worker as default_worker
 from ._worker.service import Service
 from ._worker.serving import end_lingering
 from ._worker.worker import Worker
+from ._workflow import look_ups
 from ._workflow.step import step_of
-from ._workflow.stubs import Stub, key_of, stubs
+from ._workflow.stubs import Stub, Target, key_of, remove, stubs
 from ._workflow.tool import Tool
 from .models import OpenWait
 
@@ -41,7 +48,24 @@ _START_SECONDS = 60
 
 def call(tool: Tool[..., _R], context: Context | None = None, /, **input: object) -> _R:
     """Calls a tool as a worker does, with checked input and a context. Await the result of an async tool."""
-    return tool.invoke(input, context or Context(step=tool.name, key=f"test/{tool.name}/1"))
+    context = context or Context(step=tool.name, key=f"test/{tool.name}/1")
+
+    async def awaited(result: Awaitable[object]) -> object:
+        with _inside(context):
+            return await result
+
+    with _inside(context):
+        result = tool.invoke(input, context)
+    return cast(_R, awaited(result)) if inspect.iscoroutine(result) else result
+
+
+@contextmanager
+def _inside(context: Context) -> Generator[None, None, None]:
+    token = running_context.set(context)
+    try:
+        yield
+    finally:
+        running_context.reset(token)
 
 
 class Server:
@@ -51,6 +75,8 @@ class Server:
         self.directory = directory
         self.url = "http://127.0.0.1:0"
         self._process: subprocess.Popen[str] | None = None
+        self._token = secrets.token_hex(32)
+        """Lets the kit decide approvals in the name of anybody."""
         self.stubs = ExitStack()
         """Closing it removes all stubs, as the end of the block of `server` does."""
         self.services: list[Service] = []
@@ -70,17 +96,13 @@ class Server:
             burst.set_result(None)
 
     def stub(self, step: Callable[..., Any], function: Callable[..., Any]) -> None:
-        """Has `function` called in the place of a step or a tool, with its arguments, in the runs of this server.
+        """Has `function` called in the place of a step, a tool or a look-up, with its arguments, in this server's runs.
 
         Its calls are still recorded, approved and retried, so a replay does not repeat them. The stub of a step with
         `async` needs none, and so it can be a `Mock`.
         """
-        if found := step_of(step):
-            holder = found.latest().source
-        elif isinstance(cast(object, step), Tool):
-            holder = cast("Tool[..., Any]", step)
-        else:
-            raise TypeError(f"cannot stub {step!r}; pass a function with @crane.step or @crane.tool")
+        found, holders = step_of(step), _targets(step, "stub")
+        holder = holders[0]
         if not callable(function):
             raise TypeError(f'invalid stub {function!r} of "{holder.name}"; pass a function, or Mock(return_value=...)')
         if inspect.iscoroutinefunction(function) and not holder.is_async:
@@ -90,8 +112,17 @@ class Server:
         def call(*args: Any, **kwargs: Any) -> Any:
             return function(*args[skipped:], **kwargs)
 
-        stubs.append(stub := Stub(key_of(holder), lambda: _is_in_run_of(self.url), call))
-        self.stubs.callback(stubs.remove, stub)
+        self._add_stubs(holders, call)
+
+    def lose_answer(self, step: Callable[..., Any], times: int = 1) -> None:
+        """Lets the next calls of a step or a tool run, and then end like a connection that breaks before the answer.
+
+        A call with `reconcile` is then in doubt, another at-most-once call has an unknown outcome, and an idempotent
+        one is tried again.
+        """
+        if type(times) is not int or times < 1:
+            raise ValueError(f"invalid times {times!r}; use a whole number from 1")
+        self._add_stubs(_targets(step, "lose the answer of") * times, None)
 
     def client(self) -> sync.Client:
         """Returns a synchronous client of this server."""
@@ -102,16 +133,7 @@ class Server:
 
         No clock moves. Waits up to `timeout` seconds for the run to have a timer, and then raises `TimeoutError`.
         """
-
-        def attempt(client: sync.Client, run_id: str) -> bool:
-            try:
-                return bool(client.skip_timer(run_id))
-            except ApiError as error:
-                if error.status != 409:
-                    raise
-                return False
-
-        self._until(attempt, run, "timer to skip", timeout)
+        self._until(lambda client, id: _unless_refused(lambda: client.skip_timer(id)), run, "timer to skip", timeout)
 
     def question(self, run: RunRef, *, timeout: float = 10) -> OpenWait:
         """Waits until the run asks for an approval or an answer, or is held, and returns the oldest such wait."""
@@ -124,15 +146,36 @@ class Server:
         self._until(attempt, run, "question", timeout)
         return min(found, key=lambda wait: wait.since)
 
-    def approve(self, run: RunRef, *, comment: str | None = None) -> None:
-        """Says yes to the run's next `question`."""
-        with self.client() as client:
-            client.approve(wait := self.question(run), wait.step, comment=comment)
+    def approve(
+        self, run: RunRef, *, comment: str | None = None, by: str | None = None, groups: Sequence[str] | None = None
+    ) -> None:
+        """Says yes to the run's next `question`. With `by` or `groups` it acts for that person, who may be refused."""
+        self._decide(run, "approve", comment, present(by=by, groups=groups))
 
-    def reject(self, run: RunRef, *, comment: str | None = None) -> None:
-        """Says no to the run's next `question`."""
+    def reject(
+        self, run: RunRef, *, comment: str | None = None, by: str | None = None, groups: Sequence[str] | None = None
+    ) -> None:
+        """Says no to the run's next `question`, with the options of `approve`."""
+        self._decide(run, "reject", comment, present(by=by, groups=groups))
+
+    def outcome(self, run: RunRef, *, timeout: float = 10) -> OpenWait:
+        """Waits until the run asks for the outcome of a call in doubt, and skips the pauses between its look-ups."""
+        found: list[OpenWait] = []
+
+        def attempt(client: sync.Client, run_id: str) -> bool:
+            for step in client.get(run_id).execution_log:
+                if step.in_doubt and step.in_doubt.looks and not step.in_doubt.asked_at:
+                    _unless_refused(functools.partial(client.try_now, run_id, step.id))
+            found.extend(wait for wait in client.waits(kind="outcome", limit=10_000) if wait.run_id == run_id)
+            return bool(found)
+
+        self._until(attempt, run, "question about an outcome", timeout)
+        return min(found, key=lambda wait: wait.since)
+
+    def settle(self, run: RunRef, outcome: Settlement, *, output: object = NO_OUTPUT) -> None:
+        """Answers the run's next `outcome`, as `Client.settle` does."""
         with self.client() as client:
-            client.reject(wait := self.question(run), wait.step, comment=comment)
+            client.settle(wait := self.outcome(run), wait.step, outcome, output=output)
 
     def answer(self, run: RunRef, data: object) -> None:
         """Answers the run's next `question`."""
@@ -146,6 +189,7 @@ class Server:
         # The developer's own settings could point a test at a real database.
         environment = {name: value for name, value in os.environ.items() if not name.startswith("CRANE_")}
         environment["CRANE_MODELS_FROM_ENV"] = "true"
+        environment["_CRANE_KIT_TOKEN"] = self._token
         command = [binary(), "serve", "--listen", self.url.partition("//")[2]]
         log = self.directory / "log"
         with log.open("a") as errors:
@@ -170,6 +214,17 @@ class Server:
             with self._process:
                 self._process.kill()
             self._process = None
+
+    def _add_stubs(self, targets: list[Target], function: Callable[..., Any] | None) -> None:
+        for target in targets:
+            stubs.append(stub := Stub(key_of(target), lambda: _is_in_run_of(self.url), function))
+            self.stubs.callback(remove, stub)
+
+    def _decide(self, run: RunRef, verb: str, comment: str | None, person: dict[str, object]) -> None:
+        wait = self.question(run)
+        target = f"{path('runs', wait.run_id, 'steps', wait.step, verb)}?{urlencode({'since': wait.since.isoformat()})}"
+        with closing(Destination(self.url, self._token if person else None, "").blocking) as transport:
+            finish(transport.request("POST", target, encode(present(comment=comment, **person)), repeat="always"))
 
     def _until(self, attempt: Callable[[sync.Client, str], bool], run: RunRef, what: str, timeout: float) -> None:
         deadline = time.monotonic() + timeout
@@ -220,6 +275,27 @@ def server(*workers: Worker, config: str = "", replay: bool = False) -> Block:
     for a run that the guard holds raises `CallFailed`. Each warning of a run is raised as a `ReplayWarning`.
     """
     return Block(workers, config, replay)
+
+
+def _targets(function: Callable[..., Any], verb: str) -> list[Target]:
+    if found := step_of(function):
+        return [found.latest().source]
+    if isinstance(cast(object, function), Tool):
+        return [cast("Tool[..., Any]", function)]
+    if uses := {key_of(one): one for one in look_ups.defined if one.function == function}:
+        return [*uses.values()]
+    raise TypeError(f"cannot {verb} {function!r}; pass a function with @crane.step or @crane.tool, or a look-up")
+
+
+def _unless_refused(request: Callable[[], object]) -> bool:
+    """Returns false if the run is not in the state that a request needs."""
+    try:
+        request()
+    except ApiError as error:
+        if error.status != 409:
+            raise
+        return False
+    return True
 
 
 def _is_in_run_of(url: str) -> bool:

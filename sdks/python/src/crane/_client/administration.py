@@ -14,7 +14,16 @@ from .._http.transport import Repeat, Transport
 from .._serialization.values import Duration, duration, encode, present
 from ..models import Cap, HookResponse, RefusedHook, Run, Subscription, Tenant
 
-EventName = Literal["run.completed", "run.failed", "run.cancelled", "run.outcome_unknown", "wait.opened", "wait.closed"]
+EventName = Literal[
+    "run.completed",
+    "run.failed",
+    "run.cancelled",
+    "run.outcome_unknown",
+    "wait.opened",
+    "wait.closed",
+    "outcome.asked",
+    "outcome.settled",
+]
 
 _M = TypeVar("_M", bound=BaseModel)
 _PAGE = 100

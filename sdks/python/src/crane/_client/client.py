@@ -9,7 +9,7 @@ import uuid
 from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
 from contextlib import aclosing, suppress
 from datetime import datetime
-from typing import Any, ClassVar, Literal, Protocol, runtime_checkable
+from typing import Any, ClassVar, Literal, Protocol, get_args, runtime_checkable
 from urllib.parse import urlencode
 
 from pydantic import BaseModel
@@ -45,7 +45,10 @@ class _HasRun(Protocol):
 RunRef = str | uuid.UUID | Run | RunSummary | OpenWait | Event | _HasRun
 """A run's id, or anything that has one."""
 
-BulkAction = Literal["cancel", "retry", "pause", "resume", "try-now", "keep", "repeat"]
+BulkAction = Literal["cancel", "retry", "pause", "resume", "try-now", "keep", "repeat", "fail"]
+Settlement = Literal["assume", "repeat", "fail"]
+
+NO_OUTPUT: Any = ...
 
 
 class Client(Administration):
@@ -106,18 +109,19 @@ class Client(Administration):
         priority: Priority | None = None,
         delay: Duration | None = None,
         at: datetime | None = None,
+        on_behalf_of: str | None = None,
     ) -> Run:
         """Starts a run of a list of steps, a whole plan, a stored plan, a prompt or a workflow, and saves it.
 
         The same `key` again returns the same run. With `wait` (up to 60 s) the call returns when the run has
         ended or that time is over. A plan may also be YAML, as a string or a `Path`, but then without `input` and
         `labels`: for those, use `put_plan` and `plan_name`. `budget` and `timeout` are for a workflow. With `delay`
-        or `at`, the run starts later.
+        or `at`, the run starts later. `on_behalf_of` names the person for whom the program acts.
         """
         target = "/runs" + _query(None, wait=duration(wait) if wait else None)
         others = present(plan_name=plan_name, prompt=prompt, input=input, labels=labels, priority=priority)
         others |= present(workflow=workflow, budget=budget, timeout=None if timeout is None else duration(timeout))
-        others |= start_time(delay, at)
+        others |= present(on_behalf_of=on_behalf_of, **start_time(delay, at))
         if not isinstance(plan, str | os.PathLike):
             return await self._start(target, present(plan=document(plan), **others), key)
         body = read_yaml(plan)
@@ -204,11 +208,13 @@ class Client(Administration):
         score: str | None = None,
         warnings: bool | None = None,
         code_version: str | None = None,
+        waiting_for: str | None = None,
     ) -> builtins.list[Run]:
         """Returns up to `limit` (at most 100) runs, newest first. Pass the last one as `before` to get more.
 
         Child runs are listed only with their `parent`, by `id_prefix`, or by `forked_from`, the source of forks.
         `content` searches the previews of input and result, and `score` is a condition such as "helpful<0.5".
+        `waiting_for` is a kind of wait, such as "approval" or "outcome".
         """
         filter = present(
             status=status,
@@ -221,6 +227,7 @@ class Client(Administration):
             score=score,
             warnings=None if warnings is None else json.dumps(warnings),
             code_version=code_version,
+            waiting_for=waiting_for,
         )
         runs: builtins.list[Run] = []
         cursor = _id(before) if before else None
@@ -250,9 +257,10 @@ class Client(Administration):
         """Resumes a paused run."""
         return Run.model_validate(await self._json("POST", _path(run, "resume")))
 
-    async def undo(self, run: RunRef) -> Run:
-        """Repeats the undos that have failed in a failed or cancelled run."""
-        return Run.model_validate(await self._json("POST", _path(run, "undo")))
+    async def undo(self, run: RunRef, *, refuse_unknown_outcomes: bool = False) -> Run:
+        """Runs the undos of an ended run that have failed or were kept back. The option is that of `retry`."""
+        body = encode({"refuse_unknown_outcomes": True}) if refuse_unknown_outcomes else b""
+        return Run.model_validate(await self._json("POST", _path(run, "undo"), body))
 
     async def retry(
         self,
@@ -261,17 +269,25 @@ class Client(Administration):
         assume: Mapping[str, Any] | None = None,
         repeat: Sequence[str] | None = None,
         budget: Mapping[str, float | str] | None = None,
+        refuse_unknown_outcomes: bool = False,
     ) -> Run:
         """Resumes a failed or cancelled run, and keeps its completed steps.
 
         Name each step with an unknown outcome: in `assume` with its output, or in `repeat`. `budget`, such as
         `{"usd": 0.5}`, is added to that of the run.
+
+        With `refuse_unknown_outcomes`, the same holds for each at-most-once call that has raised anything but
+        `Permanent` or `NoEffect`. The `ApiError` (409) has the steps to name in `details["steps"]`.
         """
-        body = encode(present(assume=assume, repeat=repeat, budget=budget))
+        body = encode(
+            present(
+                assume=assume, repeat=repeat, budget=budget, refuse_unknown_outcomes=refuse_unknown_outcomes or None
+            )
+        )
         return Run.model_validate(await self._json("POST", _path(run, "retry"), body))
 
     async def try_now(self, run: RunRef, step: str) -> Run:
-        """Starts the next attempt of a step before its time. Raises `ApiError` (409) unless it waits for one."""
+        """Starts the next attempt or look-up of a step now. Raises `ApiError` (409) unless it waits for one."""
         return Run.model_validate(await self._json("POST", _path(run, "steps", step, "try-now")))
 
     async def skip_timer(self, run: RunRef) -> Run:
@@ -291,6 +307,7 @@ class Client(Administration):
         refuse_unknown_outcomes: bool = False,
         repeat: Sequence[str] | None = None,
         priority: Priority | None = None,
+        on_behalf_of: str | None = None,
     ) -> Run:
         """Starts a new run that keeps each step which `run` has completed with the same input.
 
@@ -301,7 +318,9 @@ class Client(Administration):
         """
         query = _query(None, wait=duration(wait) if wait else None)
         guard = present(refuse_unknown_outcomes=refuse_unknown_outcomes or None, repeat=repeat or None)
-        body = _edits(plan, from_, input=input, labels=labels, **guard, **present(priority=priority))
+        body = _edits(
+            plan, from_, input=input, labels=labels, **guard, **present(priority=priority, on_behalf_of=on_behalf_of)
+        )
         return Run.model_validate(await self._json("POST", _path(run, "fork") + query, body, key))
 
     async def preview_fork(
@@ -316,12 +335,25 @@ class Client(Administration):
         body = _edits(plan, from_, input=input)
         return ForkPreview.model_validate(await self._json("POST", _path(run, "fork") + "?preview", body))
 
-    async def bulk(self, action: BulkAction, filter: Mapping[str, Any], *, expect: int, key: str | None = None) -> Run:
+    async def bulk(
+        self,
+        action: BulkAction,
+        filter: Mapping[str, Any],
+        *,
+        expect: int,
+        key: str | None = None,
+        refuse_unknown_outcomes: bool = False,
+    ) -> Run:
         """Applies an action to all runs that match, such as `{"status": "failed", "labels": {"team": "red"}}`.
 
         Raises `ApiError` (409) unless `expect` runs match. Returns the run that does the work: `wait` for its result.
+        `refuse_unknown_outcomes` is that of `retry`. With `{"waiting_for": "outcome"}`, "repeat" and "fail" `settle`.
         """
-        body = encode(present(action=action, filter=filter, expect=expect))
+        body = encode(
+            present(
+                action=action, filter=filter, expect=expect, refuse_unknown_outcomes=refuse_unknown_outcomes or None
+            )
+        )
         return Run.model_validate(await self._json("POST", "/runs/bulk", body, key))
 
     async def preview_bulk(self, action: BulkAction, filter: Mapping[str, Any]) -> BulkPreview:
@@ -362,18 +394,55 @@ class Client(Administration):
         """Answers the question of the step with this address. `since` is that of `approve`."""
         return await self._reply(run, step, "answer", data, since)
 
+    async def settle(
+        self,
+        run: RunRef,
+        step: str,
+        outcome: Settlement,
+        *,
+        output: object = NO_OUTPUT,
+        attempt: int | None = None,
+        comment: str | None = None,
+        since: datetime | str | None = None,
+    ) -> RunSummary:
+        """Settles a call in doubt: "assume" that it has returned `output`, "repeat" it, or let it "fail".
+
+        With `attempt` or `since`, it raises `ApiError` (409) if the call is in doubt anew. If `run` is the step's
+        `OpenWait`, that supplies both.
+        """
+        if outcome not in get_args(Settlement):
+            raise ValueError(f'invalid outcome {outcome!r}; use "assume", "repeat" or "fail"')
+        if (outcome == "assume") == (output is NO_OUTPUT):
+            raise TypeError('"assume" needs output=, which is None for a step without one; other outcomes take none')
+        if isinstance(run, OpenWait) and run.step == step:
+            if not run.outcome:
+                raise ValueError(f"{step} is not in doubt, but waits for {run.kind}; use approve, answer or signal")
+            attempt = run.outcome.attempt if attempt is None else attempt
+        body = present(outcome=outcome, attempt=attempt, comment=comment)
+        return await self._reply(run, step, "answer", body if output is NO_OUTPUT else body | {"output": output}, since)
+
     async def waits(
         self,
         *,
-        kind: Literal["approval", "ask", "signal", "diverged"] | None = None,
+        kind: Literal["approval", "ask", "signal", "diverged", "outcome"] | None = None,
         labels: Mapping[str, str] | None = None,
         limit: int = 100,
+        outcomes: bool = False,
     ) -> builtins.list[OpenWait]:
-        """Returns up to `limit` steps that wait for an approval, an answer or a signal, and held workflows."""
+        """Returns up to `limit` steps that wait for an approval, an answer or a signal, and held workflows.
+
+        The calls that a person has to `settle` are listed only by their `kind`, or with `outcomes`.
+        """
         waits: builtins.list[OpenWait] = []
         before = None
         while len(waits) < limit:
-            query = _query(labels, kind=kind, limit=min(limit - len(waits), 100), before=before)
+            query = _query(
+                labels,
+                kind=kind,
+                outcomes="true" if outcomes else None,
+                limit=min(limit - len(waits), 100),
+                before=before,
+            )
             body, headers = await self._transport.request("GET", "/waits" + query)
             waits += map(OpenWait.model_validate, json.loads(body))
             if not (before := headers.get("x-next")):
@@ -401,9 +470,10 @@ class Client(Administration):
         tools: Names | None = None,
         confirm: Names | None = None,
         regenerate: bool = False,
+        on_behalf_of: str | None = None,
     ) -> ChatPass:
         """Returns a pass by which a browser chats with a thread of this workflow, as `Workflow.chat_pass` does."""
-        body = passes.request(workflow, input, labels, ttl, steps, tools, confirm, regenerate)
+        body = passes.request(workflow, input, labels, on_behalf_of, ttl, steps, tools, confirm, regenerate)
         return await passes.send(self._transport, body)
 
     async def score(self, run: RunRef, name: str, value: float, *, comment: str | None = None) -> Score:
@@ -465,9 +535,12 @@ class Client(Administration):
         priority: Priority | None = None,
         delay: Duration | None = None,
         at: datetime | None = None,
+        on_behalf_of: str | None = None,
     ) -> Run:
         """Runs a stored plan, now or later. Raises `ApiError` (409) if the `overlap` of its schedule refuses that."""
-        members = present(input=input, labels=labels, priority=priority, **start_time(delay, at))
+        members = present(
+            input=input, labels=labels, priority=priority, on_behalf_of=on_behalf_of, **start_time(delay, at)
+        )
         return await self._start(path("plans", name, "run"), members, key)
 
     def thread(self, name: str, key: str | int, *, tenant: str | None = None) -> ThreadHandle:

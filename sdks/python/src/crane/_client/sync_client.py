@@ -67,6 +67,7 @@ class Client:
     approve = _blocking(_AsyncClient.approve)
     reject = _blocking(_AsyncClient.reject)
     answer = _blocking(_AsyncClient.answer)
+    settle = _blocking(_AsyncClient.settle)
     waits = _blocking(_AsyncClient.waits)
     messages = _blocking(_AsyncClient.messages)
     result = _blocking(_AsyncClient.result)

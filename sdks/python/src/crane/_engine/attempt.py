@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any
 
 from pydantic_core import from_json, to_json
 
+from .._errors import Permanent
 from .._protocol.late_results import Completed
 from .._serialization.values import encode
 from . import arrivals, origins
@@ -29,6 +30,7 @@ from .scope import Abandoned, Scope
 from .times import Times
 from .traffic import Traffic
 from .turn import Turn
+from .warnings import warn
 
 if TYPE_CHECKING:
     from .host import Definition, Host
@@ -96,6 +98,11 @@ class Attempt:
         scope = call.scope
         if self.is_over or (scope.is_closed and scope.call):
             raise Abandoned
+        if scope.call and scope.call.form.transaction:
+            raise Permanent(
+                f'{call.form.what} is called inside the transaction "{scope.call.form.target}", which could not roll '
+                "it back; call it before or after"
+            )
         record, origin = self.record, call.origin
         if origin and len(origin.namesakes) > 1:
             call.id = id = origins.free_id(self, call, origin)
@@ -214,6 +221,8 @@ class Attempt:
                 self.outbox.cancels[call.id] = None
         if call.is_settled:
             return
+        if call.form.is_once and (call.body.written or call.output):
+            _warn_of_abandoned(call)
         call.output = call.error = None
         self._settle(call)
         if call in self.outbox.calls:
@@ -278,7 +287,7 @@ class Attempt:
             record.reopen(call.id)
         if record.has_notes and value_id(call.id, 1) in record.values:
             self.order_of(scope)
-        if call.form.timeout is not None:
+        if call.form.timeout is not None and not call.form.transaction:
             scope.deadline = time.monotonic() + call.form.timeout
         if call.waiter.is_inline and not call.is_settled:
             call.waiter.due_body = scope
@@ -298,6 +307,8 @@ class Attempt:
         call.body.changed = scope.changes
         if isinstance(outcome, bytes):
             call.body.written = outcome
+            if call.is_settled and call.form.is_once:
+                _warn_of_abandoned(call)
             if is_with_caller and len(outcome) < _AHEAD_BYTES and self._may_run_ahead(call):
                 self._run_ahead(call, scope, outcome)
                 return True
@@ -526,3 +537,10 @@ class Attempt:
     def _wake_threads(self) -> None:
         if self._woken:
             self._woken.notify_all()
+
+
+def _warn_of_abandoned(call: Call) -> None:
+    """The node gets no cancellation of a call whose body has begun, so it cannot give this warning itself."""
+    problem = "has had its effect, but its caller has given it up and does not know that"
+    advice = "wait for its result, and give its approval a timeout in place of a race"
+    warn(call.scope, "abandoned_effect", f"{call.form.what} {problem}; {advice}", call.step)

@@ -213,7 +213,7 @@ async def _await_body(call: Call, scope: Scope) -> None:
         finally:
             if scope.text and (sent := _unsent_text(scope)):
                 await asyncio.wrap_future(sent)
-        outcome = _written(call, value)
+        outcome = scope.committed or _written(call, value)
     except (KeyboardInterrupt, GeneratorExit):
         raise
     except BaseException as error:
@@ -250,7 +250,7 @@ def run(call: Call, scope: Scope, is_with_caller: bool) -> None:
         finally:
             if scope.text and (sent := _unsent_text(scope)):
                 sent.result()
-        outcome = _written(call, value)
+        outcome = scope.committed or _written(call, value)
     except KeyboardInterrupt:
         raise
     except BaseException as error:
@@ -299,7 +299,7 @@ def _failure(call: Call, scope: Scope, error: BaseException) -> _Outcome:
     call.body.raised = error
     kind, message, pause = verdicts.judge(error, call.form.is_once)
     if is_signal := frameworks.is_signal(error):
-        kind = "permanent"
+        kind = verdicts.final_kind(error, call.form.is_once)
     if isinstance(error, asyncio.CancelledError) and call.form.is_once and not isinstance(error, Abandoned):
         message = UNKNOWN + message
     if not (is_signal or verdicts.is_deliberate(error) or verdicts.is_recorded(error)):

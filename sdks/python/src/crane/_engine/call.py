@@ -70,6 +70,9 @@ class Hidden:
 class Call:
     """One call that a scope makes: what identifies it, and how far the node has got with it."""
 
+    is_exempt = False
+    """Whether `when` has spared it the approval of its form."""
+
     def __init__(self, scope: Scope, form: "Form", digest: str, members: bytes, returns: "Returns") -> None:
         self.scope = scope
         self.form = form

@@ -24,16 +24,29 @@ _capture = contextvars.ContextVar[list[Call] | None]("crane_capture", default=No
 
 
 def prepare(
-    scope: Scope, form: Form, parameters: Parameters, given: Mapping[str, Any], returns: Returns, advice: str
+    scope: Scope,
+    form: Form,
+    parameters: Parameters,
+    given: Mapping[str, Any],
+    returns: Returns,
+    advice: str,
+    check: Callable[[Mapping[str, Any], bytes], None] | None = None,
 ) -> Call:
-    """A call of a function with bound arguments. `advice` is for an argument that has no JSON form."""
-    arguments = parameters.with_defaults(given) if form.undo or form.needs_approval else _NO_ARGUMENTS
-    # Who approves a call has to see the defaults too, and no framework's context.
-    input, hashed = parameters.encode(arguments if form.needs_approval else given, advice)
+    """A call of a function with bound arguments. `advice` is for one without JSON, and `check` gets the input."""
+    # Who approves a call or looks it up has to see the defaults too, and the approver no framework's context.
+    is_shown = form.needs_approval or form.reconciles
+    arguments = parameters.with_defaults(given) if form.undo or is_shown else _NO_ARGUMENTS
+    input, hashed = parameters.encode(arguments if is_shown else given, advice)
     if form.needs_approval and any(map(context_member, arguments.values())):
         input, _ = parameters.encode({name: one for name, one in arguments.items() if not context_member(one)}, advice)
-    members = form.members(b"input", input, arguments, parameters.context_of(given) if form.names_call_id else None)
-    call = Call(scope, form, digest(scope.id, form.stem, hashed), members, returns)
+    if check:
+        check(given, input)
+    identity = digest(scope.id, form.stem, hashed)
+    approve = form.question and form.question.option(scope, identity, {**parameters.defaults, **given})
+    call_id_in = parameters.context_of(given) if form.names_call_id else None
+    call = Call(scope, form, identity, form.members(b"input", input, arguments, call_id_in, approve), returns)
+    if form.question and approve is None:
+        call.is_exempt = True
     return call if form.is_local else check_input(call, input)
 
 
@@ -190,6 +203,8 @@ def result(call: Call) -> Any:
     if call.long_integer and call.error.get("kind") == "invalid_input":
         call.error = call.error | {"message": call.long_integer}
     error = recorded_errors.rebuilt(call.error, call.step, call.body.raised)
+    if _has_expired(call.form, call.error):
+        raise recorded_errors.as_expired(error)
     if call.body.raised is None:
         renew_interrupt(error)
     if call.origin:
@@ -203,6 +218,13 @@ def result(call: Call) -> Any:
         problem = "raises a group whose members do not all fit the record; catch it in the step, and raise fewer"
         warn(call.scope, "changed_value", f"{call.form.what} at {call.place} {problem}", call.step)
     raise error
+
+
+def _has_expired(form: Form, error: dict[str, Any]) -> bool:
+    """Whether the call's own wait has ended it, and neither its timeout nor a wait among its steps."""
+    if error.get("kind") != "timeout" or error.get("type") or (form.has_steps and not form.question):
+        return False
+    return error.get("message", "").startswith("nobody answered within")
 
 
 def _block_on(call: Call) -> None:

@@ -134,7 +134,7 @@ class OfStep(Lenient):
         if not data.startswith(_PACKED):
             if self._output and self._output.restorer:
                 with suppress(Unfit):
-                    if _mark(call, data) in call.scope.attempt.record.values:
+                    if validated_mark(call, data) in call.scope.attempt.record.values:
                         return self._build(data, is_validated=True)
                 self._check_unmarked(call, data)
             return super().take(call, data)
@@ -142,6 +142,22 @@ class OfStep(Lenient):
             return unpack(from_json(data)["$packed"])
         except Exception as error:
             raise TypeError(f"the recorded output of {self.what} cannot be built again: {error}") from error
+
+    def found(self, value: object, may_pack: bool) -> bytes:
+        """Like `keep`, for what a look-up has found. That proves an effect, so it raises for all that does not fit."""
+        if self._output:
+            data = self.write(value)
+            back = self.read(stored := numbers.as_stored(data))
+            if isinstance(value, bool) and back is not value:
+                raise Unfit("its result is not a bool")
+            if not self.validated_again(value, stored):
+                if not (is_same(value, back) and _difference(value, back, _ROOT) and may_pack):
+                    return data
+            elif not (may_pack and self._is_packable):
+                raise Unfit("its validators would change it again")
+        elif not (may_pack and not_plain(value, _ROOT)):
+            return json_form(value) or self.write(value)
+        return b"%b%b}" % (_PACKED, encode_plain(pack(value, _ROOT)))
 
     def _check_unmarked(self, call: Call, data: bytes) -> None:
         """A fork or an evaluation may take over an output without its mark."""
@@ -157,7 +173,7 @@ class OfStep(Lenient):
             if self._has_validated(value) and not _difference(value, self._build(stored, is_validated=True), _ROOT):
                 if self._is_packable and (packed := _packed(call, value)):
                     return packed
-                mark = _mark(call, stored)
+                mark = validated_mark(call, stored)
                 with attempt.host.lock:
                     attempt.remember(call.scope, mark, True)
                 return data
@@ -186,7 +202,7 @@ class OfStep(Lenient):
         return data
 
 
-def of_step(what: str, described: Described) -> Returns:
+def of_step(what: str, described: Described) -> OfStep:
     """The return type of a step."""
     try:
         hint = described.hint("return")
@@ -200,7 +216,7 @@ def _warn(call: Call, text: str) -> None:
     warn(call.scope, "changed_value", f"the output of {call.form.what}{place} {text}", call.step)
 
 
-def _mark(call: Call, data: bytes) -> str:
+def validated_mark(call: Call, data: bytes) -> str:
     """The id of the value which says that the step has validated this output, and not one that a person has given."""
     return f":validated.{digest(call.id, b'output', canonical(from_json(data)))}"
 
@@ -242,6 +258,11 @@ def changed_place(value: object, back: object, root: Path) -> str | None:
         return None
     place = _difference(value, back, root, has_nan=True)
     return general(place) if place else None
+
+
+def is_same(value: object, back: object) -> bool:
+    """Whether a value has come back from its JSON unchanged, apart from the names of time zones."""
+    return _difference(value, back, _ROOT, has_zones=False) is None
 
 
 def _is_same_plain(value: object, back: object) -> bool:

@@ -6,12 +6,14 @@ from typing import TYPE_CHECKING, Any, Literal, Protocol, TypedDict, cast
 
 from .._protocol import replay_worker
 from .._serialization.values import Approvers, Duration, duration, encode, present, seconds
+from .approvals import Approve, Question
 
 if TYPE_CHECKING:
     from .identity import Parameters
 
 Kind = Literal["step", "tool", "workflow", "plan", "wait"]
 IfChanged = Literal["hold", "repeat", "keep"]
+Reconcile = Callable[..., object] | Literal["ask"]
 Names = Iterable[str | Callable[..., Any]]
 """Steps, tools and workflows, or their names."""
 
@@ -40,7 +42,7 @@ class Retry(TypedDict, total=False):
 class SharedOptions(TypedDict, total=False):
     """What every call accepts besides its name."""
 
-    approve: bool
+    approve: bool | Approve
     """Whether the call first waits for an approval that shows its arguments. A no raises `Rejected`."""
     approvers: Approvers
     """Who may decide that approval, such as `{"groups": ["finance"]}`. It implies `approve`."""
@@ -75,8 +77,8 @@ class CallOptions(RemoteOptions, total=False):
     """A label. It is part of the call's identity and of its address."""
 
 
-class StepOptions(SharedOptions, total=False):
-    """The options of one call of a step."""
+class LocalOptions(SharedOptions, total=False):
+    """What a step and each of its calls accept."""
 
     name: str
     """In the decorator, the name of the step, by default that of the function. In `options`, a label of the call."""
@@ -88,9 +90,19 @@ class StepOptions(SharedOptions, total=False):
     """Lets an evaluation run the body, which should only call models and other steps. Default: it never does."""
 
 
-class StepSettings(StepOptions, total=False):
+class StepOptions(LocalOptions, total=False):
+    """The options of one call of a step."""
+
+    reconcile: Literal["ask"]
+    """Has a person settle the call if it is in doubt. A look-up belongs into the decorator."""
+
+
+class StepSettings(LocalOptions, total=False):
     """The settings of a step."""
 
+    reconcile: Reconcile
+    """What settles a call that may have had its effect: a function that looks it up by the arguments that it names, or
+    "ask" for a person. It implies `idempotent=False`."""
     ignore: Collection[str]
     """Parameters that are neither recorded nor compared, such as a connection, or paths such as "ctx.deps.token"."""
 
@@ -105,7 +117,8 @@ def check(options: Mapping[str, object], known: Any, what: str) -> None:
 class Form:
     """A target with options, encoded once. Raises `TypeError` or `ValueError` for an invalid option."""
 
-    def __init__(self, kind: Kind, target: str, options: Mapping[str, Any]) -> None:
+    def __init__(self, kind: Kind, target: str, options: Mapping[str, Any], is_guarded: bool = False) -> None:
+        """The target `is_guarded` if it is a tool that declares an approval."""
         given = {name: value for name, value in options.items() if value is not None}
         if given.get("timeout") == math.inf and kind in ("step", "wait"):
             del given["timeout"]
@@ -117,12 +130,26 @@ class Form:
         self.is_wait = kind == "wait"
         self.may_ask = kind == "workflow" or (self.is_wait and target in ("approval", "ask"))
         self.is_child = bool(given.get("child"))
+        self.has_steps = kind in ("workflow", "plan")
+        self.reconciles = "reconcile" in given
+        if self.reconciles:
+            given |= reconciling(given, self.what)
         self.is_once = given.get("idempotent") is False
         self.is_pure = bool(given.get("pure"))
         self.keeps = given.get("if_changed") == "keep"
+        self.transaction: Callable[[], None] | None = given.pop("transaction", None)
+        """Set for a transaction. It raises if the calling code must not begin one."""
+        if self.transaction and (self.is_once or self.is_pure or "replay" in given):
+            raise TypeError(f"{self.what} is a transaction; remove idempotent, reconcile, pure and replay from it")
         if "approvers" in given:
             given["approvers"] = checked_approvers(given["approvers"], self.what, given.setdefault("approve", True))
-        self.needs_approval = bool(given.get("approve"))
+        self.needs_approval = is_guarded or bool(given.get("approve"))
+        """Whether its calls may have to wait for one."""
+        self.question = Question(given.pop("approve"), self.what) if isinstance(given.get("approve"), Approve) else None
+        if callable(given.get("approve")):
+            raise TypeError(f"invalid approve of {self.what}; use True, or crane.Approve(when=FUNCTION)")
+        self.is_protected = self.is_once or self.needs_approval or self.transaction is not None
+        """Whether it must not run without a record."""
         self.may_wait = self.is_wait or self.needs_approval or kind == "workflow"
         self.timeout = seconds(given["timeout"]) if self.is_local and "timeout" in given else None
         if self.name is not None and not isinstance(cast(object, self.name), str):
@@ -142,17 +169,22 @@ class Form:
         self.written = _written(given, self.what)
         self._head = present(name=self.name) if self.is_wait else present(name=self.name, **{kind: target})
         self._members = encode(self._head | present(options=self.written or None))[1:-1]
-        is_fixed = not (self.undo or self.needs_approval or self.names_call_id)
+        is_fixed = not (self.undo or self.needs_approval or self.reconciles or self.names_call_id)
         self.input_head = self.members(b"input", b"", {}) if is_fixed else None
         """The members of a call up to its input, unless they or the input depend on more than the given arguments."""
 
     def members(
-        self, field: bytes, content: bytes, arguments: Mapping[str, Any], call_id_in: str | None = None
+        self,
+        field: bytes,
+        content: bytes,
+        arguments: Mapping[str, Any],
+        call_id_in: str | None = None,
+        approve: object = None,
     ) -> bytes:
         """The members of a call whose `input` or `wait` is this content."""
         head = self._members
-        if self.undo or call_id_in:
-            more = present(undo=self.undo and self._undo(self.undo, arguments), call_id_in=call_id_in)
+        if self.undo or call_id_in or approve is not None:
+            more = present(undo=self.undo and self._undo(self.undo, arguments), call_id_in=call_id_in, approve=approve)
             head = encode(self._head | {"options": self.written | more})[1:-1]
         return b'%b,"%b":%b' % (head, field, content) if head else b'"%b":%b' % (field, content)
 
@@ -174,10 +206,25 @@ def form_of(callee: Any) -> Form | None:
     return getattr(found, "form", None)
 
 
+def reconciling(options: Mapping[str, Any], what: str) -> dict[str, object]:
+    """What the option `reconcile` of a step or a tool comes to in the API."""
+    how = options["reconcile"]
+    if how != "ask" and not callable(how):
+        raise TypeError(f'invalid reconcile {how!r} of {what}; use a function that looks the call up, or "ask"')
+    for other in ("idempotent", "pure"):
+        if options.get(other):
+            raise ValueError(f"{what} has reconcile, so it runs at most once; remove {other}=True")
+    return {"reconcile": "look_up" if callable(how) else how, "idempotent": False}
+
+
 def checked_approvers(approvers: Any, what: str, approve: object = True) -> dict[str, Any]:
     """Returns `Approvers` in the form of the API. A mistake must not leave an approval open to everybody."""
     if not approve or approve == "never":
         raise ValueError(f"{what} has approvers but needs no approval; remove one of the two options")
+    if isinstance(approve, Approve):
+        raise ValueError(
+            f"{what} has both approvers and an Approve; move the groups and not_submitter into the Approve"
+        )
     written: dict[str, Any] = dict(cast(Any, approvers)) if isinstance(approvers, Mapping) else {}
     check(written, Approvers, f"the approvers of {what}")
     if isinstance(written.get("groups"), str) or not any(written.values()):

@@ -31,14 +31,19 @@ class Origin:
             function = cast("functools.partial[Any]", function).func
         named: Any = function if hasattr(function, "__qualname__") else type(cast(object, function))
         self.text = f"{_module(stored_module(named))}.{named.__qualname__}"
-        code = getattr(inspect.unwrap(getattr(function, "__func__", function)), "__code__", None)
-        self.place = f"{code.co_filename}:{code.co_firstlineno}" if code else self.text
+        self.place = place_of(function, self.text)
         self.key = f"origin:{name if name.isascii() and len(name) < 80 else _short(name)}"
         """The id of the value for its name."""
         self.value = encode({"id": self.key, "value": self.text})
         self.namesakes = _loaded.setdefault(name, set())
         """The origins of all loaded functions of that name."""
         self.namesakes.add(self.text)
+
+
+def place_of(function: Any, otherwise: str | None = None) -> str:
+    """The file and line of a function's definition."""
+    code = getattr(inspect.unwrap(getattr(function, "__func__", function)), "__code__", None)
+    return f"{code.co_filename}:{code.co_firstlineno}" if code else otherwise or repr(function)
 
 
 def free_id(attempt: "Attempt", call: Call, origin: Origin) -> str:

@@ -11,7 +11,7 @@ from typing import Any, TypeVar, cast
 
 from pydantic_core import from_json
 
-from .._errors import CallFailed, Error, OutcomeUnknown, Permanent, Rejected
+from .._errors import CallFailed, Error, Expired, OutcomeUnknown, Permanent, Rejected
 from .._protocol.verdicts import RECORDED, describe, members
 from .._serialization import frameworks, packing
 from .._serialization.values import encode
@@ -60,6 +60,8 @@ def details(error: BaseException) -> dict[str, Any]:
     data = _with_cause(error, _data(error, _DATA_BYTES - 100), _DATA_BYTES - 100)
     if b"/proxy/" in (written := encode(data)):
         data = from_json(hidden(written.decode()))
+    if type(error) is Expired:
+        data["expired"] = True
     text = formatted(error)[-_DATA_BYTES:]
     while text and len(encode(data | {"traceback": text})) > _DATA_BYTES:
         text = text[len(text) // 4 + 1 :].partition("\n")[2]
@@ -94,6 +96,13 @@ def rebuilt(error: dict[str, Any], step: str | None, original: BaseException | N
     # A frozen dataclass refuses an assignment.
     BaseException.__setattr__(built, "__cause__", cause)
     return without_retry(built)
+
+
+def as_expired(error: Exception) -> Exception:
+    """An error from `rebuilt` as that of a wait which nobody has answered."""
+    if type(error) is CallFailed:
+        error.__class__ = Expired
+    return error
 
 
 def lost_class(error: Exception) -> str | None:
@@ -139,6 +148,9 @@ def own_traceback(error: BaseException) -> TracebackType | None:
 
 
 def _own_class(cls: type[BaseException]) -> type[BaseException]:
+    # Whoever has called the function that lets it pass may have had effects, and must not take it for a wait's.
+    if cls is Expired:
+        return CallFailed
     return cls.__bases__[-1] if _StandIn in cls.__bases__ else cls
 
 

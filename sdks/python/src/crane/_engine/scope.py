@@ -36,7 +36,7 @@ def _as_caller() -> caller.Caller | None:
         return None
     form = scope.call.form if scope.call else None
     may_repeat = form is not None and form.target in _KEYLESS_CALLS and not form.is_once
-    return caller.Caller(scope.attempt.host.nodes, lambda: scope.is_closed, may_repeat)
+    return caller.Caller(scope.attempt.host.nodes, lambda: scope.is_closed, may_repeat, scope.attempt.task["run_id"])
 
 
 caller.lookups.insert(0, _as_caller)
@@ -67,6 +67,12 @@ class Scope:
 
     facts: Facts = {}
     """What has come with the start of a body that is approved, or repeated under a new reference."""
+
+    outlasts: Callable[[], bool] | None = None
+    """Set by a transaction, and asked under the lock at its deadline: whether the attempt has to go on."""
+
+    committed: bytes | None = None
+    """The output that a transaction has in its database."""
 
     def __init__(self, attempt: "Attempt", call: "Call | None", start: dict[str, Any]) -> None:
         self.attempt = attempt

@@ -136,7 +136,11 @@ def _suspend_if_due(execution: "Execution", now: float) -> None:
     attempt = execution.attempt
     quiet = now - execution.quiet_since
     blocking = attempt.host.blocking
-    if blocking and blocking.scope.attempt is attempt and _awaits_approval(attempt, blocking):
+    if blocking and blocking.scope.attempt is attempt and blocking.form.reconciles and blocking.step:
+        # A call in doubt may hold the loop for days, and must not fail for that.
+        if not blocking.is_settled and is_idle(attempt):
+            suspend(attempt)
+    elif blocking and blocking.scope.attempt is attempt and _awaits_approval(attempt, blocking):
         _free_loop(attempt, blocking)
     elif quiet >= WAITS_SECONDS and (quiet >= CALLS_SECONDS or _leaves_early(attempt)) and is_idle(attempt):
         if not timers.keeping(attempt) and not stays.begin(execution, now):
@@ -151,6 +155,7 @@ def _leaves_early(attempt: Attempt) -> bool:
 def _awaits_approval(attempt: Attempt, call: Call) -> bool:
     return (
         call.form.needs_approval
+        and not call.is_exempt
         and call.is_sent
         and not (call.is_settled or call.body.raised or call in attempt.calls.bodies)
     )
@@ -173,6 +178,8 @@ def _free_loop(attempt: Attempt, call: Call) -> None:
 def _time_out(attempt: Attempt, now: float) -> None:
     for call, scope in list(attempt.calls.bodies.items()):
         if scope.deadline is not None and now >= scope.deadline and not scope.is_closed:
+            if scope.outlasts and scope.outlasts():
+                continue
             call.body.raised = None
             if call.watch:
                 call.watch.end(scope)

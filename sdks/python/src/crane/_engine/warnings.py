@@ -35,6 +35,8 @@ Kind = Literal[
     "crossed_caps",
     "unanswered_call",
     "text_arithmetic",
+    "repeated_effect",
+    "abandoned_effect",
 ]
 
 standing: list[str] = []

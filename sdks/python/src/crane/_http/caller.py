@@ -24,6 +24,7 @@ class Caller:
     is_over: Callable[[], bool]
     may_repeat: bool = False
     """Whether a replay would repeat its request anyway."""
+    run_id: str | None = None
 
     def outlasts(self, error: Error, sent_bytes: int = 0) -> bool:
         """Whether it waits for the end of this failure. It does not for Crane's own refusals, such as a quota's."""

@@ -89,6 +89,9 @@ class Transport:
     ) -> tuple[bytes, dict[str, str]]:
         """Returns body and headers of a successful response. Repeats only what cannot take effect twice."""
         headers = {"Content-Type": content_type} | ({} if key is None else {"Idempotency-Key": key})
+        if method == "POST" and (starter := caller()) and starter.run_id:
+            # A run that the request starts excludes the same people from its approvals as this one.
+            headers["Crane-Started-By"] = starter.run_id
         failures, give_up, untried = 0, math.inf, len(self._endpoints) - 1
         task = self.caller()
         while True:

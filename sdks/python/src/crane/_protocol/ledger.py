@@ -10,9 +10,15 @@ INLINE_BYTES = 512 * 1024
 """A larger output gets a request of its own."""
 UNKNOWN = "outcome unknown: "
 """How a message begins that tells the server that the call may have had its effect."""
+NO_EFFECT = "no effect: "
+"""How a message begins that tells it that the call has had none."""
 _INVALID_OUTPUT = f"{UNKNOWN}the tool has returned an invalid output: "
 _REQUEST_BYTES = 999_000
 _MESSAGE_CHARACTERS = 4_000
+
+
+class Unsure(bytes):
+    """The result of an at-most-once call that has failed, and must not become `permanent`, which denies an effect."""
 
 
 def success(task: str, output: bytes) -> bytes:
@@ -145,7 +151,8 @@ def _replacement(task: str, result: bytes, reason: str) -> bytes:
     if result.startswith(success(task, b"")[:-1]):
         return invalid_output(task, f"cannot send it: {reason}")
     prefix = UNKNOWN if b'"message":"%b' % UNKNOWN.encode() in result else ""
-    return failure(task, "permanent", f"{prefix}cannot send the result: {reason}")
+    kind = "transient" if isinstance(result, Unsure) else "permanent"
+    return failure(task, kind, f"{prefix}cannot send the result: {reason}")
 
 
 def _take(waiting: dict[str, bytes], room: int, most: int | None = None) -> tuple[dict[str, bytes], int]:

@@ -7,6 +7,7 @@ import time
 from collections import deque
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
+from typing import Any
 
 from .call_facts import Approval, Facts, approval_in, reference_from, reference_in
 from .traces import Keeper, new_lines
@@ -48,6 +49,22 @@ class Context:
     """The `reference` and the `approval` as the node has sent them. Without them, the reference follows from `key`."""
     logged: deque[str] | None = field(default=None, init=False, repr=False, compare=False)
     """The last lines of `logger`."""
+
+    @classmethod
+    def of(cls, task: Mapping[str, Any]) -> "Context":
+        """The context of a task of the worker protocol, which has just arrived."""
+        return cls(
+            run_id=task["run_id"],
+            step=task["step"],
+            attempt=task["attempt"],
+            key=task["key"],
+            deadline=time.time() + task.get("timeout_ms", 0) / 1000,
+            trace_id=task.get("trace_id"),
+            traceparent=task.get("traceparent"),
+            labels=task.get("workflow", task).get("labels") or {},
+            tenant=task.get("tenant"),
+            facts=task.get("call", {}),
+        )
 
     @property
     def reference(self) -> str:

@@ -8,8 +8,8 @@ import subprocess
 from collections.abc import Iterator
 from typing import cast
 
-from .._errors import CallFailed, OutcomeUnknown, Permanent, Transient
-from .ledger import UNKNOWN, failure
+from .._errors import CallFailed, NoEffect, OutcomeUnknown, Permanent, Transient
+from .ledger import NO_EFFECT, UNKNOWN, Unsure, failure
 
 RECORDED = "__crane_recorded__"
 """The attribute of an exception that was built from the record."""
@@ -37,19 +37,31 @@ _MOST_PARTS = 50
 
 def report(task: str, error: BaseException, is_once: bool, **details: object) -> bytes:
     """Encodes the result of a call that has raised the error. `is_once` is for a tool that is not idempotent."""
-    return failure(task, *judge(error, is_once), **details)
+    kind, message, pause = judge(error, is_once)
+    result = failure(task, kind, message, pause, **details)
+    return Unsure(result) if is_once and kind == "transient" else result
 
 
 def judge(error: BaseException, is_once: bool) -> tuple[str, str, str | None]:
     """The kind of the error, its message, and the least pause before another attempt."""
     message, inside = describe(error), _leaves(error)
+    # In a group, or from an inner call, it says nothing of what the rest of the body has done.
+    if isinstance(error, NoEffect) and not is_recorded(error):
+        return "transient", NO_EFFECT + message, error.retry_after
+    if message.startswith(NO_EFFECT):
+        message = f"{type(error).__name__}: {message}"
     if any(isinstance(one, OutcomeUnknown) and not is_recorded(one) for one in inside):
         return "permanent", UNKNOWN + message, None
     if all(isinstance(one, Permanent) or is_recorded(one) for one in inside):
-        return "permanent", message, None
+        return final_kind(error, is_once), message, None
     pause = next((one.retry_after for one in inside if isinstance(one, Transient) and one.retry_after), None)
     is_unknown = is_once and not isinstance(error, Transient) and _is_unanswered(error)
     return "transient", UNKNOWN + message if is_unknown else message, pause
+
+
+def final_kind(error: BaseException, is_once: bool) -> str:
+    """The kind that allows no further attempt. Of an at-most-once call, `permanent` would also deny an effect."""
+    return "transient" if is_once and not all(isinstance(one, Permanent) for one in _leaves(error)) else "permanent"
 
 
 def is_deliberate(error: BaseException) -> bool:

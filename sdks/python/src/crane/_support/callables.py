@@ -3,7 +3,7 @@
 import functools
 import inspect
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Collection, Mapping
 from types import SimpleNamespace
 from typing import Any, cast, get_type_hints
 
@@ -70,3 +70,35 @@ def marks(function: Any) -> dict[str, Any]:
     found = marks(function.__func__)
     # The function's own signature has `self`.
     return found | {"__signature__": signature(function)} if "__signature__" in found else found
+
+
+class ByName:
+    """A function that gets those arguments of a call which it names. `what` is its name in messages."""
+
+    def __init__(self, function: Callable[..., Any], what: str) -> None:
+        self.function = function
+        self.what = what
+        self.described = Described(function)
+        parameters = self.described.parameters
+        for one in parameters:
+            if one.kind in (one.POSITIONAL_ONLY, one.VAR_POSITIONAL):
+                raise TypeError(f'invalid parameter "{one}" of {what}, which gets the arguments by name; name them')
+        self.names = [one.name for one in parameters if one.kind is not one.VAR_KEYWORD]
+        self.required = [one.name for one in parameters if one.name in self.names and one.default is one.empty]
+        self._takes_all = len(self.names) < len(parameters)
+
+    def check(self, known: Collection[str]) -> None:
+        """Raises `TypeError` if it needs an argument that is not among these."""
+        for name in self.required:
+            if name not in known:
+                names = ", ".join(sorted(known)) or "none"
+                raise TypeError(f'{self.what} needs "{name}", which the call does not have; its arguments are {names}')
+
+    def among(self, arguments: Mapping[str, Any]) -> dict[str, Any]:
+        """The arguments that it takes."""
+        return {name: value for name, value in arguments.items() if self._takes_all or name in self.names}
+
+    def call(self, arguments: Mapping[str, Any]) -> Any:
+        """Calls it with those."""
+        self.check(arguments)
+        return self.function(**self.among(arguments))

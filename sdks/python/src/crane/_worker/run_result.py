@@ -147,7 +147,9 @@ class Outcome:
         error: dict[str, Any] = {"kind": run.get("reason"), "message": run.get("error") or f"run {run_id} has failed"}
         if run.get("reason") == "step_failed":
             error = failure or await self._recorded_error(run, f"{address}:code") or error
-        return recorded_errors.rebuilt(error, address)
+        built = recorded_errors.rebuilt(error, address)
+        has_expired = isinstance(error.get("data"), dict) and "expired" in error["data"]
+        return recorded_errors.as_expired(built) if has_expired else built
 
     async def _recorded_error(self, run: dict[str, Any], step: str) -> dict[str, Any] | None:
         """The error with which the function has failed last. An older node has its class only in the events."""

@@ -35,6 +35,7 @@ from .._serialization.outputs import Unwritable
 from .._support import frames
 from .._support.thread_pool import ThreadPool
 from .._workflow.tool import Tool
+from .look_up_runner import LookUpRunner
 
 log = logging.getLogger("crane")
 
@@ -78,6 +79,8 @@ class Runner:
         around_step: Callable[[], Around | None],
     ) -> None:
         self.ledger = ledger
+        self.look_ups: LookUpRunner | None = None
+        """Set before `serve`, unless this is a replay worker."""
         self._tools = tools
         self._around = around_step
         self._nodes = nodes
@@ -103,10 +106,12 @@ class Runner:
     ) -> None:
         """Runs tasks until `stop`. Running ones then get `grace` seconds, or the time until `hurry`."""
         self._session.start()
+        if self.look_ups:
+            self.look_ups.start()
         deadline = 0.0
         try:
             await _first([stop, self._retired, self._failure], None)
-            self._session.drain()
+            self._drain()
             functions = [asyncio.wrap_future(self._host.drain())] if self._host else []
 
             def unfinished() -> list[asyncio.Future[None]]:
@@ -174,9 +179,14 @@ class Runner:
         with suppress(RuntimeError):
             self._loop.call_soon_threadsafe(lambda: self._failure.done() or self._failure.set_result(error))
 
+    def _drain(self) -> None:
+        self._session.drain()
+        if self.look_ups:
+            self.look_ups.drain()
+
     async def _close(self, deadline: float) -> None:
         self._is_closing = True
-        self._session.drain()
+        self._drain()
         self._texts.close()
         if self._host:
             self._host.close()
@@ -188,6 +198,8 @@ class Runner:
         await self._threads.run(lambda: self._session.close(timeout))
         # The node keeps a result only once its task is released.
         await self._threads.run(lambda: self.late.close(max(deadline - self._loop.time(), _CLEANUP_SECONDS)))
+        if self.look_ups and self.look_ups.has_session:
+            await self._threads.run(functools.partial(self.look_ups.close, _CLEANUP_SECONDS))
         self._nodes.close()
 
     def _apply(self, tasks: list[dict[str, Any]], stops: list[dict[str, str]], received: float) -> None:
@@ -197,21 +209,10 @@ class Runner:
         if delay > 1:
             log.warning("the event loop was blocked for %.1fs; define tools that block without `async`", delay)
         for task in tasks:
-            timeout = task["timeout_ms"] / 1000 - delay
-            context = Context(
-                run_id=task["run_id"],
-                step=task["step"],
-                attempt=task["attempt"],
-                key=task["key"],
-                deadline=time.time() + timeout,
-                trace_id=task.get("trace_id"),
-                traceparent=task.get("traceparent"),
-                on_progress=functools.partial(self._session.progress, task["task"]),
-                labels=task.get("labels") or {},
-                tenant=task.get("tenant"),
-                on_text=functools.partial(self._add_text, task["task"]),
-                facts=task.get("call", {}),
-            )
+            context = Context.of(task)
+            context.deadline -= delay
+            context.on_progress = functools.partial(self._session.progress, task["task"])
+            context.on_text = functools.partial(self._add_text, task["task"])
             job = self._jobs[task["task"]] = _Job(task["task"], task, context)
             self._running[job.id] = self._loop.create_task(self._run(job, received))
         for stop in stops:
@@ -224,7 +225,9 @@ class Runner:
         tool_task.set((self._nodes, job.id))
         running_context.set(job.context)
         calling_tool.set(job.task)
-        tool_caller.set(Caller(self._nodes, lambda: job.context.cancelled or job.ended_at < math.inf))
+        tool_caller.set(
+            Caller(self._nodes, lambda: job.context.cancelled or job.ended_at < math.inf, run_id=job.context.run_id)
+        )
         try:
             if "input" not in job.task:
                 job.task["input"] = from_json(await self._transfer(job, "GET", "input"))

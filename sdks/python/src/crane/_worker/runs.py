@@ -46,7 +46,7 @@ _Arguments = tuple[Any, ...]
 _ADVICE = "pass plain data, a model or a dataclass, since the input of a run is stored"
 # A worker waits for an unreachable node without end, but `start` must raise.
 _DECLARING_SECONDS = 15
-_OPTIONS = ("key", "labels", "priority", "budget", "timeout", "delay", "at")
+_OPTIONS = ("key", "labels", "priority", "budget", "timeout", "on_behalf_of", "delay", "at")
 
 
 class Launch:
@@ -111,16 +111,19 @@ class Launch:
         )
         return RunHandle(self, run_id)
 
-    def pass_request(self, input: Mapping[str, Any] | None, labels: Mapping[str, str] | None, *rest: Any) -> bytes:
+    def pass_request(
+        self, input: Mapping[str, Any] | None, labels: Mapping[str, str] | None, person: str | None, *rest: Any
+    ) -> bytes:
         """The body of the request for a chat pass, with the further arguments of `_passes.request`."""
-        if unused := self.options.keys() - {"labels"}:
+        if unused := self.options.keys() - {"labels", "on_behalf_of"}:
             raise TypeError(
-                f'"{min(unused)}" is not an option of a chat pass, which takes only labels; '
+                f'"{min(unused)}" is not an option of a chat pass, which takes only labels and on_behalf_of; '
                 "set a budget or a timeout in the workflow's decorator"
             )
         fixed, _ = self.definition.parameters.encode(dict(input or {}), _ADVICE)
         labels = {**(self.options.get("labels") or {}), **(labels or {})}
-        return passes.request(self.definition.name, from_json(fixed), labels, *rest)
+        person = self.options.get("on_behalf_of") if person is None else person
+        return passes.request(self.definition.name, from_json(fixed), labels, person, *rest)
 
     async def chat_pass(self, destination: Destination, transport: Transport, body: bytes) -> "crane.ChatPass":
         """Returns a new pass."""
@@ -169,6 +172,7 @@ class Launch:
             workflow=self.definition.name,
             labels=labels or self.options.get("labels"),
             priority=self.options.get("priority"),
+            on_behalf_of=self.options.get("on_behalf_of"),
             budget=budget and with_durations(budget, "time"),
             timeout=timeout and duration(timeout),
             # A turn may have to wait for one that another script has left open.

@@ -35,7 +35,9 @@ from .._protocol.ledger import Ledger
 from .._serialization.values import encode, present
 from .._support.blocking import finish
 from .._support.thread_pool import ThreadPool
+from .._workflow.tool import PROTECTIONS, Tool
 from . import unserved
+from .look_up_runner import LookUpRunner
 from .runner import Runner
 
 if TYPE_CHECKING:
@@ -379,6 +381,10 @@ class Service:
         slots = 0 if self._replay_group else worker.slots
         ledger = Ledger(identity, slots, worker.workflow_slots if hosting else None, self.version)
         runner = Runner(ChainMap(worker.tools, self._tools), nodes, ledger, threads, hosting, self._around_step)
+        if not self._replay_group:
+            own = Ledger(present(worker=worker.label, session=destination.new_session(), group=group or None), slots)
+            served = {**self._tools, **self.workflows}
+            runner.look_ups = LookUpRunner(served, nodes, own, threads, self._around_step, runner.fail)
         self._runners[runner] = asyncio.ensure_future(runner.serve(stop, hurry, self.grace, is_quiet=self.is_implicit))
         # A task that is cancelled before its first turn would not close its session.
         await asyncio.sleep(0)
@@ -414,7 +420,8 @@ class Service:
                 # `start` may have declared a newer definition since this round began.
                 latest = self.worker.workflows.get(name, tool) if name in self.workflows else tool
                 response = nodes.request("PUT", target, encode(latest.declaration), is_stopped, timeout=10)
-                declared.append({"name": name, "schema": json.loads(response)["schema"]})
+                _compare_protections(latest, stored := json.loads(response))
+                declared.append({"name": name, "schema": stored["schema"]})
         except Error:
             if not is_stopped():
                 raise
@@ -442,6 +449,17 @@ class Service:
         if len(self.failures) > _KEPT_FAILURES:
             self.failures.popitem(last=False)
         return self.is_implicit
+
+
+def _compare_protections(tool: Tool[..., Any], stored: dict[str, Any]) -> None:
+    for name in PROTECTIONS:
+        is_stored = stored.get(name) not in (None, False)
+        if is_stored and name not in tool.declaration:
+            message = 'tool "%s" keeps the %s of an earlier declaration; to remove it, declare the tool with %s=False'
+            log.warning(message, tool.name, name, name)
+        elif tool.settings.get(name) and not is_stored:
+            message = 'tool "%s" is served without its %s, since the declaration of another worker holds; add it there'
+            log.warning(message, tool.name, name)
 
 
 def _uncancellable() -> Future[Any]:

@@ -28,7 +28,13 @@ _PAGES = 10
 _MENTIONED_RUNS = 5
 # The node offers a worker's code version to the held runs within this time.
 _OFFER_SECONDS = 2
-_PROMPTS = {"approval": "y or n, and a comment if you like: ", "ask": "answer: ", "diverged": ""}
+_OUTCOME_FACTS = ("arguments", "reference", "error", "problem", "late_result")
+_PROMPTS = {
+    "approval": "y or n, and a comment if you like: ",
+    "ask": "answer: ",
+    "diverged": "",
+    "outcome": "assume JSON, repeat, fail or look: ",
+}
 
 
 class Questions:
@@ -43,6 +49,8 @@ class Questions:
         self._destination = destination
         self._transport = transport
         self._may_wait = self._has_children = False
+        self._kinds = [("outcomes", "true")]
+        """Empty once a node of an earlier release has refused it."""
         self._family: dict[str, bool] = {run["run_id"]: True}
         self._shown: set[tuple[str, str, str]] = set()
         self._question: _Wait | None = None
@@ -58,6 +66,11 @@ class Questions:
             "time",
             "no_worker",
         )
+        is_wait |= event == b"outcome_asked"
+        if event == b"call_in_doubt" and not self._service.replays:
+            say(
+                f"crane: {_harmless(from_json(frame[b'data'])['step'])} is in doubt, so the run waits for its outcome\n"
+            )
         self._has_children |= is_child
         self._may_wait |= is_child or is_wait or b"diverged" in event
         return is_wait or b"diverged" in event
@@ -119,8 +132,8 @@ class Questions:
         if reply := _reply(wait, line.strip()):
             target = path("runs", wait["run_id"], "steps", wait["step"], reply[0])
             try:
-                query = urlencode({"since": wait["since"]})
-                await self._transport.request("POST", f"{target}?{query}", encode(reply[1]), repeat="always")
+                query = "" if reply[0] == "try-now" else "?" + urlencode({"since": wait["since"]})
+                await self._transport.request("POST", target + query, encode(reply[1]), repeat="always")
             except ApiError as error:
                 say(f"crane: {_harmless(str(error))}\n")
 
@@ -129,7 +142,15 @@ class Questions:
         waits: list[_Wait] = []
         before: list[tuple[str, str]] = []
         for _ in range(_PAGES):
-            data, headers = await self._transport.request("GET", f"/waits?{urlencode(query + before)}")
+            try:
+                data, headers = await self._transport.request(
+                    "GET", f"/waits?{urlencode(query + self._kinds + before)}"
+                )
+            except ApiError as error:
+                if error.status != 400 or not self._kinds:
+                    raise
+                self._kinds = []
+                continue
             waits += [wait for wait in from_json(data) if await self._is_family(wait["run_id"])]
             if "x-next" not in headers:
                 break
@@ -152,6 +173,13 @@ class Questions:
             lines = [f"{why}: {program} runs answer {target} --data {word}" for word, why in _choices(wait).items()]
             return "\n  ".join(
                 [*lines, f"changed code is tried by itself; after another fix: {program} runs try-now {target}"]
+            )
+        if wait["kind"] == "outcome":
+            answer = f"{program} runs answer {target}"
+            return (
+                f"if it has, continue with its output: {answer} --assume JSON\n"
+                f"  if it has not, and cannot any more: {answer} --repeat   # or --fail\n"
+                f"  to look it up again: {program} runs try-now {target}"
             )
         if wait["kind"] == "ask":
             return f"to answer: {program} runs answer {target} --data JSON"
@@ -238,8 +266,13 @@ def _describe(wait: _Wait) -> str:
     step, text = wait["step"], wait.get("text") or ""
     if wait["kind"] == "signal":
         return f"{step} waits for the signal {text}"
+    if outcome := wait.get("outcome"):
+        facts = {name.replace("_", " "): outcome[name] for name in _OUTCOME_FACTS if outcome.get(name) is not None}
+        return f"{step} may or may not have had its effect; find that out{_listed(facts)}"
     if wait["kind"] != "diverged":
-        return f"{step} asks: {text}"
+        # Without a sentence of its author, the text has the arguments.
+        call: dict[str, Any] = wait.get("call") or {}
+        return f"{step} asks: {text}{_listed(call.get('arguments', {})) if call.get('text') else ''}"
     divergence: dict[str, Any] = wait.get("divergence") or {}
     lines = [f"{step} is held: {divergence.get('reason') or text}"]
     lines += [f"  recorded: {_call(call)}" for call in divergence.get("recorded", ())]
@@ -248,6 +281,10 @@ def _describe(wait: _Wait) -> str:
     if divergence.get("error"):
         lines.append(f"  raised:   {divergence['error']}")
     return "\n".join(lines)
+
+
+def _listed(values: dict[str, Any]) -> str:
+    return "".join(f"\n  {name}: {json.dumps(value, ensure_ascii=False)}" for name, value in values.items())
 
 
 def _call(call: dict[str, Any]) -> str:
@@ -264,6 +301,8 @@ def _reply(wait: _Wait, line: str) -> tuple[str, object] | None:
         return (verb, {"comment": comment.strip()} if comment else {}) if verb else None
     if wait["kind"] == "diverged":
         return ("answer", word) if word in _choices(wait) else None
+    if wait["kind"] == "outcome":
+        return _settlement(word, comment, wait["outcome"]["attempt"])
     schema: dict[str, Any] = wait.get("schema") or {}
     if schema.get("type") == "boolean" and word in ("y", "yes", "n", "no"):
         return "answer", word[0] == "y"
@@ -271,6 +310,16 @@ def _reply(wait: _Wait, line: str) -> tuple[str, object] | None:
         with suppress(ValueError):
             return "answer", json.loads(line)
     return ("answer", line) if line else None
+
+
+def _settlement(word: str, rest: str, attempt: int) -> tuple[str, object] | None:
+    body = {"outcome": word, "attempt": attempt}
+    if word == "assume":
+        with suppress(ValueError):
+            return "answer", body | {"output": json.loads(rest)}
+    if word in ("repeat", "fail"):
+        return "answer", body | ({"comment": rest} if rest else {})
+    return ("try-now", {}) if word == "look" else None
 
 
 def _key(wait: _Wait) -> tuple[str, str, str]:

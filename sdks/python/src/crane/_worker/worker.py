@@ -12,13 +12,14 @@ from concurrent.futures import Future
 from contextlib import asynccontextmanager, suppress
 from datetime import timedelta
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypedDict, TypeVar, cast, overload
+from typing import TYPE_CHECKING, Any, Concatenate, Literal, ParamSpec, TypedDict, TypeVar, cast, overload
 
 from .._discovery.destination import Destination, destination_of
 from .._discovery.workers import register, workers
 from .._engine import around
+from .._engine.approvals import Approve
 from .._engine.around import Around
-from .._engine.options import check
+from .._engine.options import Reconcile, check
 from .._serialization.values import Duration, duration, encode, seconds
 from .._workflow import flow, sync_flow
 from .._workflow.definition import Definition, WorkflowSettings
@@ -62,6 +63,11 @@ class ToolOptions(TypedDict, total=False):
     """Most calls a second."""
     breaker: Mapping[str, Any]
     """Settings of the circuit breaker, as in the API."""
+    approve: bool | Approve
+    """The approval that calls wait for, whoever makes them. The node keeps it until a declaration says `False`."""
+    reconcile: Reconcile | Literal[False]
+    """What settles a call that may have had its effect: a function that looks it up, or "ask" for a person. It implies
+    `idempotent=False`. The node keeps it until a declaration says `False`."""
 
 
 class Worker:

@@ -41,7 +41,7 @@ R = TypeVar("R", covariant=True)
 T = TypeVar("T")
 
 _Async = Coroutine[Any, Any, T]
-_ONLY_FOR_RUNS = {"key", "labels", "priority", "delay", "at"}
+_ONLY_FOR_RUNS = {"key", "labels", "priority", "delay", "at", "on_behalf_of"}
 
 
 class RunOptions(CallOptions, total=False):
@@ -55,6 +55,8 @@ class RunOptions(CallOptions, total=False):
     """How long the run waits before it starts."""
     at: datetime
     """When it starts, with a time zone."""
+    on_behalf_of: str
+    """The person for whom the program starts it. An approval with `not_submitter` excludes them too."""
 
 
 class Workflow(Generic[P, R]):
@@ -173,15 +175,16 @@ class Workflow(Generic[P, R]):
         tools: Names | None = None,
         confirm: Names | None = None,
         regenerate: bool = False,
+        on_behalf_of: str | None = None,
     ) -> "crane.ChatPass":
         """Returns a pass by which a browser chats with one thread, for `ttl` (15 minutes; at most 24 h).
 
         `input` has all arguments but `text` and `files`, and `labels` are those of each turn. The page can neither read
         nor change them. It sees the text of `steps`, by default that of the model calls outside of every step, and the
         calls in `tools`. It may answer the approvals in `confirm`, which the workflow's `thread` must list too. With
-        `regenerate`, it may replace the latest turn.
+        `regenerate`, it may replace the latest turn. `on_behalf_of` names the person, as for a run.
         """
-        body = self._launch.pass_request(input, labels, ttl, steps, tools, confirm, regenerate)
+        body = self._launch.pass_request(input, labels, on_behalf_of, ttl, steps, tools, confirm, regenerate)
         destination = await self._launch.destination_async()
         return await self._launch.chat_pass(destination, destination.asynchronous, body)
 
@@ -195,9 +198,10 @@ class Workflow(Generic[P, R]):
         tools: Names | None = None,
         confirm: Names | None = None,
         regenerate: bool = False,
+        on_behalf_of: str | None = None,
     ) -> "crane.ChatPass":
         """Like `chat_pass`, for code without asyncio."""
-        body = self._launch.pass_request(input, labels, ttl, steps, tools, confirm, regenerate)
+        body = self._launch.pass_request(input, labels, on_behalf_of, ttl, steps, tools, confirm, regenerate)
         destination = self._launch.destination()
         return finish(self._launch.chat_pass(destination, destination.blocking, body))
 

@@ -2,10 +2,11 @@
 
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar, overload
+from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar, cast, overload
 
 from pydantic import BaseModel
 
+from .._engine.approvals import deciders
 from .._engine.calls import perform
 from .._engine.options import CallOptions
 from .._protocol.call_facts import Approval
@@ -101,12 +102,17 @@ class Flow(Basics):
         name: str | None = None,
         files: Files = (),
         approvers: Approvers | None = None,
+        groups: Sequence[str] | None = None,
+        not_submitter: bool = False,
     ) -> Later[Approval]:
         """Waits until a person approves. A no raises `Rejected`. The person is also shown the `files`.
 
-        After `timeout` it returns the `default` as an `Approval`, or raises `CallFailed` if there is none.
-        `approvers` says who may decide, such as `{"groups": ["finance"]}`.
+        After `timeout` it returns the `default` as an `Approval`, or raises `Expired` if there is none.
+        `groups` and `not_submitter` say who may decide, as in `Approve`. `approvers` has both in a dictionary.
         """
+        if (fields := deciders(groups, not_submitter)) and approvers is not None:
+            raise ValueError(f'the approval "{text}" has both approvers and {min(fields)}; use only one of the two')
+        approvers = cast(Approvers, fields) or approvers
         return perform(waits.approval(self._scope, waits.with_files(text, files), timeout, default, name, approvers))
 
     @overload
@@ -153,7 +159,7 @@ class Flow(Basics):
     def signal(self, name: str, type: Any = Any, *, timeout: Any = None, default: Any = NO_DEFAULT) -> Any:
         """Waits for a signal, and returns its data. One that has arrived earlier counts.
 
-        After `timeout` it returns `default`, or raises `CallFailed` if there is none.
+        After `timeout` it returns `default`, or raises `Expired` if there is none.
         """
         call = waits.answer(self._scope, "signal", name, type, default, {"timeout": timeout})
         return perform(call, (signals.block, signals.wait))

@@ -12,7 +12,7 @@ from .._engine.scope import Scope
 from .._engine.turn import ThreadName, state_of
 from .._serialization.values import present
 from .remote import named, only_started
-from .tool import Tool
+from .tool import Tool, with_approval
 
 if TYPE_CHECKING:
     from .files import File
@@ -102,7 +102,7 @@ def _entry(tool: object) -> object:
         return tool
     if isinstance(tool, Mapping):
         entry = with_durations(cast(Mapping[str, Any], tool), "timeout", "approve_timeout")
-        return entry | {"name": entry["name"].name} if isinstance(entry.get("name"), Tool) else entry
+        return with_approval(entry | {"name": entry["name"].name} if isinstance(entry.get("name"), Tool) else entry)
     if not isinstance(tool, Tool):
         if (remote := getattr(tool, "remote", None)) and remote.has_thread:
             raise only_started(remote.form.target)
@@ -115,6 +115,8 @@ def _entry(tool: object) -> object:
     if unknown := options.keys() - {"approve", "approvers", "timeout", "delivery"}:
         raise TypeError(f'an agent cannot call "{tool.name}" with "{min(unknown)}"; use {tool.name}.for_agent(...)')
     entry = dict(tool.remote.form.written)
+    if tool.remote.form.question:
+        return with_approval({"name": tool.name, **entry, "approve": options["approve"]})
     if "approve" in options or "approve" in entry:
         entry["approve"] = "always" if "approve" in entry else "never"
     return {"name": tool.name, **entry} if entry else tool.name

@@ -1,7 +1,7 @@
 """Calls that the node carries out or hands to a worker: of declared tools and workflows, and of anything by name."""
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 from pydantic_core import from_json
 
@@ -27,7 +27,9 @@ class Remote:
     """A declared tool or workflow with the options of its calls."""
 
     def __init__(self, kind: Kind, tool: "Tool[..., Any]", options: Mapping[str, Any]) -> None:
-        self.form = Form(kind, tool.name, options)
+        self.form = Form(kind, tool.name, options, is_guarded=bool(tool.settings.get("approve")))
+        if self.form.question:
+            self.form.question.check(tool.parameters)
         self.options = options
         self.has_thread = kind == "workflow" and "thread" in tool.declaration["workflow"]
         self._kind: Kind = kind
@@ -69,6 +71,8 @@ def named(scope: Scope, kind: Kind, target: str, input: object, output: Any, opt
         hashed, written = canonical(input), encode(input)
     except ValueError as error:
         raise misused(TypeError(f"the input of {form.what} has no JSON form ({error}); {_ADVICE}")) from None
-    members = form.members(b"input", written, from_json(written) if form.undo else {})
-    call = Call(scope, form, digest(scope.id, form.stem, hashed), members, typed(form.what, output))
+    identity = digest(scope.id, form.stem, hashed)
+    approve = form.question and form.question.option(scope, identity, dict(cast(Any, input)))
+    members = form.members(b"input", written, from_json(written) if form.undo else {}, approve=approve)
+    call = Call(scope, form, identity, members, typed(form.what, output))
     return calls.check_input(call, written)

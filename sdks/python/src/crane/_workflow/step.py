@@ -24,7 +24,8 @@ from .._protocol import replay_worker
 from .._serialization.frameworks import Supplied
 from .._support.callables import Described, marks, signature
 from .._support.reloads import Definer
-from .stubs import stubbed, stubs
+from .look_ups import StepLookUp
+from .stubs import call_stubbed, stubbed, stubs
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -84,16 +85,24 @@ def step(function: Callable[..., Any] | None = None, /, **settings: Any) -> Any:
         raise TypeError(f'invalid argument "{function}"; to name a step, use @crane.step(name="{function}")')
     check(settings, StepSettings, "@crane.step")
     _check_budget(settings)
+    decorate = decorator(settings)
+    return decorate if function is None else decorate(function)
+
+
+def decorator(settings: dict[str, Any]) -> Callable[[Callable[..., Any]], Any]:
+    """What makes functions steps with these checked settings."""
     name, ignore = settings.pop("name", None), _checked_paths(settings.pop("ignore", ()))
 
     def decorate(function: Callable[..., Any]) -> Any:
         if isinstance(cast(object, function), classmethod | staticmethod):
             raise TypeError("@crane.step cannot decorate a classmethod or a staticmethod; put it below that decorator")
         made = LocalStep(_Source(function, name, ignore), settings)
+        if callable(look_up := settings.get("reconcile")):
+            made.source.add_look_up(look_up, has_undo=made.form.undo is not None)
         _replace_earlier(made)
         return _Method(made) if made.source.is_method else made.as_function()
 
-    return decorate if function is None else decorate(function)
+    return decorate
 
 
 def _replace_earlier(new: "LocalStep") -> None:
@@ -156,6 +165,11 @@ class _Source:
         self.has_captured = is_local and self.owner is None
         self.has_variables = self.has_captured and current.get() is not None
         """Whether what it has captured may be variables of a workflow."""
+        self.look_up: StepLookUp | None = None
+
+    def add_look_up(self, function: Callable[..., Any], has_undo: bool) -> None:
+        self.look_up = StepLookUp(function, self.what, self._described, self.parameters)
+        self.look_up.register(self.name, self.function, has_undo)
 
     @functools.cached_property
     def returns(self) -> Returns:
@@ -188,6 +202,8 @@ class LocalStep:
     ) -> None:
         self.source = source
         self.form = form or Form("step", source.name, options)
+        if self.form.question and not form:
+            self.form.question.check(source.parameters)
         self._options = options
         self._bound = bound
         self.is_bound = bool(bound)
@@ -209,6 +225,11 @@ class LocalStep:
         """Returns the same step with other options. `name` labels its calls."""
         check(options, StepOptions, self.source.what)
         _check_budget(options)
+        if callable(options.get("reconcile")):
+            raise TypeError(
+                f"a call of {self.source.what} cannot have a look-up of its own, which another worker would not have; "
+                "give it to the step, as in @crane.step(reconcile=...)"
+            )
         return self._with(options).as_function()
 
     def prepare(self, scope: Scope, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Call:
@@ -216,6 +237,8 @@ class LocalStep:
         source, form = self.source, self.form
         if source.successor:
             return self.latest().prepare(scope, args, kwargs)
+        if form.transaction:
+            form.transaction()
         parameters, args = source.parameters, self._bound + args
         if form.input_head and not kwargs and (input := parameters.encode_scalars(args)):
             call = Call(scope, form, digest(scope.id, form.stem, input[1]), form.input_head + input[0], source.returns)
@@ -224,7 +247,8 @@ class LocalStep:
             ignored = None
         else:
             given = parameters.bind(args, kwargs)
-            call = self._prepare_any(scope, given, functools.partial(stubbed(source), *args, **kwargs))
+            function = functools.partial(call_stubbed, source) if form.is_protected else stubbed(source)
+            call = self._prepare_any(scope, given, functools.partial(function, *args, **kwargs))
             owner = given.get(parameters.owner) if parameters.owner else source.owner
             ignored = parameters.ignored_among(given) if parameters.ignored else None
         if ignored or owner is not None or source.has_variables:
@@ -289,7 +313,8 @@ class LocalStep:
         for name, value in given.items():
             if type(value) not in LEAVES and name != owner and callers.is_context(value, name in ignored):
                 given[name] = Supplied(value)
-        call = calls.prepare(scope, self.form, source.parameters, given, source.returns, _ADVICE)
+        check_input = source.look_up and source.look_up.check
+        call = calls.prepare(scope, self.form, source.parameters, given, source.returns, _ADVICE, check_input)
         call.body.function = function
         call.body.is_async, call.origin = source.is_async, source.origin
         for value in given.values():
@@ -310,15 +335,16 @@ class LocalStep:
             call = self.prepare(scope, args, kwargs)
             calls.check_twins(call)
         except TypeError as error:
-            if self.form.is_once or self.form.needs_approval or not is_misuse(error) or replay_worker.is_active():
+            if self.form.is_protected or not is_misuse(error) or replay_worker.is_active():
                 raise
             return None
         return call
 
     def _check_unrecorded(self, scope: Scope | None = None) -> None:
         replay_worker.refuse_unrecorded(self.source.what)
-        if hosts and (self.form.is_once or self.form.needs_approval):
+        if hosts and self.form.is_protected:
             option = "approve=True" if self.form.needs_approval else "idempotent=False"
+            option = "@crane.transaction" if self.form.transaction else "reconcile" if self.form.reconciles else option
             error = RuntimeError(
                 f"{self.source.what} has {option}, but is called outside of a workflow, where nothing would protect "
                 "it. A thread gets the workflow's context from asyncio.to_thread or contextvars.copy_context().run; "

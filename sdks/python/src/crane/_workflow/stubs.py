@@ -2,11 +2,12 @@
 
 import inspect
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any, NamedTuple, Protocol
 
 
 class Target(Protocol):
-    """A step or a tool."""
+    """A step, a tool or a look-up."""
 
     name: str
     function: Callable[..., Any]
@@ -17,7 +18,8 @@ class Stub(NamedTuple):
     key: object
     applies: Callable[[], bool]
     """Whether the calling code belongs to a run of its server."""
-    function: Callable[..., Any]
+    function: Callable[..., Any] | None
+    """`None` leaves the function in its place, and loses the answer of one call."""
 
 
 stubs: list[Stub] = []
@@ -39,10 +41,44 @@ def stubbed(target: Target) -> Callable[..., Any]:
         return target.function
 
     def call(*args: Any, **kwargs: Any) -> Any:
-        return next((stub.function for stub in own if stub.applies()), target.function)(*args, **kwargs)
+        applying = [stub for stub in own if stub.applies()]
+        function = next((stub.function for stub in applying if stub.function), target.function)
+        if any(remove(stub) for stub in applying if not stub.function):
+            return _lose_answer(lambda: function(*args, **kwargs))
+        return function(*args, **kwargs)
 
     async def call_async(*args: Any, **kwargs: Any) -> Any:
         result = call(*args, **kwargs)
         return await result if inspect.isawaitable(result) else result
 
     return call_async if target.is_async else call
+
+
+def call_stubbed(target: Target, /, *args: Any, **kwargs: Any) -> Any:
+    """Looks for stubs only now, since a test may add one while a call waits for a person."""
+    return stubbed(target)(*args, **kwargs)
+
+
+def remove(stub: Stub) -> bool:
+    """Returns whether the stub was still there."""
+    try:
+        stubs.remove(stub)
+    except ValueError:
+        return False
+    return True
+
+
+def _lose_answer(call: Callable[[], object]) -> Any:
+    lost = ConnectionResetError("the test has lost the answer")
+
+    async def finish(result: Any) -> None:
+        with suppress(Exception):
+            _ = [item async for item in result] if inspect.isasyncgen(result) else await result
+        raise lost
+
+    with suppress(Exception):
+        if inspect.isawaitable(result := call()) or inspect.isasyncgen(result):
+            return finish(result)
+        if inspect.isgenerator(result):
+            list(result)
+    raise lost

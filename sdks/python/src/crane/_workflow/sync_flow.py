@@ -1,6 +1,6 @@
 """`ctx` as code without `async` sees it, and the handles with which such code makes calls side by side."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Generic, ParamSpec, TypeVar, overload
 
@@ -147,6 +147,8 @@ class Flow(Basics):
             name: str | None = None,
             files: Files = (),
             approvers: Approvers | None = None,
+            groups: Sequence[str] | None = None,
+            not_submitter: bool = False,
         ) -> Approval:
             """Waits until a person approves. A no raises `Rejected`."""
             ...

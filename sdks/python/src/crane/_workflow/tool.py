@@ -11,13 +11,15 @@ from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Generic, Literal, Pa
 from pydantic import BaseModel, ConfigDict, Field, ValidationError, create_model
 from pydantic_core import from_json
 
-from .._engine import pool_jobs
+from .._engine import approvals, pool_jobs
+from .._engine.approvals import Approve
 from .._engine.identity import Parameters
-from .._engine.options import CallOptions, Kind, check
-from .._engine.scope import current
+from .._engine.options import CallOptions, Kind, check, reconciling
+from .._engine.scope import current, hosts
+from .._engine.warnings import misused
 from .._errors import Permanent
 from .._protocol import replay_worker
-from .._protocol.tool_context import Context
+from .._protocol.tool_context import Context, is_in_tool
 from .._serialization import losses
 from .._serialization.inputs import InputSchema, Misnamed, masks, with_accepted_names
 from .._serialization.outputs import Output
@@ -25,6 +27,7 @@ from .._serialization.shapes import Layout, dotted
 from .._serialization.values import Approvers, Duration, duration, encode, present
 from .._support.callables import Described
 from .._support.reloads import Definer
+from .look_ups import LookUp
 from .remote import Remote
 from .stubs import stubbed
 
@@ -33,6 +36,9 @@ if TYPE_CHECKING:
 
 P = ParamSpec("P")
 R = TypeVar("R", covariant=True)
+
+PROTECTIONS = ("approve", "reconcile")
+"""The members of a declaration that the node enforces for every caller, and keeps until they are `false`."""
 
 
 class _UnknownType(TypeError, NameError):
@@ -74,7 +80,8 @@ class Tool(Generic[P, R]):
         self._input = self._input_model(described)
         skipped = [*self._contexts, *(["self", "cls"] if self.is_unbound_method else [])]
         inputs = [one for one in described.parameters if one.name not in skipped]
-        self.parameters: Parameters = Parameters(f'{self.kind} "{self.name}"', inputs)
+        what = f'{self.kind} "{self.name}"'
+        self.parameters: Parameters = Parameters(what, inputs)
         self._layout = Layout(self._input.__pydantic_core_schema__, is_output=False)
         try:
             self.output = Output(described.hint("return"))
@@ -84,7 +91,9 @@ class Tool(Generic[P, R]):
             description=described.description or self.name,
             input_schema=self._input.model_json_schema(schema_generator=InputSchema),
             output_schema=self.output.schema(),
-        ) | dict(settings)
+        ) | _declared(settings, what)
+        look_up = settings.get("reconcile")
+        self.look_up = LookUp(look_up, what, described, self.parameters) if callable(look_up) else None
         self.remote: Remote = Remote(self.kind, self, {})
         losses.expect(self._layout)
         for problem in self._problems():
@@ -101,6 +110,10 @@ class Tool(Generic[P, R]):
         if (scope := current.get()) and not pool_jobs.keeps_tool_out(scope, self.remote.form):
             return self.remote.call(scope, args, kwargs)
         replay_worker.refuse_unrecorded(self.remote.form.what)
+        if (hosts or is_in_tool.get()) and (option := next(filter(self.settings.get, PROTECTIONS), None)):
+            problem = f'tool "{self.name}" has {option}, but is called as a plain function, which nothing would protect'
+            advice = f"call it from a workflow or a plan, or unprotected as {self.name}.function(...)"
+            raise misused(RuntimeError(f"{problem}; {advice}"))
         return stubbed(self)(*args, **kwargs)
 
     def options(self, **options: "Unpack[CallOptions]") -> "Tool[P, R]":
@@ -122,7 +135,7 @@ class Tool(Generic[P, R]):
         self,
         *,
         input: Mapping[str, object] | None = None,
-        approve: bool | Literal["always", "never", "destructive"] | None = None,
+        approve: bool | Approve | Literal["always", "never", "destructive"] | None = None,
         approve_timeout: Duration | None = None,
         approvers: Approvers | None = None,
         timeout: Duration | None = None,
@@ -132,12 +145,13 @@ class Tool(Generic[P, R]):
         """Returns an entry for the `tools` of an agent.
 
         The arguments in `input` are fixed: the model neither sees nor sets them. After `approve_timeout`, the model
-        reads that nobody has approved the call. With `approvers`, every call waits for one of them.
+        reads that nobody has approved the call. With `approvers`, every call waits for one of them. An
+        `Approve` has both, and a condition and a text as expressions.
         """
         if not self.parameters.rest and (unknown := sorted(set(input or ()) - self.parameters.names)):
             known = ", ".join(sorted(self.parameters.names)) or "none"
             raise TypeError(f'cannot fix "{unknown[0]}" of tool "{self.name}"; its parameters are {known}')
-        return present(
+        entry = present(
             name=self.name,
             input=input,
             approve=("always" if approve else "never") if isinstance(approve, bool) else approve,
@@ -147,16 +161,21 @@ class Tool(Generic[P, R]):
             delivery=delivery,
             description=description,
         )
+        return with_approval(entry)
 
     def invoke(self, input: object, context: Context) -> R:
         """Calls the function with a step's input, converted to its types. Raises `Permanent` for invalid input."""
+        return stubbed(self)(**self.arguments(input, context))
+
+    def arguments(self, input: object, context: Context) -> dict[str, Any]:
+        """What `invoke` passes to the function."""
         parsed = self._parse(input, context.run_id)
         arguments = dict(parsed.model_extra or {})
         for field, name in self._parameters.items():
             arguments[name] = getattr(parsed, field)
         for name in self._contexts:
             arguments[name] = context
-        return stubbed(self)(**arguments)
+        return arguments
 
     def _parse(self, input: object, run_id: str) -> BaseModel:
         try:
@@ -237,3 +256,24 @@ class Tool(Generic[P, R]):
             for member in record.members
             if member.is_excluded and not member.is_required
         ]
+
+
+def with_approval(entry: dict[str, Any]) -> dict[str, Any]:
+    """An entry for the `tools` of an agent, with its `Approve` in the form of the API."""
+    if not isinstance(approve := entry.get("approve"), Approve):
+        return entry
+    what = f'tool "{entry.get("name")}" of an agent'
+    if twice := entry.keys() & {"approvers", "approve_timeout"}:
+        raise ValueError(f"{what} has both {min(twice)} and an Approve; move that setting into the Approve")
+    return entry | {"approve": approvals.declared(approve, what)}
+
+
+def _declared(settings: Mapping[str, object], what: str) -> dict[str, object]:
+    members = {name: value for name, value in settings.items() if value is not None or name not in PROTECTIONS}
+    if members.get("reconcile", False) is not False:
+        members |= reconciling(members, what)
+    if isinstance(approve := members.get("approve", False), Approve):
+        members["approve"] = approvals.declared(approve, what)
+    elif not isinstance(approve, bool):
+        raise TypeError(f"invalid approve {approve!r} of {what}; use True, or crane.Approve(...)")
+    return members

@@ -1,4 +1,4 @@
-"""What `crane.current()` returns in a tool or a look-up."""
+"""What `crane.current()` returns in a tool, in a look-up, and in the functions of an `Approve`."""
 
 from typing import Any
 
@@ -22,7 +22,7 @@ class ToolView(Unlisted):
             raise AttributeError(name)
         if hasattr(self._flow, name) and not hasattr(Context, name):
             raise RuntimeError(
-                f"crane.current().{name} is used outside of a workflow, in the tool or look-up of step "
-                f"{self._context.step}, where nothing is recorded; use it in a workflow or in one of its steps"
+                f"crane.current().{name} is used outside of a workflow, in a tool, a look-up or a function of Approve, "
+                "where nothing is recorded; use it in a workflow or in one of its steps"
             )
         return getattr(self._context, name)
