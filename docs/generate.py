@@ -66,7 +66,8 @@ def fields() -> Rows:
 
 
 def events() -> Rows:
-    for head, variant, rest in members(declaration("Event", CORE / "event.rs")):
+    added = members(declaration("Addition", CORE / "event/addition.rs"))
+    for head, variant, rest in [*members(declaration("Event", CORE / "event.rs")), *added]:
         if rest.startswith("("):
             structs = [*CORE.glob("event/*.rs"), CORE / "approvers.rs", CORE / "replay.rs"]
             structs.append(CORE / "concurrency/thread.rs")

@@ -21,6 +21,7 @@ mod held;
 mod hiding;
 pub(crate) mod intake;
 pub mod late;
+pub(crate) mod look_ups;
 mod needed;
 mod proxy;
 mod relayed;

@@ -125,6 +125,7 @@ const ONLY_IN: &[(&str, &[&str])] = &[
 /// system or environment.
 const PURE: &[&str] = &[
     "blake3",
+    "sha2",
     "croner",
     "jiff",
     "minijinja",

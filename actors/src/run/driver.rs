@@ -21,6 +21,7 @@ use crate::support::lease::is_loss;
 use crate::support::memory::is_large;
 use crate::triggers::notify::Outbox;
 use crate::triggers::{concurrency, threads};
+use crate::workers::look_ups::ReportedBodies;
 
 /// The failure of a run actor whose events the store does not take.
 #[derive(Debug, thiserror::Error)]
@@ -101,6 +102,7 @@ impl RunState {
         let tracked = self.track(count);
         let now = self.services.clock.now();
         self.refresh_tools();
+        (self.run).watch_bodies(|| Arc::new(ReportedBodies(Arc::downgrade(&self.services))));
         let nothing_starts;
         let limits = if self.may_start() {
             &self.services.limits

@@ -37,6 +37,11 @@ impl RunState {
                 self.assign(std::mem::take(&mut quick)).await?;
             }
             match effect {
+                Effect::StartStep(start) if start.attempt.is_look_up() => {
+                    self.work.has_tasks = true;
+                    Sweeper::new(&self.services, &self.shards)
+                        .offer_look_up(&self.run, &self.term, start);
+                }
                 Effect::StartStep(start) => match self.work_for(start).await {
                     Some(work) if work.is_quick() => quick.push_back(work),
                     Some(work) => self.assign([work].into()).await?,
@@ -80,7 +85,9 @@ impl RunState {
         let tool = self.work.tools.set.entry(start.tool.as_str()).cloned();
         let declared = match self.services.tasks.tool(&start.tool) {
             None if tool.is_none() && start.tool.as_str() != notify::TOOL => {
-                Box::pin(self.stored_tool(&start.tool)).await
+                let stored = Box::pin(self.stored_tool(&start.tool)).await;
+                self.refresh_tools();
+                stored
             }
             declared => declared,
         };
@@ -90,6 +97,17 @@ impl RunState {
             self.reported((start.step, start.attempt), Report::not_called(outcome));
             return None;
         }
+        let is_once = tool.as_ref().is_some_and(|tool| tool.spec().at_most_once);
+        let (step, attempt) = (start.step, start.attempt);
+        if is_once && self.run.lacks_delivery(step) || self.run.declared_reconcile(step).is_some() {
+            // The tool has come since the turn. The next start records its terms first.
+            let error = ToolError::new(ErrorKind::Unavailable, "the tool has just changed");
+            self.reported(
+                (step, attempt),
+                Report::not_called(Outcome::Withdrawn(error)),
+            );
+            return None;
+        }
         if let Some(declared) = declared {
             self.work.has_tasks = true;
             if self.run.executor(start.step).sends_entries() {
@@ -97,17 +115,6 @@ impl RunState {
             }
             Sweeper::new(&self.services, &self.shards)
                 .offer(&self.run, &self.term, start, declared);
-            return None;
-        }
-        let (step, attempt) = (start.step, start.attempt);
-        let is_once = tool.as_ref().is_some_and(|tool| tool.spec().at_most_once);
-        if is_once && self.run.lacks_delivery(step) {
-            // The tool has come since the turn. The next start records its delivery first.
-            let outcome = Outcome::Withdrawn(ToolError::new(
-                ErrorKind::Unavailable,
-                "the tool has just changed",
-            ));
-            self.reported((step, attempt), Report::not_called(outcome));
             return None;
         }
         let large = match tool.is_some() && start.model.is_none() {

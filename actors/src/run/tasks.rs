@@ -48,6 +48,9 @@ impl RunState {
                     self.services.metrics.timeouts.increment(1);
                 }
                 queues.follow(id, &record.event);
+                if self.run.reconcile(step).is_some() {
+                    queues.end_look_ups(&self.run, step);
+                }
             }
             match record.event {
                 Event::StepFailed { .. }
@@ -68,7 +71,9 @@ impl RunState {
     /// Ends the tasks that no worker has taken where nothing new may begin.
     pub(super) fn withdraw_tasks(&mut self) {
         let mut queues = self.services.tasks.lock();
-        let tasks = queues.tasks_of(self.run.id);
+        let tasks = queues
+            .tasks_of(self.run.id)
+            .filter(|task| !task.id.attempt.is_look_up());
         let unwanted = tasks.filter(|task| task.is_waiting() && self.run.is_given_up(task.id.step));
         for id in unwanted.map(|task| task.id).collect::<Vec<_>>() {
             queues.change(id, |task| task.is_ending = true);

@@ -19,6 +19,9 @@ pub(super) fn check_signal(
     fixed: &FixedArguments,
     tools: &ToolSet,
 ) -> Vec<Finding> {
+    if run.doubted_by(signal).is_some() {
+        return Vec::new();
+    }
     // The run itself refuses what nothing waits for, what may not end the wait, and what comes too late.
     let is_checked = |wait: &&Wait| {
         let may_be_approver =

@@ -17,6 +17,7 @@ use crate::ports::tool::Origin;
 use crate::support::background::background;
 use crate::support::term::ShardTerm;
 use crate::tools::large_input::{self, LargeInput};
+use crate::tools::tasks::call;
 use crate::tools::tasks::declaration::DeclaredTool;
 use crate::tools::tasks::messages::GivenFunction;
 use crate::tools::tasks::queues::TaskUpdate;
@@ -126,7 +127,7 @@ impl Sweeper {
             .filter_map(|(step, _)| surviving(services, run, term, step))
             .collect();
         if kept.is_empty() && !services.tasks.is_used() {
-            return Vec::new();
+            return self.lost_look_ups(run);
         }
         services.tasks.begin_use();
         let mut queues = services.tasks.lock();
@@ -134,7 +135,9 @@ impl Sweeper {
             let state = run
                 .step(task.id.step)
                 .filter(|state| state.attempt == task.id.attempt);
-            task.term.is_over() || state.is_none_or(|state| state.status != StepStatus::Running)
+            let is_open = state.is_some_and(|state| state.status == StepStatus::Running)
+                || run.look_up(task.id.step) == Some(task.id.attempt);
+            task.term.is_over() || !is_open
         };
         let over: Vec<_> = queues
             .tasks_of(run.id)
@@ -166,7 +169,7 @@ impl Sweeper {
         if !new.is_empty() {
             background(self.clone().prepare_again(run.clone(), new));
         }
-        self.unrecorded(run)
+        [self.unrecorded(run), self.lost_look_ups(run)].concat()
     }
 
     /// The inputs that record what the journal lacks about the tasks of a run.
@@ -313,7 +316,7 @@ fn surviving(
     (task.is_recorded || services.tasks.tool(&task.tool).is_some_and(is_once)).then_some(task)
 }
 
-fn content_of(services: &Services, run: &Run, start: &StartStep) -> TaskContent {
+pub(super) fn content_of(services: &Services, run: &Run, start: &StartStep) -> TaskContent {
     let origin = Origin {
         run: run.id,
         step: start.address.clone(),
@@ -336,6 +339,8 @@ fn content_of(services: &Services, run: &Run, start: &StartStep) -> TaskContent 
     TaskContent {
         key,
         step,
+        attempt: start.attempt,
+        call: call::terms(run.reference(start.step), run.approval(start.step)),
         trace: run.accepted.as_ref().and_then(|accepted| {
             accepted.span(run.id, SpanKey::Attempt(start.step, start.attempt))
         }),
@@ -362,7 +367,7 @@ fn content_of(services: &Services, run: &Run, start: &StartStep) -> TaskContent 
 }
 
 /// Puts secrets and links into the input, and returns its value.
-async fn fill(
+pub(super) async fn fill(
     services: &Services,
     id: TaskId,
     start: &StartStep,

@@ -6,16 +6,16 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crane_core::run::LateResult;
+use crane_core::run::{LateResult, Signal};
 use crane_core::workflow::{CallResult, RaisedKind};
 use crane_core::{Attempt, Cause, Json, Run, RunId, StepIndex, StepStatus, limits};
 use crane_store::{Error, attach, attachment};
 use futures_util::future::{BoxFuture, try_join_all};
 
 use crate::support::error::ReadError;
-use crate::tools::services::Services;
 use crate::tools::tasks::messages::TaskEnd;
 use crate::tools::tasks::token::TaskId;
+use crate::triggers::services::Services;
 
 /// What a worker says about a call whose attempt may be over.
 #[derive(Debug)]
@@ -171,7 +171,30 @@ async fn keep_one(
         }
     }
     tracing::warn!(run_id = %run.id, step = %late.step, "a late result of an at-most-once call is kept with its run");
+    if let Some(output) = late.output.filter(|_| run.doubt(step).is_some()) {
+        settle(
+            services,
+            run.id,
+            Signal::late_result(late.step, attempt, &output),
+        )
+        .await?;
+    }
     Ok(Keeping::Kept)
+}
+
+/// Brings a late success to its call in doubt. If the run cannot be reached, the worker has to send it again.
+async fn settle(services: &Services, run: RunId, signal: Signal) -> Result<(), Error> {
+    let stopping = || Error::Unavailable("the node is stopping".into());
+    match services
+        .runs()
+        .ok_or_else(stopping)?
+        .signal(run, signal)
+        .await
+    {
+        Err(error) if error.is_retryable => Err(Error::Unavailable(error.message.into())),
+        // Something else has settled the call meanwhile.
+        Ok(()) | Err(_) => Ok(()),
+    }
 }
 
 /// Sets the content of a result, with secrets and links hidden.

@@ -11,6 +11,7 @@ use serde_json::Value;
 use tokio::sync::oneshot;
 
 use crate::tools::services::Services;
+use crate::tools::tasks::call;
 use crate::tools::tasks::declaration::DeclaredTool;
 use crate::tools::tasks::queues::task::{StepSettings, Task, TaskContent, Trial};
 use crate::tools::tasks::queues::{TaskQueues, unavailable};
@@ -54,6 +55,8 @@ pub(crate) async fn try_out(
         to_fill: None,
         step: Address::new("test"),
         key: format!("{run}/test/1"),
+        attempt: Attempt(1),
+        call: call::terms(Some(run.to_string().replace('-', "")), None),
         trace: None,
         input: Json::from_value(&input),
         links: Vec::new(),

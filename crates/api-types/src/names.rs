@@ -99,5 +99,8 @@ names!(
     EventType,
     "EventType",
     "The types of events. More may come: ignore those that you do not know.",
-    Event::NAMES.iter().copied()
+    Event::NAMES
+        .iter()
+        .chain(crane_core::event::Addition::NAMES)
+        .copied()
 );

@@ -4,7 +4,9 @@
 //! So a finer cause travels as a fixed phrase in the message. [`Cause::of`] is the only code that reads these phrases.
 
 use crate::budget::{DAILY_BUDGET, EXHAUSTED};
-use crate::tool::{BREAKER, INVALID_OUTPUT, OUTCOME_UNKNOWN, RELEASED, ToolError, UNAVAILABLE};
+use crate::tool::{
+    BREAKER, INVALID_OUTPUT, NO_EFFECT, OUTCOME_UNKNOWN, RELEASED, ToolError, UNAVAILABLE,
+};
 
 /// Begins the error of a loop, a poll or an agent that has had all its turns.
 pub(crate) const NOT_DONE: &str = "not done after";
@@ -94,6 +96,11 @@ impl ToolError {
     /// What has caused the error, more precisely than its kind.
     pub fn cause(&self) -> Cause<'_> {
         Cause::of(&self.message)
+    }
+
+    /// Whether the call has reported that it had no effect, and can have none any more.
+    pub fn had_no_effect(&self) -> bool {
+        self.message.starts_with(NO_EFFECT)
     }
 }
 

@@ -10,7 +10,7 @@
 //!
 //! The declaration is a stored format, and stored formats only grow:
 //!
-//! * A new event goes to the end of [`Event`]: its place in the list is its number on disk.
+//! * The place of an event in [`Event`] is its number on disk. That type is released, so a new event is an [`Addition`].
 //! * A new field goes to the end of its event, with `#[serde(default)]`: events that were stored
 //!   before it have its default value.
 //! * A field whose name outside begins with `_` is stored and never shown to users.
@@ -19,6 +19,7 @@
 //! * A step is named by its index in the plan, so that an event stays small; users see its id.
 
 mod accepted;
+mod addition;
 mod child;
 mod class;
 mod failure;
@@ -27,6 +28,7 @@ mod form;
 mod lease;
 mod model;
 mod proxy;
+mod reconcile;
 mod replay;
 mod trace;
 mod value;
@@ -50,6 +52,7 @@ use crate::time::{Timestamp, as_milliseconds};
 use crate::tool::ToolError;
 use crate::warning::Warning;
 pub use accepted::{Accepted, Labels};
+pub use addition::Addition;
 pub use child::{ChildEnd, Command, FailedItem, ParentOrder, Restart, Restarts};
 pub(crate) use class::Class;
 pub use failure::FailureReason;
@@ -58,6 +61,7 @@ pub(crate) use lease::Taken;
 pub use lease::TaskLease;
 pub use model::{AddedCall, AgentCall, Purpose, Reservation, Settlement};
 pub use proxy::{ProxySession, RequestMatch, RequestTerms, Stamp};
+pub use reconcile::{Reconcile, Settled};
 pub use replay::{ReplayTerms, SourceCall};
 pub use trace::ErrorTrace;
 pub use wait::WaitKind;
@@ -605,7 +609,7 @@ impl Event {
 
     /// The type as users read it.
     pub fn name(&self) -> &'static str {
-        self.into()
+        self.added().map_or_else(|| self.into(), |(name, _)| name)
     }
 
     /// Whether this event ends a round of its run.

@@ -67,6 +67,7 @@ pub use machine::rest::Rest;
 pub use machine::sequence_check;
 pub use machine::sequence_check as order;
 pub use machine::unknown::OutcomeCheck;
+pub use state::doubts::{Doubt, RunningBodies};
 pub use state::kind::{RunKind, SlotRule, Traits, Unlisted};
 pub use state::late::LateResult;
 pub use state::ledger::Spent;
@@ -164,6 +165,13 @@ impl Run {
             Phase::Running if self.is_queued() => RunStatus::Pending,
             Phase::Running
                 if self.facts.calls.running == self.facts.calls.queued
+                    && self.rest() != Rest::Busy =>
+            {
+                RunStatus::Waiting
+            }
+            Phase::Failing
+                if self.facts.calls.running == 0
+                    && self.calls_in_doubt().next().is_some()
                     && self.rest() != Rest::Busy =>
             {
                 RunStatus::Waiting

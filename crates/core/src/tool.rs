@@ -100,6 +100,11 @@ pub trait ToolCatalog {
         None
     }
 
+    /// Who settles the calls of a tool that are in doubt, if it declares that.
+    fn reconcile(&self, _tool: &str) -> Option<crate::event::Reconcile> {
+        None
+    }
+
     /// What the runs of a workflow are told if it has a [constant key](crate::concurrency::constant::ConstantKey).
     fn key_warning(&self, _workflow: &str) -> Option<&str> {
         None
@@ -129,6 +134,11 @@ pub const OUTCOME_UNKNOWN: &str = "outcome unknown: ";
 /// How the message begins when the call has had its effect, and its output cannot be used. It continues
 /// [`OUTCOME_UNKNOWN`], so that older nodes do not repeat such a call either.
 pub const INVALID_OUTPUT: &str = "outcome unknown: the tool has returned an invalid output: ";
+
+/// How the message of a worker's error begins when the call had no effect, and can have none any more.
+pub const NO_EFFECT: &str = "no effect: ";
+/// Before the name of a tool or a workflow, this names the queue of its look-ups. No tool can have such a name.
+pub const LOOK_UPS: &str = "reconcile:";
 
 /// The kinds of failure of a call; they decide over retries and the breaker. `docs/events.md` lists them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

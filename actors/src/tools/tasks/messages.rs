@@ -201,8 +201,8 @@ pub struct GivenTask {
     /// The workflow that has called the tool.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub called_by: Option<Address>,
-    /// The labels of the run.
-    #[serde(default, skip_serializing_if = "Labels::is_empty")]
+    /// The labels of the run, and what [`GivenTask::take_call`] returns.
+    #[serde(flatten, with = "super::call")]
     pub labels: Labels,
     /// The tenant of the run.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -35,7 +35,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use crane_core::breaker::CallOutcome;
 use crane_core::fair::{FairQueue, Load};
 use crane_core::tenant::Tenant;
-use crane_core::{Event, NodeName, RunId, Timestamp, ToolName, limits};
+use crane_core::{
+    Attempt, Event, Json, NodeName, Run, RunId, StepIndex, Timestamp, ToolName, limits,
+};
 use tokio::sync::Notify;
 
 use super::declaration::DeclaredTool;
@@ -378,7 +380,7 @@ impl TaskQueues {
         queue.metrics.count(end.outcome);
         let permit = task.holder.take().and_then(|holder| holder.permit);
         if let Some((permit, tool)) = permit.zip(queue.tool.as_ref()) {
-            let (verdict, call): (Verdict, _) = match (end.outcome, end.error) {
+            let (verdict, call): (Verdict, _) = match (end.outcome, &end.error) {
                 (TaskOutcome::Completed | TaskOutcome::Suspended, _) => {
                     (CallOutcome::Success.into(), CallEnd::Success)
                 }
@@ -395,6 +397,28 @@ impl TaskQueues {
             tool.entry.metrics.called(call);
         }
         queue.unblock();
+    }
+
+    /// Removes the look-ups of a step that its run waits for no more. None of them counts against a breaker.
+    pub(crate) fn end_look_ups(&mut self, run: &Run, step: StepIndex) {
+        let id = |number| TaskId {
+            run: run.id,
+            step,
+            attempt: Attempt(number),
+        };
+        let tasks = self.tasks.range(id(0)..=id(u32::MAX)).map(|(id, _)| *id);
+        let is_over =
+            |id: &TaskId| id.attempt.is_look_up() && run.look_up(step) != Some(id.attempt);
+        for id in Vec::from_iter(tasks.filter(is_over)) {
+            let (output, duration_us) = (Json::null(), 0);
+            self.follow(
+                id,
+                &Event::StepCompleted {
+                    output,
+                    duration_us,
+                },
+            );
+        }
     }
 
     pub(crate) fn is_acknowledged(&self, id: TaskId) -> bool {

@@ -1,6 +1,6 @@
 //! What an event ends. Readers that only need to know that much ask for its class, and do not list the events.
 
-use super::Event;
+use super::{Addition, Event};
 
 /// The largest thing in progress that an event ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,6 +35,11 @@ impl Event {
             | Self::StepAttemptLost { .. }
             | Self::CodeSuspended { .. }
             | Self::CodeDiverged(_) => Class::EndsAttempt,
+            Self::ValueRecorded { .. }
+                if matches!(self.addition(), Some(Addition::CallInDoubt { .. })) =>
+            {
+                Class::EndsAttempt
+            }
             Self::StepRepeats { .. } => Class::EndsTurn,
             Self::StepStarted { .. }
             | Self::StepReleased { .. }

@@ -37,6 +37,9 @@ struct Data<'a>(&'a Event);
 
 impl Serialize for Data<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        if let Some((_, data)) = self.0.added() {
+            return data.serialize(serializer);
+        }
         let Event::StepTaken {
             until,
             worker,

@@ -152,3 +152,7 @@ pub const MCP_WAIT: Duration = Duration::from_secs(30);
 pub const MCP_POLL: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(500));
 /// How long `crane run` waits for an unknown tool although all its workers ask for tasks.
 pub const LATE_DECLARATION: Duration = Duration::from_secs(3);
+/// The pauses between the look-ups of a call in doubt, in seconds. After the last look-up, a person is asked.
+pub const LOOK_UP_PAUSES: [u64; 4] = [2, 8, 20, 30];
+/// How long a look-up waits for a busy worker, and how long it may take.
+pub const LOOK_UP_TIMEOUT: Duration = Duration::from_secs(30);

@@ -54,6 +54,24 @@ pub(super) fn read(
     policy
 }
 
+impl RetryPolicy {
+    /// Reads a policy that stands outside of a plan, with at `most` so many attempts.
+    pub(crate) fn read(written: Option<&Value>, most: u32) -> Result<Self, String> {
+        let mut findings = Findings::default();
+        let policy = read(
+            written,
+            false,
+            most,
+            &Place::ROOT.key("retry"),
+            &mut findings,
+        );
+        match findings.into_list().first() {
+            Some(wrong) => Err(format!("{}: {}", wrong.path, wrong.message)),
+            None => Ok(policy),
+        }
+    }
+}
+
 fn attempts(
     fields: &Map<String, Value>,
     most: u32,

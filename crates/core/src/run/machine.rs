@@ -8,10 +8,12 @@
 //!   turn: all of the above for a batch of inputs, numbered and ready to be appended
 //! ```
 
+mod additions;
 pub(super) mod advance;
 mod attempts;
 pub(super) mod check;
 mod decide;
+mod doubt;
 mod durability;
 mod ending;
 pub(super) mod fold;

@@ -2,6 +2,7 @@
 
 pub(super) mod children;
 mod decisions;
+pub(super) mod doubts;
 pub(super) mod facts;
 pub(super) mod inbox;
 pub(super) mod kind;

@@ -22,6 +22,12 @@ impl Run {
             || !self.facts.undos.undone.is_empty();
         (has_any && (self.is_undoing() || self.status().is_reopenable()))
             .then(|| self.facts.undos.counts())
+            .map(|mut counts| {
+                if self.keeps_undos_back() {
+                    counts.pending += std::mem::take(&mut counts.failed);
+                }
+                counts
+            })
     }
 
     /// Whether a step was undone since the last retry.
@@ -55,10 +61,12 @@ impl Run {
             .undoing
             .as_ref()
             .filter(|undoing| !undoing.is_busy && !self.facts.children.are_open())?;
-        Some(match undoing.stack.last() {
-            Some((_, step)) => self.about(*step, Event::StepUndoing),
-            None => self.end_after(undoing).into(),
-        })
+        Some(
+            match undoing.stack.last().filter(|_| !self.keeps_undos_back()) {
+                Some((_, step)) => self.about(*step, Event::StepUndoing),
+                None => self.end_after(undoing).into(),
+            },
+        )
     }
 
     fn end_after(&self, undoing: &Undoing) -> Event {

@@ -5,5 +5,6 @@ pub(super) mod hide;
 pub(super) mod link;
 pub(super) mod payloads;
 mod question_link;
+mod reference;
 pub(super) mod requests;
 pub(super) mod scope;

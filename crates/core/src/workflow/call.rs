@@ -125,6 +125,7 @@ pub(crate) struct Options {
     pub(crate) budget: Option<Value>,
     pub(crate) child_runs: Option<Value>,
     pub(crate) undo: Option<UndoOptions>,
+    pub(crate) reconcile: Option<crate::event::Reconcile>,
     pub(crate) replay: Option<ReplayMode>,
     /// The member of a local call's input that has the id of a model's call. A replay leaves it out of the comparison.
     pub(crate) call_id_in: Option<String>,

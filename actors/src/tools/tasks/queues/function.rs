@@ -77,6 +77,9 @@ impl TaskQueues {
         // A worker that does not count its entries has none that is known to be a repeat.
         task.function.is_fetching |=
             entry.n > task.function.last_entry || entry.n == 0 && task.function.last_entry == 0;
+        if entry.n >= task.function.last_entry {
+            task.function.overdue.clone_from(&entry.overdue);
+        }
         task.function.last_entry = task.function.last_entry.max(entry.n);
         task.texts.follow(entry);
         let holder = task.holder.as_ref()?;

@@ -48,6 +48,8 @@ impl TaskQueues {
         };
         self.end_overdue_of(&update.session, is_poll, may_hold);
         let session = self.sessions.entry(update.session.clone()).or_default();
+        session.tasks.lingering.retain(may_hold);
+        (session.tasks.lingering).extend(unknown.iter().map(|(id, _)| *id));
         unknown.retain(|(_, token)| !session.stops.contains_key(token));
         session.held_elsewhere = unknown.len() + relay.map_or(0, |relay| relay.held_elsewhere);
         // Any other request may have been sent while an answer was on its way.

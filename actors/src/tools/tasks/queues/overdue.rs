@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crane_core::tenant::Tenant;
-use crane_core::{Timestamp, ToolName, limits};
+use crane_core::{Run, StepIndex, Timestamp, ToolName, limits};
 
 use super::TaskQueues;
 use super::lanes::Lane;
@@ -37,6 +37,10 @@ pub(super) struct OverdueSteps {
 impl TaskQueues {
     /// Keeps the places of the bodies that may go on after their function's task.
     pub(super) fn begin_overdue_steps(&mut self, task: &Task, stop: Option<StopReason>) {
+        let session = task.session().filter(|_| !task.function.overdue.is_empty());
+        if let Some(session) = session.and_then(|id| self.sessions.get_mut(id)) {
+            session.tasks.lingering.insert(task.id);
+        }
         let is_stopped = stop.is_some_and(|reason| reason != StopReason::Stale);
         let places = task.function.local.outliving(is_stopped);
         if let Some((session, holder)) = task.session().zip(task.holder.as_ref())
@@ -119,6 +123,37 @@ impl TaskQueues {
         for id in Vec::from_iter(gone.map(|(id, _)| *id)) {
             self.end_overdue(id);
         }
+    }
+
+    /// Whether a worker names an ended attempt of this call, or has had no chance to do so since an outage of this node.
+    pub(crate) fn may_go_on(&self, run: &Run, call: StepIndex, now: Timestamp) -> bool {
+        let local = run
+            .recorded_call(call)
+            .filter(|_| run.executor(call).is_inline());
+        let function = local.and_then(|_| run.code_of(run.added_by(call)?));
+        let step = function.unwrap_or(call);
+        let is_own = |id: &TaskId| (id.run, id.step) == (run.id, step) && !id.attempt.is_look_up();
+        let is_overdue = local.is_some_and(|local| {
+            let mut tasks = self.tasks_of(run.id).filter(|task| is_own(&task.id));
+            tasks.any(|task| task.function.overdue.contains(&local.id))
+        });
+        let is_named = self.sessions.iter().any(|(id, session)| {
+            let stopped = session.stops.keys().filter_map(|token| TaskId::of(token));
+            let lingering = session.tasks.lingering.range(TaskId::all(run.id)).copied();
+            (stopped.chain(lingering)).any(|id| is_own(&id) && self.task(id).is_none())
+                && !self.is_gone(id, session.lease, now)
+        });
+        let has_stood_still = now.since(self.swept_at) > limits::NODE_PAUSE;
+        let awake_since = if has_stood_still {
+            now
+        } else {
+            self.awake_since
+        };
+        let is_unheard = now.since(awake_since) < limits::SHORTEST_LEASE
+            && run
+                .step(call)
+                .is_some_and(|state| state.attempted_at < awake_since);
+        is_overdue || is_named || is_unheard
     }
 
     fn is_gone(&self, id: &SessionId, lease: Duration, now: Timestamp) -> bool {

@@ -62,6 +62,8 @@ pub(super) struct SessionTasks {
     pub(super) missing: Vec<TaskId>,
     /// The same for functions that have sent entries.
     pub(super) omitted: HashSet<TaskId>,
+    /// The tasks that it names though they are not in these queues, as it does while their bodies go on.
+    pub(super) lingering: BTreeSet<TaskId>,
     pub(super) portion: Portion,
 }
 

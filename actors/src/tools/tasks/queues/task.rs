@@ -4,13 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crane_core::breaker::CallOutcome;
-use crane_core::event::{Labels, TaskLease};
+use crane_core::event::{Addition, Labels, TaskLease};
 use crane_core::run::StartStep;
 use crane_core::tenant::Share;
 use crane_core::tool::{ErrorKind, ToolError};
 use crane_core::trace::{TraceContext, trace_id};
 use crane_core::workflow::VersionWish;
-use crane_core::{Address, Cause, Event, Json, Seq, Timestamp, ToolName, limits};
+use crane_core::{Address, Attempt, Cause, Event, Json, Seq, Timestamp, ToolName, limits};
 
 use super::lanes::Audience;
 use super::local_calls::LocalCalls;
@@ -23,6 +23,7 @@ use crate::observe::metrics::tasks::TaskOutcome;
 use crate::ports::secrets::GivenSecret;
 use crate::support::term::ShardTerm;
 use crate::tools::entry::CallPermit;
+use crate::tools::tasks::call;
 use crate::tools::tasks::messages::{
     GivenFunction, GivenTask, SessionId, StopReason, TIMED, TaskToken,
 };
@@ -89,6 +90,8 @@ pub(crate) struct FunctionState {
     pub(crate) is_fetching: bool,
     /// Whether an at-most-once call of that function is in progress.
     pub(crate) runs_once: bool,
+    /// The ids of its local calls whose bodies go on after their attempts, by its latest entry.
+    pub(super) overdue: Vec<Arc<str>>,
     /// An event of its run at which it was running.
     pub(crate) running_at: Seq,
     /// The local calls of that function which caps count or hold back.
@@ -122,6 +125,10 @@ pub(crate) type Trial = (Result<serde_json::Value, ToolError>, Duration);
 pub(crate) struct TaskContent {
     pub(crate) step: Address,
     pub(crate) key: String,
+    /// The attempt that it carries out, or looks up.
+    pub(crate) attempt: Attempt,
+    /// The reference and the approval of its call.
+    pub(crate) call: Option<String>,
     pub(crate) trace: Option<TraceContext>,
     /// With secrets and links; a large one is a reference, without those.
     pub(crate) input: Json,
@@ -321,14 +328,14 @@ impl Task {
             input_bytes,
             run: self.id.run,
             step: content.step.clone(),
-            attempt: self.id.attempt,
+            attempt: content.attempt,
             key: content.key.clone(),
             timeout: self.holder.as_ref()?.until.since(now),
             trace_id: content.trace.map(|attempt| trace_id(attempt.trace).into()),
             traceparent: content.trace.map(|attempt| attempt.to_string()),
             function: content.function.clone(),
             called_by: content.called_by.clone(),
-            labels: content.labels.clone(),
+            labels: call::among(content.labels.clone(), content.call.clone()),
             tenant: self.share.tenant.name().map(str::to_owned),
             takes_details: true,
             takes_overdue: self.is_function,
@@ -338,15 +345,15 @@ impl Task {
 }
 
 /// How an event has ended an attempt.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct AttemptEnd<'a> {
+#[derive(Clone, Debug)]
+pub(crate) struct AttemptEnd {
     pub(crate) outcome: TaskOutcome,
-    pub(super) error: Option<&'a ToolError>,
+    pub(super) error: Option<ToolError>,
 }
 
-impl<'a> AttemptEnd<'a> {
+impl AttemptEnd {
     /// `None` for an event after which the attempt continues.
-    pub(crate) fn of(event: &'a Event) -> Option<Self> {
+    pub(crate) fn of(event: &Event) -> Option<Self> {
         let (outcome, error) = match event {
             Event::StepCompleted { .. } | Event::StepRepeats { .. } => {
                 (TaskOutcome::Completed, None)
@@ -371,15 +378,22 @@ impl<'a> AttemptEnd<'a> {
                     ) => TaskOutcome::TimedOut,
                     _ => TaskOutcome::Failed,
                 };
-                (outcome, Some(error))
+                (outcome, Some(error.clone()))
             }
-            _ => return None,
+            other => match other.addition()? {
+                Addition::CallInDoubt { lost: true, .. } => (TaskOutcome::Lost, None),
+                Addition::CallInDoubt { error, .. } => {
+                    let duration_us = 0;
+                    return Self::of(&Event::StepFailed { error, duration_us });
+                }
+                _ => return None,
+            },
         };
         Some(Self { outcome, error })
     }
 
     /// Why the worker has to stop; `None` if it has ended the attempt itself.
-    pub(crate) fn stop(self) -> Option<StopReason> {
+    pub(crate) fn stop(&self) -> Option<StopReason> {
         self.outcome.stop()
     }
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crane_core::event::WaitKind;
+use crane_core::tool::LOOK_UPS;
 use crane_core::{Json, Run, StepIndex, Timestamp, ToolName, limits};
 
 use super::TaskQueues;
@@ -44,6 +45,7 @@ impl TaskQueues {
     /// The declarations, also the deleted ones.
     pub(crate) fn records(&self) -> Vec<Arc<ToolRecord>> {
         let tools = self.queues.values().filter_map(|queue| queue.tool.as_ref());
+        let tools = tools.filter(|tool| !tool.record.name.as_str().starts_with(LOOK_UPS));
         tools.map(|tool| tool.record.clone()).collect()
     }
 
@@ -80,7 +82,7 @@ impl TaskQueues {
     }
 
     /// The same for one task: workers of other groups do not count, nor those whose schema it is known to miss.
-    pub(super) fn reason_of(&self, task: &Task, now: Timestamp) -> WaitKind {
+    pub(crate) fn reason_of(&self, task: &Task, now: Timestamp) -> WaitKind {
         let tool = self
             .queues
             .get(&task.tool)

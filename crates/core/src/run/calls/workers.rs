@@ -188,6 +188,9 @@ impl Run {
         match self.facts.calls.queued + self.facts.workflows.running > 0
             || self.facts.children.are_open()
             || was_busy
+            || self
+                .calls_in_doubt()
+                .any(|step| self.look_up(step).is_some())
             || self.facts.calls.outside > 0
                 && (self.facts.agenda.deadlines.iter()).any(|(_, step)| self.is_with_worker(*step))
         {

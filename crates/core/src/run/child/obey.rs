@@ -6,7 +6,7 @@ use crate::ids::{Address, PartIndex, StepIndex};
 use crate::limits::{FAILED_ITEM_CHARS, LISTED_FAILED_ITEMS, Limits};
 use crate::plan::{Delivery, Step};
 use crate::run::machine::round::with_advice_for;
-use crate::run::state::notes::HAS_ASKED;
+use crate::run::state::notes::{HAS_ASKED, HAS_DOUBT};
 use crate::run::{ChildOutcome, ChildReport, ChildRetry, Decision, Phase, Run, StepStatus};
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
@@ -149,6 +149,7 @@ impl Run {
         let result = self.result.clone().filter(|_| !self.must_restart(order));
         let detail = match result {
             Some(_) => ErrorDetail::new(self.has_questions().then(|| HAS_ASKED.into()), None),
+            None if self.keeps_undos_back() => ErrorDetail::new(Some(HAS_DOUBT.into()), None),
             None => self
                 .first_failure()
                 .and_then(|step| self.error_detail(step))

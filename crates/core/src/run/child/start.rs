@@ -1,7 +1,9 @@
 //! What a parent decides: the start of a step with a child run, and its end.
 
 use crate::budget::Budget;
-use crate::event::{CallKind, ChildEnd, Command, Event, RecordedCall, TakenItems};
+use crate::event::{
+    Addition, CallKind, ChildEnd, Command, ErrorDetail, Event, Fact, RecordedCall, TakenItems,
+};
 use crate::ids::{RunId, Seq, StepIndex};
 use crate::json::Json;
 use crate::limits::Limits;
@@ -9,7 +11,7 @@ use crate::replay::Miss;
 use crate::run::machine::report::cancelled;
 use crate::run::machine::spending::Shortfall;
 use crate::run::state::children::Child;
-use crate::run::state::notes::HAS_ASKED;
+use crate::run::state::notes::{HAS_ASKED, HAS_DOUBT};
 use crate::run::{ChildOutcome, ChildReport, Decision, Run};
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
@@ -124,10 +126,7 @@ impl Run {
         else {
             return;
         };
-        let asked = detail.take_if(|it| it.r#type.as_deref() == Some(HAS_ASKED));
-        if asked.is_some() && self.awaits_child(step) {
-            decision.events.extend(self.noted_asking(step));
-        }
+        decision.events.extend(self.take_mark(step, &mut detail));
         let tolerated = self.tolerate_items(step, &mut end);
         let result = result.and_then(|output| {
             tolerated
@@ -163,6 +162,15 @@ impl Run {
                 }
                 decision.note(self.failure(step, error));
             }
+        }
+    }
+
+    /// The fact for what a child reports in place of an exception.
+    fn take_mark(&self, step: StepIndex, detail: &mut Option<ErrorDetail>) -> Option<Fact> {
+        let mark = detail.take_if(|it| matches!(it.r#type.as_deref(), Some(HAS_ASKED | HAS_DOUBT)));
+        match &*mark?.r#type? {
+            HAS_DOUBT => Some(self.added(step, Addition::ChildInDoubt {})),
+            _ => self.noted_asking(step).filter(|_| self.awaits_child(step)),
         }
     }
 }

@@ -133,7 +133,8 @@ impl Run {
                 rehearsed: None,
                 thread,
                 unknown_outcomes: Vec::from_iter(
-                    self.unknown_calls().map(|step| self.name_of(step)),
+                    (self.unknown_calls().chain(self.calls_in_doubt()))
+                        .map(|step| self.name_of(step)),
                 ),
             })
             .ok_or(missing)

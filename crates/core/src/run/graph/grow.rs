@@ -12,7 +12,7 @@ use crate::ids::{PartIndex, StepIndex};
 use crate::json::Json;
 use crate::plan::{Action, Repeat, Step};
 use crate::run::state::part::{Group, Items, Progress};
-use crate::run::{Run, StepState, StepStatus, StepWait};
+use crate::run::{Phase, Run, StepState, StepStatus, StepWait};
 use crate::time::Timestamp;
 
 impl Run {
@@ -232,6 +232,8 @@ impl Run {
                 | StepStatus::Skipped
                 | StepStatus::Cancelled,
             ) => false,
+            // A failure elsewhere waits for it, as for a call that runs.
+            _ if state.is_in_doubt() => self.phase == Phase::Cancelling,
             (Action::Call(_), StepStatus::Waiting) => is_stopped,
             (Action::Call(_), StepStatus::Pending) => is_stopped && state.is_lost(),
             (Action::Call(_), StepStatus::Running) => self.must_end(step, is_stopped),

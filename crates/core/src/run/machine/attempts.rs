@@ -105,6 +105,9 @@ impl Run {
 
     /// When and how often a failed attempt of the step is repeated.
     pub(in crate::run) fn retry_policy(&self, step: StepIndex) -> Option<&RetryPolicy> {
+        if let Some(own) = self.reconciling(step).and_then(|call| call.retry.as_ref()) {
+            return Some(own);
+        }
         let written = self.outwards(step).find(|step| step.has_retry);
         Some(&written.or(self.definition(step))?.retry)
     }
@@ -143,7 +146,8 @@ impl Run {
         let retry = self.retry_policy(step)?;
         let failed = state.failed_attempts + 1;
         let again = !self.part_of(step).is_stopped
-            && self.delivery(step) == Delivery::AtLeastOnce
+            && (self.delivery(step) == Delivery::AtLeastOnce
+                || error.had_no_effect() && self.reconciling(step).is_some())
             && error.kind.is_retryable()
             && failed < retry.max_attempts;
         if !again {

@@ -48,7 +48,7 @@ struct Standing {
     released: bool,
     /// It is between two attempts.
     waiting: bool,
-    /// It runs, and the event is about that attempt.
+    /// It runs or is in doubt, and the event is about that attempt.
     running: bool,
     /// The event is about its last attempt.
     current: bool,
@@ -71,7 +71,7 @@ impl Standing {
             index,
             released: state.status == StepStatus::Pending && state.blocked_by == 0,
             waiting: state.status == StepStatus::Waiting,
-            running: state.status == StepStatus::Running && current,
+            running: (state.status == StepStatus::Running || state.is_in_doubt()) && current,
             current,
             next: attempt == state.attempt.next(),
             unstarted: attempt == Attempt(0),
@@ -96,6 +96,10 @@ impl Run {
             event: record.event.name(),
             detail,
         };
+        if let Some(addition) = record.event.addition() {
+            let fits = self.may_add(&addition, record.step.map(|(step, _)| step));
+            return fits.then_some(()).ok_or_else(|| illegal(self.standing()));
+        }
         let Some((step, attempt)) = record.step else {
             return match self.may_follow(&record.event) {
                 true => Ok(()),

@@ -62,6 +62,9 @@ impl Run {
                     duration_us,
                 },
             ) => {
+                if attempt.is_look_up() {
+                    return self.looked_up((step, attempt), outcome, now, limits, decision);
+                }
                 self.check_current(step, attempt)?;
                 self.reported(step, outcome, duration_us, now, limits, decision);
             }
@@ -71,6 +74,9 @@ impl Run {
             ) => return Err(Rejected::Stale { step, attempt }),
 
             (_, Input::VersionsServed(served)) => self.try_versions(&served, decision),
+            // A look-up ends with its node, so nothing records where it is.
+            (_, Input::StepTaken { attempt, .. } | Input::StepQueued { attempt, .. })
+                if attempt.is_look_up() => {}
             (_, input @ (Input::StepTaken { .. } | Input::StepQueued { .. })) => {
                 self.moved(input, decision)?
             }
@@ -96,6 +102,9 @@ impl Run {
             // The turn has decided it, since it also moves a timer that no event has.
             (_, Input::Gathered(..)) => {}
             (_, Input::Warn(code, warnings)) => self.warn(code, &warnings, decision),
+            (_, Input::Signal(signal)) if let Some(step) = self.doubted_by(&signal) => {
+                self.answer_doubt(step, &signal, now, limits, decision)?
+            }
             (_, Input::Signal(signal)) => {
                 self.check_answer(&signal)?;
                 self.arrived(*signal, limits, decision)?

@@ -106,6 +106,9 @@ impl Run {
         };
         *bytes += EVENT_BYTES + record.event.content_bytes();
         self.facts.payloads.absorb(record);
+        if let Some(addition) = record.event.addition() {
+            return self.absorb_addition(addition, record);
+        }
         match record.step {
             Some((step, attempt)) => self.absorb_of_step(step, attempt, record),
             None => self.absorb_of_run(record),
@@ -161,6 +164,10 @@ impl Run {
             Event::RunCancelRequested => {
                 self.phase = Phase::Cancelling;
                 self.stop(PartIndex(0));
+                // Their parts may have been stopped before.
+                for step in Vec::from_iter(self.calls_in_doubt()) {
+                    self.note(step);
+                }
                 self.end_pause(at);
             }
             Event::RunPaused => self.begin_pause(at),

@@ -25,6 +25,8 @@ impl Run {
         };
         if let Some(hold) = self.hold(step) {
             return self.expire_hold(step, hold, limits, decision);
+        } else if state.is_in_doubt() {
+            return self.look_up_is_due(step, decision);
         }
         match (&definition.action, state.status) {
             (Action::Wait(wait), _) => {

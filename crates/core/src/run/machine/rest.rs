@@ -28,6 +28,8 @@ impl Run {
             self.part(PartIndex(0)).open > 0 || self.facts.children.are_open() || self.is_undoing();
         let awaits_children =
             self.facts.children.are_open() && self.facts.agenda.unsettled.is_empty();
+        let awaits_outcome =
+            || self.calls_in_doubt().next().is_some() && self.facts.agenda.unsettled.is_empty();
         let asleep = || self.wake_at().map_or(Rest::UntilTold, Rest::Until);
         match self.phase {
             _ if self.is_queued() => Rest::UntilTold,
@@ -38,7 +40,10 @@ impl Run {
             Phase::Running if is_outside && (self.is_paused() || is_settled && has_work) => {
                 asleep()
             }
-            Phase::Failing if is_outside && (self.facts.calls.running > 0 || awaits_children) => {
+            Phase::Failing
+                if is_outside
+                    && (self.facts.calls.running > 0 || awaits_children || awaits_outcome()) =>
+            {
                 asleep()
             }
             // Its children may need its slot to undo their steps.

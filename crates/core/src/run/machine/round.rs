@@ -253,6 +253,9 @@ impl Run {
     /// A stale step has not begun in the new round.
     pub(in crate::run) fn forget_stale(&mut self, step: StepIndex, is_undone: bool) {
         self.release_kept(step, is_undone);
+        if is_undone && !self.executor(step).always_runs_again() {
+            self.renew_reference(step);
+        }
         self.facts.groups.remove(&step);
         if is_undone && self.record(step).is_some() {
             self.facts.workflows.all.remove(&step);

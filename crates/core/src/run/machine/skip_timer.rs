@@ -18,7 +18,7 @@ impl Run {
         limits: &Limits,
         decision: &mut Decision,
     ) -> Result<(), Rejected> {
-        if self.phase != Phase::Running {
+        if self.phase != Phase::Running && self.calls_in_doubt().next().is_none() {
             return Err(Rejected::NoTimer);
         }
         if self.is_paused() {
@@ -32,10 +32,20 @@ impl Run {
             .find(|(due, step)| *due > now && self.waits_for_time(*step));
         let gathering = self.facts.workflows.inbox.gathering.iter();
         let gathering = gathering.filter_map(|step| Some((self.step(*step)?.until?, *step)));
+        let looks = self
+            .calls_in_doubt()
+            .filter(|step| self.look_up(*step).is_none());
+        let looks = looks.filter_map(|step| Some((self.step(step)?.until?, step)));
         let next @ (_, step) = (backoff.into_iter().chain(wait).copied())
             .chain(gathering)
+            .filter(|_| self.phase == Phase::Running)
+            .chain(looks)
             .min()
             .ok_or(Rejected::NoTimer)?;
+        if let Some(request) = self.look_again(step) {
+            decision.note(request);
+            return Ok(());
+        }
         // It makes an attempt due. Of a wait it only records the order, since the end of one looks as it would on time.
         decision.note(self.about(step, Event::StepRetryRequested));
         if Some(&next) == wait {

@@ -13,11 +13,11 @@
 use super::advance::failed;
 use super::messages::{Decision, Effect, StartStep, Turn};
 use super::spending::Shortfall;
-use crate::event::{Event, FailureReason};
+use crate::event::{Addition, Event, FailureReason};
 use crate::ids::{Address, Attempt, StepIndex};
 use crate::json::Json;
 use crate::limits::Limits;
-use crate::plan::Step;
+use crate::plan::{Delivery, Step};
 use crate::run::values::payloads::over_payload;
 use crate::run::{Phase, Run};
 use crate::time::Timestamp;
@@ -144,13 +144,24 @@ impl Run {
         } else if let Some(short) = self.tool_shortfall(step, now) {
             self.lack_budget(step, short, now, limits, decision);
         } else {
-            let delivery = self.new_delivery(step);
-            let terms = delivery.map(|delivery| Event::DeliverySet { delivery });
-            self.start_call(step, input, terms, decision, |start| {
-                start.delivery = delivery.unwrap_or(start.delivery)
-            });
+            self.start_tool(step, input, decision);
         }
         Ok(())
+    }
+
+    /// Starts a call with the terms that its tool or its agent has for it.
+    fn start_tool(&self, step: StepIndex, input: Json, decision: &mut Decision) {
+        let declared = self.declared_reconcile(step);
+        let set = declared.map(|how| Addition::ReconcileSet { how, retry: None });
+        decision.events.extend(set.map(|set| self.added(step, set)));
+        let delivery = match declared.or(self.reconcile(step)) {
+            Some(_) => Some(Delivery::AtMostOnce),
+            None => self.new_delivery(step),
+        };
+        let terms = delivery.map(|delivery| Event::DeliverySet { delivery });
+        self.start_call(step, input, terms, decision, |start| {
+            start.delivery = delivery.unwrap_or(start.delivery)
+        });
     }
 
     /// Starts a local call that its function has sent. Its input is the recorded one.

@@ -322,6 +322,9 @@ impl Run {
             return false;
         }
         self.record_untaken(decision);
+        if self.facts.calls.doubts.is_used() {
+            self.raise_doubts(decision);
+        }
         if self.live.noticed.get().is_some() {
             self.record_noticed(decision);
         }

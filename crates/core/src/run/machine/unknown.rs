@@ -50,22 +50,28 @@ impl Run {
                 || self.delivery(step) == Delivery::AtMostOnce)
     }
 
-    /// All steps for which [`Self::is_outcome_unknown`] holds. A run can complete with such calls.
+    /// All steps for which [`Self::is_outcome_unknown`] holds, and in a reader's copy those whose settlement a late
+    /// result contradicts. A run can complete with such calls.
     pub fn unknown_calls(&self) -> impl Iterator<Item = StepIndex> {
         let steps = self.facts.calls.unanswered.iter().copied();
-        steps.filter(|step| self.is_outcome_unknown(*step))
+        let contradicted = self.contradicted_calls().into_iter();
+        (steps.filter(|step| self.is_outcome_unknown(*step)))
+            .chain(contradicted.filter(|step| !self.is_outcome_unknown(*step)))
     }
 
     /// False only if [`Self::unknown_calls`] has none. It looks at the steps only of a run that has ended.
     pub fn may_have_unknown_calls(&self) -> bool {
-        !self.facts.calls.unanswered.is_empty()
-            && (!self.status().is_ended() || self.unknown_calls().next().is_some())
+        !self.facts.calls.doubts.denied.is_empty()
+            || !self.facts.calls.unanswered.is_empty()
+                && (!self.status().is_ended() || self.unknown_calls().next().is_some())
     }
 
     /// False only if [`Self::unanswered_attempts`] has none for any step.
     pub fn may_have_late_results(&self) -> bool {
         let mut undone = self.facts.undos.undone.iter();
         self.round.0 > 1
+            || self.calls_in_doubt().next().is_some()
+            || !self.facts.calls.doubts.denied.is_empty()
             || self.unknown_calls().next().is_some()
             || undone.any(|step| self.was_undone_unanswered(*step))
     }
@@ -82,7 +88,8 @@ impl Run {
     }
 
     /// The attempts of an at-most-once call for which a result may still come: one with an unknown outcome, also
-    /// after its undo, and those that a retry of the run has replaced or assumed.
+    /// after its undo, one that is in doubt or was settled as having had no effect, and those that
+    /// a retry of the run has replaced or assumed.
     pub fn unanswered_attempts(&self, step: StepIndex) -> impl Iterator<Item = Attempt> {
         let calls = self
             .step(step)
@@ -100,12 +107,18 @@ impl Run {
             let is_retried =
                 self.round.0 > 1 && (is_undecided || self.delivery(step) == Delivery::AtMostOnce);
             let has_last = self.is_outcome_unknown(step)
+                || state.is_in_doubt()
                 || self.was_undone_unanswered(step)
                 || is_retried && (is_assumed || state.started_at.is_none());
             let first = if is_retried { 1 } else { state.attempt.0 };
             first..state.attempt.0.saturating_add(u32::from(has_last))
         });
-        numbers.map(Attempt)
+        let denied = &self.facts.calls.doubts.denied;
+        let others = numbers
+            .map(Attempt)
+            .filter(move |it| !denied.contains(&(step, *it)));
+        let denied = denied.range((step, Attempt(0))..=(step, Attempt(u32::MAX)));
+        denied.map(|(_, attempt)| *attempt).chain(others)
     }
 
     /// The calls with an unknown outcome, unless a person has checked them.

@@ -54,7 +54,7 @@ impl Run {
             {
                 assumed.push(self.release_of(step));
             } else if !self.find(id).is_some_and(|step| releasing.contains(&step)) {
-                self.named(id, &over)?;
+                assumed.push(self.release_of(self.named(id, &over)?.0));
             }
         }
         for (id, output) in &options.assume {
@@ -68,14 +68,24 @@ impl Run {
             };
             assumed.push(event.of(step, state.attempt));
         }
+        let is_running = |step: &&StepIndex| {
+            let is_unanswered =
+                self.is_outcome_unknown(**step) || self.settlement(**step).is_some();
+            is_unanswered
+                && self.is_body_running(**step)
+                && !options.assume.contains_key(&self.name_of(**step))
+        };
+        let named = Vec::from_iter(options.repeat.iter().filter_map(|id| self.find(id)));
+        let running = over.iter().chain(&named).find(is_running);
         let is_named = |id: &str| options.repeat.contains(id) || options.assume.contains_key(id);
         let unnamed: Vec<Address> = self
             .unknown_outcomes()
             .filter(|step| !is_named(step.as_str()))
             .collect();
-        match unnamed.is_empty() {
-            true => Ok(assumed),
-            false => Err(Rejected::OutcomeUnknown(unnamed)),
+        match running {
+            _ if !unnamed.is_empty() => Err(Rejected::OutcomeUnknown(unnamed)),
+            Some(step) => refuse(self.still_running(*step)),
+            None => Ok(assumed),
         }
     }
 

@@ -16,6 +16,9 @@ impl Run {
     ) -> Result<(), Rejected> {
         let step = self.find(address.as_str());
         let step = step.ok_or_else(|| Rejected::NoSuchStep(address.to_string()))?;
+        if self.request_look_ups([step], decision) {
+            return Ok(());
+        }
         let step = self.code_of(step).unwrap_or(step);
         let waits =
             self.is_resting_code(step) || self.step(step).and_then(StepState::retry_at).is_some();
@@ -40,7 +43,30 @@ impl Run {
             .iter()
             .filter(|step| self.divergence(**step).is_some());
         let steps = agenda.timers.iter().map(|(_, step)| step).chain(held);
-        self.request_attempts(steps.copied().collect(), Rejected::NoTimer, now, decision)
+        let tried =
+            self.request_attempts(steps.copied().collect(), Rejected::NoTimer, now, decision);
+        match self.request_look_ups(self.calls_in_doubt(), decision) {
+            true => Ok(()),
+            false => tried,
+        }
+    }
+
+    /// Starts a look-up for each of these calls that has none in progress. Returns whether any can be looked up.
+    fn request_look_ups(
+        &self,
+        steps: impl IntoIterator<Item = StepIndex>,
+        decision: &mut Decision,
+    ) -> bool {
+        let requests = Vec::from_iter(
+            steps
+                .into_iter()
+                .filter_map(|step| Some((step, self.look_again(step)?))),
+        );
+        let idle = requests
+            .iter()
+            .filter(|(step, _)| self.look_up(*step).is_none());
+        decision.events.extend(idle.map(|(_, fact)| fact.clone()));
+        !requests.is_empty()
     }
 
     /// `if_none` is the refusal of a run in which none of the steps can be tried.

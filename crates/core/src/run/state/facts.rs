@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use super::children::Children;
+use super::doubts::Doubts;
 use super::ledger::Ledger;
 use super::part::{Group, Progress};
 use super::queuing::Queuing;
@@ -101,6 +102,7 @@ pub(in crate::run) struct Calls {
     pub(in crate::run) unanswered: BTreeSet<StepIndex>,
     /// The added calls that a person has approved, with their input if the person has changed it.
     pub(in crate::run) approved: BTreeMap<StepIndex, Option<Json>>,
+    pub(in crate::run) doubts: Sparse<Doubts>,
     /// Bytes of the tracebacks and logs of failed attempts. They have a limit of their own.
     pub(in crate::run) trace_bytes: usize,
 }

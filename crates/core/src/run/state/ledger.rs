@@ -287,6 +287,7 @@ impl Run {
             // No budget limits an undo or a function, and a child has a clock of its own.
             _ if self.is_undoing() || !self.executor(step).is_charged() => false,
             Some(StepStatus::Waiting) if self.definition(step).is_some_and(Step::is_child) => false,
+            Some(StepStatus::Waiting) if self.steps[step.position()].is_in_doubt() => false,
             Some(StepStatus::Running) => !self.facts.groups.contains_key(&step),
             Some(StepStatus::Waiting) => {
                 !self.facts.agenda.held.contains(&step)

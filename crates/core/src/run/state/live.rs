@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, OnceLock};
 
+use super::doubts::RunningBodies;
 use super::proxy::Requests;
 use super::rehearsal::Rehearsal;
 use super::workflows::Functions;
@@ -31,6 +32,7 @@ pub(in crate::run) struct Live {
     /// The compiled form of the plan or form that the next event brings, if the caller has it at hand.
     pub(in crate::run) attached: Option<Arc<Plan>>,
     pub(in crate::run) catalog: TurnCatalog,
+    pub(in crate::run) bodies: Option<Arc<dyn RunningBodies>>,
     /// Whether the task queues, and no timer of the run, end the attempts that workers hold.
     pub(in crate::run) queues_time_tasks: bool,
     /// Whether turns return spans.

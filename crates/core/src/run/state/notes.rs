@@ -17,6 +17,9 @@ pub(in crate::run) const NOTE: &str = ":note.";
 /// A child that has completed has no exception. It reports one of this class if it has asked a person.
 pub(in crate::run) const HAS_ASKED: &str = ":asked";
 
+/// A child reports an exception of this class if it has ended with a call in doubt.
+pub(in crate::run) const HAS_DOUBT: &str = ":in_doubt";
+
 /// A note, which names calls by their ids. It is stored as it stands here.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

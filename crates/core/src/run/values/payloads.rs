@@ -269,7 +269,13 @@ impl Run {
             self.definition(step)
                 .is_some_and(|step| step.repeat.is_some() || step.is_model_call())
         };
-        matches!(input, Input::StepReported { step, .. } if reads(*step))
+        match input {
+            Input::StepReported { step, .. } => reads(*step),
+            Input::Signal(signal) if self.facts.calls.doubts.is_used() => {
+                self.doubted_by(signal).is_some_and(reads)
+            }
+            _ => false,
+        }
     }
 
     /// Whether a value is within the limits, on its own and with the rest of the run; `what` names it in an error.

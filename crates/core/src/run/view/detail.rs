@@ -10,7 +10,7 @@ use serde_json::{Map, Value};
 use super::Rounds;
 use super::outline::{called_plan, dependencies};
 use super::step::{StepView, any_step_view};
-use crate::event::{Class, Event, Record};
+use crate::event::{Addition, Class, Event, Record};
 use crate::ids::{Address, Attempt, Round, Seq, StepIndex};
 use crate::limits;
 use crate::plan::BodyKind;
@@ -39,7 +39,7 @@ struct AttemptView<'a> {
     completed_at: Option<Timestamp>,
     duration_ms: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    error: Option<&'a str>,
+    error: Option<std::sync::Arc<str>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     error_kind: Option<ErrorKind>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -89,6 +89,10 @@ impl<'a> AttemptView<'a> {
             Event::CodeDiverged(_) => ("diverged", None),
             Event::StepAttemptLost { .. } => ("lost", None),
             Event::StepCancelled { .. } => ("cancelled", None),
+            other if let Some(Addition::CallInDoubt { error, lost }) = other.addition() => {
+                let failed = self.fail(&error);
+                (if lost { "lost" } else { failed }, None)
+            }
             other if matches!(other.class(), Class::EndsAttempt | Class::EndsTurn) => {
                 ("completed", None)
             }
@@ -100,8 +104,8 @@ impl<'a> AttemptView<'a> {
         self.duration_ms = duration_us.map(milliseconds).or(elapsed);
     }
 
-    fn fail(&mut self, error: &'a ToolError) -> &'static str {
-        self.error = Some(&error.message);
+    fn fail(&mut self, error: &ToolError) -> &'static str {
+        self.error = Some(error.message.clone());
         self.error_kind = Some(error.kind);
         "failed"
     }

@@ -181,6 +181,8 @@ fn outcome(event: &Event) -> SpanOutcome {
             Failed(error.kind.as_str())
         }
         Event::StepAttemptLost { .. } => Failed("lost"),
+        // Of the additions, only `call_in_doubt` ends a span.
+        Event::ValueRecorded { .. } => Failed(ErrorKind::OutcomeUnknown.as_str()),
         Event::CodeDiverged(_) => Failed(WaitKind::Diverged.as_str()),
         Event::RunCancelled | Event::StepCancelled { .. } => Cancelled,
         _ => Completed,

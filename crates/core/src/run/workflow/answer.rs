@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use serde_json::json;
+
 use crate::ids::{Attempt, StepIndex};
 use crate::json::Json;
 use crate::run::state::workflows::{CallState, Slot, Stage, Unanswered, Workflow};
@@ -135,11 +137,10 @@ impl Run {
                 .iter()
                 .filter(|step| record.running.contains(step)),
         );
-        answer.start.extend(
-            started
-                .into_iter()
-                .filter_map(|step| self.local_start(*step)),
-        );
+        for step in started {
+            answer.start.extend(self.local_start(*step));
+            answer.record.extend(self.terms_of_start(*step));
+        }
         answer
     }
 
@@ -204,6 +205,20 @@ impl Run {
                 .verdict
                 .as_ref()
                 .and_then(|verdict| verdict.keep_for.clone()),
+            ..Item::default()
+        })
+    }
+
+    /// The value that tells the body of a local call its approval, and how often its reference has changed.
+    fn terms_of_start(&self, step: StepIndex) -> Option<Item> {
+        let terms = match (self.repeats(step), self.approval(step)) {
+            (0, None) => return None,
+            (repeats, None) => json!({ "repeats": repeats }),
+            (repeats, Some(approval)) => json!({ "repeats": repeats, "approval": approval }),
+        };
+        Some(Item {
+            id: format!(":start.{}", self.recorded_call(step)?.id).into(),
+            value: Some(Json::from_value(&terms)),
             ..Item::default()
         })
     }

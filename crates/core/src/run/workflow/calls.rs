@@ -14,7 +14,7 @@ use super::request::{Reader, Request};
 use crate::event::{CallKind, Divergence, Event, RecordedCall, SLEEP, WaitKind};
 use crate::ids::{Attempt, Seq, StepIndex};
 use crate::limits;
-use crate::plan::Plan;
+use crate::plan::{Delivery, Plan};
 use crate::run::StepStatus;
 use crate::run::machine::advance::failed;
 use crate::run::machine::round;
@@ -118,6 +118,13 @@ impl Deciding<'_> {
             // The entry has it twice.
             Some(_) | None => return Ok(()),
         };
+        if let Some(terms) = request.reconcile.take()
+            && self.run.reconcile(step).is_none()
+            && self.run.delivery(step) == Delivery::AtMostOnce
+            && !self.run.is_replay()
+        {
+            self.apply(self.run.about(step, terms))?;
+        }
         let is_new = self.run.status_of(step) == Some(StepStatus::Pending);
         if let Some(error) = request.refusal.filter(|_| is_new) {
             self.apply(failed(step, Attempt(0), error))

@@ -114,6 +114,7 @@ impl Run {
             StepStatus::Cancelled => Stage::Dormant,
             _ if self.part_of(step).is_held => Stage::Dormant,
             StepStatus::Waiting if self.hold(step) == Some(Hold::Approval) => Stage::Asking,
+            StepStatus::Waiting if self.steps[step.position()].is_in_doubt() => Stage::Open,
             StepStatus::Waiting if is_sent => Stage::Blocked,
             StepStatus::Pending if is_sent => Stage::Ready,
             StepStatus::Pending | StepStatus::Running | StepStatus::Waiting => Stage::Open,

@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 
 use super::form::{PURE, form, local, word};
 use crate::approvers::Approvers;
-use crate::event::{APPROVAL, ASK, CallKind, CallSite, Guard, INBOX, SLEEP};
+use crate::event::{APPROVAL, ASK, Addition, CallKind, CallSite, Event, Guard, INBOX, SLEEP};
 use crate::expr::depth;
 use crate::ids::ToolName;
 use crate::json::Json;
@@ -15,6 +15,7 @@ use crate::limits::{self, Limits};
 use crate::model::task::THREAD;
 use crate::model::{AGENT, LLM};
 use crate::plan::{check_workflow, parse_duration, unknown_tool};
+use crate::retry::RetryPolicy;
 use crate::run::state::inbox::InboxTerms;
 use crate::run::values::payloads::over_payload;
 use crate::time::Timestamp;
@@ -34,6 +35,8 @@ pub(super) struct Request {
     pub(super) if_changed: Option<IfChanged>,
     pub(super) needs_approval: bool,
     pub(super) approvers: Option<Arc<Approvers>>,
+    /// The event that records its option `reconcile`.
+    pub(super) reconcile: Option<Event>,
     /// The id of the unreached call that it stands for, once the guard has seen it.
     pub(super) replaces: Option<Arc<str>>,
     /// Why it fails instead of starting.
@@ -128,6 +131,7 @@ impl Reader<'_> {
             if_changed: None,
             needs_approval: false,
             approvers: None,
+            reconcile: None,
             replaces: None,
             refusal: None,
         };
@@ -152,6 +156,7 @@ impl Reader<'_> {
                 .map_err(|problem| format!("options.approvers: {problem}"))?;
             (request.needs_approval, request.approvers) = (true, Some(approvers.into()));
         }
+        request.reconcile = self.reconcile(call, &mut options)?;
         let mut step = Map::new();
         match (
             &call.step,
@@ -194,6 +199,28 @@ impl Reader<'_> {
                 limits::FORM_BYTES
             )),
         }
+    }
+
+    /// Reads the option `reconcile`, which makes a call at most once and takes its `retry` along.
+    fn reconcile(self, call: &Call, options: &mut Options) -> Result<Option<Event>, String> {
+        let Some(how) = options.reconcile else {
+            return Ok(None);
+        };
+        let delivery = options.delivery.as_ref();
+        if call.step.is_none() {
+            return Err(
+                "options.reconcile: is for steps; a tool has it in its declaration".to_owned(),
+            );
+        } else if options.pure || delivery.is_some_and(|it| it != "at_most_once") {
+            return Err(
+                "options.reconcile: makes the call at most once; leave out pure and delivery"
+                    .to_owned(),
+            );
+        }
+        options.idempotent = false;
+        let retry = options.retry.take();
+        RetryPolicy::read(retry.as_ref(), self.limits.attempts)?;
+        Ok(Some(Addition::ReconcileSet { how, retry }.into()))
     }
 
     /// The declaration of a tool that is not a workflow.

@@ -21,8 +21,10 @@ use crane_api_types::{
     ErrorType, Role, Task, TaskNotice, TaskThread, WorkRequest, WorkResponse, WorkerSession,
     WorkflowTask,
 };
+use crane_core::tool::LOOK_UPS;
 use crane_core::{Json, ToolName, limits};
 use crane_router::Worked;
+use serde::Serialize;
 use serde_json::json;
 
 use super::audit::Auditor;
@@ -219,6 +221,8 @@ async fn delete_worker(
 
 /// Checks that the caller's token is valid for a tool.
 fn permit_tool(caller: &Caller, tool: &ToolName) -> Result<(), ApiError> {
+    let looked_up = tool.as_str().strip_prefix(LOOK_UPS).map(ToolName::new);
+    let tool = looked_up.as_ref().unwrap_or(tool);
     if caller.may_serve(tool) {
         return Ok(());
     }
@@ -237,6 +241,26 @@ fn permit_task(caller: &Caller, task: &str) -> Result<(), ApiError> {
     })
 }
 
+/// A [`WorkResponse`] whose tasks have the member `call`, which their released type cannot get.
+#[derive(Serialize)]
+struct SentResponse {
+    tasks: Vec<SentTask>,
+    stop: Vec<TaskNotice>,
+    refused: Vec<TaskNotice>,
+    heartbeat_ms: u64,
+    nodes: Vec<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    news: Vec<Arc<str>>,
+}
+
+#[derive(Serialize)]
+struct SentTask {
+    #[serde(flatten)]
+    task: Task,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    call: Option<Json>,
+}
+
 fn respond(api: &Api, worked: Worked) -> Result<Response, ApiError> {
     let notice = |(task, reason): (Arc<str>, StopReason)| TaskNotice {
         task: task.to_string(),
@@ -246,8 +270,12 @@ fn respond(api: &Api, worked: Worked) -> Result<Response, ApiError> {
         .refused
         .into_iter()
         .map(|task| (task, StopReason::Stale));
-    let response = WorkResponse {
-        tasks: worked.tasks.into_iter().map(task).collect(),
+    let with_call = |mut given: GivenTask| SentTask {
+        call: given.take_call(),
+        task: task(given),
+    };
+    let response = SentResponse {
+        tasks: worked.tasks.into_iter().map(with_call).collect(),
         stop: worked.stop.into_iter().map(notice).collect(),
         refused: refused.map(notice).collect(),
         heartbeat_ms: milliseconds(worked.heartbeat),
@@ -256,7 +284,7 @@ fn respond(api: &Api, worked: Worked) -> Result<Response, ApiError> {
             .cluster()
             .map(|cluster| cluster.urls())
             .unwrap_or_default(),
-        news: worked.news.iter().map(ToString::to_string).collect(),
+        news: worked.news,
     };
     answer::json(StatusCode::OK, &response)
 }

@@ -5,6 +5,7 @@ use crate::ids::{Attempt, PartIndex, StepIndex};
 use crate::json::Json;
 use crate::plan::{Action, OnError, Step};
 use crate::run::machine::waiting::WaitingFor;
+use crate::run::state::doubts::IN_DOUBT;
 use crate::run::state::facts::RunFacts;
 use crate::run::state::workflows::Changes;
 use crate::run::{Phase, Run, StepState, StepStatus, StepWait};
@@ -105,7 +106,11 @@ impl Run {
                 self.move_step(step, at, |run| run.give_out(step, *until, lease.clone()))
             }
             Event::StepReleased { input } => {
-                match self.status_of(step) == Some(StepStatus::Waiting) {
+                let is_held = self.status_of(step) == Some(StepStatus::Waiting);
+                if !is_held && self.definition(step).is_some_and(Step::is_call) {
+                    self.renew_reference(step);
+                }
+                match is_held {
                     true => self.move_step(step, at, |run| run.end_hold(step, input.as_ref())),
                     // A retry has named it.
                     false
@@ -378,6 +383,7 @@ impl Run {
             calls.outside -= usize::from(until.is_some());
         }
         match state.set_waiting(None) {
+            Some(IN_DOUBT) => _ = calls.doubts.open.remove(&step),
             Some(StepWait::Planned(_)) => _ = agenda.asking.remove(&step),
             Some(StepWait::Held(_)) => {
                 agenda.asking.remove(&step);

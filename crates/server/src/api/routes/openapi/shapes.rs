@@ -37,6 +37,10 @@ pub(super) fn replace(schemas: &mut Value, limits: &Limits, prompt_chars: usize)
             "items": { "$ref": "#/components/schemas/LateResult" },
         });
     }
+    schemas["Task"]["properties"]["call"] = json!({
+        "description": "The `reference` by which services know the call, and its `approval` if it has one.",
+        "type": "object",
+    });
     for name in ["BreakerOrder", "RetryOptions"] {
         schemas[name]["additionalProperties"] = json!(false);
     }

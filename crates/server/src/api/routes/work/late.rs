@@ -50,7 +50,7 @@ async fn post_timeout(
 
 /// Keeps the result of an at-most-once call whose attempt is over, in the `late_results` of its run.
 ///
-/// The run does not change. Repeating the request is harmless.
+/// An output settles a call that is in doubt; otherwise the run does not change. Repeating the request is harmless.
 #[utoipa::path(
     post, path = "/work/{task}/late", tag = "workers", operation_id = "send_late_result",
     params(("task" = String, Path, description = "The task")),

@@ -1,0 +1,151 @@
+//! The tasks that look up calls in doubt. Workers announce their queues in polls, and nothing declares those, so no
+//! plan, agent or list of tools can name one.
+
+use std::sync::{Arc, Weak};
+
+use crane_core::event::WaitKind;
+use crane_core::run::{Input, Outcome, RunningBodies, StartStep};
+use crane_core::{Json, Run, StepIndex, ToolName, limits};
+use serde_json::json;
+
+use super::intake::{content_of, fill};
+use super::sweeper::Sweeper;
+use crate::ports::tool::Tool as _;
+use crate::support::background::background;
+use crate::support::term::ShardTerm;
+use crate::tools::entry::ToolEntry;
+use crate::tools::schema::Schema;
+use crate::tools::tasks::declaration::{Declaration, DeclaredTool, ToolRecord};
+use crate::tools::tasks::queues::TaskQueues;
+use crate::tools::tasks::queues::task::Task;
+use crate::tools::tasks::token::TaskId;
+use crate::triggers::services::Services;
+
+impl Sweeper {
+    /// Offers a look-up whose start is durable.
+    pub(crate) fn offer_look_up(
+        &self,
+        run: &Run,
+        term: &Arc<ShardTerm>,
+        mut start: Box<StartStep>,
+    ) {
+        let (services, step, number) = (&self.services, start.step, start.attempt);
+        let doubt = run
+            .doubt(step)
+            .filter(|_| run.look_up(step) == Some(number));
+        let Some((doubt, target)) = doubt.zip(run.tool(step)) else {
+            return;
+        };
+        // It gets the key and the secrets of the call.
+        start.attempt = doubt.attempt;
+        let queue = std::mem::replace(&mut start.tool, target.clone());
+        let (id, now) = (
+            TaskId {
+                run: run.id,
+                step,
+                attempt: number,
+            },
+            services.clock.now(),
+        );
+        let mut task = Box::new(Task {
+            group: run.accepted.as_ref().and_then(|it| it.worker_group.clone()),
+            share: services.tenants.share(run),
+            lenders: services.admission.lenders_of(run, step),
+            ..Task::new(id, term.clone(), queue, now)
+        });
+        services.tasks.begin_use();
+        let mut queues = services.tasks.lock();
+        open_queue(&mut queues, &task.tool);
+        task.settings.start_within = Some(match queues.reason_of(&task, now) {
+            WaitKind::NoWorker => limits::QUICK_TASK,
+            _ => limits::LOOK_UP_TIMEOUT,
+        });
+        task.look_at(now.after(limits::QUICK_TASK));
+        queues.insert(task);
+        drop(queues);
+        let name = run
+            .executor(step)
+            .is_inline()
+            .then(|| format!(r#""step":{},"#, json!(target)));
+        let (this, mut content) = (self.clone(), content_of(services, run, &start));
+        content.input = start.input.clone();
+        background(async move {
+            if !(start.secrets.is_empty() && start.links.is_empty())
+                && let Err(error) = fill(&this.services, id, &start, &mut content).await
+            {
+                return this.prepared(id, Err(error));
+            }
+            let (name, input) = (name.unwrap_or_default(), content.input.as_str());
+            content.input = Json::from_string(format!(r#"{{{name}"input":{input}}}"#));
+            this.prepared(id, Ok(content));
+        });
+    }
+
+    /// The inputs that tell a loaded run which of its look-ups have ended with its earlier owner.
+    pub(super) fn lost_look_ups(&self, run: &Run) -> Vec<Input> {
+        let lost = |step| {
+            let attempt = run.look_up(step)?;
+            let id = TaskId {
+                run: run.id,
+                step,
+                attempt,
+            };
+            let is_here = self.services.tasks.lock().task(id).is_some();
+            (!is_here).then_some(Input::StepReported {
+                step,
+                attempt,
+                outcome: Outcome::Interrupted,
+                duration_us: 0,
+            })
+        };
+        run.calls_in_doubt().filter_map(lost).collect()
+    }
+}
+
+/// Gives a queue of look-ups the terms that a tool has from its declaration.
+fn open_queue(queues: &mut TaskQueues, name: &ToolName) -> Option<()> {
+    let queue = Some(queues.queue(name)).filter(|queue| queue.tool.is_none())?;
+    let record = Arc::new(ToolRecord {
+        name: name.clone(),
+        revision: 0,
+        is_deleted: false,
+        declaration: Declaration {
+            description: String::new(),
+            output_schema: None,
+            timeout: limits::LOOK_UP_TIMEOUT,
+            pure: true,
+            idempotent: true,
+            lease: limits::TASK_LEASE,
+            max_parallel: None,
+            rate_limit: None,
+            breaker: Default::default(),
+            workflow: None,
+        },
+        schemas: Vec::new(),
+    });
+    let schema = Schema::compile(&json!({})).ok()?;
+    let entry = ToolEntry::labeled(record.spec(), schema, record.clone(), &queue.metrics.label);
+    queue.tool = Some(Arc::new(DeclaredTool {
+        record,
+        entry: Arc::new(entry),
+        schemas: Vec::new(),
+        plan: None,
+        thread: None,
+    }));
+    queues.wake_sessions();
+    Some(())
+}
+
+/// The bodies that workers name to this node after the end of their attempts.
+#[derive(Debug)]
+pub(crate) struct ReportedBodies(pub(crate) Weak<Services>);
+
+impl RunningBodies for ReportedBodies {
+    fn is_running(&self, run: &Run, call: StepIndex) -> bool {
+        self.0.upgrade().is_none_or(|services| {
+            services.tasks.begin_use();
+            let now = services.clock.now();
+            services.tasks.lock().may_go_on(run, call, now)
+        })
+    }
+}

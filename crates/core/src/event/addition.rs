@@ -1,0 +1,116 @@
+//! Events that were added after [`Event`] was released, and so could not become variants of it.
+//!
+//! One is stored inside a `value_recorded`, and shown under a type of its own. Released clients skip such types, so the
+//! other events of a run must fold without them. A node of an earlier release cannot load a run that has one.
+
+use std::ops::Not;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use strum::{IntoStaticStr, VariantNames};
+
+use super::reconcile::{Reconcile, Settled};
+use super::{Event, Fact};
+use crate::json::Json;
+use crate::tool::ToolError;
+
+/// How the id of such a value begins. The type follows.
+const ADDED: &str = ":note.";
+
+/// What happened. It is stored as JSON, so each variant has braces, and a new field has a default. The first paragraph
+/// of each variant is its row in `docs/events.md`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, IntoStaticStr, VariantNames)]
+#[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
+#[non_exhaustive]
+pub enum Addition {
+    /// The call has the option `reconcile`, and keeps it whatever its code says later.
+    ReconcileSet {
+        /// Who settles it if it is in doubt.
+        how: Reconcile,
+        /// The `retry` of a local call.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        retry: Option<Value>,
+    },
+    /// The attempt ended and may have had its effect, so the call waits until it is settled.
+    CallInDoubt {
+        /// How it ended.
+        error: ToolError,
+        /// Whether it was lost with its worker or its node.
+        #[serde(default, skip_serializing_if = "Not::not")]
+        lost: bool,
+    },
+    /// The next look-up of a call in doubt is due now.
+    LookUpRequested {},
+    /// A look-up began; with `overdue`, a worker was still running the call.
+    LookUpStarted {
+        /// Whether a worker reported the body of the call as running.
+        #[serde(default, skip_serializing_if = "Not::not")]
+        overdue: bool,
+    },
+    /// The look-up did not settle the call.
+    LookUpEnded {
+        /// Why not.
+        problem: Arc<str>,
+    },
+    /// A person is asked what has become of the call in doubt.
+    OutcomeAsked {},
+    /// The call is no longer in doubt; the end of its attempt follows.
+    CallSettled {
+        /// What has settled it.
+        how: Settled,
+        /// What the person has written.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        comment: Option<Arc<str>>,
+    },
+    /// The step's child run ended with a call in doubt, so this run keeps its undos back too.
+    ChildInDoubt {},
+}
+
+impl Addition {
+    /// The types of all additions as users read them.
+    pub const NAMES: &[&str] = <Self as VariantNames>::VARIANTS;
+
+    /// The addition of this type with this data.
+    pub(crate) fn read(r#type: &str, data: &str) -> serde_json::Result<Self> {
+        serde_json::from_str(&format!(r#"{{"{type}":{data}}}"#))
+    }
+}
+
+impl From<Addition> for Event {
+    fn from(addition: Addition) -> Self {
+        let name: &str = (&addition).into();
+        Self::ValueRecorded {
+            id: format!("{ADDED}{name}").into(),
+            parent: None,
+            value: Json::from_value(&serde_json::json!(addition)[name]),
+        }
+    }
+}
+
+impl From<Addition> for Fact {
+    /// An addition about the run as a whole.
+    fn from(addition: Addition) -> Self {
+        Event::from(addition).into()
+    }
+}
+
+impl Event {
+    /// The addition that it stores, if any.
+    #[inline]
+    pub fn addition(&self) -> Option<Addition> {
+        let (name, data) = self.added()?;
+        Addition::read(name, data.as_str()).ok()
+    }
+
+    /// The type and the data of that addition.
+    #[inline]
+    pub(super) fn added(&self) -> Option<(&'static str, &Json)> {
+        let Self::ValueRecorded { id, value, .. } = self else {
+            return None;
+        };
+        let name = id.strip_prefix(ADDED)?;
+        Some((Addition::NAMES.iter().find(|known| **known == name)?, value))
+    }
+}

@@ -1,0 +1,40 @@
+//! The terms of reconciling: who settles a call in doubt, and what has settled it.
+
+use serde::{Deserialize, Serialize};
+
+/// Who finds out what has become of a call in doubt.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Reconcile {
+    /// A person.
+    Ask,
+    /// A function in a worker, and a person if that cannot tell.
+    LookUp,
+}
+
+/// What has settled a call in doubt.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Settled {
+    /// Its look-up has found its result.
+    Reconciled,
+    /// Its own result has arrived after all.
+    Late,
+    /// Its look-up has shown that it had no effect.
+    NoEffect,
+    /// Its look-up or a person has failed it.
+    Failed,
+    /// A person has given its result.
+    Assumed,
+    /// A person has ordered another attempt.
+    Repeated,
+}
+
+impl Settled {
+    /// Whether the attempt counts as having had its effect.
+    pub fn had_effect(self) -> bool {
+        matches!(self, Self::Reconciled | Self::Late | Self::Assumed)
+    }
+}

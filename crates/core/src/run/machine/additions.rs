@@ -1,0 +1,48 @@
+//! When each [addition](Addition) may occur, and how it changes the run.
+
+use crate::event::{Addition, Record};
+use crate::ids::StepIndex;
+use crate::run::{Run, StepStatus};
+
+impl Run {
+    /// Whether this addition may follow, about a step or about the run.
+    pub(super) fn may_add(&self, addition: &Addition, step: Option<StepIndex>) -> bool {
+        let status = step.and_then(|step| self.status_of(step));
+        let fits = match addition {
+            Addition::ReconcileSet { .. } | Addition::ChildInDoubt {} => status.is_some(),
+            Addition::CallInDoubt { .. } => status == Some(StepStatus::Running),
+            Addition::LookUpRequested {}
+            | Addition::LookUpStarted { .. }
+            | Addition::LookUpEnded { .. }
+            | Addition::OutcomeAsked {}
+            | Addition::CallSettled { .. } => step.and_then(|step| self.doubt(step)).is_some(),
+        };
+        fits && self.accepted.is_some() && !self.status().is_ended()
+    }
+
+    /// Changes the run by the addition in a record.
+    pub(super) fn absorb_addition(&mut self, addition: Addition, record: &Record) {
+        // The check lets only those pass without a step that need none.
+        let step = record.step.map_or(StepIndex(0), |(step, _)| step);
+        let at = record.at;
+        match addition {
+            Addition::ReconcileSet { how, retry } => self.set_reconcile(step, how, retry.as_ref()),
+            Addition::CallInDoubt { error, .. } => self.begin_doubt(step, error, at),
+            Addition::LookUpRequested {} => self.follow_doubt(step, |doubt| {
+                doubt.look_up = None;
+                Some(at)
+            }),
+            Addition::LookUpStarted { overdue } => self.note_look_up(step, overdue, at),
+            Addition::LookUpEnded { problem } => self.count_look_up(step, problem, at),
+            Addition::OutcomeAsked {} => self.follow_doubt(step, |doubt| {
+                doubt.asked_at = Some(at);
+                None
+            }),
+            Addition::CallSettled { how, .. } => self.end_doubt(step, how, record),
+            Addition::ChildInDoubt {} => {
+                let attempt = self.last_attempt(step);
+                self.facts.calls.doubts.children.insert(step, attempt);
+            }
+        }
+    }
+}

@@ -1,0 +1,108 @@
+//! A call with `reconcile` whose attempt may have had its effect does not fail. It is in doubt until it is settled.
+//!
+//! ```text
+//!   call_in_doubt ──> look_up_started ──> look_up_ended ── five times ──> outcome_asked
+//!        └──── a finding, a late result or an answer ────> call_settled ──> the end of the attempt
+//! ```
+//!
+//! All of these are [additions](Addition), so a released client sees one slow attempt.
+
+mod answer;
+mod fold;
+mod look_up;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use super::messages::{Decision, Outcome};
+use crate::event::{Addition, Event, Fact, Reconcile, Settled};
+use crate::ids::StepIndex;
+use crate::limits::Limits;
+use crate::run::{Run, StepStatus};
+use crate::time::Timestamp;
+use crate::tool::{ErrorKind, ToolError};
+
+/// Whether an at-most-once attempt that has ended with this error may have had its effect.
+fn leaves_doubt(error: &ToolError) -> bool {
+    use ErrorKind::{Limit, OutcomeUnknown, Transient};
+    matches!(error.kind, Transient | OutcomeUnknown | Limit) && !error.had_no_effect()
+}
+
+impl Run {
+    /// This addition about the step's last attempt.
+    pub(in crate::run) fn added(&self, step: StepIndex, addition: Addition) -> Fact {
+        self.about(step, addition.into())
+    }
+
+    /// What the tool of a call declares for reconciling, unless the call has begun with terms of its own.
+    pub fn declared_reconcile(&self, step: StepIndex) -> Option<Reconcile> {
+        let how = self
+            .live
+            .catalog
+            .get()?
+            .reconcile(self.tool(step)?.as_str())?;
+        let is_task = self.executor(step).waits_for_a_slot() && !self.is_replay();
+        (is_task && self.reconciling(step).is_none()).then_some(how)
+    }
+
+    /// Turns the failures of a decision into doubts where that is due. Every way for an attempt to end passes here.
+    pub(super) fn raise_doubts(&self, decision: &mut Decision) {
+        let doubted = |fact: &Fact| {
+            let Event::StepFailed { error, .. } = &fact.event else {
+                return None;
+            };
+            let (step, _) = fact.step.filter(|_| leaves_doubt(error))?;
+            self.reconciling(step)?;
+            (self.status_of(step) == Some(StepStatus::Running)).then_some(step)
+        };
+        let steps = BTreeSet::from_iter(decision.events.iter().filter_map(doubted));
+        if steps.is_empty() || decision.events.iter().any(|it| it.event.is_terminal()) {
+            return;
+        }
+        let mut lost = BTreeSet::new();
+        for fact in std::mem::take(&mut decision.events) {
+            let step = fact.step.map(|(step, _)| step);
+            match (step.filter(|step| steps.contains(step)), &fact.event) {
+                (Some(step), Event::StepAttemptLost { .. }) => _ = lost.insert(step),
+                (Some(_), Event::ErrorRaised(_)) => {}
+                (Some(step), Event::StepFailed { error, .. }) => {
+                    let (error, lost) = (error.clone(), lost.contains(&step));
+                    decision.note(self.added(step, Addition::CallInDoubt { error, lost }));
+                    if self.reconcile(step) == Some(Reconcile::Ask) {
+                        decision.note(self.added(step, Addition::OutcomeAsked {}));
+                    }
+                }
+                _ => decision.note(fact),
+            }
+        }
+    }
+
+    /// Ends the doubt about a call, and then its attempt as if it had reported this outcome.
+    fn settle_doubt(
+        &self,
+        step: StepIndex,
+        (how, comment): (Settled, Option<Arc<str>>),
+        outcome: Outcome,
+        now: Timestamp,
+        limits: &Limits,
+        decision: &mut Decision,
+    ) {
+        let began = self.step(step).map_or(now, |state| state.attempted_at);
+        let duration_us = u64::try_from(now.since(began).as_micros()).unwrap_or(u64::MAX);
+        decision.note(self.added(step, Addition::CallSettled { how, comment }));
+        match outcome {
+            // A person's order needs no attempt to be left.
+            Outcome::Failed(error)
+                if how == Settled::Repeated && !self.part_of(step).is_stopped =>
+            {
+                let event = Event::StepAttemptFailed {
+                    error,
+                    retry_at: now,
+                    duration_us,
+                };
+                decision.note(self.about(step, event));
+            }
+            outcome => self.reported(step, outcome, duration_us, now, limits, decision),
+        }
+    }
+}

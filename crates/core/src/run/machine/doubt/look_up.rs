@@ -1,0 +1,140 @@
+//! The look-ups of a call in doubt. Each is a task in a queue of its own, so no worker can take it for the call.
+
+use std::sync::Arc;
+
+use serde::Deserialize;
+
+use crate::event::{Addition, ErrorDetail, Fact, Reconcile, Settled};
+use crate::ids::{Attempt, StepIndex, ToolName};
+use crate::json::Json;
+use crate::limits::{LOOK_UP_PAUSES, Limits};
+use crate::run::machine::report::bounded;
+use crate::run::{Decision, Effect, Outcome, Rejected, Run, StartStep};
+use crate::time::Timestamp;
+use crate::tool::{LOOK_UPS, NO_EFFECT, ToolError};
+
+/// The output of a look-up.
+#[derive(Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Finding {
+    Found(Json),
+    Nothing(Arc<str>),
+    NoEffect(Arc<str>),
+    Failed {
+        message: Arc<str>,
+        r#type: Option<Arc<str>>,
+        data: Option<Json>,
+    },
+}
+
+impl Finding {
+    /// An error of the look-up itself says nothing about the call.
+    fn of(outcome: Outcome) -> Self {
+        let problem = match outcome {
+            Outcome::Traced(outcome, _) => return Self::of(*outcome),
+            Outcome::Completed(output) => match serde_json::from_str(output.as_str()) {
+                Ok(finding) => return finding,
+                Err(error) => format!("the output of the look-up is invalid: {error}"),
+            },
+            Outcome::Failed(error) | Outcome::Raised(error, _) => {
+                format!("the look-up has failed: {error}")
+            }
+            _ => "the look-up was lost with its worker".to_owned(),
+        };
+        Self::Nothing(problem.into())
+    }
+}
+
+impl Run {
+    /// The fact that makes the next look-up of a call due, if it is in doubt and has a function for that.
+    pub(in crate::run) fn look_again(&self, step: StepIndex) -> Option<Fact> {
+        self.doubt(step)?;
+        (self.reconcile(step)? == Reconcile::LookUp)
+            .then(|| self.added(step, Addition::LookUpRequested {}))
+    }
+
+    /// The time has come for the next look-up of a call, or is over for the present one.
+    pub(in crate::run) fn look_up_is_due(&self, step: StepIndex, decision: &mut Decision) {
+        let start = self
+            .look_up(step)
+            .is_none()
+            .then(|| self.next_look_up(step));
+        let Some(start) = start.flatten() else {
+            return self.end_look_up(step, "the look-up has not answered".into(), decision);
+        };
+        let overdue = self.is_body_running(step);
+        decision.note(self.added(step, Addition::LookUpStarted { overdue }));
+        decision.effects.push(Effect::StartStep(start));
+    }
+
+    fn next_look_up(&self, step: StepIndex) -> Option<Box<StartStep>> {
+        let input = self.payload(self.step(step)?.input.as_ref()?)?;
+        let number = Attempt::of_look_up(self.reconciling(step)?.look_ups);
+        let served = match self.executor(step).is_inline() {
+            true => self.parent_of(step)?,
+            false => step,
+        };
+        let mut start = self.start_of(step, number, input.clone())?;
+        start.tool = ToolName::new(format!("{LOOK_UPS}{}", self.tool(served)?));
+        Some(start)
+    }
+
+    /// A look-up has ended.
+    pub(in crate::run) fn looked_up(
+        &self,
+        (step, attempt): (StepIndex, Attempt),
+        outcome: Outcome,
+        now: Timestamp,
+        limits: &Limits,
+        decision: &mut Decision,
+    ) -> Result<(), Rejected> {
+        let look_up = self.doubt(step).and_then(|doubt| doubt.look_up);
+        let look_up = look_up.filter(|it| it.number == attempt);
+        let look_up = look_up.ok_or(Rejected::Stale { step, attempt })?;
+        if outcome == Outcome::Interrupted {
+            // One that has ended with its node does not count.
+            decision.events.extend(self.look_again(step));
+            return Ok(());
+        }
+        let settled = match Finding::of(outcome) {
+            Finding::Nothing(problem) => Err(problem),
+            Finding::Found(output) => match self.check_value("output", &output, limits) {
+                Ok(()) => Ok((Settled::Reconciled, Outcome::Completed(output))),
+                Err(error) => Err(error.message),
+            },
+            Finding::NoEffect(_) if look_up.is_early || self.is_body_running(step) => Err(
+                "the look-up has found no effect, but a worker was still running the call".into(),
+            ),
+            Finding::NoEffect(message) => {
+                let error = ToolError::transient(format!("{NO_EFFECT}{message}"));
+                Ok((Settled::NoEffect, Outcome::Failed(error)))
+            }
+            Finding::Failed {
+                message,
+                r#type,
+                data,
+            } => {
+                let error = ToolError::permanent(message);
+                let outcome = match ErrorDetail::new(r#type, data) {
+                    Some(detail) => Outcome::Raised(error, Box::new(detail)),
+                    None => Outcome::Failed(error),
+                };
+                Ok((Settled::Failed, outcome))
+            }
+        };
+        match settled {
+            Ok((how, end)) => self.settle_doubt(step, (how, None), end, now, limits, decision),
+            Err(problem) => self.end_look_up(step, problem, decision),
+        }
+        Ok(())
+    }
+
+    fn end_look_up(&self, step: StepIndex, problem: Arc<str>, decision: &mut Decision) {
+        let problem = bounded(ToolError::transient(problem)).message;
+        decision.note(self.added(step, Addition::LookUpEnded { problem }));
+        let doubt = self.doubt(step).filter(|doubt| doubt.asked_at.is_none());
+        if doubt.is_some_and(|doubt| doubt.looks as usize >= LOOK_UP_PAUSES.len()) {
+            decision.note(self.added(step, Addition::OutcomeAsked {}));
+        }
+    }
+}
