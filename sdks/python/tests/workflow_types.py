@@ -126,3 +126,29 @@ async def hosts() -> None:
         assert_type(server, crane.testing.Server)
     crane.configure(slot=4)  # pyright: ignore[reportCallIssue]
     without_worker.run(1)  # pyright: ignore[reportCallIssue, reportArgumentType]
+
+
+def find_payout(claim: int) -> Room | None:
+    return Room(claim) if crane.current().reference else None
+
+
+def payouts() -> None:
+    @crane.step(
+        idempotent=False,
+        reconcile=find_payout,
+        approve=crane.Approve(
+            when=lambda cents: cents > 50_000,
+            text=lambda claim, cents: f"Pay {cents / 100:.2f} EUR for claim {claim}?",
+            groups=["finance"],
+            not_submitter=True,
+            timeout="3d",
+        ),
+    )
+    def pay(claim: int, cents: int) -> Room:
+        assert_type(crane.current().approval, crane.Approval | None)
+        return Room(cents)
+
+    assert_type(pay.options(reconcile="ask")(7, 70_000), Room)
+    pay.options(reconcile=find_payout)  # pyright: ignore[reportArgumentType]
+    crane.Approve(when=lambda: True, text="Pay?".format)
+    crane.Approve(when=5)  # pyright: ignore[reportArgumentType]

@@ -12,6 +12,10 @@ _EMBEDDED_ADVICE = "the embedded node is started again, and attach/node.log in i
 _WITHOUT_THREADS = re.compile(
     r'unknown field (`thread`, expected one of `strict`|"(delay|at)" \(known are prompt)|there is no /api/v1/threads\b'
 )
+_WITHOUT_EFFECTS = re.compile(
+    r"unknown field (`(reconcile|approve)`, expected one of `(description|pure)`|.on_behalf_of. \(known are prompt)"
+    r"|^options: invalid type: map, expected a boolean"
+)
 
 embedded_urls: set[str] = set()
 """The nodes that this process keeps running itself."""
@@ -120,6 +124,8 @@ class ApiError(Error):
         lines = [f"  {error['path']}: {error['message']}" for error in more]
         if _WITHOUT_THREADS.search(self.detail):
             lines.append("  this node is too old for threads and delayed runs; upgrade it")
+        if advice := upgrade_advice(self.detail):
+            lines.append(f"  {advice}")
         if self.details.get("path") == "/api/v1/passes":
             lines.append("  this node is too old for chat passes; upgrade it")
         return "\n".join([f"{self.detail} ({self.status} {self.error_type})", *lines])
@@ -127,6 +133,12 @@ class ApiError(Error):
 
 class StaleToken(ApiError):
     """The server no longer accepts the token in CRANE_TOKEN_FILE, which may be renewed at any moment."""
+
+
+def upgrade_advice(refusal: str) -> str | None:
+    """What to add if these are the words of a node that does not know an option yet."""
+    is_unknown = _WITHOUT_EFFECTS.search(refusal)
+    return "this node is too old for reconcile, Approve and on_behalf_of; upgrade it" if is_unknown else None
 
 
 def is_retryable(error: Error) -> bool:

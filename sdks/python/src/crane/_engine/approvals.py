@@ -1,7 +1,7 @@
 """`crane.Approve`, and the forms in which the node gets it: evaluated for one call, or as a rule for all of a tool."""
 
 import contextvars
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, cast
 
@@ -10,7 +10,7 @@ from .._protocol.tool_context import Context, running_context
 from .._protocol.verdicts import describe
 from .._serialization.frameworks import Supplied
 from .._serialization.values import Duration, duration, present, seconds
-from .._support.callables import ByName
+from .._support.callables import ByName, OfArguments
 from .identity import Parameters
 from .scope import Scope, current
 from .warnings import misused, warn
@@ -26,11 +26,11 @@ class Approve:
     the node evaluates them, so they are expressions such as "${input.cents > 50000}".
     """
 
-    when: Callable[..., bool] | str | bool | None = None
+    when: OfArguments[bool] | str | bool | None = None
     """Which calls ask. Only `False` skips the question."""
-    text: Callable[..., str] | str | None = None
+    text: OfArguments[str] | str | None = None
     """The question. The person sees the arguments beside it."""
-    files: Callable[..., object] | Sequence[object] | str | None = None
+    files: OfArguments[object] | Sequence[object] | str | None = None
     """Files that the person sees too."""
     groups: Sequence[str] | None = None
     """Only somebody in one of these groups may decide."""

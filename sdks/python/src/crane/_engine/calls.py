@@ -7,6 +7,7 @@ import sys
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, cast
 
+from .._errors import upgrade_advice
 from .._serialization import numbers
 from .._serialization.frameworks import context_member, renew_interrupt
 from .._serialization.shapes import dotted
@@ -202,6 +203,8 @@ def result(call: Call) -> Any:
         raise Abandoned
     if call.long_integer and call.error.get("kind") == "invalid_input":
         call.error = call.error | {"message": call.long_integer}
+    elif (call.form.reconciles or call.form.question) and (advice := upgrade_advice(call.error.get("message", ""))):
+        call.error = call.error | {"message": f"{call.form.what} is refused, because {advice}"}
     error = recorded_errors.rebuilt(call.error, call.step, call.body.raised)
     if _has_expired(call.form, call.error):
         raise recorded_errors.as_expired(error)

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any, Literal, Protocol, TypedDict, cast
 
 from .._protocol import replay_worker
 from .._serialization.values import Approvers, Duration, duration, encode, present, seconds
+from .._support.callables import OfArguments
 from .approvals import Approve, Question
 
 if TYPE_CHECKING:
@@ -13,7 +14,7 @@ if TYPE_CHECKING:
 
 Kind = Literal["step", "tool", "workflow", "plan", "wait"]
 IfChanged = Literal["hold", "repeat", "keep"]
-Reconcile = Callable[..., object] | Literal["ask"]
+Reconcile = OfArguments[object] | Literal["ask"]
 Names = Iterable[str | Callable[..., Any]]
 """Steps, tools and workflows, or their names."""
 

@@ -5,7 +5,20 @@ import inspect
 import sys
 from collections.abc import Callable, Collection, Mapping
 from types import SimpleNamespace
-from typing import Any, cast, get_type_hints
+from typing import Any, Protocol, TypeVar, cast, get_type_hints
+
+T = TypeVar("T", covariant=True)
+
+
+class _AnyFunction(Protocol[T]):
+    """Like `Callable[..., T]`, which would leave the parameters of a lambda unknown to a strict type checker."""
+
+    @property
+    def __call__(self) -> Callable[..., T]: ...
+
+
+OfArguments = Callable[[Any], T] | Callable[[Any, Any], T] | Callable[[Any, Any, Any], T] | _AnyFunction[T]
+"""A function of some arguments of a call."""
 
 
 class Described:
