@@ -51,3 +51,13 @@ export function caught(promise: Promise<unknown>): Promise<Error & Record<string
     (error) => error,
   )
 }
+
+/** Returns the first result of `look` that is truthy. */
+export async function until<T>(look: () => T | Promise<T>): Promise<NonNullable<T>> {
+  for (let tries = 0; tries < 1_500; tries++) {
+    const result = await look()
+    if (result) return result
+    await sleep(20)
+  }
+  throw new Error(`no result of ${String(look)}`)
+}

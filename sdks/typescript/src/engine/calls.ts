@@ -176,6 +176,8 @@ export class Calls {
       if ('failure' in outcome) {
         if (call.scope.isOver) checkLateFailure(call)
         result.json = `${head},"error":${encode(outcome.failure, 'error')}}`
+        // The call stays open in doubt, so the node has to learn that nothing waits for it.
+        if (call.request.body?.reconciles && !call.scope.open.has(call)) this.#sendCancel(call)
         continue
       }
       if (!call.scope.open.has(call)) warnOfAbandoned(call)
@@ -309,9 +311,13 @@ export class Calls {
     const hasReturned = call.hasRun && !call.hasFailed && !this.attempt.bodies.has(call.id)
     if (call.end ? !call.end.error : hasReturned) warnOfAbandoned(call)
     if (call.isSent && (!call.end || call.request.takesMessages) && !this.attempt.bodies.has(call.id))
-      this.attempt.outbox.push({ list: 'cancel', json: `"${call.id}"` })
+      this.#sendCancel(call)
     this.#close(call)
     if (call.request.body?.onlyWaits) this.attempt.bodies.stop(call)
+  }
+
+  #sendCancel({ id }: Call): void {
+    this.attempt.outbox.push({ list: 'cancel', json: `"${id}"` })
   }
 
   #close(call: Call): void {
