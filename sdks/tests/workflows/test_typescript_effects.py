@@ -1,5 +1,6 @@
 """Calls in doubt where a test of Node cannot reach: after a kill, and on a terminal. The script is cases/claims.ts."""
 
+import os
 import signal
 from collections.abc import Iterator
 from contextlib import ExitStack
@@ -38,3 +39,11 @@ def test_terminal_shows_values_and_settles(folder: Folder):
             terminal.answer("fail or look: ", line)
     terminal.read_until("result: r-7")
     assert (script.wait(), len(set(folder.charges()))) == (0, 2)
+
+
+@pytest.mark.older
+@pytest.mark.parametrize("claim", ["lost", "asked"])
+def test_earlier_node_makes_no_call_without_its_options(folder: Folder, claim: str):
+    output = folder.run(claim, CRANE_BIN=os.environ["CRANE_168B84C5_BIN"]).rest(1)
+    assert "but the node is of an earlier release" in output
+    assert not (folder.path / "charges").exists()

@@ -14,6 +14,7 @@ import { targetOf } from './engine/options.js'
 import { bursts } from './engine/scope.js'
 import { ReplayWarning, warningsOf } from './engine/warnings.js'
 import { ApiError, CraneError } from './errors.js'
+import { LOOK_UP } from './protocol/messages.js'
 import type { ToolContext } from './protocol/tool-context.js'
 import type { OpenWait } from './serialization/values.js'
 import { refuseOnWindows } from './support/runtimes.js'
@@ -21,6 +22,7 @@ import { onFirstUse, usedWorkers } from './worker/default.js'
 import type { Serving } from './worker/serving.js'
 import type { Brief } from './worker/summaries.js'
 import { cores, type Worker } from './worker/worker.js'
+import type { Finding } from './workflow/look-ups.js'
 import type { StepFunction } from './workflow/step.js'
 import { losses, type Stub, stubs } from './workflow/stubs.js'
 import { tested } from './workflow/tool-flow.js'
@@ -148,10 +150,19 @@ export class Server {
   stub<A extends unknown[], R, This>(
     step: StepFunction<A, R, This>,
     fn: NoInfer<(this: This, ...args: A) => R | Promise<R>>,
+    more?: NoInfer<{ reconcile?: (...args: A) => Finding<R> | Promise<Finding<R>> }>,
   ): void
   /** The same for a tool, whose input and output are still checked. */
-  stub<I, O>(tool: Tool<I, O>, fn: NoInfer<(input: I, context: ToolContext) => O | Promise<O>>): void
-  stub(target: Partial<StepFunction<never, unknown> & Tool<never, unknown>>, fn: Stub['replacement']): void {
+  stub<I, O>(
+    tool: Tool<I, O>,
+    fn: NoInfer<(input: I, context: ToolContext) => O | Promise<O>>,
+    more?: NoInfer<{ reconcile?: (input: I, context: ToolContext) => Finding<O> | Promise<Finding<O>> }>,
+  ): void
+  stub(
+    target: Partial<StepFunction<never, unknown> & Tool<never, unknown>>,
+    fn: Stub['replacement'],
+    { reconcile }: { reconcile?: Stub['replacement'] } = {},
+  ): void {
     const callee = calleeOf(target)
     if (!callee || typeof fn !== 'function') {
       throw new TypeError(
@@ -160,8 +171,10 @@ export class Server {
     }
     if (this.#isClosed) throw new CraneError('this server is closed; call stub on the one that gets the runs')
     const stub: Stub = { ...callee, server: this, replacement: fn }
-    this.#stubs.push(stub)
-    stubs.add(stub)
+    for (const one of reconcile ? [stub, { ...stub, name: LOOK_UP + stub.name, replacement: reconcile }] : [stub]) {
+      this.#stubs.push(one)
+      stubs.add(one)
+    }
   }
 
   /** The next call of a step or a tool runs, and then fails as if the connection had broken before the answer. */

@@ -309,3 +309,11 @@ describe('a reference', () => {
     assert.match([...new Set(paid)].join(''), /^[0-9a-f]{128}$/)
   })
 })
+
+describe('a stub', () => {
+  it('may have a look-up of its own', async () => {
+    node.stub(targets.step, fail(new Error('500')), { reconcile: () => ({ id: 'step' }) })
+    node.stub(targets.tool, fail(new Error('500')), { reconcile: () => ({ id: 'tool' }) })
+    for (const [id, target] of Object.entries(targets)) assert.deepEqual(await run(() => target({ claim: -1 })), { id })
+  })
+})

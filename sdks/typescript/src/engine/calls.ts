@@ -271,7 +271,7 @@ export class Calls {
     if (!call.hasRun) request.body?.interrupts?.settle(call)
     // The next attempt of a step gets the outputs of its calls again, and this one may change them.
     if (!error) return call.succeed(scope.id && typeof output === 'object' ? structuredClone(output) : output)
-    const rebuilt = rebuildError(step, error, this.attempt.surroundings.errors)
+    const rebuilt = rebuildError(step, withAdvice(request, error), this.attempt.surroundings.errors)
     if (hasExpired(request, error)) markExpired(rebuilt)
     if (isSignal(rebuilt) && !call.hasRun) call.context?.runInAsyncScope(renewInterrupt, undefined, rebuilt)
     noteFailure(call, rebuilt)
@@ -356,6 +356,14 @@ function mayWait({ kind, needsApproval }: Request): boolean {
 /** Whether the call's own wait has timed out, and not its work or a wait inside it. */
 function hasExpired({ kind }: Request, error: RecordedError): boolean {
   return error.kind === 'timeout' && (kind === 'wait' || error.message.startsWith('nobody answered within'))
+}
+
+/** A node of an earlier release refuses the newer options in the words of its parser. */
+function withAdvice({ judge }: Request, error: RecordedError): RecordedError {
+  const isUnknown = /^options: unknown field .reconcile/.test(error.message)
+  if (!isUnknown && !(judge && error.message.startsWith('options: invalid type: map, expected a boolean'))) return error
+  const option = isUnknown ? 'reconcile' : 'approve with fields'
+  return { ...error, message: `the call has the option ${option}, but the node is of an earlier release; upgrade it` }
 }
 
 function isElsewhere({ request }: Call): boolean {

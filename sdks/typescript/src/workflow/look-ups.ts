@@ -13,19 +13,20 @@ import { rebuild } from '../engine/recorded-outputs.js'
 import { misused } from '../engine/warnings.js'
 import { type ErrorClass, NoEffect, Permanent } from '../errors.js'
 import { describe } from '../protocol/causes.js'
-import { sendable } from '../protocol/messages.js'
+import { LOOK_UP, sendable } from '../protocol/messages.js'
 import { decode } from '../serialization/decode.js'
 import { withFiles } from '../serialization/file-values.js'
 import { encodeOutput } from '../serialization/outputs.js'
 import { dotted } from '../serialization/packing.js'
 import { isInTask } from '../support/context.js'
 import { Definer } from '../support/reloads.js'
+import { stubbed } from './stubs.js'
 
 /**
  * What a look-up returns for a call with the result `R`: that result, or `true` if the call has none; `NoEffect` to
  * have the call made again; `Permanent` to fail it; or a sign that it has found nothing.
  */
-export type Finding<R> = R | (undefined extends R ? true : never) | NoEffect | Permanent | Nothing
+export type Finding<R> = R | ([R] extends [void | null] ? true : never) | NoEffect | Permanent | Nothing
 
 type Nothing = null | undefined | false | never[]
 
@@ -94,7 +95,7 @@ export function lookUpOfStep(name: string): LookUp | undefined {
   if (!step) return undefined
   const { fn, ignore, output, mayPack } = step
   return {
-    find: (input) => fn(...argumentsOf(withFiles(input), ignore)),
+    find: (input) => stubbed('step', LOOK_UP + name, fn)(...argumentsOf(withFiles(input), ignore)),
     async write(value) {
       if (output) await rebuild(output, decode(encodeOutput(value)), '')
       return keepOutput(value, { what: `step "${name}"`, schema: output, mayPack })

@@ -7,6 +7,7 @@ import { make } from '../engine/calls.js'
 import { type CallOptions, register, type Target } from '../engine/options.js'
 import { currentScope } from '../engine/scope.js'
 import { CraneError } from '../errors.js'
+import { LOOK_UP } from '../protocol/messages.js'
 import { refuseUnrecorded } from '../protocol/replay-worker.js'
 import type { Context, ToolContext } from '../protocol/tool-context.js'
 import { checkInput } from '../serialization/inputs.js'
@@ -159,17 +160,18 @@ export function defineTool<S extends z.ZodType, O>(
     },
   })
   const needsContext = isGuarded || options.idempotent === false || /\b(current|Client)\b/.test(String(run))
-  servedTools.set(tool, { run: plain, lookUp: (context) => lookUpOf(options, context), needsContext })
+  servedTools.set(tool, { run: plain, lookUp: (context) => lookUpOf(name, options, context), needsContext })
   return tool
 }
 
 function lookUpOf<S extends z.ZodType, O>(
+  name: string,
   { input, output, reconcile }: ToolDefinition<S, O>,
   context: ToolContext,
 ): LookUp | undefined {
   if (typeof reconcile !== 'function') return undefined
   return {
-    find: async (value) => reconcile(await checkInput(input, value), context),
+    find: async (value) => stubbed('tool', LOOK_UP + name, reconcile)(await checkInput(input, value), context),
     write: async (value) => encodeOutput(output ? await checkOutput(output, value) : value),
   }
 }
