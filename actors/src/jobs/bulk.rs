@@ -5,7 +5,7 @@
 
 use std::sync::{Arc, LazyLock};
 
-use crane_core::bulk::BulkAction;
+use crane_core::bulk::{BulkAction, EffectAction};
 use crane_core::run::{RunKind, StartStep, Submission};
 use crane_core::tool::ToolError;
 use crane_core::{Json, RunId, Seq, limits};
@@ -43,13 +43,20 @@ static PLAN: LazyLock<Json> = LazyLock::new(|| {
 #[serde(untagged)]
 enum Job {
     Apply {
-        action: BulkAction,
+        action: Action,
         by: Option<Arc<str>>,
         runs: Vec<(RunId, Seq)>,
     },
     Report {
         results: Vec<Vec<Value>>,
     },
+}
+
+#[derive(Clone, Copy, Deserialize)]
+#[serde(untagged)]
+enum Action {
+    Plain(BulkAction),
+    OnEffects(EffectAction),
 }
 
 /// The run that applies the `action` in `input` to these runs: to the `first` of them, then to the others.
@@ -72,6 +79,8 @@ pub(crate) fn submission(
     input["first_batches"] = json!(Vec::from_iter(first.chunks(size)));
     input["batches"] = json!(Vec::from_iter(others.chunks(size)));
     let action = input["action"].as_str().unwrap_or_default();
+    let action =
+        EffectAction::deserialize(&input["action"]).map_or(action, |action| action.as_str());
     crate::jobs::job::submission(&PLAN, ("bulk", action), &input, request_hash)
 }
 
@@ -103,7 +112,11 @@ pub(crate) async fn call(services: &Services, start: &StartStep) -> Result<Json,
                 &by,
             );
             let results = stream::iter(runs).map(|(id, seen)| async move {
-                match port.apply(action, id, seen, by.clone()).await {
+                let applied = match action {
+                    Action::Plain(action) => port.apply(action, id, seen, by.clone()),
+                    Action::OnEffects(action) => port.apply_to_effects(action, id, seen, by.clone()),
+                };
+                match applied.await {
                     Ok(()) => Ok(json!({ "run_id": id, "ok": true })),
                     Err(error) if error.is_retryable && start.attempt.0 < limits::BULK_ATTEMPTS => {
                         Err(ToolError::transient(format!("run {id}: {error}")))

@@ -71,6 +71,21 @@ pub trait Runs: fmt::Debug + Send + Sync + 'static {
         by: Option<std::sync::Arc<str>>,
     ) -> BoxFuture<'_, Result<(), Unreached>>;
 
+    /// The same for an action about calls that may have had an effect. By default it is refused.
+    fn apply_to_effects(
+        &self,
+        _action: crane_core::bulk::EffectAction,
+        _id: RunId,
+        _seen: crane_core::Seq,
+        _by: Option<std::sync::Arc<str>>,
+    ) -> BoxFuture<'_, Result<(), Unreached>> {
+        Box::pin(std::future::ready(Err(Unreached {
+            message: "this node lacks the action; implement Runs::apply_to_effects".to_owned(),
+            is_retryable: false,
+            is_gone: false,
+        })))
+    }
+
     /// The conversation of a step without those that it continues; from its last summary unless it `is_whole`.
     fn conversation(
         &self,

@@ -22,7 +22,7 @@ mod tools;
 mod warnings;
 
 use crane_core::budget::BudgetKind;
-use crane_core::event::{Event, WaitKind};
+use crane_core::event::Event;
 use crane_core::run::OpenWaits;
 use crane_core::tool::ErrorKind;
 use crane_core::{Record, Run, RunStatus, Timestamp};
@@ -183,7 +183,7 @@ pub(crate) struct RuntimeMetrics {
     pub(crate) entries: tasks::EntryCounts,
     unfinished: [Gauge; 3],
     /// Open waits by kind: how many, and the age of the oldest.
-    waits: [(Gauge, Gauge); WaitKind::ANSWERABLE.len()],
+    waits: [(Gauge, Gauge); OpenWaits::KINDS.len()],
     rejected: [Counter; REJECTIONS.len()],
     retries: [Counter; 8],
 }
@@ -252,8 +252,8 @@ impl RuntimeMetrics {
             entries: tasks::EntryCounts::new(),
             unfinished: UNFINISHED
                 .map(|status| gauge!("crane_runs_active", "state" => status.as_str())),
-            waits: WaitKind::ANSWERABLE.map(|kind| {
-                let kind = kind.as_str();
+            waits: OpenWaits::KINDS.map(|kind| {
+                let kind = OpenWaits::name(kind);
                 (
                     gauge!("crane_waits", "kind" => kind),
                     gauge!("crane_wait_oldest_seconds", "kind" => kind),
@@ -352,7 +352,7 @@ impl RuntimeMetrics {
 
     /// Shows the open waits of all runs to the recorder.
     pub(crate) fn show_waits(&self, waits: &[OpenWaits], now: Timestamp) {
-        for (kind, (count, oldest)) in WaitKind::ANSWERABLE.into_iter().zip(&self.waits) {
+        for (kind, (count, oldest)) in OpenWaits::KINDS.into_iter().zip(&self.waits) {
             let open = waits.iter().find(|waits| waits.kind == kind);
             count.set(open.map_or(0.0, |open| f64::from(open.count)));
             oldest.set(open.map_or(0.0, |open| now.since(open.since).as_secs_f64()));

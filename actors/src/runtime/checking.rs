@@ -24,7 +24,7 @@ impl Runtime {
     /// With `withdrawn`, the record states that the run is not checked after all.
     ///
     /// # Errors
-    /// No such run, it has not ended or has no unknown outcome, the comment is too long, there are too many
+    /// No such run, it has not ended or has neither an unknown outcome nor undos left, the comment is too long, there are too many
     /// corrections, or the store fails.
     pub async fn mark_checked(
         &self,
@@ -43,10 +43,16 @@ impl Runtime {
         if !run.status().is_ended() {
             return Err(Rejected::CheckBeforeEnd.into());
         }
-        if run.unknown_calls().next().is_none() {
+        if !run.needs_check() {
             return Err(Rejected::NothingToCheck.into());
         }
-        let (key, at) = (key(&run), self.now());
+        // It covers the late results so far, whichever node's clock has dated them.
+        let at = run
+            .late_results()
+            .iter()
+            .map(|late| late.at)
+            .fold(self.now(), Ord::max);
+        let key = key(&run);
         let check = OutcomeCheck {
             by,
             at,
@@ -88,9 +94,7 @@ impl Runtime {
             match read {
                 Ok(Some(run)) if run.unchecked_calls().next().is_some() => _ = unchecked.insert(id),
                 // A busy run is about to change, and an older node may not tell PostgreSQL of that at once.
-                Ok(Some(run))
-                    if run.unknown_calls().next().is_none() && run.rest() != Rest::Busy =>
-                {
+                Ok(Some(run)) if !run.may_need_check() && run.rest() != Rest::Busy => {
                     certain.push((id, run.seq));
                 }
                 Ok(_) => {}
@@ -145,7 +149,7 @@ impl Runtime {
                 Err(error) => tracing::warn!(run_id = %run.id, %error, "cannot read late results"),
             }
         }
-        if run.has_ended_with_unknown_calls() {
+        if run.needs_check() {
             match self.stored_checks(&key(&run)).await {
                 Ok(checks) => run.outcome_checks = checks,
                 Err(error) => {

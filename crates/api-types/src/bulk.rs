@@ -33,7 +33,7 @@ pub struct BulkPreview {
     /// How many of them wait, by the kind of their wait; left out if none does.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub waiting_for: BTreeMap<String, usize>,
-    /// How many of them were not read for `waiting_for`, since they are too many or a read failed; left out if all were.
+    /// How many of them were not read for `waiting_for` or `possible_effects`, since they are too many or a read failed; left out if all were.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unread: Option<usize>,
 }

@@ -1,5 +1,7 @@
 //! Marking the unknown outcomes of a run as checked.
 
+pub(crate) mod effects;
+
 use crane_core::Timestamp;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

@@ -65,6 +65,7 @@ pub use answer::ReceivedAnswer;
 pub use backup::{Backup, NewBackup};
 pub use bulk::{BulkPreview, BulkRequest};
 pub use cap::{Cap, CapSettings};
+pub use check::effects::{CallDoubt, OutcomeQuestion, PossibleEffect, UndoOptions};
 pub use check::{NewOutcomeCheck, OutcomeCheck};
 pub use cluster::{Cluster, Member, MemberLoad, MemberReport, ShardOwner, WaitingCalls};
 pub use declaration::{BreakerSettings, ToolDeclaration};

@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use crane_core::breaker::{Mode, State};
 use crane_core::event::WaitKind;
 use crane_core::plan::StepKind;
+use crane_core::run::OpenWaits;
 use crane_core::tenant::Priority;
 use crane_core::{Event, RunStatus, StepStatus};
 use utoipa::openapi::RefOr;
@@ -74,8 +75,8 @@ names!(
 names!(
     AnswerableName,
     "AnswerableKind",
-    "What a wait is for that somebody can end: a signal, a yes or no, an answer.",
-    WaitKind::ANSWERABLE.map(WaitKind::as_str)
+    "What a wait is for that somebody can end: a signal, a yes or no, an answer. Only a request that asks for it gets `outcome`.",
+    OpenWaits::KINDS.map(OpenWaits::name)
 );
 names!(
     BreakerState,

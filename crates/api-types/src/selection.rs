@@ -6,7 +6,7 @@ mod syntax;
 use crane_core::event::WaitKind;
 use crane_core::score::Condition;
 use crane_core::{RunId, RunStatus, Timestamp};
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
 
 pub use syntax::FilterKind;
@@ -45,6 +45,10 @@ macro_rules! filters {
         #[non_exhaustive]
         pub struct RunSelection {
             $($(#[doc = $doc])+ #[serde(skip_serializing_if = "Slot::is_unused")] pub $name: $slot,)+
+            /// Only runs, child runs included, in which a person is asked for the outcome of a call. It is written
+            /// `waiting_for=outcome`, and takes the place of other kinds.
+            #[serde(rename = "waiting_for", skip_serializing_if = "std::ops::Not::not", serialize_with = "outcome")]
+            pub waits_for_outcome: bool,
         }
 
         impl RunSelection {
@@ -61,6 +65,9 @@ macro_rules! filters {
             /// What is wrong with it, in words that follow its name.
             pub fn add(&mut self, name: &str, text: &str) -> Result<(), String> {
                 match name {
+                    "waiting_for" if self.waits_for_outcome || text.split(',').any(|kind| kind == OUTCOME) => {
+                        self.add_outcome(text)
+                    }
                     $(stringify!($name) => self.$name.add(syntax::$syntax, text),)+
                     _ => Ok(()),
                 }
@@ -109,11 +116,31 @@ filters! {
     /// Only runs with warnings
     warnings: Option<bool> = FLAG, Everywhere;
     /// Only runs that wait for this, such as breaker, no_worker or approval; if repeated or separated by commas, for
-    /// any of them
+    /// any of them. The kind outcome stands alone, and also finds child runs
     waiting_for: Vec<WaitKind> = WAIT, Everywhere;
 }
 
+/// The kind of wait that [`WaitKind`] lacks.
+const OUTCOME: &str = "outcome";
+
+fn outcome<S: Serializer>(_: &bool, serializer: S) -> Result<S::Ok, S::Error> {
+    [OUTCOME].serialize(serializer)
+}
+
 impl RunSelection {
+    fn add_outcome(&mut self, kinds: &str) -> Result<(), String> {
+        let is_alone = kinds
+            .split(',')
+            .all(|kind| kind == OUTCOME || kind.is_empty());
+        if !is_alone || !self.waiting_for.is_empty() {
+            return Err(
+                "cannot have outcome together with other kinds; ask for it alone".to_owned(),
+            );
+        }
+        self.waits_for_outcome = true;
+        Ok(())
+    }
+
     /// The filters of this scope and of the wider ones.
     pub fn filters(scope: FilterScope) -> impl Iterator<Item = &'static RunFilter> {
         Self::FILTERS.iter().filter(move |one| one.scope <= scope)

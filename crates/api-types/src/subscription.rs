@@ -16,8 +16,8 @@ pub struct NewSubscription {
     /// The stored plan or the workflow that is started with each message as its input.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub plan: Option<String>,
-    /// One or more of `run.completed`, `run.failed`, `run.cancelled`, `run.outcome_unknown`, `wait.opened` and
-    /// `wait.closed`.
+    /// One or more of `run.completed`, `run.failed`, `run.cancelled`, `run.outcome_unknown`, `wait.opened`,
+    /// `wait.closed`, `outcome.asked` and `outcome.settled`.
     pub events: Vec<String>,
     /// Only runs with all of these labels are reported.
     #[serde(default)]

@@ -55,7 +55,7 @@ impl Client {
             // The list of events has had its own budget.
             self.fold(&mut run, event.as_str(), None).await?;
         }
-        if run.may_have_late_results() {
+        if run.may_have_late_results() || run.needs_check() {
             let shown: Additions =
                 Box::pin(self.get(self.route(&["runs", &id.to_string()]))).await?;
             // The run may have been retried between the two requests.

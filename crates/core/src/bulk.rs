@@ -1,5 +1,7 @@
 //! What can be done to many runs at once.
 
+use serde::{Deserialize, Serialize};
+
 use crate::names::named;
 
 /// What a bulk action does to each run.
@@ -48,3 +50,28 @@ impl BulkAction {
 }
 
 named!(BulkAction);
+
+/// What a bulk run does about calls that may have had an effect. A node that does not know one of these refuses it, and
+/// never takes it for a [`BulkAction`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum EffectAction {
+    /// Retries a run, unless that would repeat such a call.
+    GuardedRetry,
+    /// Answers its questions about outcomes with `repeat`.
+    RepeatCalls,
+    /// Answers them with `fail`.
+    FailCalls,
+}
+
+impl EffectAction {
+    /// The action as users write it.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::GuardedRetry => "retry",
+            Self::RepeatCalls => "repeat",
+            Self::FailCalls => "fail",
+        }
+    }
+}

@@ -37,6 +37,9 @@ pub enum RunCommand {
     TryAllNow,
     /// End the run at once, without undos or orders to its children. Only the job that erases it sends this.
     Abort,
+    /// A retry that must also name the at-most-once calls which may have had an effect. A run checks its own calls, and
+    /// the router those of its children.
+    GuardedRetry(Box<RetryOptions>),
 }
 
 impl RunCommand {
@@ -44,7 +47,7 @@ impl RunCommand {
     pub fn name(&self) -> &'static str {
         match self {
             Self::Cancel | Self::Abort => "cancel",
-            Self::Retry(_) => "retry",
+            Self::Retry(_) | Self::GuardedRetry(_) => "retry",
             Self::Pause => "pause",
             Self::Resume => "resume",
             Self::Undo => "undo",
@@ -59,6 +62,7 @@ impl RunCommand {
             Self::TryNow(step) => Some(step),
             Self::Cancel
             | Self::Retry(_)
+            | Self::GuardedRetry(_)
             | Self::Pause
             | Self::Resume
             | Self::Undo
@@ -72,6 +76,14 @@ impl RunCommand {
     pub fn options(&self) -> Option<Json> {
         match self {
             Self::Retry(options) => serde_json::to_string(options).ok().map(Json::from_string),
+            Self::GuardedRetry(options) => {
+                // As text, so that assumed outputs keep their numbers.
+                let members = serde_json::to_string(options).ok()?;
+                let members = members.strip_prefix('{')?;
+                Some(Json::from_string(format!(
+                    r#"{{"refuse_unknown_outcomes":true,{members}"#
+                )))
+            }
             Self::Cancel
             | Self::Pause
             | Self::Resume
@@ -88,7 +100,11 @@ impl RunCommand {
         match self {
             Self::Cancel | Self::Pause | Self::Resume | Self::Abort => true,
             // The run may have failed again in between.
-            Self::Retry(_) | Self::Undo | Self::TryNow(_) | Self::TryAllNow => false,
+            Self::Retry(_)
+            | Self::GuardedRetry(_)
+            | Self::Undo
+            | Self::TryNow(_)
+            | Self::TryAllNow => false,
             // It would end the timer after that one.
             Self::SkipTimer => false,
         }
@@ -98,7 +114,7 @@ impl RunCommand {
     /// a slot, and its concurrency keys.
     pub fn needs_admission(&self) -> bool {
         match self {
-            Self::Retry(_) => true,
+            Self::Retry(_) | Self::GuardedRetry(_) => true,
             Self::Cancel
             | Self::Pause
             | Self::Resume
@@ -167,6 +183,10 @@ impl From<RunCommand> for Input {
             RunCommand::Abort => Self::Abort,
             RunCommand::Cancel => Self::Cancel,
             RunCommand::Retry(options) => Self::Retry(options),
+            RunCommand::GuardedRetry(mut options) => {
+                options.repeat.insert(RetryOptions::GUARD.to_owned());
+                Self::Retry(options)
+            }
             RunCommand::Pause => Self::Control(Control::Pause),
             RunCommand::Resume => Self::Control(Control::Resume),
             RunCommand::Undo => Self::Control(Control::Undo),

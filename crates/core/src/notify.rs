@@ -6,7 +6,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::{Value, json};
 
 use crate::event::{Labels, WaitKind};
 use crate::ids::{Address, Round, RunId, Seq, ToolName};
@@ -113,6 +114,57 @@ pub struct Message {
     pub data: MessageData,
 }
 
+/// The types of the messages about a question for the outcome of a call, each with the topic that stands for it in a
+/// [`Message`] of the kind [`OUTCOME_KIND`]. A subscription gets them only if it names them.
+pub const OUTCOME_TYPES: [(&str, Topic); 2] = [
+    ("outcome.asked", Topic::WaitOpened),
+    ("outcome.settled", Topic::WaitClosed),
+];
+/// The kind of those messages, which receivers read as `outcome`. No other message has it.
+pub const OUTCOME_KIND: WaitKind = WaitKind::Retry;
+
+/// The type of a message with this topic and kind, as users read it.
+pub(crate) fn type_name(topic: Topic, kind: Option<WaitKind>) -> &'static str {
+    let own = OUTCOME_TYPES
+        .iter()
+        .find(|(_, own)| *own == topic && kind == Some(OUTCOME_KIND));
+    own.map_or(topic.as_str(), |(name, _)| name)
+}
+
+impl Message {
+    /// Its type as users read it.
+    pub fn type_name(&self) -> &'static str {
+        type_name(self.topic, self.data.kind)
+    }
+
+    /// The message as its receiver gets it.
+    pub fn to_json(&self) -> Value {
+        let mut written = json!(self);
+        if self.data.kind == Some(OUTCOME_KIND) {
+            written["type"] = self.type_name().into();
+            written["data"]["kind"] = "outcome".into();
+        }
+        written
+    }
+
+    /// Reads what [`Self::to_json`] has written.
+    ///
+    /// # Errors
+    /// When that is not a message.
+    pub fn from_json<'de, D: Deserializer<'de>>(written: D) -> Result<Self, D::Error> {
+        let mut written = Value::deserialize(written)?;
+        if let Some((_, topic)) = OUTCOME_TYPES
+            .iter()
+            .find(|(name, _)| written["type"] == *name)
+            && let Some(kind) = written.pointer_mut("/data/kind")
+        {
+            *kind = json!(OUTCOME_KIND);
+            written["type"] = json!(topic);
+        }
+        serde_json::from_value(written).map_err(serde::de::Error::custom)
+    }
+}
+
 /// The details of a message. Those that do not apply are written as `null`, so that a plan can read all of them.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
@@ -155,8 +207,8 @@ pub(crate) fn pause(tool: &ToolName, failed: u32) -> Option<Duration> {
 }
 
 /// The plan of a delivery that calls [`TOOL`], whose input has `subscription` and `message`.
-pub fn plan() -> serde_json::Value {
-    serde_json::json!({
+pub fn plan() -> Value {
+    json!({
         "name": "delivery",
         "steps": [{
             "id": "deliver",

@@ -63,6 +63,7 @@ pub use machine::messages::{
     Control, Decision, Effect, Input, Outcome, PlannerCall, Rejected, RetryOptions, Signal,
     SignalKind, SignalTo, StartStep, Submission, Turn,
 };
+pub use machine::repeats::Repetition;
 pub use machine::rest::Rest;
 pub use machine::sequence_check;
 pub use machine::sequence_check as order;

@@ -65,6 +65,10 @@ pub enum WarningKind {
     UnansweredCall,
     /// An expression has done arithmetic on a text.
     TextArithmetic,
+    /// An at-most-once call that may have had an effect is made again.
+    RepeatedEffect,
+    /// An at-most-once call has completed after its caller had given it up.
+    AbandonedEffect,
 }
 
 impl WarningKind {

@@ -49,6 +49,7 @@ pub use dispatch::Dispatcher;
 pub use error::{ErrorKind, RouteError};
 pub use frontend::{ProxyReader, Worked, WorkerFrontend, WorkerFrontend as Door};
 pub use inspection::Inspection;
+pub use local::repeats::PossibleEffect;
 pub use protocol::{ListedRun, Outline, RunPage, RunValue, StepQuery, Stop, View, Wait};
 pub use reports::{ChangeCursor, Gathered, Reports};
 pub use router::{Accepted, BulkOrder, CaseSelection, Router, WaitPage, WaitPosition, WaitQuery};

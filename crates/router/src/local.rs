@@ -3,6 +3,7 @@
 mod family;
 mod inspect;
 mod link;
+pub(crate) mod repeats;
 mod values;
 
 use std::future::ready;
@@ -15,9 +16,10 @@ use crane_actors::Runtime;
 use crane_actors::follow::{Piece, Tail, TailItem};
 use crane_actors::runtime::{ChangeError, ReadError};
 use crane_actors::submit::{SubmitError, Submitted};
+use crane_core::run::Repetition;
 use crane_core::run::Signal;
 use crane_core::run::view::ValueBudget;
-use crane_core::{NodeName, Run, RunId, limits};
+use crane_core::{NodeName, Run, RunCommand, RunId, limits};
 use crane_store::{Filter, Page};
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
@@ -268,6 +270,17 @@ impl Responder for Local {
                 }
                 Request::Command(command, by) => {
                     Box::pin(async {
+                        if let RunCommand::GuardedRetry(options) = command
+                            && let Err(error) = Box::pin(repeats::guard(
+                                &self.runtime,
+                                run,
+                                Repetition::Retry,
+                                options,
+                            ))
+                            .await
+                        {
+                            return Ok(Response::Refused(error));
+                        }
                         match self.runtime.command(run, command.clone(), by.clone()).await {
                             Ok(mut run) => self.changed(&mut run, View::Whole, node, false).await,
                             Err(error) => self.of_change(error),

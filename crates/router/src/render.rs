@@ -6,11 +6,14 @@ use crane_actors::follow::Piece;
 use crane_core::delta::StepDelta;
 use crane_core::event::WaitKind;
 use crane_core::ids::PartIndex;
+use crane_core::run::OpenWaits;
 use crane_core::run::view::{
-    any_step_view, event_view_with, run_view, run_view_as, summary_view, wait_view,
+    any_step_view, event_view_with, outcome_question_view, run_view, run_view_as, summary_view,
+    wait_view,
 };
 use crane_core::{Record, Run, RunId, StepIndex};
 use serde_json::json;
+use serde_json::value::to_raw_value;
 
 use crate::Outline;
 use crate::error::{ErrorKind, RouteError};
@@ -88,10 +91,18 @@ pub(crate) fn waits(run: &Run, query: &RunWaits) -> Result<Vec<u8>, serde_json::
     };
     let is_wanted =
         |kind| query.kinds.contains(&kind) || query.diverged && kind == WaitKind::Diverged;
-    let waits = run.open_waits();
-    let waits = waits.filter(|(step, kind)| is_behind(*step) && is_wanted(*kind));
-    let views = waits.filter_map(|(step, kind)| wait_view(run, step, kind));
-    let views: Vec<_> = views.take(query.limit).collect();
+    let questions = run
+        .outcome_questions()
+        .map(|step| (step, OpenWaits::OUTCOME));
+    let waits = run.open_waits().chain(questions);
+    let mut waits =
+        Vec::from_iter(waits.filter(|(step, kind)| is_behind(*step) && is_wanted(*kind)));
+    waits.sort_by_key(|(step, _)| *step);
+    let views = waits.into_iter().filter_map(|(step, kind)| match kind {
+        OpenWaits::OUTCOME => Some(to_raw_value(&outcome_question_view(run, step)?)),
+        kind => Some(to_raw_value(&wait_view(run, step, kind)?)),
+    });
+    let views: Vec<_> = views.take(query.limit).collect::<Result<_, _>>()?;
     serde_json::to_vec(&views)
 }
 

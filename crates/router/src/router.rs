@@ -9,6 +9,7 @@ mod figures;
 mod held_up;
 mod links;
 mod observe;
+mod repeats;
 mod waits;
 
 use std::sync::Arc;

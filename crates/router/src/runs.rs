@@ -2,7 +2,7 @@
 
 use crane_actors::runs::{Hint, Runs, Standing, Unreached};
 use crane_actors::submit;
-use crane_core::bulk::BulkAction;
+use crane_core::bulk::{BulkAction, EffectAction};
 use crane_core::cap::Stalled;
 use crane_core::event::WaitKind;
 use crane_core::model::{Conversation, EarlierStep};
@@ -51,6 +51,16 @@ impl Runs for Routing {
         by: crate::protocol::By,
     ) -> BoxFuture<'_, Result<(), Unreached>> {
         Box::pin(async move { Ok(self.apply_once(action, id, seen, by).await?) })
+    }
+
+    fn apply_to_effects(
+        &self,
+        action: EffectAction,
+        id: RunId,
+        seen: Seq,
+        by: crate::protocol::By,
+    ) -> BoxFuture<'_, Result<(), Unreached>> {
+        Box::pin(async move { Ok(self.apply_to_effects_once(action, id, seen, by).await?) })
     }
 
     fn conversation(

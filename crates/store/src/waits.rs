@@ -3,18 +3,18 @@
 use crane_core::event::WaitKind;
 use crane_core::run::OpenWaits;
 
-/// A set of such kinds, a bit each: 1 signal, 2 approval, 4 question, 8 divergence. PostgreSQL stores the number.
+/// A set of such kinds, a bit each: 1 signal, 2 approval, 4 question, 8 divergence, 16 outcome. PostgreSQL stores the number.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct WaitKinds(u8);
 
 impl WaitKinds {
     /// How many sets there can be.
-    pub(crate) const COUNT: usize = 1 << WaitKind::ANSWERABLE.len();
+    pub(crate) const COUNT: usize = 1 << OpenWaits::KINDS.len();
 
     /// The set of these kinds, without those that nobody can end.
     pub(crate) fn of(kinds: impl IntoIterator<Item = WaitKind>) -> Self {
         let kinds = kinds.into_iter();
-        let places = kinds.filter_map(|kind| WaitKind::ANSWERABLE.iter().position(|k| *k == kind));
+        let places = kinds.filter_map(|kind| OpenWaits::KINDS.iter().position(|k| *k == kind));
         Self(places.fold(0, |set, place| set | 1 << place))
     }
 
@@ -57,8 +57,9 @@ mod tests {
         assert_eq!(number(&[WaitKind::Approval]), 2);
         assert_eq!(number(&[WaitKind::Ask]), 4);
         assert_eq!(number(&[WaitKind::Diverged]), 8);
-        assert_eq!(number(&WaitKind::ALL), 15);
-        assert_eq!(number(&[WaitKind::Time, WaitKind::Retry]), 0);
+        assert_eq!(number(&[OpenWaits::OUTCOME]), 16);
+        assert_eq!(number(&WaitKind::ALL), 31);
+        assert_eq!(number(&[WaitKind::Time, WaitKind::Rate]), 0);
     }
 
     #[test]
@@ -68,7 +69,10 @@ mod tests {
             sets.map(WaitKinds::number).collect::<Vec<_>>()
         };
         assert_eq!(meeting(&[]), [0; 0]);
-        assert_eq!(meeting(&[WaitKind::Approval]), [2, 3, 6, 7, 10, 11, 14, 15]);
-        assert_eq!(meeting(&WaitKind::ANSWERABLE), Vec::from_iter(1..16));
+        assert_eq!(
+            meeting(&[WaitKind::Approval]),
+            [2, 3, 6, 7, 10, 11, 14, 15, 18, 19, 22, 23, 26, 27, 30, 31]
+        );
+        assert_eq!(meeting(&OpenWaits::KINDS), Vec::from_iter(1..32));
     }
 }

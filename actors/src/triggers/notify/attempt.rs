@@ -24,6 +24,7 @@ const GONE: u16 = 410;
 #[derive(Deserialize)]
 struct Job {
     subscription: String,
+    #[serde(deserialize_with = "Message::from_json")]
     message: Message,
 }
 
@@ -135,7 +136,7 @@ async fn post(
         let key = SigningKey::of(services, &seed.value).await;
         keys.push(key.map_err(unreadable)?);
     }
-    let body = json!(message).to_string();
+    let body = message.to_json().to_string();
     let post = Post {
         url,
         headers: signature::headers(&keys, id, now, &body),

@@ -35,13 +35,13 @@ impl NewDelivery {
 
     /// The run of a plan has the labels of the reported run, as a child would, so that the same budgets hold.
     fn request_for(&self, services: &Services, plan: Option<&String>) -> Request {
-        let Message { topic, data, .. } = &self.message;
+        let data = &self.message.data;
         let mut labels = plan.map_or_else(Labels::new, |_| data.labels.clone());
         // The subscription starts it, and not the caller of that run, so its keys stay shared.
         labels.remove(BOUND_LABEL);
         let name = self.subscription.name.clone();
         labels.insert(SUBSCRIPTION_LABEL.to_owned(), name.clone());
-        labels.insert(EVENT_LABEL.to_owned(), topic.as_str().to_owned());
+        labels.insert(EVENT_LABEL.to_owned(), self.message.type_name().to_owned());
         labels.extend(
             data.run_id
                 .map(|run| (RUN_LABEL.to_owned(), run.to_string())),
@@ -53,7 +53,7 @@ impl NewDelivery {
         }
         Request {
             id: Some(self.id),
-            input: Some(json!(self.message)),
+            input: Some(self.message.to_json()),
             labels,
             derived: Some(Box::new(Derived::Delivery {
                 subscription: name,

@@ -46,7 +46,8 @@ impl Outbox {
                 continue;
             }
             let wanted = notices.iter();
-            let wanted = wanted.filter(|notice| subscription.events.contains(&notice.topic));
+            let wanted =
+                wanted.filter(|notice| subscription.types().any(|name| name == notice.type_name()));
             deliveries.extend(wanted.map(|notice| NewDelivery {
                 id: notice.delivery_id(&subscription.name),
                 message: notice.message(subscription.links),

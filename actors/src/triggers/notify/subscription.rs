@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crane_core::event::Labels;
-use crane_core::notify::Topic;
+use crane_core::notify::{OUTCOME_TYPES, Topic};
 use crane_core::plan::{Finding, nearest};
 use crane_core::{Timestamp, limits};
 use serde::{Deserialize, Serialize};
@@ -67,6 +67,9 @@ pub struct Subscription {
     pub receiver: Receiver,
     /// Their types.
     pub events: BTreeSet<Topic>,
+    /// Those of [`OUTCOME_TYPES`] that it gets as well.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub outcome_events: BTreeSet<String>,
     /// As [`Draft::labels`].
     pub labels: Labels,
     /// As [`Draft::links`].
@@ -90,6 +93,12 @@ pub(crate) struct Seed {
 }
 
 impl Subscription {
+    /// The types of all its messages, as users read them.
+    pub fn types(&self) -> impl Iterator<Item = &str> {
+        let topics = self.events.iter().map(|topic| -> &str { topic.as_str() });
+        topics.chain(self.outcome_events.iter().map(String::as_str))
+    }
+
     /// Whether a run with these labels concerns it.
     pub fn covers(&self, labels: &Labels) -> bool {
         let mut wanted = self.labels.iter();
@@ -148,10 +157,12 @@ impl Draft {
             (Some(_), Some(_)) => Err("both url and plan are given; give one of them".to_owned()),
         };
         let receiver = receiver.map_err(|problem| add("url", problem)).ok();
+        let is_of_outcomes = |name: &String| OUTCOME_TYPES.iter().any(|(own, _)| own == name);
         let subscription = receiver.map(|receiver| Subscription {
             name: name.to_owned(),
             receiver,
             events,
+            outcome_events: self.events.into_iter().filter(is_of_outcomes).collect(),
             labels: self.labels,
             links: self.links,
             paused: None,
@@ -164,14 +175,15 @@ impl Draft {
 }
 
 fn topics(names: &[String], add: &mut impl FnMut(&str, String)) -> BTreeSet<Topic> {
-    let known = Vec::from_iter(Topic::subscribable().map(Topic::as_str));
+    let mut known = Vec::from_iter(Topic::subscribable().map(Topic::as_str));
+    known.extend(OUTCOME_TYPES.map(|(name, _)| name));
     let advice = format!("; use one or more of {}", known.join(", "));
     if names.is_empty() {
         add("events", format!("no event is given{advice}"));
     }
     let find = |name: &String| Topic::subscribable().find(|topic| topic.as_str() == name);
     let wrong = names.iter().enumerate();
-    let wrong = wrong.filter(|(_, name)| find(name).is_none());
+    let wrong = wrong.filter(|(_, name)| !known.contains(&name.as_str()));
     for (place, name) in wrong.take(limits::FINDINGS) {
         let nearest = nearest(name, known.iter().copied());
         let advice = if nearest.is_empty() {

@@ -46,7 +46,9 @@ pub(super) const FILLED: Syntax<String> = (FilterKind::Text, |text| {
     filled.ok_or_else(|| "must not be empty".to_owned())
 });
 pub(super) const NAME: Syntax<String> = (FilterKind::Name, TEXT.1);
-pub(super) const WAIT: Syntax<WaitKind> = (FilterKind::Wait, str::parse);
+pub(super) const WAIT: Syntax<WaitKind> = (FilterKind::Wait, |text| {
+    text.parse().map_err(|kinds| format!("{kinds}, outcome"))
+});
 pub(super) const FLAG: Syntax<bool> = (FilterKind::Flag, |text| {
     must(text.parse().ok(), "true or false")
 });

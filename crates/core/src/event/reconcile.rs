@@ -14,8 +14,9 @@ pub enum Reconcile {
 }
 
 /// What has settled a call in doubt.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, strum::IntoStaticStr)]
 #[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
 #[non_exhaustive]
 pub enum Settled {
     /// Its look-up has found its result.
@@ -33,6 +34,11 @@ pub enum Settled {
 }
 
 impl Settled {
+    /// The word that users read.
+    pub fn as_str(self) -> &'static str {
+        self.into()
+    }
+
     /// Whether the attempt counts as having had its effect.
     pub fn had_effect(self) -> bool {
         matches!(self, Self::Reconciled | Self::Late | Self::Assumed)

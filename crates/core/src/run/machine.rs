@@ -22,6 +22,7 @@ pub(super) mod messages;
 mod overdue;
 mod pause;
 mod queue;
+pub(super) mod repeats;
 mod replay;
 pub(super) mod report;
 pub(super) mod rest;

@@ -5,6 +5,7 @@
 
 pub mod chat;
 mod detail;
+mod doubt;
 mod drawing;
 mod link;
 mod notices;
@@ -39,6 +40,7 @@ use crate::run::values::hide;
 use crate::run::{LateResult, OutcomeCheck, Run, RunStatus, UndoCounts};
 use crate::time::{Timestamp, as_milliseconds};
 pub use detail::{EventWindow, step_detail_view};
+pub use doubt::outcome_question_view;
 pub use drawing::{Drawing, DrawingOptions, draw, draw_plan};
 pub use link::{LinkView, OpenWait, PastWait, link_view};
 pub use notices::{Notice, OpenQuestions, notices};
@@ -97,6 +99,8 @@ pub struct RunView<'a> {
 struct OutcomesView<'a> {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     unknown_outcomes: Vec<Address>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    possible_effects: Vec<Address>,
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     late_results: &'a [LateResult],
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -152,9 +156,8 @@ pub fn run_view_as<'a>(run: &'a Run, status: RunStatus, node: &'a str) -> RunVie
         waiting_for: run_waits_for(run, status),
         unused_signals: run.unused_signals(),
         outcomes: OutcomesView {
-            unknown_outcomes: Vec::from_iter(
-                run.unknown_calls().filter_map(|step| run.address(step)),
-            ),
+            unknown_outcomes: addresses(run, run.unknown_calls()),
+            possible_effects: addresses(run, run.possible_effects()),
             late_results: run.late_results(),
             outcomes_checked: run.outcomes_checked(),
             outcome_checks: &run.outcome_checks,
@@ -166,6 +169,10 @@ pub fn run_view_as<'a>(run: &'a Run, status: RunStatus, node: &'a str) -> RunVie
         undo: run.undo_counts(),
         footer: Footer::of(run, node),
     }
+}
+
+fn addresses(run: &Run, steps: impl Iterator<Item = StepIndex>) -> Vec<Address> {
+    steps.filter_map(|step| run.address(step)).collect()
 }
 
 /// A plan as users see it inside a run: all of it as written, so that it can be sent again.

@@ -7,10 +7,11 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use crane_actors::submit::{self, Derived};
-use crane_core::bulk::BulkAction;
+use crane_core::bulk::{BulkAction, EffectAction};
 use crane_core::plan::Finding;
+use crane_core::run::OpenWaits;
 use crane_core::run::view::{Lineage, Search, ValueBudget};
-use crane_core::{Json, RunId, RunStatus, Seq, limits};
+use crane_core::{Json, RunCommand, RunId, RunStatus, Seq, limits};
 use crane_store::{Filter, pages};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use serde::Deserialize;
@@ -118,6 +119,10 @@ impl Router {
         if !statuses.is_empty() && statuses.iter().all(|status| status.is_ended()) {
             return (counts, 0);
         }
+        if order.filter.waits == [OpenWaits::OUTCOME] && !runs.is_empty() {
+            counts.insert(OpenWaits::name(OpenWaits::OUTCOME).to_owned(), runs.len());
+            return (counts, 0);
+        }
         let until = tokio::time::Instant::now() + limits::SEARCH_TIME;
         let ids: Vec<RunId> = runs.iter().map(|(id, _)| *id).collect();
         let reads = stream::iter(ids).map(|id| self.summary(id));
@@ -148,6 +153,21 @@ impl Router {
         expect: usize,
         wait: Option<Wait>,
     ) -> Result<Accepted, RouteError> {
+        self.bulk_as(order, None, expect, wait).await
+    }
+
+    /// The same, where `instead` takes the place of the order's action.
+    ///
+    /// # Errors
+    /// As [`Router::bulk`].
+    pub async fn bulk_as(
+        &self,
+        order: BulkOrder,
+        instead: Option<EffectAction>,
+        expect: usize,
+        wait: Option<Wait>,
+    ) -> Result<Accepted, RouteError> {
+        let action = instead.map_or_else(|| json!(order.action), |action| json!(action));
         let selected = self.select_with_status(&order).await?;
         let (runs, first) = pending_first(order.action, selected);
         let count = runs.len();
@@ -171,9 +191,7 @@ impl Router {
                 .with(json!({ "expect": expect, "count": count })));
         }
         let request = submit::Request {
-            input: Some(
-                json!({ "action": order.action, "filter": order.written, "count": expect }),
-            ),
+            input: Some(json!({ "action": action, "filter": order.written, "count": expect })),
             derived: Some(Box::new(Derived::Bulk { runs, first })),
             key: order.key,
             by: order.by,
@@ -231,7 +249,36 @@ impl Routing {
                 return Box::pin(self.answer_holds(action.as_str(), id, seen, by)).await;
             }
         };
-        let request = Request::Command(action.into(), by);
+        self.command_once((action.into(), event), id, seen, by)
+            .await
+    }
+
+    /// The same for an action about calls that may have had an effect.
+    pub(crate) async fn apply_to_effects_once(
+        &self,
+        action: EffectAction,
+        id: RunId,
+        seen: Seq,
+        by: By,
+    ) -> Result<(), RouteError> {
+        if action == EffectAction::GuardedRetry {
+            let retry = RunCommand::GuardedRetry(Box::default());
+            return self
+                .command_once((retry, "run_reopened"), id, seen, by)
+                .await;
+        }
+        self.answer_outcomes(action, id, seen, by).await
+    }
+
+    /// Sends a command, unless the event that records it has followed `seen`.
+    async fn command_once(
+        &self,
+        (command, event): (RunCommand, &str),
+        id: RunId,
+        seen: Seq,
+        by: By,
+    ) -> Result<(), RouteError> {
+        let request = Request::Command(command, by);
         let is_done = |later: &Later| later.r#type == event;
         let until = tokio::time::Instant::now() + limits::BULK_SLOT_WAIT;
         while !self.events_after(id, seen).await?.iter().any(is_done) {

@@ -26,7 +26,8 @@ const ADDRESS_BYTES: usize = 1_000;
 /// Which waits to list.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WaitQuery {
-    /// Only waits of these kinds; empty means all that somebody can end.
+    /// Only waits of these kinds; empty means all of [`WaitKind::ANSWERABLE`]. Questions about outcomes have the kind
+    /// [`OUTCOME`](crane_core::run::OpenWaits::OUTCOME).
     pub kinds: Vec<WaitKind>,
     /// Only waits of runs with all of these labels.
     pub labels: Vec<(String, String)>,

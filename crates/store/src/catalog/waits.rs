@@ -5,7 +5,6 @@
 
 use std::collections::BTreeMap;
 
-use crane_core::event::WaitKind;
 use crane_core::run::OpenWaits;
 
 use super::order::Order;
@@ -18,7 +17,7 @@ pub(super) struct WaitIndex {
     /// By the number of the set; the empty one has no runs here.
     orders: [Order; WaitKinds::COUNT],
     /// The waits of each run, by the place of their kind. Not hashed: a start goes through the slots in order.
-    open: [BTreeMap<SlotId, OpenWaits>; WaitKind::ANSWERABLE.len()],
+    open: [BTreeMap<SlotId, OpenWaits>; OpenWaits::KINDS.len()],
 }
 
 impl WaitIndex {
@@ -29,7 +28,7 @@ impl WaitIndex {
             return;
         }
         self.orders[usize::from(kinds.number())].insert(rows, slot);
-        for (kind, open) in WaitKind::ANSWERABLE.into_iter().zip(&mut self.open) {
+        for (kind, open) in OpenWaits::KINDS.into_iter().zip(&mut self.open) {
             let waits = waits.iter().find(|waits| waits.kind == kind);
             open.extend(waits.map(|waits| (slot, *waits)));
         }

@@ -1,5 +1,7 @@
 //! What a child does with an order of its parent, and what it reports.
 
+use std::collections::BTreeSet;
+
 use crate::budget::Budget;
 use crate::event::{ChildEnd, Command, ErrorDetail, Event, FailureReason, ParentOrder, Restart};
 use crate::ids::{Address, PartIndex, StepIndex};
@@ -85,6 +87,9 @@ impl Run {
         if has_ended {
             let released =
                 may_repeat.then(|| self.releasable(restart.as_deref(), &self.starting_over()));
+            let is_unasked = !may_repeat && matches!(order.command, Command::Run | Command::Pause);
+            let warnings =
+                is_unasked.then(|| self.warn_of_repeats(restart.is_some(), &BTreeSet::new()));
             decision.note(Event::RunReopened {
                 round: self.round.next(),
                 undo: order.command == Command::Undo,
@@ -94,6 +99,7 @@ impl Run {
             decision
                 .events
                 .extend(released.map(|step| self.release_of(step)));
+            decision.events.extend(warnings.into_iter().flatten());
         }
         let is_retry = self
             .parent()

@@ -240,6 +240,14 @@ impl Run {
             restart: None,
         });
         decision.events.extend(assumed.into_iter().chain(budgets));
+        let named = options
+            .repeat
+            .iter()
+            .chain(options.assume.keys())
+            .map(String::as_str);
+        decision
+            .events
+            .extend(self.warn_of_repeats(false, &named.collect()));
         if self.plan.is_none() {
             ask_for_plan(self.prompt(), decision);
         }

@@ -42,7 +42,11 @@ impl Run {
         }
         let root = self.part(PartIndex(0));
         match self.phase {
-            Phase::Running if self.is_undoing() => decision.events.extend(self.next_undo()),
+            Phase::Running if self.is_undoing() => {
+                let next = self.next_undo();
+                let warning = next.as_ref().and_then(|next| self.warn_of_next_undo(next));
+                decision.events.extend(warning.into_iter().chain(next));
+            }
             Phase::Failing if root.active == 0 && self.is_stopped_by_parent() => {
                 decision.note(Event::RunCancelled)
             }

@@ -159,6 +159,7 @@ impl Run {
         let whole_run = self.phase == Phase::Running && too_long.is_none() && too_much.is_some();
         match too_long.or(too_much) {
             None => {
+                self.notice_abandoned(step);
                 let event = Event::StepCompleted {
                     output,
                     duration_us,

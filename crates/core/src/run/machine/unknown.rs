@@ -127,12 +127,20 @@ impl Run {
             .filter(|_| self.outcomes_checked().is_none())
     }
 
-    /// The latest check of the unknown outcomes, unless it withdraws the mark.
+    /// The latest check of the unknown outcomes, unless it withdraws the mark or a late result has contradicted a
+    /// settlement since.
     pub fn outcomes_checked(&self) -> Option<&OutcomeCheck> {
-        self.outcome_checks.last().filter(|check| !check.withdrawn)
+        let check = self
+            .outcome_checks
+            .last()
+            .filter(|check| !check.withdrawn)?;
+        let contradicted = self.contradicted_calls();
+        let later = self.late_results().iter().filter(|late| late.at > check.at);
+        let mut steps = later.filter_map(|late| self.find(late.step.as_str()));
+        (!steps.any(|step| contradicted.contains(&step))).then_some(check)
     }
 
-    /// Whether the run has ended with an unknown outcome. Only such a run can have an [`OutcomeCheck`].
+    /// Whether the run has ended with an unknown outcome.
     pub fn has_ended_with_unknown_calls(&self) -> bool {
         self.status().is_ended() && self.unknown_calls().next().is_some()
     }

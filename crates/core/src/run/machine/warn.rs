@@ -41,6 +41,16 @@ impl Run {
         if given.is_empty() || !self.takes_warnings() {
             return None;
         }
+        self.warnings_in_any_phase(step, given, entry)
+    }
+
+    /// The same without a look at the phase, for a decision that reopens the run first.
+    pub(super) fn warnings_in_any_phase(
+        &self,
+        step: StepIndex,
+        given: &[Warning],
+        entry: Option<u64>,
+    ) -> Option<Fact> {
         let known = &*self.facts.warnings;
         let last = known.entries.get(&step).zip(entry);
         let is_repeat = last.is_some_and(|(last, entry)| (self.last_attempt(step), entry) <= *last);

@@ -10,7 +10,7 @@ use crate::event::{Event, Fact};
 use crate::ids::{Address, StepIndex};
 use crate::limits::Limits;
 use crate::plan::Step;
-use crate::run::{Rejected, RetryOptions, Run, StepState};
+use crate::run::{Rejected, Repetition, RetryOptions, Run, StepState};
 use crate::tool::ErrorKind;
 
 impl Run {
@@ -43,8 +43,15 @@ impl Run {
     ) -> Result<Vec<Fact>, Rejected> {
         let refuse = |problem: String| Err(Rejected::RetryOptions(problem));
         let over = self.starting_over();
-        let (mut assumed, releasing) = self.released_by(&options.repeat, &over);
-        for id in &options.repeat {
+        let (mut assumed, mut releasing) = self.released_by(&options.repeat, &over);
+        let effects = self.repeated_effects(Repetition::Retry);
+        let is_undo = |step: &&StepIndex| self.facts.graph.undone_by(**step).is_some();
+        releasing.extend(effects.iter().filter(is_undo));
+        for id in options
+            .repeat
+            .iter()
+            .filter(|id| *id != RetryOptions::GUARD)
+        {
             if options.assume.contains_key(id) {
                 return refuse(format!("step {id:?} is in \"assume\" and in \"repeat\""));
             }
@@ -78,8 +85,11 @@ impl Run {
         let named = Vec::from_iter(options.repeat.iter().filter_map(|id| self.find(id)));
         let running = over.iter().chain(&named).find(is_running);
         let is_named = |id: &str| options.repeat.contains(id) || options.assume.contains_key(id);
+        let is_guarded = options.repeat.contains(RetryOptions::GUARD);
+        let guarded = effects.into_iter().filter(|_| is_guarded);
         let unnamed: Vec<Address> = self
             .unknown_outcomes()
+            .chain(guarded.filter_map(|step| self.address(step)))
             .filter(|step| !is_named(step.as_str()))
             .collect();
         match running {

@@ -44,6 +44,8 @@ pub(in crate::run) struct Done {
     pub(in crate::run) key: (Round, Option<u32>),
     /// The round in the idempotency key of its undo, if that may have had its effect.
     pub(in crate::run) undo_round: Option<Round>,
+    /// Whether its undo was called, and has failed.
+    pub(in crate::run) is_tried: bool,
     pub(in crate::run) by: UndoneBy,
 }
 
@@ -142,6 +144,7 @@ impl Undos {
                     seq,
                     output: None,
                     key: (Round(0), None),
+                    is_tried: false,
                     undo_round: None,
                     by,
                 },
@@ -218,6 +221,7 @@ impl Run {
             seq: self.seq,
             output: state.output.clone(),
             key,
+            is_tried: false,
             undo_round: None,
             by: UndoneBy::Call,
         };
@@ -243,6 +247,7 @@ impl Run {
             self.facts.undos.done.remove(&undone);
         } else if let Some(done) = self.facts.undos.done.get_mut(&undone) {
             done.undo_round = key_round;
+            done.is_tried = true;
         }
     }
 }

@@ -287,6 +287,8 @@ pub(in crate::run) struct Functions {
     pub(in crate::run) unreplaced: BTreeMap<StepIndex, BTreeSet<StepIndex>>,
     /// The functions whose next entry comes from code that has the workflow of their caller too.
     pub(in crate::run) with_caller: BTreeSet<StepIndex>,
+    /// The calls that their functions have given up after their start.
+    pub(in crate::run) given_up: BTreeSet<StepIndex>,
 }
 
 /// An entry that was decided. It is answered at the end of the turn, when all that follows from it is known.

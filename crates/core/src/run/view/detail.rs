@@ -23,6 +23,8 @@ use crate::tool::{ErrorKind, ToolError};
 struct DetailView<'a> {
     #[serde(flatten)]
     step: StepView<'a>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reference: Option<String>,
     depends_on: Vec<Address>,
     options: Cow<'a, Map<String, Value>>,
     ran_ms: f64,
@@ -208,6 +210,7 @@ pub fn step_detail_view<'a>(
     }
     Some(DetailView {
         step: any_step_view(run, step)?,
+        reference: run.reference(step),
         depends_on: dependencies(run, step)?,
         options,
         ran_ms: rounded(ran_ms),

@@ -6,10 +6,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::event::{Event, Labels, Record, WaitKind};
+use super::doubt::question_text;
+use crate::event::{Addition, Event, Labels, Record, WaitKind};
 use crate::ids::{Round, RunId, StepIndex};
 use crate::limits;
-use crate::notify::{Message, MessageData, Topic};
+use crate::notify::{Message, MessageData, OUTCOME_KIND, Topic, type_name};
 use crate::run::{LINK, LinkPlace, Run, RunStatus};
 use crate::time::Timestamp;
 
@@ -27,14 +28,27 @@ struct Question {
 impl OpenQuestions {
     /// Those of this run.
     pub fn of(run: &Run) -> Self {
-        let steps = run.facts.agenda.asking.keys();
-        let open = steps.filter_map(|step| Some((*step, question(run, *step)?)));
+        let steps = run
+            .facts
+            .agenda
+            .asking
+            .keys()
+            .copied()
+            .chain(run.outcome_questions());
+        let open = steps.filter_map(|step| Some((step, question(run, step)?)));
         Self(open.collect())
     }
 }
 
 /// What a step asks a person at the moment.
 fn question(run: &Run, step: StepIndex) -> Option<Question> {
+    if let Some(doubt) = run.doubt(step) {
+        return Some(Question {
+            kind: OUTCOME_KIND,
+            since: doubt.asked_at?,
+            text: question_text(run, step).map(Arc::from),
+        });
+    }
     let kind = *run.facts.agenda.asking.get(&step)?;
     let state = run.step(step)?;
     (kind != WaitKind::Signal && !run.status().is_ended()).then(|| Question {
@@ -120,7 +134,7 @@ fn ends_wait(event: &Event) -> bool {
             | Event::StepCancelled { .. }
             | Event::StepReleased { .. }
             | Event::DivergenceResolved { .. }
-    )
+    ) || matches!(event.addition(), Some(Addition::CallSettled { .. }))
 }
 
 /// What a record reports, apart from the end of a wait. A question that its own turn has answered concerns nobody.
@@ -137,12 +151,20 @@ fn topic(run: &Run, record: &Record) -> Option<Topic> {
             (Topic::WaitOpened, question(run, step?).is_some())
         }
         Event::CodeDiverged(_) => (Topic::WaitOpened, question(run, step?).is_some()),
+        event if event.addition() == Some(Addition::OutcomeAsked {}) => {
+            (Topic::WaitOpened, question(run, step?).is_some())
+        }
         _ => return None,
     };
     counts.then_some(topic)
 }
 
 impl Notice<'_> {
+    /// The type of its message, as users read it.
+    pub fn type_name(&self) -> &'static str {
+        type_name(self.topic, self.question.as_ref().map(|asked| asked.kind))
+    }
+
     /// The id of the run that delivers it to this subscription.
     pub fn delivery_id(&self, subscription: &str) -> RunId {
         let step = self.step.unwrap_or_default();
@@ -172,7 +194,11 @@ impl Notice<'_> {
             (Some(asked), Some(step), _) => {
                 data.kind = Some(asked.kind);
                 data.text = asked.text.as_deref().map(shortened);
-                if self.topic == Topic::WaitOpened {
+                if asked.kind == OUTCOME_KIND {
+                    // It never expires, and no link answers it.
+                    data.reason =
+                        (self.topic == Topic::WaitClosed).then(|| self.settlement().to_owned());
+                } else if self.topic == Topic::WaitOpened {
                     data.expires_at = run.step(step).and_then(|state| state.until);
                     data.link = self.link(step, asked).filter(|_| wants_link);
                 } else {
@@ -214,6 +240,14 @@ impl Notice<'_> {
         let needs_token = asked.kind == WaitKind::Diverged || self.run.approvers(step).is_some();
         let place = LinkPlace::of_question(self.run.id, step, asked.since);
         (!needs_token).then(|| format!("{LINK}{place}"))
+    }
+
+    /// How a question about an outcome has ended.
+    fn settlement(&self) -> &'static str {
+        match self.record.event.addition() {
+            Some(Addition::CallSettled { how, .. }) => how.as_str(),
+            _ => "cancelled",
+        }
     }
 
     /// How a wait has ended.

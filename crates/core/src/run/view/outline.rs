@@ -2,9 +2,9 @@
 
 use serde::Serialize;
 
-use super::Names;
 use super::step::{Situation, duration_ms, shown_status};
 use super::summary::{SummaryView, bare_summary};
+use super::{Names, addresses};
 use crate::event::CallKind;
 use crate::ids::{Address, Attempt, StepId, StepIndex, ToolName};
 use crate::limits::OUTLINE_ERROR_CHARS;
@@ -25,6 +25,8 @@ struct OutlineView<'a> {
     unrecorded_tools: Vec<&'a str>,
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     late_results: &'a [LateResult],
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    possible_effects: Vec<Address>,
 }
 
 #[derive(Serialize)]
@@ -90,6 +92,7 @@ pub fn outline_view<'a>(run: &'a Run, node: &'a str) -> impl Serialize + 'a {
         plan: run.plan.as_deref().map(plan_shape),
         execution_log: steps.filter_map(|step| line(run, step)).collect(),
         late_results: run.late_results(),
+        possible_effects: addresses(run, run.possible_effects()),
         unmatched_calls: run.unmatched_calls().collect(),
         unrecorded_tools: run.unrecorded_tools().map(|name| &**name).collect(),
     }

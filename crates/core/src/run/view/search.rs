@@ -80,6 +80,9 @@ impl Lineage {
 }
 
 impl Search {
+    /// The key among [`Self::labels`] that stands for a question about the outcome of a call. No label can have it.
+    pub const OUTCOME_LABEL: &str = "=outcome";
+
     /// Whether the run matches.
     pub fn matches(&self, run: &Run) -> bool {
         let labels = run
@@ -89,10 +92,10 @@ impl Search {
         self.admits(run.status())
             && self.lineage.admits(run.parent().map(|order| order.parent))
             && !(run.traits().unlisted).is_some_and(|unlisted| self.hides(unlisted.found_by))
-            && self
-                .labels
-                .iter()
-                .all(|(key, value)| labels.get(key) == Some(value))
+            && self.labels.iter().all(|(key, value)| match key.as_str() {
+                Self::OUTCOME_LABEL => run.outcome_questions().next().is_some(),
+                _ => labels.get(key) == Some(value),
+            })
             && self
                 .retrying
                 .is_none_or(|wanted| wanted == (retrying(run) > 0))

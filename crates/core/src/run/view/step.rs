@@ -4,11 +4,12 @@ use std::borrow::Cow;
 
 use serde::Serialize;
 
+use super::doubt::DoubtView;
 use super::origin::http_origin;
 use super::workflow::FunctionView;
 use crate::approvers::Approvers;
 use crate::budget::Budget;
-use crate::event::WaitKind;
+use crate::event::{Settled, WaitKind};
 use crate::ids::{Address, Attempt, PartIndex, RunId, StepIndex, ToolName};
 use crate::json::Json;
 use crate::limits::BRIEF_QUESTION_CHARS;
@@ -62,6 +63,10 @@ pub(super) struct Situation<'a> {
     undone: bool,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     history_lost: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    in_doubt: Option<Box<DoubtView<'a>>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    settled: Option<Settled>,
     #[serde(flatten)]
     function: Option<FunctionView<'a>>,
 }
@@ -78,6 +83,8 @@ impl<'a> Situation<'a> {
             child_run: run.child(step),
             undone: run.is_undone(step),
             history_lost: run.has_lost_history(step),
+            in_doubt: DoubtView::of(run, step).map(Box::new),
+            settled: run.settlement(step),
             function: FunctionView::of(run, step),
         }
     }

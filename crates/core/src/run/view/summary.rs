@@ -4,12 +4,12 @@ use std::borrow::Cow;
 
 use serde::Serialize;
 
-use super::NO_LABELS;
 use super::preview::Preview;
 use super::step::{Waiting, run_waits_for};
+use super::{NO_LABELS, addresses};
 use crate::budget::Budget;
 use crate::event::{FailureReason, Labels};
-use crate::ids::{RunId, Seq, StepIndex};
+use crate::ids::{Address, RunId, Seq, StepIndex};
 use crate::json::Json;
 use crate::run::{Run, RunStatus, Spent, StepState, StepStatus, UndoCounts};
 use crate::tenant::Priority;
@@ -55,6 +55,10 @@ pub(super) struct Footer<'a> {
     code_version: Option<&'a str>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<&'a Warning>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    calls_in_doubt: Vec<Address>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    undos_kept_back: bool,
     error: Option<&'a str>,
     reason: Option<FailureReason>,
     budget: Option<Budget>,
@@ -88,6 +92,8 @@ impl<'a> Footer<'a> {
         Self {
             code_version: run.code_version().map(|version| &**version),
             warnings: run.warnings().collect(),
+            calls_in_doubt: addresses(run, run.calls_in_doubt()),
+            undos_kept_back: run.keeps_undos_back() && run.has_undos_left(),
             error: run.error.as_deref(),
             reason: run.failure,
             budget: run.budget(None),

@@ -14,7 +14,7 @@ use crate::time::Timestamp;
 /// Open waits of one kind, of a run or of many. It is stored as it stands here, and cannot get new fields.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OpenWaits {
-    /// What ends them; one of [`WaitKind::ANSWERABLE`].
+    /// What ends them; one of [`OpenWaits::KINDS`].
     pub kind: WaitKind,
     /// How many.
     pub count: u32,
@@ -23,7 +23,25 @@ pub struct OpenWaits {
 }
 
 impl OpenWaits {
-    /// All of these together: one for each kind, in the order of [`WaitKind::ALL`].
+    /// The kind under which questions about the outcome of a call are counted and looked for. [`WaitKind`] cannot grow,
+    /// and no other wait is counted under this one.
+    pub const OUTCOME: WaitKind = WaitKind::Retry;
+
+    /// The kinds that are counted. Stores number them in this order.
+    pub const KINDS: [WaitKind; 5] = {
+        let [signal, approval, ask, diverged] = WaitKind::ANSWERABLE;
+        [signal, approval, ask, diverged, Self::OUTCOME]
+    };
+
+    /// One of [`Self::KINDS`] as users read it.
+    pub fn name(kind: WaitKind) -> &'static str {
+        match kind == Self::OUTCOME {
+            true => "outcome",
+            false => kind.as_str(),
+        }
+    }
+
+    /// All of these together: one for each kind, in the order of [`Self::KINDS`].
     pub fn sum(all: impl IntoIterator<Item = Self>) -> Vec<Self> {
         let mut sums: Vec<Self> = Vec::new();
         for waits in all {
@@ -35,7 +53,7 @@ impl OpenWaits {
                 None => sums.push(waits),
             }
         }
-        sums.sort_unstable_by_key(|sum| sum.kind as u8);
+        sums.sort_unstable_by_key(|sum| (sum.kind == Self::OUTCOME, sum.kind as u8));
         sums
     }
 }
@@ -54,9 +72,9 @@ impl Run {
             .map(|(step, kind)| (*step, *kind))
     }
 
-    /// How many such waits there are, by kind. Most runs have none, and then it costs nothing.
+    /// How many such waits and questions about outcomes there are, by kind. Most runs have none, and then it costs nothing.
     pub fn count_waits(&self) -> Box<[OpenWaits]> {
-        if self.facts.agenda.asking.is_empty() {
+        if self.facts.agenda.asking.is_empty() && self.outcome_questions().next().is_none() {
             return Box::default();
         }
         let waits = self.open_waits().filter_map(|(step, kind)| {
@@ -67,6 +85,13 @@ impl Run {
                 since,
             })
         });
-        OpenWaits::sum(waits).into()
+        let questions = self.outcome_questions().filter_map(|step| {
+            Some(OpenWaits {
+                kind: OpenWaits::OUTCOME,
+                count: 1,
+                since: self.doubt(step)?.asked_at?,
+            })
+        });
+        OpenWaits::sum(waits.chain(questions)).into()
     }
 }

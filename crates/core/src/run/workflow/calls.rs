@@ -59,6 +59,7 @@ impl Deciding<'_> {
                 continue;
             };
             let may_start = state.stage == Stage::Ready && !input.withheld.contains(&call.id);
+            self.run.live.functions.given_up.remove(&step);
             if may_start && !self.is_stopped() && !self.run.is_paused() {
                 self.run
                     .start_local(step, call, self.now, self.limits, self.decision);

@@ -149,6 +149,8 @@ impl Deciding<'_> {
         for id in &entry.cancel {
             if let Some(step) = self.open_call(id, Run::has_not_started) {
                 self.apply(cancelled(step, self.run.last_attempt(step)))?;
+            } else {
+                self.give_up(id)?;
             }
             self.return_cancelled(id)?;
         }
@@ -276,6 +278,20 @@ impl Deciding<'_> {
             self.run
                 .about(self.workflow, Event::ValueRecorded { id, parent, value }),
         )
+    }
+
+    /// Notes that nothing awaits a call which cannot be withdrawn any more.
+    fn give_up(&mut self, id: &str) -> Result<(), Dropped> {
+        let found = self.record()?.find(id).map(|(step, _)| step);
+        let Some(step) = found.filter(|step| !self.run.is_wait(*step)) else {
+            return Ok(());
+        };
+        self.run.live.functions.given_up.insert(step);
+        if self.run.status_of(step) == Some(StepStatus::Completed) {
+            self.run.notice_abandoned(step);
+            self.commit()?;
+        }
+        Ok(())
     }
 
     /// The call with this id, if it is open and `may_end` holds of it.

@@ -1,9 +1,11 @@
-//! The bulk actions `keep` and `repeat`. They send the signal that a person's answer to a held function is.
+//! The bulk actions that answer held functions, and questions about outcomes. They send the signal that a person would.
 
 use crane_core::approvers::Sender;
-use crane_core::run::{Signal, SignalKind, SignalTo};
+use crane_core::bulk::EffectAction;
+use crane_core::run::{OpenWaits, Signal, SignalKind, SignalTo};
 use crane_core::{Address, Json, RunId, Seq, Timestamp};
 use serde::Deserialize;
+use serde_json::json;
 
 use super::Later;
 use crate::error::{ErrorKind, RouteError};
@@ -15,6 +17,17 @@ use crate::routing::Routing;
 struct Hold {
     step: Address,
     since: Timestamp,
+}
+
+#[derive(Deserialize)]
+struct Question {
+    step: Address,
+    outcome: Call,
+}
+
+#[derive(Deserialize)]
+struct Call {
+    attempt: u32,
 }
 
 impl Routing {
@@ -60,6 +73,61 @@ impl Routing {
             let request = Request::Signal(Box::new(Signal {
                 to: SignalTo::Question(step, since),
                 data: Json::from_value(&answer.into()),
+                by: by.clone(),
+                key: None,
+                kind: SignalKind::Any,
+                sender: Sender::default(),
+            }));
+            self.send_to_run(id, &request).await?;
+        }
+        Ok(())
+    }
+
+    /// Answers the questions about outcomes that have been open since the event `seen` or longer. A later one is about
+    /// another attempt, which nobody has looked into.
+    pub(super) async fn answer_outcomes(
+        &self,
+        action: EffectAction,
+        id: RunId,
+        seen: Seq,
+        by: By,
+    ) -> Result<(), RouteError> {
+        let request = Request::Waits(Box::new(RunWaits {
+            kinds: vec![OpenWaits::OUTCOME],
+            diverged: false,
+            after: None,
+            limit: usize::MAX,
+        }));
+        let open = self.send_to_run(id, &request).await?;
+        let mut open: Vec<Question> =
+            serde_json::from_slice(&open.text).map_err(RouteError::internal)?;
+        // Read afterwards, so that they have the beginning of each of these questions that is new.
+        let events = self.events_after(id, seen).await?;
+        open.retain(|question| {
+            let begins =
+                |it: &Later| it.r#type == "outcome_asked" && it.step == question.step.as_str();
+            !events.iter().any(begins)
+        });
+        let how = if action == EffectAction::RepeatCalls {
+            "repeated"
+        } else {
+            "failed"
+        };
+        let is_done = |it: &Later| {
+            it.r#type == "call_settled"
+                && (it.data.as_ref()).is_some_and(|data| data.to_value()["how"] == how)
+        };
+        if open.is_empty() && !events.iter().any(is_done) {
+            let message = format!(
+                "the question of run {id} has ended since it was selected; look at the run"
+            );
+            return Err(RouteError::new(ErrorKind::Conflict, message));
+        }
+        for Question { step, outcome } in open {
+            let answer = json!({ "outcome": action.as_str(), "attempt": outcome.attempt });
+            let request = Request::Signal(Box::new(Signal {
+                to: SignalTo::Step(step),
+                data: Json::from_value(&answer),
                 by: by.clone(),
                 key: None,
                 kind: SignalKind::Any,

@@ -9,6 +9,7 @@
 //! Every error is added here and not at the handlers, so that no route can forget one: which may
 //! occur follows from what the route takes.
 
+mod effects;
 mod shapes;
 
 use axum::extract::State;
@@ -42,6 +43,9 @@ pub(super) fn routes() -> Routes {
     ),
     components(schemas(
         crane_api_types::ApiError,
+        crane_api_types::CallDoubt,
+        crane_api_types::OutcomeQuestion,
+        crane_api_types::PossibleEffect,
         crane_api_types::FollowMessage,
         crane_api_types::LateResult,
         crane_api_types::Run,
@@ -113,6 +117,7 @@ fn text(api: &Api) -> Result<Bytes, serde_json::Error> {
         &api.limits,
         api.node.runtime().prompt_chars(),
     );
+    effects::add(&mut document["components"]["schemas"]);
     document["components"]["responses"] = errors();
     shapes::open_objects(&mut document);
     if let Value::Object(paths) = &mut document["paths"] {

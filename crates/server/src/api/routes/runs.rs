@@ -6,6 +6,7 @@ pub(in crate::api) mod commands;
 mod document;
 mod feed;
 mod fork;
+mod guard;
 mod list;
 pub(super) mod message;
 mod read;

@@ -195,12 +195,11 @@ fn view(api: &Api, stored: &subscription::Subscription) -> Subscription {
         Receiver::Url(url) => (Some(url), None),
         Receiver::Plan(plan) => (None, Some(plan)),
     };
-    let events = stored.events.iter();
     Subscription {
         name: stored.name.clone(),
         url,
         plan,
-        events: events.map(|topic| topic.as_str().to_owned()).collect(),
+        events: stored.types().map(str::to_owned).collect(),
         labels: stored.labels.clone(),
         links: stored.links,
         paused: stored.paused.is_some(),

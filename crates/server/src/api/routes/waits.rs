@@ -5,6 +5,7 @@ use axum::http::{HeaderValue, StatusCode};
 use axum::response::Response;
 use crane_api_types::{NEXT, OpenWait};
 use crane_core::event::WaitKind;
+use crane_core::run::OpenWaits;
 use crane_router::{WaitPosition, WaitQuery};
 
 use super::models;
@@ -23,7 +24,8 @@ pub(in crate::api) fn routes() -> Routes {
     get, path = "/waits", tag = "runs", operation_id = "list_waits",
     params(
         ("kind" = Option<Vec<models::WaitFilter>>, Query,
-            description = "Only waits of this kind; if repeated, of any of them. An empty value means any kind"),
+            description = "Only waits of this kind; if repeated, of any of them. An empty value means any kind but `outcome`"),
+        ("outcomes" = Option<bool>, Query, description = "Also the questions about the outcomes of calls in doubt"),
         ("label" = Option<Vec<models::LabelFilter>>, Query,
             description = "Only waits of runs with this label, written NAME=VALUE; if repeated, with all of them"),
         ("limit" = Option<u8>, Query, minimum = 1, maximum = 100,
@@ -53,12 +55,13 @@ async fn get_waits(
 }
 
 fn read(query: &str) -> Result<WaitQuery, ApiError> {
-    let (mut limit, mut before) = (None, None);
+    let (mut limit, mut before, mut outcomes) = (None, None, None);
     let mut wanted = WaitQuery::default();
     for (name, value) in query::pairs(query)? {
         match name.as_str() {
             "limit" => query::once(&mut limit, "limit", value)?,
             "before" => query::once(&mut before, "before", value)?,
+            "outcomes" => query::once(&mut outcomes, "outcomes", value)?,
             "label" => query::label(&mut wanted.labels, &value)?,
             "kind" => {
                 for kind in value.split(',').filter(|kind| !kind.is_empty()) {
@@ -67,6 +70,12 @@ fn read(query: &str) -> Result<WaitQuery, ApiError> {
             }
             _ => {}
         }
+    }
+    match outcomes.as_deref() {
+        None | Some("false") => {}
+        Some("true") if wanted.kinds.is_empty() => wanted.kinds = OpenWaits::KINDS.to_vec(),
+        Some("true") => wanted.kinds.push(OpenWaits::OUTCOME),
+        Some(_) => return Err(ApiError::parameter("outcomes", "must be true or false")),
     }
     wanted.limit = query::limit(limit)?;
     let position = before.map(|text| {
@@ -78,9 +87,10 @@ fn read(query: &str) -> Result<WaitQuery, ApiError> {
 }
 
 fn known_kind(text: &str) -> Result<WaitKind, ApiError> {
-    let mut all = WaitKind::ANSWERABLE.into_iter();
-    all.find(|kind| kind.as_str() == text).ok_or_else(|| {
-        let names = WaitKind::ANSWERABLE.map(WaitKind::as_str).join(", ");
-        ApiError::parameter("kind", format!("must be one of {names}"))
-    })
+    let mut all = OpenWaits::KINDS.into_iter();
+    all.find(|kind| OpenWaits::name(*kind) == text)
+        .ok_or_else(|| {
+            let names = OpenWaits::KINDS.map(OpenWaits::name).join(", ");
+            ApiError::parameter("kind", format!("must be one of {names}"))
+        })
 }

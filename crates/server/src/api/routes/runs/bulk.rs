@@ -5,14 +5,17 @@ use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::response::Response;
 use crane_api_types::{BulkPreview, BulkRequest, FilterScope, Run, RunSelection};
+use crane_core::bulk::{BulkAction, EffectAction};
 use crane_core::plan::Finding;
+use crane_core::run::OpenWaits;
 use crane_core::run::view::Search;
 use crane_core::{RunId, Seq, limits};
 use crane_router::{BulkOrder, Router};
 use crane_store::Filter;
-use serde_json::Value;
+use serde_json::{Map, Value};
 use utoipa::ToSchema;
 
+use super::guard::{self, WithEffects};
 use super::selection;
 use super::submit::{respond, wait};
 use crate::api::http::error::{ApiError, shorten};
@@ -34,6 +37,8 @@ enum RunOrBulkPreview {
 /// The runs are selected once. A new run then changes them, also over restarts, and can be followed and cancelled like
 /// any other. Its result is `{total, succeeded, failed, results: [{run_id, ok, error}]}`. Runs that have joined a
 /// turn of their thread are marked and counted as `skipped`.
+///
+/// Only with the filter `waiting_for: outcome` do `repeat` and `fail` answer questions about the outcomes of calls.
 #[utoipa::path(
     post, path = "/runs/bulk", tag = "runs", operation_id = "bulk_runs",
     params(
@@ -64,20 +69,15 @@ pub(super) async fn post_bulk(
         query::is_preview(request.uri().query())?,
     );
     let key = key::read(request.headers(), key::IDEMPOTENCY)?;
-    let asked: Option<BulkRequest> = body::read_options(request, api.limits.request_bytes).await?;
-    let asked =
-        asked.ok_or_else(|| invalid("", "must be an object with action, filter and expect"))?;
-    let (order, router) = (
-        BulkOrder {
-            key,
-            by: caller.name,
-            ..bulk_order(&asked)?
-        },
-        api.node.router(),
-    );
-    if let Some(expect) = asked.expect.filter(|_| !is_preview) {
-        let accepted =
-            Box::pin(router.bulk(order, expect, wait.map(|wait| api.wait(wait)))).await?;
+    let members: Option<_> = body::read_options(request, api.limits.request_bytes).await?;
+    let members =
+        members.ok_or_else(|| invalid("", "must be an object with action, filter and expect"))?;
+    let (mut order, instead, expect) = read_order(members)?;
+    (order.key, order.by) = (key, caller.name);
+    let router = api.node.router();
+    if let Some(expect) = expect.filter(|_| !is_preview) {
+        let wait = wait.map(|wait| api.wait(wait));
+        let accepted = Box::pin(router.bulk_as(order, instead, expect, wait)).await?;
         return Ok(respond(accepted, StatusCode::ACCEPTED));
     }
     let selected = router.select(&order).await?;
@@ -97,30 +97,77 @@ pub(super) async fn post_bulk(
 }
 
 /// The preview of these selected runs.
-async fn bulk_preview(router: &Router, order: &BulkOrder, runs: &[(RunId, Seq)]) -> BulkPreview {
+async fn bulk_preview(
+    router: &Router,
+    order: &BulkOrder,
+    runs: &[(RunId, Seq)],
+) -> WithEffects<BulkPreview> {
     let (waiting_for, unread) = Box::pin(router.count_waits(order, runs)).await;
-    BulkPreview {
-        count: runs.len(),
-        examples: runs
-            .iter()
-            .take(limits::BULK_EXAMPLES)
-            .map(|(id, _)| *id)
-            .collect(),
-        waiting_for,
-        unread: (unread > 0).then_some(unread),
+    let ids = Vec::from_iter(runs.iter().map(|(id, _)| *id));
+    let examples = ids[..ids.len().min(limits::BULK_EXAMPLES)].to_vec();
+    let (effects, unchecked) = match order.action == BulkAction::Retry {
+        true => Box::pin(router.retried_effects(ids)).await,
+        false => (Vec::new(), 0),
+    };
+    let if_any = |count: usize| (count > 0).then_some(count);
+    WithEffects {
+        preview: BulkPreview {
+            count: runs.len(),
+            examples,
+            waiting_for,
+            unread: if_any(unread.max(unchecked)),
+        },
+        runs_with_possible_effects: if_any(effects.len()),
+        possible_effects: effects.into_iter().take(limits::BULK_EXAMPLES).collect(),
     }
 }
 
-fn bulk_order(asked: &BulkRequest) -> Result<BulkOrder, ApiError> {
+/// The order of a request, the action that takes the place of its own, and `expect`.
+fn read_order(
+    mut members: Map<String, Value>,
+) -> Result<(BulkOrder, Option<EffectAction>, Option<usize>), ApiError> {
+    let action = members.get("action").and_then(Value::as_str);
+    if action == Some("assume") {
+        return Err(invalid(
+            "action",
+            "each call has its own output, so assume them one by one",
+        ));
+    }
+    let is_fail = action == Some(EffectAction::FailCalls.as_str());
+    if is_fail {
+        // Both answers select their runs in the same way.
+        members.insert("action".to_owned(), BulkAction::Repeat.as_str().into());
+    }
+    let (asked, is_guarded) = guard::read::<BulkRequest>(members)?;
     let (filter, search) = read_filter(&asked.filter)?;
-    Ok(BulkOrder {
+    let instead = match (asked.action, filter.waits == [OpenWaits::OUTCOME]) {
+        (BulkAction::Retry, _) if is_guarded => Some(EffectAction::GuardedRetry),
+        _ if is_guarded => return Err(invalid(guard::GUARD, "is only for retry; leave it out")),
+        (_, true) if is_fail => Some(EffectAction::FailCalls),
+        (_, false) if is_fail => {
+            return Err(invalid(
+                "filter.waiting_for",
+                "must be outcome, since fail answers only these questions",
+            ));
+        }
+        (BulkAction::Repeat, true) => Some(EffectAction::RepeatCalls),
+        (BulkAction::Keep, true) => {
+            return Err(invalid(
+                "action",
+                "keep does not answer for an outcome; use repeat or fail",
+            ));
+        }
+        _ => None,
+    };
+    let order = BulkOrder {
         action: asked.action,
         filter,
         search,
-        written: asked.filter.clone(),
+        written: asked.filter,
         key: None,
         by: None,
-    })
+    };
+    Ok((order, instead, asked.expect))
 }
 
 /// Reads a filter as `GET /runs` reads its query, so that both select the same runs.

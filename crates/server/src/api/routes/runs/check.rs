@@ -16,6 +16,7 @@ use crate::token::Caller;
 
 /// Marks the unknown outcomes of an ended run as checked, so that `unknown_outcomes=true` no longer lists it.
 ///
+/// It also takes a run with undos left, and retention no longer spares the run.
 /// Status, result and events stay the same. Another comment corrects the mark; a repeat with the same comment, or
 /// without one, returns it. It holds for all such calls of the run, until the run is opened again or `withdraw` ends it.
 #[utoipa::path(
@@ -24,7 +25,7 @@ use crate::token::Caller;
     request_body(content = Option<NewOutcomeCheck>, content_type = "application/json"),
     responses(
         (status = OK, body = Run, description = "The mark is saved, as the last of outcome_checks"),
-        (status = CONFLICT, body = crane_api_types::ApiError, description = "The run has not ended, has no unknown outcome, or has 10 marks"),
+        (status = CONFLICT, body = crane_api_types::ApiError, description = "The run has not ended, has neither an unknown outcome nor undos left, or has 10 marks"),
     ),
 )]
 pub(super) async fn post_mark_checked(

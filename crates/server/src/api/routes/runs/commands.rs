@@ -10,12 +10,13 @@ use axum::Extension;
 use axum::extract::{Request, State};
 use axum::http::{Method, StatusCode};
 use axum::response::Response;
-use crane_api_types::{ErrorType, Run};
+use crane_api_types::{ErrorType, Run, UndoOptions};
 use crane_core::run::RetryOptions;
 use crane_core::{Address, RunCommand, RunId};
 use serde_json::{Value, json};
 use utoipa::openapi::Paths;
 
+use super::guard;
 use crate::api::access::bound::Scope;
 use crate::api::http::answer::{self, Named, NamedInRun};
 use crate::api::http::body;
@@ -82,7 +83,8 @@ async fn delete_run(
 ///
 /// A step whose last call got no answer sends the same idempotency key again. If such a step is
 /// at_most_once, the request must name it: in `assume` with its output if the call had its effect, or in
-/// `repeat`.
+/// `repeat`. With `refuse_unknown_outcomes`, the same holds for the at-most-once calls and undos that may have had an
+/// effect, which `details.possible_effects` lists. One in a child run is named by the step of that child, in `repeat`.
 #[utoipa::path(
     post, path = "/runs/{id}/retry", tag = "runs", operation_id = "retry_run",
     params(("id" = String, Path, format = "uuid", description = "The run")),
@@ -99,14 +101,19 @@ async fn post_retry(
     Named(id): Named,
     request: Request,
 ) -> Result<Response, ApiError> {
-    let options: Box<RetryOptions> = body::read_options(request, api.limits.request_bytes).await?;
+    let members = body::read_options(request, api.limits.request_bytes).await?;
+    let (options, is_guarded) = guard::read::<Box<RetryOptions>>(members)?;
     // They would raise a budget, make up the output of a step, or repeat a payment.
     if let Some(scope) = scope.filter(|_| *options != RetryOptions::default()) {
         return Err(scope.refuse(
             "retries without budget, assume and repeat; ask an operator of this installation",
         ));
     }
-    apply(&api, id, RunCommand::Retry(options), caller).await
+    let command = match is_guarded {
+        true => RunCommand::GuardedRetry(options),
+        false => RunCommand::Retry(options),
+    };
+    apply(&api, id, command, caller).await
 }
 
 /// Pauses a run and its children: nothing starts and no timer fires, and running calls end. It can be repeated.
@@ -143,20 +150,27 @@ async fn post_resume(
     apply(&api, id, RunCommand::Resume, caller).await
 }
 
-/// Repeats the undos of a failed or cancelled run that have failed.
+/// Repeats the undos of a failed or cancelled run that have failed, or starts those that it has kept back.
 #[utoipa::path(
     post, path = "/runs/{id}/undo", tag = "runs", operation_id = "undo_run",
     params(("id" = String, Path, format = "uuid", description = "The run")),
+    request_body(content = Option<UndoOptions>, content_type = "application/json"),
     responses(
         (status = ACCEPTED, body = Run, description = "The undos run, in a new round"),
-        (status = CONFLICT, body = crane_api_types::ApiError, description = "The run has not failed, or has nothing left to undo"),
+        (status = CONFLICT, body = crane_api_types::ApiError, description = "The run has not failed, has nothing left to undo, or would repeat the undos in details.possible_effects"),
     ),
 )]
 async fn post_undo(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
     Named(id): Named,
+    request: Request,
 ) -> Result<Response, ApiError> {
+    let options: UndoOptions = body::read_options(request, api.limits.request_bytes).await?;
+    if options.refuse_unknown_outcomes {
+        let checked = Box::pin(api.node.router().guard_undos(id)).await;
+        checked.map_err(|error| about(id, error.into()))?;
+    }
     apply(&api, id, RunCommand::Undo, caller).await
 }
 

@@ -15,6 +15,7 @@ use axum::extract::{RawQuery, State};
 use axum::http::HeaderMap;
 use axum::response::Response;
 use bytes::Bytes;
+use crane_core::run::OpenWaits;
 use crane_core::run::view::Search;
 use crane_core::score::Condition;
 use crane_core::{NodeName, RunId, limits};
@@ -66,6 +67,11 @@ pub(super) async fn get_feed(
     let statuses = filter.statuses.iter().map(|status| status.as_str().into());
     search.statuses = statuses.collect();
     search.labels.extend(filter.labels);
+    if filter.waits.contains(&OpenWaits::OUTCOME) {
+        search
+            .labels
+            .push((Search::OUTCOME_LABEL.to_owned(), String::new()));
+    }
     (search.lineage, search.plan) = (filter.lineage, filter.plan);
     search.code_version = filter.code_version;
     let last = headers.get(LAST_EVENT_ID);

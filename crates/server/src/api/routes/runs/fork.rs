@@ -12,6 +12,7 @@ use crane_core::replay::Options;
 use crane_router::RouteError;
 use utoipa::ToSchema;
 
+use super::guard::WithEffects;
 use super::submit::{respond, wait};
 use crate::api::http::answer::{self, Named};
 use crate::api::http::error::ApiError;
@@ -81,7 +82,12 @@ pub(super) async fn post_fork(
         .map_err(RouteError::from)?;
     if is_preview {
         let preview = runtime.preview(&request).await.map_err(RouteError::from)?;
-        return answer::json(StatusCode::OK, &ForkPreview::from(preview));
+        let shown = WithEffects {
+            possible_effects: Box::pin(api.node.router().forked_effects(id, &preview)).await?,
+            runs_with_possible_effects: None,
+            preview: ForkPreview::from(preview),
+        };
+        return answer::json(StatusCode::OK, &shown);
     }
     let accepted = api
         .node

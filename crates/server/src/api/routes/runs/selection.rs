@@ -1,6 +1,7 @@
 //! The [filters of runs](RunSelection) on the server: their OpenAPI parameters, and who checks each of them.
 
 use crane_api_types::{FilterKind, FilterScope, RunFilter, RunSelection};
+use crane_core::run::OpenWaits;
 use crane_core::run::view::{Lineage, Search};
 use crane_store::Filter;
 use utoipa::IntoParams;
@@ -80,8 +81,11 @@ pub(super) fn of_pairs(pairs: Vec<(String, String)>) -> Result<(Filter, Search),
         lineage: match asked.parent {
             Some(parent) => Lineage::ChildrenOf(parent),
             None if asked.id_prefix.is_some() || asked.forked_from.is_some() => Lineage::Any,
+            // A parent does not show the questions of its children.
+            None if asked.waits_for_outcome => Lineage::Any,
             None => Lineage::TopLevel,
         },
+        waits: Vec::from_iter(asked.waits_for_outcome.then_some(OpenWaits::OUTCOME)),
         forked_from: asked.forked_from,
         id_prefix: asked.id_prefix,
         plan: given(asked.plan),

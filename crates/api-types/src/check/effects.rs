@@ -1,0 +1,77 @@
+//! Calls of which nobody knows whether they have had their effect.
+
+use crane_core::{Address, RunId, Timestamp};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use utoipa::ToSchema;
+
+use crate::LateResult;
+
+/// Why a call with `reconcile` is in doubt, and how far its look-ups are.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct CallDoubt {
+    /// The attempt whose outcome is not known.
+    pub attempt: u32,
+    /// When that attempt ended.
+    #[schema(value_type = String, format = DateTime)]
+    pub since: Timestamp,
+    /// How it ended.
+    pub error: String,
+    /// How often the call was looked up.
+    pub looks: u32,
+    /// Why the last look-up has settled nothing.
+    pub problem: Option<String>,
+    /// Since when a person is asked.
+    #[schema(value_type = Option<String>, format = DateTime)]
+    pub asked_at: Option<Timestamp>,
+    /// What identifies the call to the outside.
+    pub reference: Option<String>,
+}
+
+/// The call that a wait of the kind `outcome` asks about.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct OutcomeQuestion {
+    /// The name of the step or tool.
+    pub target: String,
+    /// The input of the call.
+    pub arguments: Value,
+    /// What identifies the call to the outside.
+    pub reference: Option<String>,
+    /// The attempt whose outcome is not known.
+    pub attempt: u32,
+    /// How that attempt ended.
+    pub error: String,
+    /// Why the last look-up has settled nothing.
+    pub problem: Option<String>,
+    /// The last result that has come too late, which may be that of an earlier attempt.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub late_result: Option<LateResult>,
+}
+
+/// An at-most-once call that may have had an effect, and would be made again.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct PossibleEffect {
+    /// The run of the call, which may be a child run.
+    #[schema(value_type = String, format = "uuid")]
+    pub run_id: RunId,
+    /// The address of the call in that run.
+    #[schema(value_type = String)]
+    pub step: Address,
+    /// How the call ended.
+    pub error: String,
+    /// The step of the run that the request is about: the call itself, or the step with its child run.
+    #[schema(value_type = String)]
+    pub via: Address,
+}
+
+/// How failed undos are repeated.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct UndoOptions {
+    /// Refuse to repeat an at-most-once undo that may have had its effect.
+    #[serde(default)]
+    pub refuse_unknown_outcomes: bool,
+}

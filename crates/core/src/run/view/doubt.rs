@@ -1,0 +1,106 @@
+//! A call in doubt as users see it: in its step, and as a question in the list of waits.
+
+use std::borrow::Cow;
+
+use serde::Serialize;
+
+use super::NO_LABELS;
+use super::step::without_credentials;
+use crate::event::Labels;
+use crate::ids::{Address, Attempt, RunId, StepIndex, ToolName};
+use crate::json::Json;
+use crate::run::{LateResult, OpenWaits, Run};
+use crate::time::Timestamp;
+
+/// Why a call is in doubt, and how far its look-ups are.
+#[derive(Debug, Serialize)]
+pub(super) struct DoubtView<'a> {
+    attempt: Attempt,
+    since: Timestamp,
+    error: &'a str,
+    looks: u32,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    problem: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    asked_at: Option<Timestamp>,
+    reference: Option<String>,
+}
+
+impl<'a> DoubtView<'a> {
+    pub(super) fn of(run: &'a Run, step: StepIndex) -> Option<Self> {
+        let doubt = run.doubt(step)?;
+        Some(Self {
+            attempt: doubt.attempt,
+            since: doubt.since,
+            error: &doubt.error.message,
+            looks: doubt.looks,
+            problem: doubt.problem.as_deref(),
+            asked_at: doubt.asked_at,
+            reference: run.reference(step),
+        })
+    }
+}
+
+/// It has the members that every wait in a list has.
+#[derive(Serialize)]
+struct QuestionView<'a> {
+    run_id: RunId,
+    step: Address,
+    kind: &'static str,
+    text: String,
+    schema: (),
+    since: Timestamp,
+    expires_at: (),
+    labels: &'a Labels,
+    outcome: CallView<'a>,
+}
+
+#[derive(Serialize)]
+struct CallView<'a> {
+    target: &'a ToolName,
+    arguments: Option<Cow<'a, Json>>,
+    reference: Option<String>,
+    attempt: Attempt,
+    error: &'a str,
+    problem: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    late_result: Option<&'a LateResult>,
+}
+
+fn target(run: &Run, step: StepIndex) -> Option<&ToolName> {
+    let recorded = run.recorded_call(step).map(|call| &call.target);
+    recorded.or_else(|| run.tool(step))
+}
+
+/// What a person is asked about a call in doubt.
+pub(super) fn question_text(run: &Run, step: StepIndex) -> Option<String> {
+    Some(format!(
+        "Did the call of {} take effect?",
+        target(run, step)?
+    ))
+}
+
+/// The question about the outcome of a call, as an entry of a list of waits; `None` unless a person is asked.
+pub fn outcome_question_view(run: &Run, step: StepIndex) -> Option<impl Serialize + '_> {
+    let (doubt, address) = (run.doubt(step)?, run.address(step)?);
+    let mut late = run.late_results().iter();
+    Some(QuestionView {
+        run_id: run.id,
+        kind: OpenWaits::name(OpenWaits::OUTCOME),
+        text: question_text(run, step)?,
+        schema: (),
+        since: doubt.asked_at?,
+        expires_at: (),
+        labels: (run.accepted.as_deref()).map_or(&NO_LABELS, |accepted| &accepted.labels),
+        outcome: CallView {
+            target: target(run, step)?,
+            arguments: run.step(step)?.input.as_ref().map(without_credentials),
+            reference: run.reference(step),
+            attempt: doubt.attempt,
+            error: &doubt.error.message,
+            problem: doubt.problem.as_deref(),
+            late_result: late.rfind(|late| late.step == address),
+        },
+        step: address,
+    })
+}

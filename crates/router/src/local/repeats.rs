@@ -1,0 +1,128 @@
+//! Finds the calls of a run and its children that may have had an effect, and refuses to repeat them unasked.
+
+use crane_actors::Runtime;
+use crane_core::run::{Repetition, RetryOptions};
+use crane_core::{Address, Run, RunId, StepIndex, limits};
+use futures_util::future::try_join_all;
+use serde::Serialize;
+use serde_json::json;
+
+use crate::error::{ErrorKind, RouteError};
+
+/// An at-most-once call that may have had an effect, and would be made again.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct PossibleEffect {
+    /// The run of the call, which may be a child run.
+    pub run_id: RunId,
+    /// The address of the call in that run.
+    pub step: Address,
+    /// How the call ended.
+    pub error: String,
+    /// The step of the run that is repeated: the call itself, or the step with its child run.
+    pub via: Address,
+}
+
+/// What a walk down from a run has found, and the children that it has yet to read.
+#[derive(Default)]
+struct Walk {
+    found: Vec<PossibleEffect>,
+    open: Vec<(Address, RunId, Repetition)>,
+}
+
+impl Walk {
+    fn visit(&mut self, run: &Run, how: Repetition, via: Option<&Address>) {
+        let via = |step: StepIndex| via.cloned().or_else(|| run.address(step));
+        let calls = run.repeated_effects(how).into_iter();
+        self.found.extend(calls.filter_map(|step| {
+            let error = run
+                .step(step)?
+                .error
+                .as_ref()
+                .map_or("cancelled", |error| &error.message);
+            Some(PossibleEffect {
+                run_id: run.id,
+                step: run.address(step)?,
+                error: error.chars().take(limits::OUTLINE_ERROR_CHARS).collect(),
+                via: via(step)?,
+            })
+        }));
+        let children = run.repeated_children(how).into_iter();
+        self.open
+            .extend(children.filter_map(|(step, child, how)| Some((via(step)?, child, how))));
+    }
+}
+
+/// The calls that a repetition of `run` would make again, with those of its children at any depth.
+pub(crate) async fn find(
+    runtime: &Runtime,
+    run: &Run,
+    how: Repetition,
+) -> Result<Vec<PossibleEffect>, RouteError> {
+    let mut walk = Walk::default();
+    walk.visit(run, how, None);
+    while !walk.open.is_empty() {
+        let some = walk
+            .open
+            .split_off(walk.open.len().saturating_sub(limits::PARALLEL_READS));
+        let reads = Vec::from_iter(some.iter().map(|(_, id, _)| Box::pin(runtime.load(*id))));
+        let children = try_join_all(reads).await?;
+        for ((via, _, how), child) in some.into_iter().zip(children) {
+            // Retention may have removed it.
+            if let Some(child) = child {
+                walk.visit(&child, how, Some(&via));
+            }
+        }
+        // Runs in memory are read without a pause.
+        tokio::task::yield_now().await;
+    }
+    Ok(walk.found)
+}
+
+/// Refuses a repetition that would make such a call again, unless `options` name it.
+pub(crate) async fn guard(
+    runtime: &Runtime,
+    id: RunId,
+    how: Repetition,
+    options: &RetryOptions,
+) -> Result<(), RouteError> {
+    // In any other state, the run refuses the command itself.
+    let Some(run) = runtime
+        .load(id)
+        .await?
+        .filter(|run| run.status().is_reopenable())
+    else {
+        return Ok(());
+    };
+    let is_named = |step: &Address| {
+        options.repeat.contains(step.as_str()) || options.assume.contains_key(step.as_str())
+    };
+    let mut calls = find(runtime, &run, how).await?;
+    calls.retain(|call| !is_named(&call.via));
+    let Some(first) = calls.first() else {
+        return Ok(());
+    };
+    let mut steps = Vec::from_iter(calls.iter().map(|call| call.via.clone()));
+    steps.extend(
+        run.unknown_outcomes()
+            .filter(|step| how == Repetition::Retry && !is_named(step)),
+    );
+    steps.sort_by(|a, b| a.as_str().cmp(b.as_str()));
+    steps.dedup();
+    let mut subject = first.step.to_string();
+    if first.run_id != id {
+        subject += &format!(" of the child run {}", first.run_id);
+    }
+    if calls.len() > 1 {
+        subject += &format!(" and {} more", calls.len() - 1);
+    }
+    let advice = match how {
+        Repetition::Retry => format!("name {} in \"repeat\" if it had none", first.via),
+        _ => "leave out refuse_unknown_outcomes if it had none".to_owned(),
+    };
+    let message = format!(
+        "the at-most-once call {subject} may have had an effect, so nothing was repeated; find out, and {advice}"
+    );
+    Err(RouteError::new(ErrorKind::Conflict, message)
+        .with(json!({ "steps": steps, "possible_effects": calls })))
+}

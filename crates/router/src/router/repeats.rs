@@ -1,0 +1,89 @@
+//! Which calls that may have had an effect a fork, a bulk retry or a repeat of undos would make again.
+
+use std::collections::BTreeSet;
+use std::pin::pin;
+
+use crane_core::run::{Preview, Repetition, RetryOptions};
+use crane_core::{RunId, limits};
+use futures_util::{StreamExt as _, stream};
+use tokio::time::Instant;
+
+use super::Router;
+use crate::error::RouteError;
+use crate::local::repeats::{self, PossibleEffect};
+
+impl Router {
+    async fn possible_effects(
+        &self,
+        id: RunId,
+        how: Repetition,
+    ) -> Result<Vec<PossibleEffect>, RouteError> {
+        match self.runtime.load(id).await? {
+            Some(run) if how == Repetition::Anew || run.status().is_reopenable() => {
+                repeats::find(&self.runtime, &run, how).await
+            }
+            Some(_) | None => Ok(Vec::new()),
+        }
+    }
+
+    /// Checks that no undo which a run would repeat may have had its effect.
+    ///
+    /// # Errors
+    /// A conflict that names these undos; or the store fails.
+    pub async fn guard_undos(&self, id: RunId) -> Result<(), RouteError> {
+        repeats::guard(
+            &self.runtime,
+            id,
+            Repetition::Undo,
+            &RetryOptions::default(),
+        )
+        .await
+    }
+
+    /// The calls that the fork with this preview may make again, besides its unknown outcomes. Like these, they count if
+    /// their outermost step calls anything.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn forked_effects(
+        &self,
+        source: RunId,
+        preview: &Preview,
+    ) -> Result<Vec<PossibleEffect>, RouteError> {
+        let mut calls = self.possible_effects(source, Repetition::Anew).await?;
+        let called = BTreeSet::from_iter(preview.called.iter().map(|step| step.split('.').next()));
+        let apart = BTreeSet::from_iter(
+            preview
+                .kept
+                .iter()
+                .chain(&preview.unknown_outcomes)
+                .map(String::as_str),
+        );
+        calls.retain(|call| {
+            let via = call.via.as_str();
+            called.contains(&via.split('.').next()) && !apart.contains(via)
+        });
+        Ok(calls)
+    }
+
+    /// The first such call of each of these runs that a retry would make again. The work is bounded like that of a
+    /// search, so it also returns how many runs it has not read.
+    pub async fn retried_effects(&self, runs: Vec<RunId>) -> (Vec<PossibleEffect>, usize) {
+        let (until, mut unread, mut found) =
+            (Instant::now() + limits::SEARCH_TIME, runs.len(), Vec::new());
+        let reads =
+            stream::iter(runs).map(|id| Box::pin(self.possible_effects(id, Repetition::Retry)));
+        let mut reads = pin!(reads.buffered(limits::PARALLEL_READS));
+        while Instant::now() < until
+            && let Some(read) = reads.next().await
+        {
+            // Runs in memory are read without a pause.
+            tokio::task::yield_now().await;
+            if let Ok(calls) = read {
+                unread -= 1;
+                found.extend(calls.into_iter().next());
+            }
+        }
+        (found, unread)
+    }
+}
