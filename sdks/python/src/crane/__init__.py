@@ -40,6 +40,7 @@ from ._workflow.plan_steps import agent_step, llm_step
 from ._workflow.step import StepFunction, step
 from ._workflow.stores import recorded
 from ._workflow.tool import Step, Tool
+from ._workflow.transaction import transaction
 
 if TYPE_CHECKING:
     from . import models, testing
@@ -141,5 +142,6 @@ __all__ = [
     "sync",
     "testing",
     "tool",
+    "transaction",
     "workflow",
 ]
