@@ -1,5 +1,6 @@
 //! The invariants that hold for every workload, and the means to wait for something with a bound.
 
+pub(crate) mod bank;
 pub(crate) mod excuses;
 pub(crate) mod journal;
 pub(crate) mod ledger;

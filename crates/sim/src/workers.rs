@@ -1,6 +1,7 @@
 //! Workers, which follow docs/worker-protocol.md and sdks/workflow-protocol.md. Each is a process of its own.
 
 mod attempt;
+mod payer;
 mod session;
 mod task;
 
@@ -10,6 +11,7 @@ use crane_core::RunId;
 use futures_util::future::BoxFuture;
 use serde_json::{Value, json};
 
+use crate::checks::bank;
 use crate::checks::ledger::Service;
 use crate::cluster::http::Request;
 use crate::world::scheduler::Process;
@@ -43,6 +45,8 @@ pub(crate) enum Program {
         names: &'static [&'static str],
         function: Function,
     },
+    /// The workflow `payout` and the tool `wire`, which pay at the bank, with their look-ups.
+    Payer { function: Function },
 }
 
 impl Program {
@@ -51,17 +55,21 @@ impl Program {
             Self::Tool { service, .. } => vec![service.name],
             Self::Workflow { name, .. } => vec![name],
             Self::Workflows { names, .. } => names.to_vec(),
+            Self::Payer { .. } => vec!["wire", "payout"],
         }
     }
 
-    fn declaration(self) -> Value {
+    fn declaration(self, name: &str) -> Value {
         let mut declaration = match self {
             Self::Tool {
                 service, timeout, ..
             } => {
                 json!({ "idempotent": !service.is_at_most_once, "timeout": format!("{timeout}ms") })
             }
-            Self::Workflow { thread: None, .. } | Self::Workflows { .. } => {
+            Self::Payer { .. } if name == "wire" => {
+                json!({ "reconcile": "look_up", "approve": { "text": "Pay?" }, "timeout": format!("{}ms", bank::TIMEOUT) })
+            }
+            Self::Payer { .. } | Self::Workflow { thread: None, .. } | Self::Workflows { .. } => {
                 json!({ "workflow": {} })
             }
             Self::Workflow { thread, .. } => json!({ "workflow": { "thread": { "key": thread } } }),
@@ -73,7 +81,7 @@ impl Program {
     /// Declares the program and its cap, and keeps so many workers running.
     pub(crate) async fn deploy(self, workers: usize) {
         for name in self.names() {
-            Request::put(format!("tools/{name}"), self.declaration())
+            Request::put(format!("tools/{name}"), self.declaration(name))
                 .send()
                 .await;
         }

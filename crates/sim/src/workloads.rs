@@ -7,6 +7,7 @@ mod models;
 mod operators;
 mod orders;
 pub(crate) mod payments;
+mod payouts;
 pub(crate) mod proxy;
 mod queues;
 mod runs;
@@ -34,6 +35,7 @@ pub(crate) enum Workload {
     Commands,
     Views,
     Payments,
+    Payouts,
     ReusedKeys,
     Backlog,
     CappedBacklog,
@@ -67,6 +69,7 @@ impl Workload {
             Self::Commands => steps::every(2_000, operators::commands).boxed(),
             Self::Views => steps::every(1_000, operators::views).boxed(),
             Self::Payments => payments::payments().boxed(),
+            Self::Payouts => payouts::run().boxed(),
             Self::ReusedKeys => payments::reused_keys().boxed(),
             Self::Backlog => queues::backlog(queues::JOB).boxed(),
             Self::CappedBacklog => queues::backlog(queues::CAPPED_JOB).boxed(),

@@ -15,7 +15,9 @@ pub(crate) enum Situation {
     AnswerReplayed,
     AttemptLost,
     BudgetExhausted,
+    CallReconciled,
     CallRenewed,
+    CallSettledLate,
     CapFull,
     ChatResumed,
     DeliveryRepeated,
@@ -24,6 +26,7 @@ pub(crate) enum Situation {
     ForkRefused,
     KeyReused,
     MessageJoined,
+    OutcomeAsked,
     OutcomeUnknown,
     PaymentApproved,
     PaymentOutlivedOwner,
@@ -39,6 +42,7 @@ pub(crate) enum Situation {
     TaskPanicked,
     TextStreamed,
     TwinMetFailure,
+    UndosKeptBack,
     WriteResent,
 }
 

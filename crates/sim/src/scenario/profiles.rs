@@ -18,6 +18,8 @@ pub(crate) enum Profile {
     Caps,
     Outages,
     Deployments,
+    /// Payments with `reconcile`, while workers and nodes die or stand still.
+    Ledger,
     Partitions,
     Panics,
     Retention,
@@ -90,6 +92,15 @@ impl Profile {
                 vec![Rollout, Rollout, WorkerKill, WorkerPause, Ambush],
                 vec![Orders, Claims, pick(&[Threads, Proxy, Payments])],
             ),
+            Self::Ledger => (
+                vec![
+                    WorkerKill,
+                    WorkerPause,
+                    pick(&[Kill, Ambush]),
+                    pick(Fault::VARIANTS),
+                ],
+                vec![Payouts],
+            ),
             Self::Partitions => (
                 vec![CutPair, Isolate, Resets],
                 vec![Declarations, Signals, Children],
@@ -159,6 +170,11 @@ impl Profile {
             Self::Outages => Setup {
                 task_lease: 8_000,
                 fault_gap: 8_000,
+                ..usual
+            },
+            Self::Ledger => Setup {
+                nodes: pick(&[1, 2, 3]),
+                task_lease: 8_000,
                 ..usual
             },
             Self::Rolling => Setup {

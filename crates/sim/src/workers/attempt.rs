@@ -7,7 +7,7 @@ use crane_core::RunId;
 use serde_json::{Value, json};
 use tokio::sync::Notify;
 
-use super::{Function, Worker};
+use super::{Function, Worker, payer};
 use crate::checks::ledger::Service;
 use crate::cluster::client::{items, run_id, text};
 use crate::cluster::http::Request;
@@ -103,7 +103,7 @@ impl Attempt {
         self.reached.insert(id.clone());
         let is_long = call["wait"].is_object() && call["wait"]["inbox"] != json!({})
             || call["workflow"].is_string()
-            || call["options"]["approve"] == true;
+            || !matches!(call["options"]["approve"], Value::Null | Value::Bool(false));
         let mut suspends = is_long && !one_in(3);
         loop {
             let entry = match self.record.get(&id) {
@@ -138,6 +138,9 @@ impl Attempt {
                     )
                     .await;
                 self.send(json!({ "results": [{ "id": id, "attempt": start["attempt"], "output": receipt }] })).await?;
+            } else if let Some(start) = items(&answer["start"]).first() {
+                payer::run_local(self, &call["input"], start).await?;
+                suspends = one_in(2);
             }
         }
     }

@@ -9,7 +9,7 @@ use crane_core::RunId;
 use serde_json::{Value, json};
 use tokio::sync::{Notify, watch};
 
-use super::{Attempt, Program, task};
+use super::{Attempt, Program, payer, task};
 use crate::checks::excuses::{self, Culprit};
 use crate::cluster::client::{items, run_id, text};
 use crate::cluster::http::{Broken, Request};
@@ -77,10 +77,16 @@ impl Worker {
         let mut body = json!({ "tools": self.program.names(), "slots": 0, "wait": "1500ms", "holding": holding });
         let (member, slots) = match self.program {
             Program::Tool { slots, .. } => ("slots", slots),
-            Program::Workflow { .. } | Program::Workflows { .. } => ("workflow_slots", FUNCTIONS),
+            Program::Workflow { .. } | Program::Workflows { .. } | Program::Payer { .. } => {
+                ("workflow_slots", FUNCTIONS)
+            }
         };
         let slots = if *self.is_stopping.borrow() { 0 } else { slots };
         body[member] = json!(slots.saturating_sub(holding.len()));
+        if let Program::Payer { .. } = self.program {
+            body["tools"] = json!(["wire", "payout", "reconcile:wire", "reconcile:payout"]);
+            body["slots"] = json!(slots);
+        }
         self.request(body).patience(2_500)
     }
 
@@ -162,7 +168,12 @@ impl Worker {
             self.process.spawn(async move {
                 match worker.program {
                     Program::Tool { service, .. } => task::carry_out(&worker, service, &task).await,
-                    Program::Workflow { function, .. } | Program::Workflows { function, .. } => {
+                    Program::Payer { .. } if task["workflow"].is_null() => {
+                        payer::carry_out(&worker, &task).await
+                    }
+                    Program::Payer { function }
+                    | Program::Workflow { function, .. }
+                    | Program::Workflows { function, .. } => {
                         Attempt::new(worker.clone(), task, news).run(function).await
                     }
                 }

@@ -7,6 +7,7 @@ mod calls;
 mod changes;
 mod chat;
 mod client;
+mod doubts;
 mod faults;
 mod function;
 mod inbox;
@@ -176,7 +177,10 @@ impl Flow {
             *value = bench.store.read(value);
         }
         assert!(turn.eager || turn.answers.is_empty() && turn.news.is_empty());
-        assert!(starts(&turn).all(|start| !bench.run.is_local(start.step)));
+        assert!(
+            starts(&turn)
+                .all(|start| !bench.run.is_local(start.step) || start.attempt.is_look_up())
+        );
         if self.is_checked {
             assert_eq!(bench.replayed(), bench.run, "replay gives the live state");
         }
@@ -222,6 +226,17 @@ impl Flow {
         }
         let statuses = |run: &Run| Vec::from_iter(run.steps.iter().map(|state| state.status));
         assert_eq!(statuses(&reader), statuses(run));
+        // A released client skips the additions.
+        if records.iter().any(|it| it.event.addition().is_some()) {
+            let mut released = Run::empty(run.id);
+            for record in records {
+                match record.event.addition() {
+                    Some(_) => released.skip(record.seq),
+                    None => released.apply(record).unwrap(),
+                }
+            }
+            assert_eq!(statuses(&released), statuses(run));
+        }
         for step in (0..run.steps.len()).map(StepIndex::from_position) {
             let (definition, name) = (run.definition(step).unwrap(), run.name_of(step));
             let kind = run.recorded_call(step).map(|call| call.kind);
