@@ -98,6 +98,7 @@ fn an_attempt_that_may_have_paid_is_looked_up_and_fails_only_without_reconcile()
         assert!(flow.say(json!({"calls": [pay("look_up")]}))["start"].is_null());
         flow.finds(json!({"found": 7}));
         assert_eq!(flow.item("p")["output"], 7);
+        flow.run_local(once("next", "pay"));
         flow.say(json!({"end": {}}));
         let run = &flow.bench.run;
         assert_eq!(
