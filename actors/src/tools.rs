@@ -18,6 +18,7 @@ pub(crate) mod outage;
 pub(crate) mod plans;
 pub(crate) mod registry;
 pub(crate) mod rows;
+pub(crate) mod safeguards;
 pub(crate) mod schema;
 pub(crate) mod services;
 pub(crate) mod sleeping;

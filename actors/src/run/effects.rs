@@ -99,7 +99,10 @@ impl RunState {
         }
         let is_once = tool.as_ref().is_some_and(|tool| tool.spec().at_most_once);
         let (step, attempt) = (start.step, start.attempt);
-        if is_once && self.run.lacks_delivery(step) || self.run.declared_reconcile(step).is_some() {
+        if is_once && self.run.lacks_delivery(step)
+            || self.run.declared_reconcile(step).is_some()
+            || self.run.lacks_approval(step, &start.input)
+        {
             // The tool has come since the turn. The next start records its terms first.
             let error = ToolError::new(ErrorKind::Unavailable, "the tool has just changed");
             self.reported(

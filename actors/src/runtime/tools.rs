@@ -16,6 +16,7 @@ use serde_json::Value;
 use tokio::sync::oneshot;
 
 use super::{ChangeError, Runtime};
+use crate::mail::submit::SubmitError;
 use crate::ports::tool::{Followers, Origin, Outcome, Tool};
 use crate::step::services::Services;
 use crate::support::background::background;
@@ -25,7 +26,7 @@ use crate::tools::entry::{ToolEntry, WaitLimit};
 use crate::tools::tasks::declaration::ToolRecord;
 use crate::tools::tasks::messages::Staffing;
 use crate::tools::{self, EndpointView, rows};
-use crate::workers::trial;
+use crate::workers::{catalog, trial};
 
 /// A tool as operators see it.
 #[derive(Clone, Debug)]
@@ -156,6 +157,15 @@ impl Runtime {
             duration_us: u64::try_from(took.as_micros()).unwrap_or(u64::MAX),
         };
         self.change(attempt.run, input, None).await.map(drop)
+    }
+
+    /// Refuses an option that needs additions to the released events, while a node of the cluster does not know them.
+    ///
+    /// # Errors
+    /// [`SubmitError::Invalid`] in that case; or when the store fails.
+    pub async fn check_option(&self, option: &str) -> Result<(), SubmitError> {
+        let refusal = catalog::refusal_of_option(&self.services, option).await?;
+        refusal.map_or(Ok(()), |found| Err(SubmitError::Invalid(vec![found])))
     }
 
     /// Calls a tool once, outside any run; `None` when there is no such tool. It gets no secrets: only

@@ -9,12 +9,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crane_core::event::Reconcile;
 use crane_core::model::Models;
-use crane_core::tool::{ToolCatalog, ToolSpec};
+use crane_core::tool::{ApprovalRule, ToolCatalog, ToolSpec};
 use serde_json::Value;
 use tokio::sync::watch;
 
 use super::entry::ToolEntry;
+use super::safeguards::Rules;
 use super::schema::Schema;
 use crate::observe::metrics::models::ModelMetrics;
 use crate::ports::model::ModelOptions;
@@ -53,6 +55,8 @@ pub struct ToolSet {
     model_entries: BTreeMap<Arc<str>, Arc<ModelEntry>>,
     /// By their names without `.*`.
     groups: BTreeMap<String, ToolGroup>,
+    /// The safeguards of declared tools. A deleted tool keeps them, since steps that need it still start.
+    rules: BTreeMap<String, Arc<Rules>>,
 }
 
 #[derive(Clone, Debug)]
@@ -175,6 +179,14 @@ impl ToolCatalog for ToolSet {
 
     fn delivery_since(&self, tool: &str) -> Option<crane_core::Timestamp> {
         self.tools.get(tool)?.delivery_since
+    }
+
+    fn approval(&self, tool: &str) -> Option<&ApprovalRule> {
+        self.rules.get(tool)?.approve.as_ref()
+    }
+
+    fn reconcile(&self, tool: &str) -> Option<Reconcile> {
+        self.rules.get(tool)?.reconcile
     }
 
     fn key_warning(&self, workflow: &str) -> Option<&str> {
@@ -318,6 +330,20 @@ impl Registry {
     pub(crate) fn replace(&self, entry: Arc<ToolEntry>) {
         self.change(|tools| {
             tools.insert(entry.spec().name.to_string(), entry);
+            true
+        });
+    }
+
+    /// Sets or removes the safeguards of a declared tool.
+    pub(crate) fn set_rules(&self, tool: &str, rules: Option<Rules>) {
+        self.0.send_if_modified(|set| {
+            match rules {
+                Some(rules) => Arc::make_mut(set)
+                    .rules
+                    .insert(tool.to_owned(), Arc::new(rules)),
+                None if set.rules.contains_key(tool) => Arc::make_mut(set).rules.remove(tool),
+                None => return false,
+            };
             true
         });
     }

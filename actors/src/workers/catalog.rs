@@ -2,6 +2,9 @@
 //!
 //! A tool has the row `NAME/` and a row `NAME/HASH` for each of its schemas, in a shared table. One write changes
 //! them all, if the first is still as it was read.
+//!
+//! The first row of a tool with safeguards has a form that earlier nodes cannot read. Such a node would call the tool
+//! without them, so it can neither start nor declare the tool again.
 
 mod starting;
 
@@ -13,9 +16,11 @@ use crane_core::plan::Finding;
 use crane_core::{Json, Timestamp, ToolName, limits};
 use crane_store::tables::TOOLS;
 use crane_store::{Error, RowQuery, RowWrite, rows};
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::ports::tool::Tool as _;
+use crate::support::error::finding;
 use crate::tools::entry::ToolEntry;
 use crate::tools::plans::ParsedPlan;
 use crate::tools::schema::Schema;
@@ -25,6 +30,24 @@ use crate::triggers::services::Services;
 
 /// Names that stay free for tools of Crane.
 const RESERVED: [&str; 2] = ["llm", "agent"];
+
+/// The first row of a tool.
+#[derive(Serialize, Deserialize)]
+#[serde(untagged)]
+enum Head {
+    Plain(ToolRecord),
+    Safeguarded { safeguarded: ToolRecord },
+}
+
+/// Why a new option cannot be used yet, if a node of the cluster would not follow it.
+pub(crate) async fn refusal_of_option(
+    services: &Services,
+    option: &str,
+) -> Result<Option<Finding>, Error> {
+    let problem = "a node of an earlier release is in the cluster, and would not follow this option; finish the upgrade first";
+    let is_known = services.store.keeps_additions().await?;
+    Ok((!is_known).then(|| finding(option, problem)))
+}
 
 /// Declares a tool; the same declaration again writes nothing.
 pub(super) async fn declare(
@@ -87,8 +110,15 @@ async fn check(
 ) -> Result<Arc<str>, DeclareError> {
     check_name(services, name)?;
     check_schema("input_schema", schema, limits::ROW_BYTES)?;
-    if let Some(schema) = &declaration.output_schema {
+    if let Some(schema) = declaration.declared_output() {
         check_schema("output_schema", schema, limits::ROW_BYTES / 2)?;
+    }
+    let safeguards = declaration.safeguards();
+    safeguards.compile().map_err(DeclareError::Invalid)?;
+    if let Some(option) = safeguards.first_option()
+        && let Some(refusal) = refusal_of_option(services, option).await?
+    {
+        return Err(DeclareError::Invalid(refusal));
     }
     if let Some(workflow) = &declaration.workflow {
         starting::check(services, workflow, name, schema).await?;
@@ -145,7 +175,7 @@ fn revised(
         name: name.clone(),
         revision: stored.map_or(0, |stored| stored.revision),
         is_deleted: false,
-        declaration: declaration.clone(),
+        declaration: declaration.replacing(stored),
         schemas,
     };
     if stored == Some(&record) {
@@ -291,6 +321,10 @@ async fn change(
             let schema = Json::from_value(&schema.take());
             write.rows.insert(format!("{head}{hash}"), Some(schema));
         }
+        let bare = match bare.is_deleted || bare.declaration.safeguards().first_option().is_none() {
+            true => Head::Plain(bare),
+            false => Head::Safeguarded { safeguarded: bare },
+        };
         let bare = Json::from_value(&serde_json::to_value(bare).unwrap_or_default());
         write.rows.insert(head.clone(), Some(bare));
         write.expected.insert(head.clone(), before.remove(head));
@@ -315,7 +349,10 @@ async fn read(
 fn records(rows: &BTreeMap<String, Json>) -> Result<Vec<ToolRecord>, Error> {
     let record = |(key, row): (&String, &Json)| {
         let unknown = || Error::Schema(format!("the stored tool {key} has an unknown form"));
-        let mut record: ToolRecord = serde_json::from_str(row.as_str()).map_err(|_| unknown())?;
+        let (Head::Plain(mut record)
+        | Head::Safeguarded {
+            safeguarded: mut record,
+        }) = serde_json::from_str(row.as_str()).map_err(|_| unknown())?;
         for (hash, schema) in &mut record.schemas {
             *schema = rows
                 .get(&format!("{key}{hash}"))
@@ -337,11 +374,12 @@ fn install(services: &Services, record: ToolRecord) {
         return;
     }
     let (name, spec) = (record.name.clone(), record.spec());
-    let (Ok(()), Ok(newest)) = (
+    let (Ok(()), Ok(newest), Ok(rules)) = (
         check_name(services, &name),
         Schema::compile(&spec.input_schema),
+        record.declaration.safeguards().compile(),
     ) else {
-        tracing::warn!(tool = %name, "a declaration is ignored: this version refuses its name or its schema");
+        tracing::warn!(tool = %name, "a declaration is ignored: this version refuses its name, schema or safeguards");
         return;
     };
     let compile =
@@ -383,6 +421,7 @@ fn install(services: &Services, record: ToolRecord) {
             .restore(&None, &view.breaker, view.last_error, view.throttle, now);
         entry.gates.inherit_rate(&old.entry.gates, now);
     }
+    services.tools.set_rules(name.as_str(), rules);
     match record.is_deleted {
         true => drop(services.tools.remove(name.as_str())),
         false => services.tools.replace(entry.clone()),

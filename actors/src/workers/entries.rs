@@ -22,12 +22,27 @@ use crate::tools::tasks::messages::{Entries, SessionId};
 use crate::tools::tasks::token::TaskId;
 
 impl TaskService {
+    /// Lets the calls fail whose options a node of the cluster would not follow.
+    async fn refuse_new_options(&self, entries: &mut [Entry]) -> Result<(), Error> {
+        for entry in entries {
+            for call in &mut entry.calls {
+                if let Some(option) = call.new_option()
+                    && let Some(found) =
+                        catalog::refusal_of_option(&self.0.services, option).await?
+                {
+                    call.refusal.get_or_insert_with(|| found.to_string().into());
+                }
+            }
+        }
+        Ok(())
+    }
+
     /// Has the runs of this node decide entries; one answer for each, in order. An entry that is not durable in time
     /// gets `later`. Dropping the future takes nothing back.
     ///
     /// # Errors
     /// As [`TaskService::update`].
-    pub async fn enter(&self, sent: Entries) -> Result<Vec<Answer>, Error> {
+    pub async fn enter(&self, mut sent: Entries) -> Result<Vec<Answer>, Error> {
         let (services, seal) = (&self.0.services, self.seal().await?);
         services
             .tasks
@@ -36,6 +51,7 @@ impl TaskService {
         let calls = sent.entries.iter().flat_map(|entry| &entry.calls);
         let called = calls.filter_map(|call| call.tool.as_deref().or(call.workflow.as_deref()));
         catalog::learn(services, &Vec::from_iter(called)).await?;
+        self.refuse_new_options(&mut sent.entries).await?;
         let (session, room, until) = (&sent.session, sent.room, Instant::now() + sent.wait);
         let may_be_kept = services.admission.has_caps();
         let (mut entries, mut sent) = (sent.entries.into_iter(), Vec::new());

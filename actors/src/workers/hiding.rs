@@ -1,5 +1,5 @@
 //! Makes the values of an entry fit for the journal: written as Crane writes JSON, and with secrets and links hidden.
-//! None of them is parsed.
+//! No input or output is parsed.
 
 use std::sync::Arc;
 
@@ -122,6 +122,24 @@ fn hide_input(secrets: &Secrets, call: &mut Call) {
     }
     if call.step.is_some() {
         call.input = call.input.take().map(|input| secrets.mask_json(input, &[]));
+    }
+    if let Some(options) = &mut call.options
+        && options.as_str().contains("\"approve\"")
+    {
+        hide_question(secrets, options);
+    }
+}
+
+/// The text and the arguments of an approval are made from the input, and are only shown too.
+fn hide_question(secrets: &Secrets, options: &mut Json) {
+    let mut read = exact(options)
+        .map(|exact| exact.to_value())
+        .unwrap_or_default();
+    for pointer in ["/approve/text", "/approve/arguments"] {
+        if let Some(shown) = read.pointer_mut(pointer) {
+            *shown = secrets.mask_json(Json::from_value(shown), &[]).to_value();
+            *options = Json::from_value(&read);
+        }
     }
 }
 

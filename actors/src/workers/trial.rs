@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crane_core::event::WaitKind;
 use crane_core::run::{Input, Outcome};
-use crane_core::tool::ToolError;
+use crane_core::tool::{ErrorKind, ToolCatalog as _, ToolError};
 use crane_core::{Address, Attempt, Event, Json, RunId, StepIndex, limits};
 use serde_json::Value;
 use tokio::sync::oneshot;
@@ -40,6 +40,13 @@ pub(crate) async fn try_out(
         return refused(ToolError::invalid_input(problem));
     }
     let (name, now) = (&tool.record.name, services.clock.now());
+    let tools = services.tools.current();
+    if (tools.approval(name.as_str())).is_some_and(|rule| rule.applies(&Json::from_value(&input))) {
+        let problem = format!(
+            "this call of {name} needs an approval, so it was not made; call the tool from a plan or a workflow"
+        );
+        return refused(ToolError::new(ErrorKind::Rejected, problem));
+    }
     let reason = services.tasks.lock().reason(name, now);
     if matches!(reason, WaitKind::NoWorker | WaitKind::Breaker) {
         return refused(unavailable(name, reason));

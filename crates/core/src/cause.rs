@@ -5,13 +5,18 @@
 
 use crate::budget::{DAILY_BUDGET, EXHAUSTED};
 use crate::tool::{
-    BREAKER, INVALID_OUTPUT, NO_EFFECT, OUTCOME_UNKNOWN, RELEASED, ToolError, UNAVAILABLE,
+    BREAKER, ErrorKind, INVALID_OUTPUT, NO_EFFECT, OUTCOME_UNKNOWN, RELEASED, ToolError,
+    UNAVAILABLE,
 };
 
 /// Begins the error of a loop, a poll or an agent that has had all its turns.
 pub(crate) const NOT_DONE: &str = "not done after";
 /// Begins the error of a step that a person has rejected.
 pub(crate) const REJECTED: &str = "rejected";
+/// Begins the error of a wait whose time is over.
+pub(crate) const EXPIRED: &str = "nobody answered within";
+/// Ends that error if a call has waited for its approval.
+pub(crate) const NOT_MADE: &str = ", so the call was not made";
 /// Begins the advice in the error of an `at_most_once` call that a retry did not name.
 pub(crate) const REPEAT_ADVICE: &str = "; to call it again, retry with ";
 
@@ -101,6 +106,12 @@ impl ToolError {
     /// Whether the call has reported that it had no effect, and can have none any more.
     pub fn had_no_effect(&self) -> bool {
         self.message.starts_with(NO_EFFECT)
+    }
+
+    /// Whether a person has said no, or has let the time for the approval of a call pass.
+    pub(crate) fn is_refusal(&self) -> bool {
+        let has_expired = self.message.starts_with(EXPIRED) && self.message.ends_with(NOT_MADE);
+        self.kind == ErrorKind::Rejected || self.kind == ErrorKind::Timeout && has_expired
     }
 }
 

@@ -126,7 +126,7 @@ impl Concurrency {
 }
 
 /// What a key sees; the check of the plan has refused all other names.
-struct OnlyRequest<'a>(&'a Json, Option<&'a str>);
+pub(crate) struct OnlyRequest<'a>(pub(crate) &'a Json, pub(crate) Option<&'a str>);
 
 impl ScopeSource for OnlyRequest<'_> {
     fn tenant(&self) -> Option<&str> {

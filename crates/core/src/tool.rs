@@ -1,6 +1,8 @@
 //! What a tool declares about itself and how its calls fail. The trait that runs a tool lives in
 //! the actors crate; here is only the data.
 
+mod approval;
+
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -17,6 +19,8 @@ use crate::limits;
 use crate::model::Models;
 use crate::names::named;
 use crate::workflow::WorkflowSpec;
+pub(crate) use approval::file_values;
+pub use approval::{ApprovalRule, ApprovalTerms, CallToApprove};
 
 /// What a tool declares about itself.
 #[derive(Clone, Debug)]
@@ -107,6 +111,11 @@ pub trait ToolCatalog {
 
     /// What the runs of a workflow are told if it has a [constant key](crate::concurrency::constant::ConstantKey).
     fn key_warning(&self, _workflow: &str) -> Option<&str> {
+        None
+    }
+
+    /// The approval that a tool demands of every caller.
+    fn approval(&self, _tool: &str) -> Option<&ApprovalRule> {
         None
     }
 

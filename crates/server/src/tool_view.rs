@@ -4,9 +4,28 @@ use std::sync::Arc;
 
 use crane_actors::runtime::{ToolView, Tried};
 use crane_actors::tools::{self, EndpointView};
+use crane_actors::workers::declaration::Safeguards;
 use crane_actors::workers::workflow::Workflow;
 use crane_api_types::{Breaker, LastError, Origin, Tool, ToolTrial, Transition, WorkflowSettings};
 use crane_core::breaker::{self, Snapshot};
+
+/// A tool with the members that its released type lacks.
+#[derive(serde::Serialize)]
+pub(crate) struct WholeTool {
+    #[serde(flatten)]
+    pub(crate) tool: Tool,
+    #[serde(flatten)]
+    safeguards: Option<Safeguards>,
+}
+
+/// A tool as the API shows it.
+pub(crate) fn whole(view: &ToolView) -> WholeTool {
+    let declared = view.declared.as_ref();
+    WholeTool {
+        tool: tool(view),
+        safeguards: declared.map(|(record, _)| record.declaration.safeguards()),
+    }
+}
 
 /// A tool as users see it.
 pub fn tool(view: &ToolView) -> Tool {
@@ -38,7 +57,7 @@ pub fn tool(view: &ToolView) -> Tool {
         last_error: last_error(view),
         origins: view.endpoints.iter().map(origin).collect(),
         schema: record.and_then(|record| Some(record.schemas.first()?.0.to_string())),
-        output_schema: record.and_then(|record| record.declaration.output_schema.clone()),
+        output_schema: record.and_then(|record| record.declaration.declared_output().cloned()),
         lease_ms: record.map(|record| milliseconds(record.declaration.lease)),
         workers: staffing.map(|staffing| staffing.workers),
         slots: staffing.map(|staffing| staffing.slots),

@@ -187,6 +187,10 @@ impl<D: Double> RunStore for D {
         self.inner().keeps_large_tables()
     }
 
+    fn keeps_additions(&self) -> BoxFuture<'_, Result<bool, Error>> {
+        self.inner().keeps_additions()
+    }
+
     fn checkpoint(&self) -> BoxFuture<'_, Result<(), Error>> {
         self.inner().checkpoint()
     }

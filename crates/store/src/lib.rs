@@ -501,6 +501,12 @@ pub trait RunStore: fmt::Debug + Send + Sync + 'static {
         Box::pin(std::future::ready(Ok(false)))
     }
 
+    /// Whether all nodes of the cluster follow the additions to the released events. An earlier node would take a run
+    /// over without its reconciling or the terms of its approvals. Cheap while it is true.
+    fn keeps_additions(&self) -> BoxFuture<'_, Result<bool, Error>> {
+        Box::pin(std::future::ready(Ok(false)))
+    }
+
     /// Moves what can be moved out of the journal now, instead of when a segment is due.
     fn checkpoint(&self) -> BoxFuture<'_, Result<(), Error>>;
 

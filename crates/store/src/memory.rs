@@ -301,6 +301,10 @@ impl RunStore for MemoryStore {
         future::ready(Ok(true)).boxed()
     }
 
+    fn keeps_additions(&self) -> BoxFuture<'_, Result<bool, Error>> {
+        future::ready(Ok(true)).boxed()
+    }
+
     fn checkpoint(&self) -> BoxFuture<'_, Result<(), Error>> {
         future::ready(Ok(())).boxed()
     }

@@ -10,12 +10,13 @@ use crane_core::workflow::WorkflowSpec;
 use crane_core::{ToolName, limits};
 use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::workflow::Workflow;
 use crate::ports::tool::{CallContext, Outcome, Tool};
 use crate::tools::entry::ToolEntry;
 use crate::tools::plans::ParsedPlan;
+pub use crate::tools::safeguards::Safeguards;
 use crate::tools::schema::Schema;
 
 /// What a worker declares of a tool beside the schema of its input.
@@ -23,7 +24,8 @@ use crate::tools::schema::Schema;
 pub struct Declaration {
     /// What it does, for people and planners.
     pub description: String,
-    /// JSON Schema of its output, for people and planners.
+    /// JSON Schema of its output, for people and planners. It also carries the safeguards of a tool that has some, so read
+    /// it with [`Declaration::declared_output`].
     pub output_schema: Option<Value>,
     /// Longest time of a task, from when a worker takes it.
     pub timeout: Duration,
@@ -42,6 +44,45 @@ pub struct Declaration {
     /// Its settings, if it is a workflow.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub workflow: Option<Workflow>,
+}
+
+// The struct is released and cannot grow. A schema is never a list, so `[schema, safeguards]` stands in its place.
+impl Declaration {
+    /// JSON Schema of its output, as the worker has sent it.
+    pub fn declared_output(&self) -> Option<&Value> {
+        let stored = self.output_schema.as_ref()?;
+        Some(stored.get(0).unwrap_or(stored)).filter(|schema| !schema.is_null())
+    }
+
+    /// What the tool demands of every call.
+    pub fn safeguards(&self) -> Safeguards {
+        let stored = self.output_schema.as_ref().and_then(|both| both.get(1));
+        stored
+            .and_then(|it| Safeguards::deserialize(it).ok())
+            .unwrap_or_default()
+    }
+
+    /// The same declaration with these safeguards. A tool that reconciles is not idempotent.
+    #[must_use]
+    pub fn with_safeguards(&self, safeguards: &Safeguards) -> Self {
+        let output_schema = match *safeguards == Safeguards::default() {
+            true => self.declared_output().cloned(),
+            false => Some(json!([self.declared_output(), safeguards])),
+        };
+        Self {
+            output_schema,
+            pure: self.pure && !safeguards.reconciles(),
+            idempotent: self.idempotent && !safeguards.reconciles(),
+            ..self.clone()
+        }
+    }
+
+    /// What is stored when this declaration replaces that of a record.
+    pub(crate) fn replacing(&self, stored: Option<&ToolRecord>) -> Self {
+        let stored = stored.filter(|stored| !stored.is_deleted && self.workflow.is_none());
+        let kept = stored.map(|stored| stored.declaration.safeguards());
+        self.with_safeguards(&self.safeguards().after(kept.unwrap_or_default()))
+    }
 }
 
 /// All that is known of a declared tool.

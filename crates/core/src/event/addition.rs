@@ -13,7 +13,7 @@ use strum::{IntoStaticStr, VariantNames};
 use super::reconcile::{Reconcile, Settled};
 use super::{Event, Fact};
 use crate::json::Json;
-use crate::tool::ToolError;
+use crate::tool::{ApprovalTerms, ToolError};
 
 /// How the id of such a value begins. The type follows.
 const ADDED: &str = ":note.";
@@ -25,6 +25,8 @@ const ADDED: &str = ":note.";
 #[strum(serialize_all = "snake_case")]
 #[non_exhaustive]
 pub enum Addition {
+    /// The call that has just asked for approval has these terms; with `declared`, its tool demands them.
+    ApprovalAsked(Arc<ApprovalTerms>),
     /// The call has the option `reconcile`, and keeps it whatever its code says later.
     ReconcileSet {
         /// Who settles it if it is in doubt.

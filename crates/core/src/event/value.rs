@@ -102,6 +102,10 @@ impl Event {
 
     /// As [`Event::value`], to exchange a value for its reference or the reverse.
     pub fn value_mut(&mut self) -> Option<&mut Json> {
+        // The fold reads an addition, so that is never stored apart.
+        if self.added().is_some() {
+            return None;
+        }
         value_of!(self, Arc::make_mut, mut)
     }
 

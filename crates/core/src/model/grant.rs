@@ -7,18 +7,21 @@ use serde_json::Value;
 
 use super::{AGENT, FixedArguments, LLM, ToolOffer};
 use crate::approvers::Approvers;
+use crate::json::Json;
 use crate::limits;
 use crate::plan::{AgentBodies, Delivery, NamedPlan, Plan, nearest, parse_duration, unknown_tool};
-use crate::tool::ToolCatalog;
+use crate::tool::{ApprovalRule, ApprovalTerms, ToolCatalog};
 
 /// Which calls of a tool a person must approve.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Approve {
-    #[default]
     Destructive,
     Always,
     Never,
+    /// As [`ApprovalRule::read`] takes it.
+    #[serde(untagged)]
+    Rule(Value),
 }
 
 /// A tool or a plan that an agent may call.
@@ -38,29 +41,78 @@ pub(crate) struct Grant {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) timeout: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) approve_timeout: Option<String>,
+    approve_timeout: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) approvers: Option<Approvers>,
+    approvers: Option<Approvers>,
     #[serde(skip_serializing_if = "FixedArguments::is_empty")]
     pub(crate) input: FixedArguments,
 }
 
 impl Grant {
-    /// Whether a call with these arguments waits for a person. `is_destructive` is what the tool declares by now.
+    /// Whether a call with these arguments may wait for a person. `is_destructive` is what the tool declares by now.
     pub(crate) fn needs_approval(&self, arguments: &Value, is_destructive: bool) -> bool {
         let reads = |method: &str| {
             ["GET", "HEAD"]
                 .iter()
                 .any(|read| read.eq_ignore_ascii_case(method))
         };
-        match self.approve.unwrap_or_default() {
-            Approve::Always => true,
+        match self.approve.as_ref().unwrap_or(&Approve::Destructive) {
+            Approve::Always | Approve::Rule(_) => true,
             Approve::Never => false,
             Approve::Destructive if self.name == "http" => {
                 !arguments["method"].as_str().is_none_or(reads)
             }
             Approve::Destructive => self.destructive || is_destructive,
         }
+    }
+
+    /// The terms on which the agent wants a call approved, if it does. Without an `approve` of its own, the entry asks
+    /// where its tool's `declared` rule does.
+    pub(crate) fn terms(
+        &self,
+        arguments: &Value,
+        is_destructive: bool,
+        declared: Option<&ApprovalRule>,
+    ) -> Option<ApprovalTerms> {
+        let (input, short) = (
+            || Json::from_value(arguments),
+            || ApprovalTerms::short(None),
+        );
+        let terms = match (&self.approve, declared) {
+            (Some(Approve::Rule(written)), _) => match ApprovalRule::read(written) {
+                Ok(rule) => rule.terms(&input()),
+                Err(_) => Some(ApprovalTerms::default()),
+            },
+            (None, Some(rule)) => rule.applies(&input()).then(short),
+            _ => self.needs_approval(arguments, is_destructive).then(short),
+        };
+        Some(ApprovalTerms {
+            approvers: self.approvers.clone(),
+            timeout: self.approve_timeout.clone(),
+            ..terms?
+        })
+    }
+
+    /// Checks a rule. Its approvers and its timeout become those of the entry, which other entries can take over.
+    fn read_rule(&mut self) -> Result<(), String> {
+        let Some(Approve::Rule(written)) = &self.approve else {
+            return Ok(());
+        };
+        if !written.is_object() {
+            return Err(
+                "must be destructive, always, never, or an object such as {groups: [finance]}"
+                    .to_owned(),
+            );
+        }
+        if self.approvers.is_some() || self.approve_timeout.is_some() {
+            return Err(
+                "has its own groups and timeout; leave \"approvers\" and \"approve_timeout\" out"
+                    .to_owned(),
+            );
+        }
+        let fixed = ApprovalRule::read(written)?.fixed;
+        (self.approvers, self.approve_timeout) = (fixed.approvers, fixed.timeout);
+        Ok(())
     }
 
     /// As the model sees it.
@@ -148,6 +200,9 @@ impl Grant {
                 );
             }
         }
+        entry
+            .read_rule()
+            .map_err(|problem| format!("approve: {problem}"))?;
         if !entry.schema.is_null() {
             catalog
                 .check_schema(&entry.schema)
@@ -224,7 +279,7 @@ impl Grantable<'_> {
                         "\"{first}\" and \"{second}\" have the same name for a model; leave one out"
                     ));
                 }
-                first.approve = first.approve.or(grant.approve);
+                first.approve = first.approve.take().or(grant.approve);
                 first.delivery = first.delivery.or(grant.delivery);
                 first.timeout = first.timeout.take().or(grant.timeout);
                 first.approve_timeout = first.approve_timeout.take().or(grant.approve_timeout);

@@ -85,7 +85,12 @@ fn tools() -> Value {
                 "plan": { "description": "A plan under plans, or a stored one.", "type": "string" },
                 "description": { "description": "For the model; by default that of the tool.", "type": "string" },
                 "schema": { "description": "JSON Schema of the arguments; by default that of the tool.", "type": "object" },
-                "approve": { "description": "Which calls a person must approve.", "enum": ["destructive", "always", "never"] },
+                "approve": {
+                    "description": "Which calls a person must approve: destructive, always, never, or the terms.",
+                    "if": { "type": "object" },
+                    "then": crate::tool::ApprovalRule::schema(),
+                    "else": { "enum": ["destructive", "always", "never"] },
+                },
                 "approve_timeout": { "description": "How long a call waits for that; by default without end.", "type": "string" },
                 "approvers": crate::approvers::Approvers::schema(),
                 "input": { "description": "Fixed arguments, which the model neither sees nor sets.", "type": "object" },

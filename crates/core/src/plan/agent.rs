@@ -189,6 +189,15 @@ impl NamedPlan {
 }
 
 impl Plan {
+    /// An option in it that nodes without additions would not follow.
+    pub fn new_option(&self) -> Option<&'static str> {
+        let agents = self.steps().filter(|step| self.agent(step).is_some());
+        let mut tools = agents.flat_map(|step| entries(&step.written_input));
+        tools
+            .any(|entry| entry["approve"].is_object())
+            .then_some("approve")
+    }
+
     /// The steps that this one can add, if it is an agent.
     pub fn agent(&self, step: &Step) -> Option<&AgentBodies> {
         let Action::Dynamic(Driver::Agent(body)) = step.action else {

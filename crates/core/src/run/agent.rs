@@ -192,10 +192,7 @@ impl Run {
                 .step(part.first)
                 .filter(|state| state.status == StepStatus::Failed)?;
             // That is the decision of a person, and not a mistake of the model.
-            state
-                .error
-                .as_ref()
-                .filter(|error| error.kind != ErrorKind::Rejected)
+            state.error.as_ref().filter(|error| !error.is_refusal())
         };
         let is_call = |part: &Part| (1..STEERING).contains(&part.call);
         let calls: Vec<Part> = parts.iter().copied().filter(is_call).collect();

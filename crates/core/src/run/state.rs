@@ -1,5 +1,6 @@
 //! What a run consists of: its folded facts, the state of its live actor, and what readers add to their copy.
 
+pub(super) mod approval;
 pub(super) mod children;
 mod decisions;
 pub(super) mod doubts;

@@ -153,6 +153,7 @@ impl Run {
             .done
             .get(&step)
             .and_then(|done| done.undo_round);
+        self.lapse_approval(undo);
         self.change(undo, |state| {
             *state = StepState {
                 attempt: state.attempt,

@@ -6,9 +6,11 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use crate::approvers::Approvers;
 use crate::json::Json;
 use crate::model::AGENT;
 use crate::plan::agent_entries;
+use crate::tool::ApprovalTerms;
 
 /// A call of a function. It has one of `step`, `tool`, `workflow`, `plan` and `wait`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -84,6 +86,26 @@ impl Call {
             .collect()
     }
 
+    /// An option of it that nodes without additions would not follow.
+    pub fn new_option(&self) -> Option<&'static str> {
+        let may_have = |text: &&Json| {
+            ["approve", "reconcile"]
+                .iter()
+                .any(|name| text.as_str().contains(name))
+        };
+        let options = self
+            .options
+            .as_ref()
+            .filter(may_have)
+            .map(Json::to_value)
+            .unwrap_or_default();
+        if !options["reconcile"].is_null() {
+            return Some("reconcile");
+        }
+        let has_terms = |written: &Value| written["approve"].is_object();
+        (has_terms(&options) || self.agent_tools().iter().any(has_terms)).then_some("approve")
+    }
+
     /// The names of the stored plans that it carries out, or lets an agent call.
     pub(crate) fn used_plans(&self) -> impl Iterator<Item = String> {
         let granted = self.agent_tools().into_iter();
@@ -115,8 +137,8 @@ impl Call {
 pub(crate) struct Options {
     pub(crate) pure: bool,
     pub(crate) idempotent: bool,
-    pub(crate) approve: bool,
-    pub(crate) approvers: Option<Value>,
+    approve: Value,
+    approvers: Option<Value>,
     pub(crate) if_changed: Option<IfChanged>,
     pub(crate) timeout: Option<Value>,
     pub(crate) start_within: Option<Value>,
@@ -140,6 +162,23 @@ pub(crate) enum ReplayMode {
 }
 
 impl Options {
+    /// The terms on which the caller wants the call approved, if it does.
+    pub(crate) fn approval(&self) -> Result<Option<ApprovalTerms>, String> {
+        let approvers = self.approvers.as_ref().map(Approvers::read).transpose();
+        let approvers = approvers.map_err(|problem| format!("options.approvers: {problem}"))?;
+        let terms = match (&self.approve, approvers) {
+            (Value::Null | Value::Bool(false), None) => return Ok(None),
+            (Value::Null | Value::Bool(_), approvers) => Ok(ApprovalTerms::short(approvers)),
+            (written, None) => ApprovalTerms::read(written),
+            (_, Some(_)) => Err(
+                "has its own \"groups\" and \"not_submitter\"; leave \"approvers\" out".to_owned(),
+            ),
+        };
+        terms
+            .map(Some)
+            .map_err(|problem| format!("options.approve: {problem}"))
+    }
+
     /// Those that steps of plans have, too, by their names there.
     pub(crate) fn of_plans(&self) -> [(&'static str, Option<&Value>); 6] {
         [

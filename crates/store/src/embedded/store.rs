@@ -260,6 +260,10 @@ impl RunStore for EmbeddedStore {
         Box::pin(std::future::ready(Ok(true)))
     }
 
+    fn keeps_additions(&self) -> BoxFuture<'_, Result<bool, Error>> {
+        Box::pin(std::future::ready(Ok(true)))
+    }
+
     fn checkpoint(&self) -> BoxFuture<'_, Result<(), Error>> {
         let (answer, outcome) = oneshot::channel();
         self.shared

@@ -44,6 +44,10 @@ const ADDITIONS: &[(&str, &str)] = &[
     ("run_scores", include_str!("migrations/figures.sql")),
     ("runs.code_version", include_str!("migrations/versions.sql")),
     ("large_rows", include_str!("migrations/large.sql")),
+    (
+        "nodes.keeps_additions",
+        include_str!("migrations/additions.sql"),
+    ),
 ];
 
 /// Key of the advisory lock: `crane` as a number.

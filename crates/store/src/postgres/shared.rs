@@ -1,6 +1,6 @@
 //! What the parts of an open store share.
 
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -43,6 +43,8 @@ pub(crate) struct Shared {
     pub(crate) failover: FailoverWatch,
     /// Whether all nodes were found to have the large table.
     pub(crate) is_upgraded: AtomicBool,
+    /// The second since the boot in which all nodes were last found to keep additions.
+    pub(crate) additions_kept_at: AtomicU64,
 }
 
 impl Shared {

@@ -183,10 +183,14 @@ pub(crate) const FOLLOW_TIMELINE: &str = "WITH now AS (
 
 /// A new lease.
 pub(crate) const JOIN: &str = "INSERT INTO nodes (incarnation, node, application, joined_at, lease_until, \
-                        keeps_large_tables) \
+                        keeps_large_tables, keeps_additions) \
      VALUES (nextval('incarnations'), $1, $2, clock_timestamp(), \
-             clock_timestamp() + $3::bigint * interval '1 millisecond', true) \
+             clock_timestamp() + $3::bigint * interval '1 millisecond', true, true) \
      RETURNING incarnation";
+
+/// Whether every node with a lease keeps additions.
+pub(crate) const KEEPS_ADDITIONS: &str = "SELECT NOT EXISTS (SELECT FROM nodes \
+     WHERE NOT keeps_additions AND NOT dead AND lease_until > clock_timestamp())";
 
 /// Removes nodes that ended long ago and own nothing.
 pub(crate) const FORGET_NODES: &str = "DELETE FROM nodes n WHERE n.lease_until < clock_timestamp() - interval '1 day' \

@@ -74,6 +74,7 @@ impl PostgresStore {
                 outage: Outage::default(),
                 failover: Default::default(),
                 is_upgraded: Default::default(),
+                additions_kept_at: u64::MAX.into(),
             });
             let opened = Arc::clone(&shared);
             let made_ready = handle.spawn(async move { make_ready(&opened).await });

@@ -57,6 +57,8 @@ pub(super) struct Hello {
     pub(super) erases_runs: bool,
     /// Whether its version has the large table.
     pub(super) keeps_large_tables: bool,
+    /// Whether its version follows the additions to the released events.
+    pub(super) keeps_additions: bool,
 }
 
 /// A request to the leader or its response, with an id that the asking node has chosen.

@@ -35,6 +35,8 @@ pub(super) struct Shared {
     pub(super) with_files: Mutex<BTreeSet<NodeName>>,
     /// Whether all members were found to have the large table, and no other one was met since.
     pub(super) is_upgraded: AtomicBool,
+    /// The same for the additions to the released events.
+    pub(super) keeps_additions: AtomicBool,
     /// The voters that a founder waits for before it serves.
     pub(super) founders: AtomicUsize,
     /// Whether the node has had no leader for longer than an election takes.
@@ -60,6 +62,7 @@ impl Shared {
             keeps_files: true,
             erases_runs: true,
             keeps_large_tables: true,
+            keeps_additions: true,
             ..Hello::default()
         };
         Self {
@@ -73,6 +76,7 @@ impl Shared {
             status: Mutex::default(),
             with_files: Mutex::default(),
             is_upgraded: AtomicBool::new(false),
+            keeps_additions: AtomicBool::new(false),
             founders: AtomicUsize::new(0),
             is_cut_off: AtomicBool::new(false),
             is_copying: AtomicBool::new(false),

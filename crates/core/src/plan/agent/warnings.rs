@@ -62,7 +62,9 @@ impl Grantable<'_> {
     fn has_idle_timeout(&self, entry: &Value, all: &[Grant]) -> bool {
         let never_asks = |own: &Grant| {
             let merged = all.iter().find(|grant| grant.name == own.name);
-            merged.is_some_and(|grant| !grant.needs_approval(&json!({"method": "POST"}), false))
+            self.catalog.approval(&own.name).is_none()
+                && merged
+                    .is_some_and(|grant| !grant.needs_approval(&json!({"method": "POST"}), false))
         };
         !entry["approve_timeout"].is_null()
             && self.one(entry).is_ok_and(|own| own.iter().all(never_asks))

@@ -4,7 +4,6 @@ use serde_json::Value;
 
 use super::sentences;
 use crate::Address;
-use crate::event::{Event, WaitKind};
 use crate::ids::StepIndex;
 use crate::json::Json;
 use crate::limits::Limits;
@@ -12,7 +11,6 @@ use crate::model::conversation::arguments;
 use crate::model::grant::{Grant, wire_name};
 use crate::model::task::ModelTask;
 use crate::model::{FixedArguments, ToolCall};
-use crate::plan::parse_duration;
 use crate::run::values::hide;
 use crate::run::{Decision, Run, StepState, StepStatus};
 use crate::time::Timestamp;
@@ -56,16 +54,17 @@ impl Run {
     ) -> Result<Option<Json>, ToolError> {
         let agent = self.agent_of(step).unwrap_or(step);
         let task = self.task(agent)?;
-        let approved = self.facts.calls.approved.get(&step);
-        if let Some(Some(edited)) = approved {
+        if let Some(Some(edited)) = self.facts.calls.approved.get(&step) {
             let edited = self.payload(edited).map(Json::to_value).unwrap_or_default();
-            return Ok(Some(Json::from_value(&self.fixed(step).apply(edited))));
+            let input = Json::from_value(&self.fixed(step).apply(edited));
+            let is_held = self.hold_for_approval(step, &input, None, now, limits, decision);
+            return Ok((!is_held).then_some(input));
         }
         let call = self.asked_call(agent, step).unwrap_or_default();
         let grant = task
             .grant(&call.name)
             .ok_or_else(|| invented(&call.name, &task))?;
-        let input = grant
+        let mut input = grant
             .input
             .apply(arguments(&call.arguments).map_err(ToolError::invalid_input)?);
         let catalog = self.catalog()?;
@@ -78,37 +77,17 @@ impl Run {
         };
         sentences(findings)
             .map_err(|all| ToolError::invalid_input(format!("invalid arguments: {all}")))?;
-        // A replay makes no call that could need it.
-        if approved.is_some()
-            || self.is_replay()
-            || !grant.needs_approval(&input, spec.is_some_and(|spec| spec.destructive))
-        {
-            return Ok(Some(Json::from_value(&input)));
-        }
-        let event = self.question(agent, step, grant, input, now);
-        self.check_room(&event, limits)?;
-        decision.note(self.about(step, event));
-        if let Some(approvers) = grant.approvers.clone() {
-            decision.note(self.about(step, Event::ApproversNamed(approvers.into())));
-        }
-        Ok(None)
-    }
-
-    /// The event with which a call begins to wait for its approval.
-    fn question(
-        &self,
-        agent: StepIndex,
-        step: StepIndex,
-        grant: &Grant,
-        mut input: Value,
-        now: Timestamp,
-    ) -> Event {
-        // It comes first, since lists cut long questions short.
+        let is_destructive = spec.is_some_and(|spec| spec.destructive);
+        let own = grant.terms(&input, is_destructive, self.declared_rule(step));
+        let whole = Json::from_value(&input);
+        let Some(mut terms) = self.missing_approval(step, &whole, own) else {
+            return Ok(Some(whole));
+        };
         let warning = self.unknown_call(agent, step).map(|earlier| {
-            format!("Warning: the earlier call {earlier} may already have had its effect. ")
+            format!("Warning: the earlier call {earlier} may already have had its effect.")
         });
         let warning = warning.or_else(|| self.repetition(agent, step, &input));
-        let warning = warning.unwrap_or_default();
+        terms.warning = warning.map(Into::into);
         // The plan's credentials are not for those who approve.
         if let (Some(shown), Value::Object(fixed)) = (
             input.as_object_mut(),
@@ -116,15 +95,8 @@ impl Run {
         ) {
             shown.extend(fixed);
         }
-        let timeout = grant
-            .approve_timeout
-            .as_deref()
-            .and_then(|time| parse_duration(time).ok());
-        Event::StepWaiting {
-            kind: WaitKind::Approval,
-            text: Some(format!("{warning}Call {} with {input}?", grant.name).into()),
-            until: timeout.map(|timeout| now.after(timeout)),
-        }
+        self.ask_approval(step, terms, &input, now, limits, decision)?;
+        Ok(None)
     }
 
     /// The call of a tool as the agent's model wrote it.
@@ -172,7 +144,7 @@ impl Run {
         })?;
         let (address, status) = (self.address(earlier)?, self.step(earlier)?.status.as_str());
         Some(format!(
-            "Warning: the earlier call {address} had the same arguments and {status}. "
+            "Warning: the earlier call {address} had the same arguments and {status}."
         ))
     }
 

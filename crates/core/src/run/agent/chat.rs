@@ -13,7 +13,6 @@ use crate::model::task::ModelTask;
 use crate::model::{Conversation, EarlierStep, FileContent, Message};
 use crate::plan::Step;
 use crate::run::{Run, RunStatus, StepStatus};
-use crate::tool::ErrorKind;
 
 /// What an agent that has not begun was to continue.
 enum Predecessor {
@@ -166,7 +165,7 @@ impl Run {
             .filter(|state| state.status == StepStatus::Failed);
         let error = failed.and_then(|state| state.error.as_ref());
         let message = error
-            .filter(|error| error.kind != ErrorKind::Rejected)
+            .filter(|error| !error.is_refusal())
             .and_then(|_| self.message_of_failed(step));
         match message {
             Some(messages) => conversation.messages = messages,

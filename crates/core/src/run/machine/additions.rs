@@ -10,6 +10,7 @@ impl Run {
         let status = step.and_then(|step| self.status_of(step));
         let fits = match addition {
             Addition::ReconcileSet { .. } | Addition::ChildInDoubt {} => status.is_some(),
+            Addition::ApprovalAsked(_) => status == Some(StepStatus::Waiting),
             Addition::CallInDoubt { .. } => status == Some(StepStatus::Running),
             Addition::LookUpRequested {}
             | Addition::LookUpStarted { .. }
@@ -26,6 +27,7 @@ impl Run {
         let step = record.step.map_or(StepIndex(0), |(step, _)| step);
         let at = record.at;
         match addition {
+            Addition::ApprovalAsked(terms) => self.note_terms(step, &terms),
             Addition::ReconcileSet { how, retry } => self.set_reconcile(step, how, retry.as_ref()),
             Addition::CallInDoubt { error, .. } => self.begin_doubt(step, error, at),
             Addition::LookUpRequested {} => self.follow_doubt(step, |doubt| {

@@ -10,6 +10,7 @@ use std::sync::{Arc, LazyLock};
 
 use super::messages::Decision;
 use crate::budget::{Budget, OnExhausted};
+use crate::cause::{EXPIRED, NOT_MADE};
 use crate::event::{Event, WaitKind};
 use crate::expr::Template;
 use crate::ids::StepIndex;
@@ -102,12 +103,20 @@ impl Run {
             // The answer came in time, to a run without a slot.
             return self.follow_hold(step, hold, limits, decision);
         }
-        // Not a timeout, which would mean that the call may have had its effect.
-        let problem = "nobody approved the call in time, so it was not made";
-        decision.note(self.failure(step, ToolError::new(ErrorKind::Rejected, problem)));
+        let error = match self
+            .approval_terms(step)
+            .and_then(|terms| terms.timeout.as_ref())
+        {
+            Some(time) => ToolError::new(ErrorKind::Timeout, format!("{EXPIRED} {time}{NOT_MADE}")),
+            None => ToolError::new(
+                ErrorKind::Rejected,
+                format!("nobody approved the call in time{NOT_MADE}"),
+            ),
+        };
+        decision.note(self.failure(step, error));
     }
 
-    /// The fold of a call that may start now. Its approval holds for all attempts and rounds.
+    /// The fold of a call that may start now.
     pub(super) fn end_hold(&mut self, step: StepIndex, input: Option<&Json>) {
         // A local call is also released when its next attempt is due.
         let is_answered =
@@ -125,11 +134,6 @@ impl Run {
             state.started_at = state.started_at.filter(|_| is_call);
         });
         self.release(step);
-    }
-
-    /// Whether a person has let this call of an agent or a workflow start.
-    pub fn is_call_approved(&self, step: StepIndex) -> bool {
-        self.facts.calls.approved.contains_key(&step)
     }
 
     /// Whether the step has failed because its approval was refused.

@@ -256,6 +256,7 @@ impl Run {
         if is_undone && !self.executor(step).always_runs_again() {
             self.renew_reference(step);
         }
+        self.lapse_approval(step);
         self.facts.groups.remove(&step);
         if is_undone && self.record(step).is_some() {
             self.facts.workflows.all.remove(&step);

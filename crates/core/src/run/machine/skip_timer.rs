@@ -8,7 +8,7 @@ use crate::limits::Limits;
 use crate::plan::{Action, Step};
 use crate::run::{Phase, Run, StepStatus};
 use crate::time::Timestamp;
-use crate::tool::ErrorKind;
+use crate::tool::ToolError;
 
 impl Run {
     /// Ends the earliest sleep, wait or backoff whose time has not come.
@@ -58,7 +58,7 @@ impl Run {
     pub fn has_skipped_wait(&self, step: StepIndex) -> bool {
         let error = self.step(step).and_then(|state| state.error.as_ref());
         !self.definition(step).is_some_and(Step::is_call)
-            || error.is_some_and(|error| error.kind == ErrorKind::Rejected)
+            || error.is_some_and(ToolError::is_refusal)
     }
 
     /// Whether the step is a wait, a call that waits for its approval, or a loop between two of its turns.

@@ -133,6 +133,9 @@ impl Run {
             }
             self.refused_repeat(step).map_or(Ok(()), Err)?;
         }
+        if self.hold_for_approval(step, &input, None, now, limits, decision) {
+            return Ok(());
+        }
         if let Some(error) = self.over_run(&input, limits) {
             let text = self.blame(step, &error.message);
             decision.note(failed(step, Attempt(0), error));
@@ -176,8 +179,14 @@ impl Run {
         if self.intercept_local(step, call, decision) {
             return;
         }
+        let input = || {
+            call.input
+                .clone()
+                .unwrap_or_else(|| Json::from_trusted("{}"))
+        };
         match self.refused_repeat(step) {
             Some(error) => decision.note(self.failure(step, error)),
+            None if self.hold_for_approval(step, &input(), None, now, limits, decision) => {}
             None => self.let_local(
                 step,
                 Event::StepStarted {

@@ -71,6 +71,9 @@ impl Run {
         for offset in over {
             let step = first.plus(offset);
             let has_begun = self.facts.groups.contains_key(&step);
+            if !has_begun && !self.keeps_approval(step) {
+                self.lapse_approval(step);
+            }
             self.change(step, |state| *state = state.reopened(ended, has_begun));
             self.forget_tries(step, has_begun);
             if has_begun {

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
+use super::approval::Approval;
 use super::children::Children;
 use super::doubts::Doubts;
 use super::ledger::Ledger;
@@ -103,6 +104,8 @@ pub(in crate::run) struct Calls {
     /// The added calls that a person has approved, with their input if the person has changed it.
     pub(in crate::run) approved: BTreeMap<StepIndex, Option<Json>>,
     pub(in crate::run) doubts: Sparse<Doubts>,
+    /// The terms and the decisions of the calls that have asked for an approval.
+    pub(in crate::run) approvals: BTreeMap<StepIndex, Approval>,
     /// Bytes of the tracebacks and logs of failed attempts. They have a limit of their own.
     pub(in crate::run) trace_bytes: usize,
 }

@@ -22,7 +22,7 @@ use crate::model::{
 };
 use crate::money::Usd;
 use crate::run::{Signal, SignalKind, SignalTo};
-use crate::tool::{ToolCatalog, ToolSpec};
+use crate::tool::{ApprovalRule, ToolCatalog, ToolSpec};
 
 /// Tools and models; of schemas it knows only `required`.
 pub(super) struct Shop(Vec<ToolSpec>, Models);
@@ -37,7 +37,11 @@ pub(super) static SHOP: LazyLock<Arc<Shop>> = LazyLock::new(|| {
         at_most_once: true,
         ..tool("mail.send")
     };
-    let tools = [tool("orders.find"), refund, mail, tool("http")]
+    let pay = ToolSpec {
+        destructive: true,
+        ..tool("payout")
+    };
+    let tools = [tool("orders.find"), refund, mail, tool("http"), pay]
         .into_iter()
         .chain(tool_specs())
         .chain(workflow_specs());
@@ -97,6 +101,14 @@ fn workflow_specs() -> [ToolSpec; 4] {
 }
 
 impl ToolCatalog for Shop {
+    fn approval(&self, tool: &str) -> Option<&ApprovalRule> {
+        static RULE: LazyLock<ApprovalRule> = LazyLock::new(|| {
+            let rule = json!({"when": "${input.id > 500}", "text": "Pay ${input.id}?", "groups": ["finance"], "timeout": "1m"});
+            ApprovalRule::read(&rule).unwrap()
+        });
+        (tool == "payout").then(|| &*RULE)
+    }
+
     fn spec(&self, tool: &str) -> Option<&ToolSpec> {
         self.0.iter().find(|spec| spec.name.as_str() == tool)
     }

@@ -1,5 +1,6 @@
 //! Workflows: a bench on which a test speaks for the function, and what must hold after every turn.
 
+mod approvals;
 mod approvers;
 mod arguments;
 mod callers;

@@ -10,7 +10,7 @@ use serde_json::{Map, Value};
 use crate::event::{Accepted, Event, RecordedCall, RememberedCall};
 use crate::json::Json;
 use crate::run::{Run, RunKind};
-use crate::{Plan, RunId};
+use crate::{Plan, RunId, limits};
 
 /// What stands in place of a credential.
 pub(in crate::run) const MASK: &str = "***";
@@ -76,6 +76,18 @@ pub(in crate::run) fn members(members: &Map<String, Value>) -> Cow<'_, Map<Strin
 /// The same of a JSON text: a resolved input, or a whole plan.
 pub(in crate::run) fn json(text: &Json) -> Cow<'_, Json> {
     hidden(text).map_or(Cow::Borrowed(text), Cow::Owned)
+}
+
+/// An input as a person sees it in a question: without credentials, and a long one as a string with its beginning.
+pub(in crate::run) fn excerpt(input: &Json) -> Json {
+    let shown = json(input);
+    let text = shown.as_str();
+    let beginning = match input.reference() {
+        Some(_) => "",
+        None if text.len() <= limits::SHOWN_INPUT_BYTES => return shown.into_owned(),
+        None => &text[..text.floor_char_boundary(limits::SHOWN_INPUT_BYTES)],
+    };
+    Json::from_value(&format!("{beginning}… ({} bytes in all)", input.size()).into())
 }
 
 /// Whether the input of a run has plans, or a credential from the defaults of its own plan.

@@ -5,7 +5,6 @@
 
 use std::sync::Arc;
 
-use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
 use crate::ids::StepIndex;
@@ -58,8 +57,9 @@ impl Run {
         own.flatten().copied().unwrap_or(0)
     }
 
-    /// The fold of a step that was undone, or that a person has ordered again.
+    /// The fold of a step that was undone, or that a person has ordered again. It needs a new approval too.
     pub(in crate::run) fn renew_reference(&mut self, step: StepIndex) {
+        self.lapse_approval(step);
         let identity = self.identity(step);
         *self.facts.calls.doubts.repeats.entry(identity).or_default() += 1;
     }
@@ -70,13 +70,5 @@ impl Run {
             Some((workflow, call)) => (workflow, Some(call.id.clone())),
             None => (step, None),
         }
-    }
-
-    /// The approval of a call as its body gets it.
-    pub fn approval(&self, step: StepIndex) -> Option<Value> {
-        let given = self.facts.signals.sent_to(step);
-        let given = given.filter(|_| self.is_call_approved(step))?;
-        let comment = given.data.to_value()["comment"].take();
-        Some(json!({ "approved": true, "by": given.by, "comment": comment, "at": given.at }))
     }
 }

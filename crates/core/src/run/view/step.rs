@@ -18,6 +18,7 @@ use crate::run::state::workflows::Stage;
 use crate::run::values::hide;
 use crate::run::{ModelUse, Run, RunStatus, Spent, StepState, StepStatus};
 use crate::time::{Timestamp, milliseconds};
+use crate::tool::CallToApprove;
 use crate::tool::ErrorKind;
 
 /// A step as users see it.
@@ -120,6 +121,8 @@ pub struct Waiting<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     approvers: Option<&'a Approvers>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    call: Option<Box<CallToApprove>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     turn: Option<RunId>,
     #[serde(skip_serializing_if = "Option::is_none")]
     turn_waits_for: Option<&'a Json>,
@@ -155,6 +158,7 @@ impl Waiting<'_> {
             origin: None,
             next_call_at: None,
             approvers: None,
+            call: None,
             turn: None,
             turn_waits_for: None,
         }
@@ -162,6 +166,7 @@ impl Waiting<'_> {
 
     /// The same with only the beginning of a long question, which may quote a payload.
     pub(super) fn brief(mut self) -> Self {
+        self.call = None;
         if let Some(text) = &mut self.text
             && let Some((end, _)) = text.char_indices().nth(BRIEF_QUESTION_CHARS)
         {
@@ -332,6 +337,7 @@ pub fn waiting_for(run: &Run, step: StepIndex) -> Option<Waiting<'_>> {
         origin: http_origin(run, step),
         next_call_at: run.next_call_at(step),
         approvers: run.approvers(step),
+        call: run.call_to_approve(step).map(Box::new),
         turn: None,
         turn_waits_for: None,
     })

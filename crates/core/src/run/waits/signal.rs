@@ -8,7 +8,7 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use super::signals::Given;
-use crate::cause::REJECTED;
+use crate::cause::{EXPIRED, REJECTED};
 use crate::event::{Event, Record, WaitKind};
 use crate::ids::{Address, StepIndex};
 use crate::json::Json;
@@ -240,7 +240,7 @@ impl Run {
                 let limit = definition
                     .timeout
                     .unwrap_or(until.since(state.attempted_at));
-                let problem = format!("nobody answered within {limit:?}");
+                let problem = format!("{EXPIRED} {limit:?}");
                 Err(ToolError::new(ErrorKind::Timeout, problem))
             }
         };

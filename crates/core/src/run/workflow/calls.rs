@@ -9,12 +9,11 @@
 use std::sync::Arc;
 
 use super::entry::{Deciding, Dropped};
-use super::guard::shown_input;
 use super::request::{Reader, Request};
-use crate::event::{CallKind, Divergence, Event, RecordedCall, SLEEP, WaitKind};
+use crate::event::{CallKind, Divergence, Event, RecordedCall, SLEEP};
 use crate::ids::{Attempt, Seq, StepIndex};
 use crate::limits;
-use crate::plan::{Delivery, Plan};
+use crate::plan::{Delivery, Plan, Step};
 use crate::run::StepStatus;
 use crate::run::machine::advance::failed;
 use crate::run::machine::round;
@@ -34,13 +33,13 @@ impl Deciding<'_> {
             limits: self.limits,
             now: self.now,
         };
-        let read = |call: &Call| {
-            let is_dormant = || {
-                record
-                    .find(&call.id)
-                    .is_some_and(|(_, call)| call.stage == Stage::Dormant)
-            };
-            (!record.ids.contains_key(&call.id) || is_dormant()).then(|| reader.read(call))
+        let read = |call: &Call| match record.find(&call.id) {
+            Some((step, state)) if state.stage == Stage::Dormant => Some(
+                reader
+                    .read(call)
+                    .after(self.run.own_terms(step), self.run.approval_terms(step)),
+            ),
+            _ => (!record.ids.contains_key(&call.id)).then(|| reader.read(call)),
         };
         let mut requests = Vec::from_iter(entry.calls.iter().map(read));
         if !self.is_stopped() && !self.run.is_replay() {
@@ -129,31 +128,21 @@ impl Deciding<'_> {
         let is_new = self.run.status_of(step) == Some(StepStatus::Pending);
         if let Some(error) = request.refusal.filter(|_| is_new) {
             self.apply(failed(step, Attempt(0), error))
-        } else if request.needs_approval
-            && is_new
-            && !self.run.is_call_approved(step)
-            && !self.run.is_replay()
-        {
-            let input = shown_input(&request.input).to_value();
-            let input = input
-                .as_str()
-                .map_or_else(|| input.to_string(), str::to_owned);
-            let text = Some(format!("Call {} with {input}?", request.site.target).into());
-            self.apply(self.run.about(
-                step,
-                Event::StepWaiting {
-                    kind: WaitKind::Approval,
-                    text,
-                    until: None,
-                },
-            ))?;
-            match request.approvers {
-                Some(named) => self.apply(self.run.about(step, Event::ApproversNamed(named))),
-                None => Ok(()),
-            }
+        } else if request.needs_approval && is_new && !self.may_be_kept(step) {
+            let (input, own) = (&request.input, request.approve);
+            self.run
+                .hold_for_approval(step, input, own, self.now, self.limits, self.decision);
+            self.commit()
         } else {
             Ok(())
         }
+    }
+
+    /// Whether a stale call may keep its result. If it does not, it asks on its recorded terms when it starts.
+    fn may_be_kept(&self, step: StepIndex) -> bool {
+        self.run.facts.undos.earlier.contains_key(&step)
+            && self.run.approval_terms(step).is_some()
+            && self.run.definition(step).is_some_and(Step::is_call)
     }
 
     /// Whether a dormant call continues as the step that it is. One that has had an attempt must, for the sake of its

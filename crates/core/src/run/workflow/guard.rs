@@ -12,7 +12,6 @@ use std::sync::Arc;
 use super::request::Request;
 use crate::event::{CallKind, CallSite, Divergence, Guard, RecordedCall, ShownCall, Unmet};
 use crate::ids::{Address, StepIndex};
-use crate::json::Json;
 use crate::limits;
 use crate::run::Run;
 use crate::run::machine::report::bounded;
@@ -403,7 +402,7 @@ impl Run {
                 step: self.address(*step),
                 target: target.clone(),
                 name: name.clone(),
-                input: shown_input(input),
+                input: hide::excerpt(input),
             })
         };
         steps
@@ -446,19 +445,7 @@ impl Request {
             step: None,
             target,
             name,
-            input: shown_input(&self.input),
+            input: hide::excerpt(&self.input),
         }
     }
-}
-
-/// An input as a person sees it in a question: without credentials, and a long one as a string with its beginning.
-pub(super) fn shown_input(input: &Json) -> Json {
-    let shown = hide::json(input);
-    let text = shown.as_str();
-    let beginning = match input.reference() {
-        Some(_) => "",
-        None if text.len() <= limits::SHOWN_INPUT_BYTES => return shown.into_owned(),
-        None => &text[..text.floor_char_boundary(limits::SHOWN_INPUT_BYTES)],
-    };
-    Json::from_value(&format!("{beginning}… ({} bytes in all)", input.size()).into())
 }

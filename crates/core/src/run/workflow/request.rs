@@ -19,7 +19,7 @@ use crate::retry::RetryPolicy;
 use crate::run::state::inbox::InboxTerms;
 use crate::run::values::payloads::over_payload;
 use crate::time::Timestamp;
-use crate::tool::{ToolCatalog, ToolError, ToolSpec};
+use crate::tool::{ApprovalTerms, ToolCatalog, ToolError, ToolSpec};
 use crate::workflow::{Call, IfChanged, Options};
 
 /// A call that was read.
@@ -33,8 +33,10 @@ pub(super) struct Request {
     pub(super) form: Json,
     pub(super) guard: Guard,
     pub(super) if_changed: Option<IfChanged>,
+    /// Whether its caller or its tool demands an approval.
     pub(super) needs_approval: bool,
-    pub(super) approvers: Option<Arc<Approvers>>,
+    /// The terms of its caller.
+    pub(super) approve: Option<ApprovalTerms>,
     /// The event that records its option `reconcile`.
     pub(super) reconcile: Option<Event>,
     /// The id of the unreached call that it stands for, once the guard has seen it.
@@ -77,6 +79,20 @@ impl Request {
         (self.undo, self.replaces, self.needs_approval) = (None, None, false);
         self.form = Json::from_trusted(PURE);
         self.refusal = Some(error);
+    }
+
+    /// The request for a call that has asked on its `own` terms, and `last` on these. An edit may change the terms, but
+    /// does not release the call.
+    pub(super) fn after(
+        mut self,
+        own: Option<&ApprovalTerms>,
+        last: Option<&ApprovalTerms>,
+    ) -> Self {
+        if self.approve.is_none() && self.refusal.is_none() {
+            self.approve = own.or(last.filter(|_| !self.needs_approval)).cloned();
+            self.needs_approval |= self.approve.is_some();
+        }
+        self
     }
 
     /// As [`CallKind::has_effect`].
@@ -130,7 +146,7 @@ impl Reader<'_> {
             guard: Guard::Ignored,
             if_changed: None,
             needs_approval: false,
-            approvers: None,
+            approve: None,
             reconcile: None,
             replaces: None,
             refusal: None,
@@ -150,12 +166,8 @@ impl Reader<'_> {
             return Err(refusal.to_string());
         }
         let mut options = call.read_options()?;
-        (request.if_changed, request.needs_approval) = (options.if_changed, options.approve);
-        if let Some(written) = &options.approvers {
-            let approvers = Approvers::read(written)
-                .map_err(|problem| format!("options.approvers: {problem}"))?;
-            (request.needs_approval, request.approvers) = (true, Some(approvers.into()));
-        }
+        (request.if_changed, request.approve) = (options.if_changed, options.approval()?);
+        request.needs_approval = request.approve.is_some();
         request.reconcile = self.reconcile(call, &mut options)?;
         let mut step = Map::new();
         match (
@@ -253,6 +265,8 @@ impl Reader<'_> {
             .as_ref()
             .map_or(is_declared_once, |delivery| delivery == "at_most_once");
         request.kind = CallKind::Tool;
+        let rule = self.catalog.and_then(|catalog| catalog.approval(tool));
+        request.needs_approval |= rule.is_some_and(|rule| rule.applies(&request.input));
         request.guard = match tool {
             AGENT => Guard::AtMostOnce,
             LLM if options.if_changed == Some(IfChanged::Hold) => Guard::Repeatable,

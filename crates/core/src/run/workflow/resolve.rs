@@ -69,9 +69,11 @@ impl Run {
                 Some(_) => Ok(()),
             };
         }
-        let is_asking =
-            self.recorded_call(step).is_some() && self.hold(step) == Some(Hold::Approval);
+        let is_asking = !self.is_input_editable(step) && self.hold(step) == Some(Hold::Approval);
         match is_asking && !signal.data.to_value()["input"].is_null() {
+            true if self.recorded_call(step).is_none() => refuse(
+                "the input of this call cannot be changed; approve it without one, or reject it",
+            ),
             true => refuse(
                 "the input of a workflow's call cannot be changed; approve it without one, or reject it",
             ),

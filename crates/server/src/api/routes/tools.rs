@@ -56,7 +56,7 @@ pub(super) fn find(api: &Api, name: &str) -> Result<ToolView, ApiError> {
 )]
 async fn get_tools(State(api): State<Api>) -> Result<Response, ApiError> {
     let tools = api.node.runtime().tools();
-    let tools: Vec<Tool> = tools.iter().map(tool_view::tool).collect();
+    let tools: Vec<_> = tools.iter().map(tool_view::whole).collect();
     answer::json(StatusCode::OK, &tools)
 }
 
@@ -75,7 +75,7 @@ async fn get_tool(
     if tool.declared.is_none() || !caller.may_serve(&tool.spec.name) {
         roles::permit(&caller, Role::Read)?;
     }
-    answer::json(StatusCode::OK, &tool_view::tool(&tool))
+    answer::json(StatusCode::OK, &tool_view::whole(&tool))
 }
 
 /// Calls a tool once, outside any run. The body is its input.

@@ -135,6 +135,10 @@ impl RunStore for SharedStore {
         future::ok(true).boxed()
     }
 
+    fn keeps_additions(&self) -> Answer<'_, bool> {
+        future::ok(true).boxed()
+    }
+
     fn failed(&self) -> BoxFuture<'static, Arc<str>> {
         future::pending().boxed()
     }

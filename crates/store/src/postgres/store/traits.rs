@@ -20,6 +20,7 @@ use super::PostgresStore;
 use crate::leases::{Death, Leases, Owner, ShardTable};
 use crate::postgres::queue::Task;
 use crate::postgres::reads::{self, Restore};
+use crate::postgres::sql::KEEPS_ADDITIONS;
 
 use crate::figures::{Figures, Query};
 use crate::files::{Chunk, FileStore};
@@ -187,6 +188,24 @@ impl RunStore for PostgresStore {
     fn rows(&self, query: RowQuery) -> BoxFuture<'_, Result<Vec<Row>, Error>> {
         let shared = Arc::clone(&self.shared);
         self.on_engine(async move { reads::rows(&shared, &query).await })
+    }
+
+    fn keeps_additions(&self) -> BoxFuture<'_, Result<bool, Error>> {
+        // The answer is kept only for a moment, since an upgrade may be taken back.
+        let second = crane_system::boot_time().as_secs();
+        if self.shared.additions_kept_at.load(Ordering::Relaxed) == second {
+            return Box::pin(std::future::ready(Ok(true)));
+        }
+        let shared = Arc::clone(&self.shared);
+        self.on_engine(async move {
+            let rows = reads::query(&shared, "read the nodes", KEEPS_ADDITIONS, &[]).await?;
+            let answer = rows.first().map(|row| row.try_get(0)).transpose();
+            let keeps = answer.map_err(reads::unreadable)?.unwrap_or(false);
+            if keeps {
+                shared.additions_kept_at.store(second, Ordering::Relaxed);
+            }
+            Ok(keeps)
+        })
     }
 
     fn keeps_large_tables(&self) -> BoxFuture<'_, Result<bool, Error>> {

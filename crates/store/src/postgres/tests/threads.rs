@@ -56,3 +56,15 @@ async fn a_write_waits_only_for_its_own_rows() {
     let (lost, ()) = tokio::join!(crate::commit(&store, crate::Write::Rows(write)), commit);
     assert!(matches!(lost, Err(Error::RowChanged { .. })), "{lost:?}");
 }
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn additions_are_kept_once_no_older_node_has_a_lease() {
+    let database = Database::shared();
+    let store = database.open("a").await;
+    database.sql(OLD_JOIN);
+    database.sql("UPDATE nodes SET keeps_large_tables = true");
+    assert!(!store.keeps_additions().await.unwrap());
+    database.sql("UPDATE nodes SET lease_until = now() WHERE node = 'old'");
+    assert!(store.keeps_additions().await.unwrap());
+}

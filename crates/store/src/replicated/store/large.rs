@@ -1,4 +1,4 @@
-//! The gate of the large table: nothing of it enters the log while a member would stop at that.
+//! The gates of the large table and of additions: neither enters the log while a member does not know it.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -9,6 +9,7 @@ use super::ReplicatedStore;
 use crate::Error;
 use crate::embedded::lock;
 use crate::replicated::inbox::Input;
+use crate::replicated::protocol::Hello;
 use crate::replicated::session::Job;
 use crate::replicated::shared::Shared;
 use crate::replicated::{MemberStatus, links};
@@ -27,6 +28,16 @@ impl ReplicatedStore {
         asked
             .await
             .unwrap_or_else(|_| Err(self.shared.unavailable()))
+    }
+
+    /// As [`RunStore::keeps_additions`](crate::RunStore::keeps_additions).
+    pub(super) async fn members_keep_additions(&self) -> Result<bool, Error> {
+        if self.shared.keeps_additions.load(Ordering::Relaxed) {
+            return Ok(true);
+        }
+        let asking = keep_additions(Arc::clone(&self.shared));
+        let asked = self.shared.engine.spawn(asking).await;
+        asked.map_err(|_| self.shared.unavailable())?
     }
 
     /// Queues a write to the large table once the members have been asked.
@@ -49,13 +60,27 @@ impl ReplicatedStore {
 /// Whether all members know the large table. As for files, one that is down does not count: if it returns with an
 /// older version, it stops at the first such command and loses nothing.
 async fn ask_members(shared: Arc<Shared>) -> Result<bool, Error> {
+    let knows = all_members(Arc::clone(&shared), |hello| hello.keeps_large_tables).await?;
+    shared.is_upgraded.fetch_or(knows, Ordering::Relaxed);
+    Ok(knows)
+}
+
+/// Asks whether all members keep additions, and notes the answer.
+pub(in crate::replicated) async fn keep_additions(shared: Arc<Shared>) -> Result<bool, Error> {
+    let keep = all_members(Arc::clone(&shared), |hello| hello.keeps_additions).await?;
+    shared.keeps_additions.store(keep, Ordering::Relaxed);
+    Ok(keep)
+}
+
+/// Whether the version of each member that responds has something.
+async fn all_members(shared: Arc<Shared>, has: fn(&Hello) -> bool) -> Result<bool, Error> {
     let mut members = lock(&shared.status).members.clone();
     members.retain(|member| member.node != shared.options.node);
     let ask = |member: MemberStatus| {
         let shared = Arc::clone(&shared);
         async move {
             let greeted = links::dial(&shared, &member.address).await;
-            greeted.ok().map(|(_, hello)| hello.keeps_large_tables)
+            greeted.ok().map(|(_, hello)| has(&hello))
         }
     };
     let answers = join_all(members.into_iter().map(ask)).await;
@@ -66,6 +91,5 @@ async fn ask_members(shared: Arc<Shared>) -> Result<bool, Error> {
     if 2 * (answers.iter().flatten().count() + 1) < answers.len() + 1 {
         return Err(shared.unavailable());
     }
-    shared.is_upgraded.store(true, Ordering::Relaxed);
     Ok(true)
 }

@@ -209,6 +209,10 @@ impl RunStore for ReplicatedStore {
         Box::pin(async move { self.current(None).await?.rows(query).await })
     }
 
+    fn keeps_additions(&self) -> BoxFuture<'_, Result<bool, Error>> {
+        Box::pin(self.members_keep_additions())
+    }
+
     fn keeps_large_tables(&self) -> BoxFuture<'_, Result<bool, Error>> {
         Box::pin(self.is_upgraded())
     }

@@ -40,6 +40,10 @@ async fn nothing_of_it_enters_the_log_while_a_member_would_stop_at_that() {
     let site = Site::small();
     let stores = site.start_all(&["a", "b"]).await;
     let a = &stores[0];
+    for keeps in [false, true] {
+        lock(&stores[1].shared.hello).keeps_additions = keeps;
+        assert_eq!(a.keeps_additions().await.unwrap(), keeps);
+    }
     lock(&stores[1].shared.hello).keeps_large_tables = false;
     assert!(!a.keeps_large_tables().await.unwrap());
     let refused = put_large(a, "a", Some("1")).await;

@@ -71,7 +71,7 @@ impl Run {
         let is_allowed = || {
             let digest = self.call_digest(&asked, None);
             let mut approved = self.calls_of(&asked.tool).map(|(_, _, call)| call);
-            !options.approve && options.approvers.is_none()
+            options.approval() == Ok(None)
                 || approved.any(|call| call.digests.first() == digest.as_ref())
         };
         match self.find_equal(step, &asked, without) {

@@ -64,6 +64,7 @@ impl Run {
                 self.move_step(step, at, |run| run.add_parts(step, *numbers, calls, at))
             }
             Event::StepRepeats { at: next } => {
+                self.lapse_approval(step);
                 self.move_step(step, at, |run| run.repeat(step, at, *next))
             }
             Event::StepWaiting { kind, text, until } => {
@@ -106,6 +107,7 @@ impl Run {
                 self.move_step(step, at, |run| run.give_out(step, *until, lease.clone()))
             }
             Event::StepReleased { input } => {
+                self.note_consent(step);
                 let is_held = self.status_of(step) == Some(StepStatus::Waiting);
                 if !is_held && self.definition(step).is_some_and(Step::is_call) {
                     self.renew_reference(step);

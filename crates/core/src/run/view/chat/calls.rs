@@ -14,7 +14,7 @@ use crate::model::ToolCall;
 use crate::model::conversation::arguments;
 use crate::run::values::hide;
 use crate::run::{Run, StepStatus};
-use crate::tool::ErrorKind;
+use crate::tool::{ErrorKind, ToolError};
 
 /// What stands in place of a large value.
 const TOO_LARGE: &str = r#"{"note":"This value is too large to show."}"#;
@@ -64,6 +64,14 @@ impl ShownCall {
             self.input = input.transpose()?.map(|input| shown_input(sight, input));
             self.source = source.cloned();
         }
+        // The step of a plan has no input before it starts.
+        if let Some(terms) = run.approval_terms(step).filter(|_| source.is_none()) {
+            let fits = terms.input_bytes <= CHAT_VALUE_BYTES;
+            self.input = Some(shown_input(
+                sight,
+                fits.then(|| terms.arguments.clone().into()),
+            ));
+        }
         self.output = match run.output(step) {
             Some(output) if output.size() > CHAT_VALUE_BYTES => Some(Json::from_trusted(TOO_LARGE)),
             Some(output) => {
@@ -105,7 +113,7 @@ impl ShownCall {
         // A call that has begun fails with the same kind if something inside of it is rejected.
         let is_refused = || {
             let kind = state.error.as_ref().map(|error| error.kind);
-            kind == Some(ErrorKind::Rejected) && state.input.is_none()
+            state.error.as_ref().is_some_and(ToolError::is_refusal) && state.input.is_none()
                 || kind == Some(ErrorKind::Timeout) && run.is_wait(step)
         };
         // The steps inside of a call that was stopped may have had their effects.

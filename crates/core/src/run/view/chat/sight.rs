@@ -81,9 +81,12 @@ impl Sight {
         // The question for an agent's call has its arguments, so no payload is needed to know their size.
         let bytes = || match run.recorded_call(step).filter(|_| !run.is_wait(step)) {
             Some(call) => call.input.size(),
-            None => {
-                (run.step(step).and_then(|state| state.question.as_deref())).map_or(0, str::len)
-            }
+            None => match run.approval_terms(step) {
+                Some(terms) => terms.input_bytes,
+                None => {
+                    (run.step(step).and_then(|state| state.question.as_deref())).map_or(0, str::len)
+                }
+            },
         };
         names(run, step).any(|name| has(&self.confirm, name) && is_allowed(name))
             && !has_approvers(run, step)

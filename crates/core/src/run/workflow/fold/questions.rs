@@ -8,7 +8,7 @@ use crate::ids::StepIndex;
 use crate::run::Run;
 use crate::run::state::subjects::Asked;
 use crate::run::state::workflows::Stage;
-use crate::tool::ErrorKind;
+use crate::tool::ToolError;
 
 impl Run {
     /// Whether the step is a function's wait for an answer, as opposed to an approval.
@@ -120,7 +120,7 @@ impl Run {
     pub(super) fn track_question(&mut self, step: StepIndex, stage: Stage) {
         let is_kept_rejection = || {
             let error = self.step(step).and_then(|state| state.error.as_ref());
-            error.is_some_and(|error| error.kind == ErrorKind::Rejected) && self.is_kept(step)
+            error.is_some_and(ToolError::is_refusal) && self.is_kept(step)
         };
         if (stage == Stage::Asking || stage == Stage::Ended && is_kept_rejection())
             && let Some(call) = self.call_state_mut(step)

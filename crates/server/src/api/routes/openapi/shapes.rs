@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 /// Replaces the placeholders among the schemas of a document.
 pub(super) fn replace(schemas: &mut Value, limits: &Limits, prompt_chars: usize) {
     add_plan(schemas, limits);
+    add_approvals(schemas);
     add_new_run(schemas, prompt_chars);
     schemas["StatusFilter"] = one_of_or_empty(RunStatus::ALL.map(RunStatus::as_str));
     schemas["WaitFilter"] = one_of_or_empty(WaitKind::ANSWERABLE.map(WaitKind::as_str));
@@ -58,6 +59,42 @@ pub(super) fn replace(schemas: &mut Value, limits: &Limits, prompt_chars: usize)
             },
         },
     });
+}
+
+/// The safeguards of tools, and what an approver sees of a call. The Rust types around them cannot grow.
+fn add_approvals(schemas: &mut Value) {
+    let mut approve = crane_core::tool::ApprovalRule::schema();
+    approve["type"] = json!(["object", "boolean", "null"]);
+    approve["description"] = json!(
+        "Which calls a person must approve, whoever makes them. Without it the tool keeps what it has; `false` removes that."
+    );
+    let declared = &mut schemas["ToolDeclaration"]["properties"];
+    declared["approve"] = approve;
+    declared["reconcile"] = json!({
+        "description": "How a call in doubt is settled: `look_up` or `ask`. It is kept and removed like `approve`.",
+        "type": ["string", "boolean", "null"],
+    });
+    let shown = &mut schemas["Tool"]["properties"];
+    shown["approve"] =
+        json!({ "description": "Which calls a person must approve, as it was declared." });
+    shown["reconcile"] = json!({ "description": "How a call in doubt is settled: `look_up` or `ask`.", "type": "string" });
+    schemas["CallToApprove"] = json!({
+        "description": "A call that waits for its approval.",
+        "type": "object",
+        "required": ["target", "arguments", "files", "editable"],
+        "properties": {
+            "target": { "description": "The step, tool, workflow or plan that is called.", "type": "string" },
+            "text": { "description": "The question, if its author has written one.", "type": "string" },
+            "warning": { "description": "What to know about an earlier call.", "type": "string" },
+            "arguments": { "description": "The arguments by name, without credentials.", "type": "object" },
+            "files": { "description": "The files of the question and of the arguments.", "type": "array", "items": { "type": "object" } },
+            "editable": { "description": "Whether the approval may have another `input`.", "type": "boolean" },
+        },
+    });
+    for name in ["OpenWait", "Waiting"] {
+        schemas[name]["properties"]["call"] =
+            json!({ "$ref": "#/components/schemas/CallToApprove" });
+    }
 }
 
 /// Takes `null` out of the types of a schema.

@@ -6,13 +6,14 @@ use axum::Extension;
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::response::Response;
-use crane_actors::workers::declaration::Declaration;
+use crane_actors::workers::declaration::{Declaration, Safeguards};
 use crane_actors::workers::workflow::Workflow;
 use crane_api_types::{BreakerSettings, ErrorType, Role, Tool, ToolDeclaration, WorkflowSettings};
 use crane_core::breaker::BreakerPolicy;
+use crane_core::plan::Finding;
 use crane_core::warning::WarningKind;
 use crane_core::{ToolName, limits};
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use super::permit_tool;
 use super::request::FieldCheck;
@@ -56,7 +57,7 @@ async fn put_tool(
     let [new_runs] = query::values(request.uri().query(), ["new_runs"])?;
     let new_runs = query::flag("new_runs", new_runs)?;
     let sent = body::read_options(request, api.limits.request_bytes).await?;
-    let (declaration, schema) = read(name.as_str(), sent)?;
+    let (declaration, schema) = read_with_safeguards(name.as_str(), sent)?;
     permit_thread(&caller, &declaration)?;
     if new_runs == Some(false) {
         let frontend = api.node.router().frontend();
@@ -114,11 +115,9 @@ fn permit_thread(caller: &Caller, declaration: &Declaration) -> Result<(), ApiEr
 
 /// The tool, with the hash of the schema that the request has declared.
 fn respond(api: &Api, name: &ToolName, hash: Option<&str>) -> Result<Response, ApiError> {
-    let tool = Tool {
-        // Another worker may have declared the tool since.
-        schema: hash.map(str::to_owned),
-        ..tool_view::tool(&find(api, name.as_str())?)
-    };
+    let mut tool = tool_view::whole(&find(api, name.as_str())?);
+    // Another worker may have declared the tool since.
+    tool.tool.schema = hash.map(str::to_owned);
     answer::json(StatusCode::OK, &tool)
 }
 
@@ -152,6 +151,35 @@ async fn delete_tool(
         "the tool was deleted",
     );
     Ok(StatusCode::NO_CONTENT)
+}
+
+/// As [`read`], with the members that the released type of a declaration lacks.
+fn read_with_safeguards(
+    name: &str,
+    mut sent: Map<String, Value>,
+) -> Result<(Declaration, Value), ApiError> {
+    let mut safeguards = Safeguards::default();
+    [safeguards.approve, safeguards.reconcile] =
+        ["approve", "reconcile"].map(|member| sent.shift_remove(member).filter(|it| !it.is_null()));
+    let sent: ToolDeclaration = serde_json::from_value(sent.into()).map_err(|error| {
+        let (path, message) = (String::new(), error.to_string());
+        ApiError::invalid(&[Finding { path, message }])
+    })?;
+    let mut check = FieldCheck::default();
+    if let Some(option) = safeguards
+        .first_option()
+        .filter(|_| sent.workflow.is_some())
+    {
+        check.refuse(option, "is for tools; in a workflow, set it for the calls");
+    }
+    if safeguards.reconciles() && [sent.pure, sent.idempotent].contains(&Some(true)) {
+        let problem =
+            "is for calls that must not be repeated; leave \"pure\" and \"idempotent\" out";
+        check.refuse("reconcile", problem);
+    }
+    check.finish()?;
+    let (declaration, schema) = read(name, sent)?;
+    Ok((declaration.with_safeguards(&safeguards), schema))
 }
 
 /// The declaration with its defaults, and the schema of its input.

@@ -290,3 +290,22 @@ fn a_withdrawn_call_has_failed_until_its_function_asks_for_it_again() {
     assert_eq!(page.sees(&flow), "<Hi> asking[refund{id:a}?]");
     assert_ne!(page.approval(), first);
 }
+
+#[test]
+fn a_page_confirms_a_call_with_terms_unless_they_name_approvers() {
+    let sight = json!({"confirm": ["refund"]});
+    let asking = |approve| {
+        let mut flow = turn();
+        flow.say(json!({"calls": [option(once("a", "refund"), "approve", approve)]}));
+        flow
+    };
+    let (mut short, mut flow) = (
+        asking(json!(true)),
+        asking(json!({"text": "Refund?", "timeout": "1s"})),
+    );
+    assert_eq!(seen(&flow, sight.clone()), seen(&short, sight.clone()));
+    short.turn([decide("order.refund.1", false)]);
+    flow.pass(1);
+    assert_eq!(seen(&flow, sight.clone()), seen(&short, sight.clone()));
+    assert!(!seen(&asking(json!({"groups": ["finance"]})), sight).contains("refund"));
+}

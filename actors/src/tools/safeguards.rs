@@ -1,0 +1,82 @@
+//! What a declared tool demands of every call: an approval before it, and reconciling when it is in doubt.
+
+use crane_core::event::Reconcile;
+use crane_core::plan::Finding;
+use crane_core::tool::ApprovalRule;
+use crane_core::{Json, limits};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::support::error::finding;
+
+/// The safeguards of a tool as its worker has written them. In a new declaration, `false` removes one, and `None` keeps
+/// the stored one: a worker from before the safeguard declares the tool again whenever it starts.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Safeguards {
+    /// Which calls a person must approve, and on which terms.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub approve: Option<Value>,
+    /// How a call in doubt is settled.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reconcile: Option<Value>,
+}
+
+/// Safeguards that are ready for use.
+#[derive(Debug)]
+pub(crate) struct Rules {
+    pub(crate) approve: Option<ApprovalRule>,
+    pub(crate) reconcile: Option<Reconcile>,
+}
+
+fn is_set(written: &&Value) -> bool {
+    **written != false
+}
+
+impl Safeguards {
+    /// Whether calls in doubt are reconciled.
+    pub fn reconciles(&self) -> bool {
+        self.reconcile.iter().any(|written| is_set(&written))
+    }
+
+    /// The name of a safeguard that is set, if any is.
+    pub fn first_option(&self) -> Option<&'static str> {
+        let approve = self.approve.as_ref().filter(is_set).and(Some("approve"));
+        approve.or(self.reconciles().then_some("reconcile"))
+    }
+
+    /// The safeguards that hold when these are declared after `stored`.
+    pub(crate) fn after(self, stored: Self) -> Self {
+        Self {
+            approve: self.approve.or(stored.approve).filter(|it| is_set(&it)),
+            reconcile: self.reconcile.or(stored.reconcile).filter(|it| is_set(&it)),
+        }
+    }
+
+    /// Checks them; `None` if none is set.
+    pub(crate) fn compile(&self) -> Result<Option<Rules>, Finding> {
+        let approve = self.approve.as_ref().filter(is_set).map(|written| {
+            let (size, most) = (Json::from_value(written).size(), limits::ROW_BYTES / 8);
+            match size <= most {
+                true => ApprovalRule::read(written),
+                false => Err(format!("has {size} bytes; shorten it to {most} bytes")),
+            }
+        });
+        let approve = approve
+            .transpose()
+            .map_err(|problem| finding("approve", problem))?;
+        let reconcile = self
+            .reconcile
+            .as_ref()
+            .filter(is_set)
+            .map(Reconcile::deserialize);
+        let wrong = |_| {
+            finding(
+                "reconcile",
+                "must be \"look_up\" or \"ask\", or false to remove it",
+            )
+        };
+        let reconcile = reconcile.transpose().map_err(wrong)?;
+        Ok(self.first_option().map(|_| Rules { approve, reconcile }))
+    }
+}
