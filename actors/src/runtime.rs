@@ -17,6 +17,7 @@ mod models;
 mod observing;
 mod owning;
 mod passes;
+mod people;
 mod plans;
 mod replaying;
 mod resetting;
@@ -85,6 +86,7 @@ pub struct Runtime {
     scraper: Arc<StoreScraper>,
     /// A permit for each fork whose source is being read.
     forks: Arc<tokio::sync::Semaphore>,
+    origins: Arc<people::Origins>,
     fatal: watch::Receiver<Option<Arc<str>>>,
     unfinished: usize,
     restore: Restore,
@@ -158,6 +160,7 @@ impl Runtime {
             prober: Arc::default(),
             scraper: Arc::default(),
             forks: Arc::new(tokio::sync::Semaphore::new(limits::PARALLEL_FORKS)),
+            origins: Arc::default(),
             fatal,
             unfinished: count,
             restore,

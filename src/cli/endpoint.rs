@@ -199,7 +199,12 @@ impl LocalEndpoint {
         let mut access = config.api.clone();
         access.tls = None;
         access.tokens = Tokens::default();
-        access.tokens.add(TokenHash::of(token.as_bytes()), owner());
+        let hash = TokenHash::of(token.as_bytes());
+        // Where other callers are configured, an approval that names some of them is meant for those.
+        match matches!(holder, Holder::Scripts) && config.api.tokens.is_empty() {
+            true => access.tokens.add_owner(hash, owner()),
+            false => access.tokens.add(hash, owner()),
+        }
         let bound = {
             let bind = |port| server::bind(SocketAddr::new(Ipv4Addr::LOCALHOST.into(), port));
             let last = fs::read_to_string(data.join(PORT_FILE)).unwrap_or_default();

@@ -3,12 +3,11 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crane_core::approvers::is_same_caller;
 use crane_core::model::FixedArguments;
 use crane_core::run::{Control, Input, Rejected, RetryOptions, Signal, SignalTo};
 use crane_core::{Address, Json, Run, RunCommand, RunId};
 
-use super::signal::{asking_call, check_signal, edits_call};
+use super::signal::{addressed, asking_call, check_signal, edits_call};
 use super::{ChangeError, ReadError, Runtime};
 use crate::mail::queued::{Queued, Reply};
 use crate::mail::shards::until_answered;
@@ -123,17 +122,20 @@ impl Runtime {
 
     /// The signal as its run gets it.
     async fn checked(&self, id: RunId, mut signal: Signal) -> Result<Signal, ChangeError> {
+        let (aliases, is_owner) = signal.sender.take_marks();
         let (sent, tools) = (signal.clone(), self.services.tools.current());
         let check = move |run: &Run, fixed: &FixedArguments| {
             let findings = check_signal(run, &sent, fixed, &tools);
-            (findings, run.excludes_submitter())
+            let step = addressed(run, &sent).filter(|_| is_owner);
+            let overruled = step.and_then(|step| run.approvers(step).cloned());
+            (findings, run.excludes_submitter(), overruled)
         };
         let (sent, in_actor) = (signal.clone(), check.clone());
         // The fixed arguments of a call may have to be read from the store.
         let quick = self.view_long_run(id, move |run: &Run| {
             (!edits_call(run, &sent)).then(|| in_actor(run, &FixedArguments::default()))
         });
-        let (findings, excludes_submitter) = match quick.await.flatten() {
+        let (findings, excludes_submitter, overruled) = match quick.await.flatten() {
             Some(checked) => checked,
             None => {
                 let mut known = self.load(id).await?.ok_or(ChangeError::NotFound(id))?;
@@ -144,13 +146,16 @@ impl Runtime {
         if !findings.is_empty() {
             return Err(ChangeError::Invalid(findings));
         }
-        signal.sender.is_submitter = match excludes_submitter {
-            true => {
-                let submitter = Box::pin(self.submitter(id)).await?;
-                Some(is_same_caller(submitter.as_deref(), signal.by.as_deref()))
-            }
-            false => None,
-        };
+        signal.sender.is_submitter = None;
+        if let Some(approvers) = overruled {
+            let name = signal.by.as_deref().unwrap_or("somebody");
+            signal.by = Some(format!("{name} (owner of the embedded node)").into());
+            (signal.sender.groups, signal.sender.is_submitter) = (approvers.groups, Some(false));
+        } else if excludes_submitter {
+            let people = self.people(id).await?.ok_or(ChangeError::NotFound(id))?;
+            let by = signal.by.as_deref();
+            signal.sender.is_submitter = by.map(|by| people.include(by, &aliases));
+        }
         // Webhooks often contain the URL that they are sent to.
         if let Some(hidden) = crate::ports::links::hidden(signal.data.as_str()) {
             signal.data = Json::from_trusted(hidden);
@@ -171,26 +176,6 @@ impl Runtime {
             }
         }
         Ok(FixedArguments::default())
-    }
-
-    /// The name of who has submitted a run, or the topmost run above it.
-    async fn submitter(&self, mut id: RunId) -> Result<Option<Arc<str>>, ChangeError> {
-        let origin = |run: &Run| {
-            (
-                run.parent().map(|order| order.parent),
-                run.submitter().cloned(),
-            )
-        };
-        loop {
-            let found = match self.view_long_run(id, origin).await {
-                Some(found) => found,
-                None => origin(&self.folded(id).await?.ok_or(ChangeError::NotFound(id))?),
-            };
-            match found {
-                (Some(parent), _) => id = parent,
-                (None, submitter) => return Ok(submitter),
-            }
-        }
     }
 
     pub(super) async fn change(

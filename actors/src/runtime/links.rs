@@ -1,8 +1,9 @@
 //! Links under which a run is answered: what one leads to, and what is sent through it.
 
-use crane_core::Run;
 use crane_core::run::view::{LinkView, link_view};
 use crane_core::run::{LinkTarget, Signal, SignalKind, SignalTo};
+use crane_core::tool::CallToApprove;
+use crane_core::{Address, Run};
 
 use super::{ChangeError, ReadError, Runtime};
 use crate::ports::links::LinkAnswer;
@@ -34,6 +35,30 @@ impl Runtime {
         };
         let run = self.load(id).await?;
         Ok(run.and_then(|run| link_view(&run, &place)))
+    }
+
+    /// The calls that wait for their approval at this link, with their steps; `None` as by [`Runtime::linked`].
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn linked_calls(
+        &self,
+        token: &str,
+    ) -> Result<Option<Vec<(Address, CallToApprove)>>, ReadError> {
+        let store = self.services.store.as_ref();
+        let Some((id, place)) = self.services.links.open(store, token).await? else {
+            return Ok(None);
+        };
+        Ok(self.folded(id).await?.and_then(|run| {
+            let calls = link_view(&run, &place)?
+                .open
+                .into_iter()
+                .filter_map(|wait| {
+                    let call = run.call_to_approve(run.find(wait.step.as_str())?)?;
+                    Some((wait.step, call))
+                });
+            Some(calls.collect())
+        }))
     }
 
     /// Sends an answer through the link with this token; it is durable when this returns. What the link leads

@@ -26,6 +26,9 @@ impl Runtime {
     /// # Errors
     /// All that is wrong with the order; its tenant is being erased; or the store fails.
     pub async fn make_pass(&self, order: Order) -> Result<String, SubmitError> {
+        if order.on_behalf_of.is_some() {
+            self.check_option("on_behalf_of").await?;
+        }
         if check_pass(&self.services, &order).is_err() {
             catalog::catch_up(&self.services, Some(&*order.workflow)).await?;
         }
@@ -38,6 +41,7 @@ impl Runtime {
         let pass = Pass {
             id: random.rsplit('-').next().unwrap_or_default().into(),
             maker: order.maker,
+            on_behalf_of: order.on_behalf_of,
             workflow: order.workflow,
             thread: without_settings(&thread),
             labels: order.labels,

@@ -42,7 +42,7 @@ pub(super) fn check_signal(
 }
 
 /// The step that a signal names by its address.
-fn addressed(run: &Run, signal: &Signal) -> Option<StepIndex> {
+pub(super) fn addressed(run: &Run, signal: &Signal) -> Option<StepIndex> {
     match &signal.to {
         SignalTo::Step(address) | SignalTo::Question(address, _) => run.find(address.as_str()),
         SignalTo::Name(_) | SignalTo::Link(_) => None,

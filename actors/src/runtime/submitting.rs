@@ -126,6 +126,10 @@ impl Runtime {
             return self.known(run, hash);
         }
         let mut submission = self.check_request(request, hash).await?;
+        let option = submission.plan.as_ref().and_then(|plan| plan.new_option());
+        if let Some(option) = option.filter(|_| request.order.is_none()) {
+            Box::pin(self.check_option(option)).await?;
+        }
         // The refusal of a child would make its parent undo its steps; the job finds that child anyway.
         if !self.services.erasures.is_empty() && request.order.is_none() {
             Box::pin(self.check_erasure(id, &submission.accepted.labels)).await?;

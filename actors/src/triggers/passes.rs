@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use crane_core::approvers::People;
 use crane_core::concurrency::thread::{Sent, Thread};
 use crane_core::event::Labels;
 use crane_core::run::view::chat::Sight;
@@ -27,6 +28,8 @@ pub const FILES: &str = "files";
 pub struct Order {
     /// The name of the maker's token, if it has one.
     pub maker: Option<Arc<str>>,
+    /// The person for whom it is made.
+    pub on_behalf_of: Option<Arc<str>>,
     /// The workflow that gets the messages.
     pub workflow: Arc<str>,
     /// The labels of their runs.
@@ -44,6 +47,7 @@ impl Order {
     pub fn new(workflow: Arc<str>, until: Timestamp) -> Self {
         Self {
             maker: None,
+            on_behalf_of: None,
             workflow,
             labels: Labels::new(),
             sight: Sight::default(),
@@ -61,6 +65,9 @@ pub struct Pass {
     pub id: Arc<str>,
     /// The name of the token that has made it, which is also the submitter of its runs.
     pub maker: Option<Arc<str>>,
+    /// The person for whom its runs are started.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub on_behalf_of: Option<Arc<str>>,
     /// The workflow that gets its messages.
     pub workflow: Arc<str>,
     /// The thread that its inputs and labels lead to.
@@ -122,7 +129,10 @@ impl Pass {
         }
         let id = self.thread.run_of_message(&sent.id, sent.replaces);
         let key = sent.id.to_string();
+        let mut people = People::default();
+        people.on_behalf_of.clone_from(&self.on_behalf_of);
         let terms = Terms {
+            people: (!people.is_empty()).then_some(people),
             message: Some((self.thread.line(), sent)),
             ..Terms::default()
         };

@@ -1,5 +1,7 @@
 //! Who may decide an approval, where a plan or a workflow does not leave that to every operator.
 
+mod people;
+
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -8,6 +10,7 @@ use serde_json::{Value, json};
 use crate::concurrency::thread::Sent;
 use crate::json::kind;
 use crate::limits::{APPROVER_GROUPS, GROUP_CHARS, SHOWN_NAME_CHARS};
+pub use people::{People, check_person};
 
 /// The people who may decide an approval. It is stored as it stands here.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

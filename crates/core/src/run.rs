@@ -126,6 +126,17 @@ impl Run {
         self.facts.origin.submitter.as_ref()
     }
 
+    /// The person for whom an application has started it.
+    pub fn on_behalf_of(&self) -> Option<&Arc<str>> {
+        self.facts.origin.people.as_ref()?.on_behalf_of.as_ref()
+    }
+
+    /// All who have asked for it by its own record. A child run also has the people of its parent.
+    pub fn people(&self) -> crate::approvers::People {
+        let others = self.facts.origin.people.as_deref().cloned();
+        others.unwrap_or_default().with_submitter(self.submitter())
+    }
+
     /// The run as the fold of its events makes it, without what only its actor knows.
     #[must_use]
     pub fn to_folded(&self) -> Self {

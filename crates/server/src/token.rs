@@ -3,6 +3,7 @@
 //! A token has no salt and no slow hash around it: those are for passwords that people choose. The
 //! tokens that `crane config token` makes have 256 random bits, which nobody finds by trying.
 
+pub(crate) mod approver;
 pub(crate) mod hidden;
 pub(crate) mod issuer;
 
@@ -16,6 +17,7 @@ use crane_core::approvers::identity;
 use crane_core::tenant::Tenant;
 use subtle::{ConditionallySelectable, ConstantTimeEq};
 
+use approver::{Approver, Grant};
 use issuer::Issuer;
 
 /// What a stored hash starts with.
@@ -148,7 +150,7 @@ impl Caller {
 }
 
 /// The role that includes all given ones except perhaps `work`, and whether `work` is given beside it.
-pub(crate) fn widest(given: &[Role]) -> Option<(Role, bool)> {
+fn widest(given: &[Role]) -> Option<(Role, bool)> {
     let order = [
         Role::Admin,
         Role::Operate,
@@ -171,6 +173,8 @@ pub(crate) fn tenant(name: &str) -> Result<Arc<str>, String> {
 pub struct Tokens {
     known: Vec<Known>,
     issuers: Vec<Issuer>,
+    /// The token of the testing kit that has started the node. It makes no token necessary.
+    pub(crate) kit: Option<TokenHash>,
 }
 
 /// An accepted token.
@@ -182,6 +186,7 @@ pub(crate) struct Known {
     pub(crate) also_works: bool,
     /// Set if it is valid for one tenant only.
     pub(crate) bound: Option<Bound>,
+    pub(crate) approver: Approver,
 }
 
 /// What limits a caller who acts for one tenant.
@@ -226,23 +231,38 @@ impl Tokens {
 
     /// Accepts one more token.
     pub fn add(&mut self, hash: TokenHash, caller: Caller) {
+        self.add_with(hash, caller, Grant::ByRole);
+    }
+
+    /// Accepts the token of an embedded node that knows no other caller. It may decide any approval.
+    pub fn add_owner(&mut self, hash: TokenHash, caller: Caller) {
+        self.add_with(hash, caller, Grant::Owner);
+    }
+
+    fn add_with(&mut self, hash: TokenHash, caller: Caller, grant: Grant) {
         self.known.push(Known {
             hash,
             caller,
             also_works: false,
             bound: None,
+            approver: Approver::with(grant),
         });
     }
 
     pub(crate) fn of(known: Vec<Known>) -> Self {
-        let issuers = Vec::new();
-        Self { known, issuers }
+        Self {
+            known,
+            ..Self::default()
+        }
     }
 
     /// The caller with this static token; `None` if it is unknown. The time it takes does not depend on which
     /// token it is, or how close it is to one. A token with `work` and another role has the other one here.
+    /// One with only the role `approve` counts as unknown, since every [`Role`] would allow it too much.
     pub fn admit(&self, token: &[u8]) -> Option<&Caller> {
-        Some(&self.find(token)?.caller)
+        let known = self.find(token)?;
+        let has_role = known.approver.grant != Grant::Only || known.caller.role == Role::Work;
+        has_role.then_some(&known.caller)
     }
 
     pub(crate) fn find(&self, token: &[u8]) -> Option<&Known> {

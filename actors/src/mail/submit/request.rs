@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crane_core::approvers::People;
 use crane_core::concurrency::thread::{Sent, Thread};
 use crane_core::event::{Labels, ParentOrder};
 use crane_core::run::ChildSource;
@@ -88,6 +89,9 @@ pub struct Terms {
     /// that of [`Thread::run_of_message`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub message: Option<(RunId, Sent)>,
+    /// Who has asked for the run beside its submitter, as [`crate::Runtime::name_people`] finds them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub people: Option<People>,
 }
 
 /// A run that a node puts together. Its request has no prompt and no plan, so that earlier versions refuse it.
@@ -262,11 +266,17 @@ impl Request {
             canonical["derived"] = json!(fork);
         }
         if let Some(terms) = &self.terms {
-            // The id of the run stands for the message, which may be repeated with another pass.
-            canonical["terms"] = json!(Terms {
-                message: None,
-                ..Terms::clone(terms)
-            });
+            // Inherited people do not count, since any other run or client may repeat the request.
+            let mut terms = Terms::clone(terms);
+            let people = terms.people.take();
+            if people.is_none() || terms != Terms::default() {
+                // The id of the run stands for the message, which may be repeated with another pass.
+                terms.message = None;
+                canonical["terms"] = json!(terms);
+            }
+            if let Some(person) = people.and_then(|people| people.on_behalf_of) {
+                canonical["on_behalf_of"] = json!(person);
+            }
         }
         canonical.sort_all_objects();
         Json::from_value(&canonical).fingerprint()

@@ -1,4 +1,4 @@
-//! What a new run has beside its request: its delay, and its thread.
+//! What a new run has beside its request: its delay, its thread and its people.
 
 use crane_core::concurrency::thread::{Opening, Thread};
 use crane_core::limits;
@@ -21,6 +21,7 @@ pub(crate) fn opening(
         .transpose()
         .map_err(|problem| invalid("thread.key", problem))?;
     if let Some(terms) = &request.terms {
+        opening.people.clone_from(&terms.people);
         let now = services.clock.now();
         let at = terms.at.or(terms.delay.map(|delay| now.after(delay)));
         opening.at = at.filter(|at| *at > now);
@@ -49,7 +50,8 @@ pub(crate) fn opening(
             opening.sent = Some(sent.clone());
         }
     }
-    Ok((opening.thread.is_some() || opening.at.is_some()).then_some(opening))
+    let is_needed = opening.thread.is_some() || opening.at.is_some() || opening.people.is_some();
+    Ok(is_needed.then_some(opening))
 }
 
 /// The thread that the run is a message for. Forks, replays and child runs join no line.

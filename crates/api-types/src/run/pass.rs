@@ -36,6 +36,9 @@ pub struct NewChatPass {
     /// Whether the page may edit its latest message, or have it answered anew; false by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub regenerate: Option<bool>,
+    /// The person who chats. An approval with `not_submitter` excludes a caller with this name or subject.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub on_behalf_of: Option<String>,
 }
 
 impl NewChatPass {

@@ -163,6 +163,8 @@ pub struct Opening {
     pub state: Option<Json>,
     /// Set if a page has sent it to that thread.
     pub sent: Option<Sent>,
+    /// Who has asked for it beside its submitter.
+    pub people: Option<crate::approvers::People>,
 }
 
 /// What a line gives the turn that it admits. The values are whole, and never references.

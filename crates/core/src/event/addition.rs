@@ -12,6 +12,7 @@ use strum::{IntoStaticStr, VariantNames};
 
 use super::reconcile::{Reconcile, Settled};
 use super::{Event, Fact};
+use crate::approvers::People;
 use crate::json::Json;
 use crate::tool::{ApprovalTerms, ToolError};
 
@@ -68,6 +69,8 @@ pub enum Addition {
     },
     /// The step's child run ended with a call in doubt, so this run keeps its undos back too.
     ChildInDoubt {},
+    /// These people have asked for the run beside its submitter, so `not_submitter` excludes them too.
+    PeopleNamed(People),
 }
 
 impl Addition {

@@ -25,3 +25,15 @@ pub const TASK_RUN_PAUSE: Duration = Duration::from_millis(50);
 pub const APPROVER_GROUPS: usize = 32;
 /// Longest name of a group, in characters.
 pub const GROUP_CHARS: usize = 64;
+/// Longest value of `on_behalf_of`, in characters.
+pub const PERSON_CHARS: usize = 256;
+/// Limit: people whom a run inherits for `not_submitter`.
+pub const EXCLUDED_PEOPLE: usize = 10_000;
+/// How many of them a wait names.
+pub const SHOWN_PEOPLE: usize = 100;
+/// For how many runs a node remembers them.
+pub const KEPT_ORIGINS: usize = 256;
+/// Most open approvals in the list of one run.
+pub const LISTED_APPROVALS: usize = 1_000;
+/// How many runs are listed at once in a search for the approvals of some groups.
+pub const INBOX_PAGE: usize = 100;

@@ -68,6 +68,8 @@ pub struct RunView<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     forked_from: Option<RunId>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    on_behalf_of: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     replay: Option<ReplayView<'a>>,
     prompt: Option<&'a str>,
     status: &'static str,
@@ -143,6 +145,7 @@ pub fn run_view_as<'a>(run: &'a Run, status: RunStatus, node: &'a str) -> RunVie
     RunView {
         run_id: run.id,
         forked_from: run.forked_from(),
+        on_behalf_of: run.on_behalf_of().map(|name| &**name),
         replay: ReplayView::of(run),
         prompt: accepted.and_then(|accepted| accepted.prompt.as_deref()),
         status: status.as_str(),

@@ -54,6 +54,16 @@ pub struct WaitPage {
 }
 
 impl WaitPosition {
+    /// The place of this step of the run at `run`.
+    pub fn new(run: Position, step: Address) -> Self {
+        Self { run, step }
+    }
+
+    /// The place of its run, and its step.
+    pub fn parts(&self) -> (Position, &Address) {
+        (self.run, &self.step)
+    }
+
     /// Reads what its `Display` has written; `None` for any other text.
     pub fn parse(text: &str) -> Option<Self> {
         let mut parts = text.splitn(3, '.');

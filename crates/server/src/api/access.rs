@@ -4,6 +4,7 @@ pub(super) mod any_origin;
 pub(super) mod auth;
 pub(super) mod bound;
 pub(super) mod cors;
+pub(super) mod decider;
 pub(super) mod doors;
 pub(super) mod expiry;
 pub(super) mod issuers;

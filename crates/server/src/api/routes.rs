@@ -1,5 +1,6 @@
 //! The handlers of the API, with one module for each resource.
 
+mod approvals;
 mod audit;
 pub(super) mod backups;
 pub(super) mod caps;
@@ -61,6 +62,7 @@ pub(super) fn documented() -> Routes {
         .merge(evaluations::routes())
         .merge(events::routes())
         .merge(waits::routes())
+        .merge(approvals::routes())
         .merge(files::routes())
         .merge(plans::routes())
         .merge(schedules::routes())

@@ -9,6 +9,7 @@ use super::names::{NAME_CHARS, is_name};
 use super::reader::Reader;
 use super::tokens;
 use super::value::Value;
+use crate::token::approver::APPROVE;
 use crate::token::hidden::Hidden;
 use crate::token::issuer::{ClaimNames, Client, Issuer, check_url};
 
@@ -62,7 +63,7 @@ fn issuer(reader: &mut Reader, name: String) -> Option<Issuer> {
         let setting = format!("{place}.claims.tenant_from_key");
         reader.complain(&setting, "has no effect, requires claims.tenant");
     }
-    let roles = roles(reader, &place);
+    let (roles, approvers) = roles(reader, &place);
     let given: Vec<Role> = roles.iter().map(|(_, role)| *role).collect();
     let starts = tokens::starts(reader, &place, "claims.tenant", &given);
     if tools.is_some() && !given.contains(&Role::Work) {
@@ -79,6 +80,7 @@ fn issuer(reader: &mut Reader, name: String) -> Option<Issuer> {
         client,
         claims,
         roles,
+        approvers,
         starts,
         tools: tools.map(Arc::from),
         calls: calls.map(Arc::from),
@@ -106,12 +108,13 @@ fn client(reader: &mut Reader, place: &str) -> Option<Client> {
     })
 }
 
-fn roles(reader: &mut Reader, place: &str) -> Vec<(String, Role)> {
+/// Each group with its role, and the groups with the role `approve`.
+fn roles(reader: &mut Reader, place: &str) -> (Vec<(String, Role)>, Vec<String>) {
     let (table, mut roles) = (format!("{place}.roles"), Vec::new());
     let mut is_reported = false;
-    for role in Role::ALL {
-        let groups = reader.section(&table).read(
-            role.as_str(),
+    let mut groups = |role: &str| {
+        reader.section(&table).read(
+            role,
             Vec::new(),
             |value| {
                 let groups = value
@@ -121,15 +124,18 @@ fn roles(reader: &mut Reader, place: &str) -> Vec<(String, Role)> {
                 groups
             },
             |groups: &Vec<String>| Json::from(groups.clone()),
-        );
-        roles.extend(groups.into_iter().map(|group| (group, role)));
+        )
+    };
+    for role in Role::ALL {
+        roles.extend(groups(role.as_str()).into_iter().map(|group| (group, role)));
     }
-    if roles.is_empty() && !is_reported {
+    let approvers = groups(APPROVE);
+    if roles.is_empty() && approvers.is_empty() && !is_reported {
         let problem =
             "gives nobody a role; list groups for one, as in roles = { read = [\"staff\"] }";
         reader.complain(place, problem);
     }
-    roles
+    (roles, approvers)
 }
 
 fn filled(text: &str) -> Result<String, String> {

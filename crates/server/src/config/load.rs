@@ -12,6 +12,8 @@ use super::value::Value;
 use super::{Config, DEFAULT_FILE, Loaded, Purpose, Sources, host_name};
 use super::{certificates, cluster, models, proxy, relations, sections};
 use crate::telemetry::Format;
+use crate::token::TokenHash;
+use crate::token::approver::KIT_VARIABLE;
 
 impl Config {
     /// Reads the configuration of this process.
@@ -80,6 +82,10 @@ impl Config {
             flags,
         });
         let (mut config, mut warnings) = sections::read(&mut reader, &variables);
+        let kit = variables
+            .get(KIT_VARIABLE)
+            .filter(|token| !token.is_empty());
+        config.api.tokens.kit = kit.map(|token| TokenHash::of(token.as_bytes()));
         let unusable = models::environment::add(&mut reader, &variables, purpose, &mut config);
         warnings.extend(unusable);
         warnings.extend(unusable_proxy);

@@ -12,6 +12,7 @@ use super::names::{NAME_CHARS, is_name};
 use super::origin::Origin;
 use super::reader::{Reader, Section};
 use super::value::Value;
+use crate::token::approver::{self, APPROVE, Approver};
 use crate::token::{self, Bound, Caller, Entry, Known, TokenHash, Tokens};
 
 pub(super) const SETTING: &str = "api.tokens";
@@ -49,10 +50,16 @@ fn table(reader: &mut Reader) -> Tokens {
                 ),
             );
         }
-        let (hash, given, [tools, calls]) = token(reader.section(&place));
-        let widest = token::widest(&given);
-        let (role, works) = (widest.map(|(role, _)| role), given.contains(&Role::Work));
-        let groups = groups(reader, &place, role);
+        let (hash, names, [tools, calls]) = token(reader.section(&place));
+        let is_given = |role: &Role| names.contains(&role.as_str());
+        let given = Vec::from_iter(Role::ALL.into_iter().filter(is_given));
+        let approves = names.contains(&APPROVE);
+        let widest = approver::combine(&given, approves);
+        let (role, works) = (
+            widest.map(|((role, _), _)| role),
+            given.contains(&Role::Work),
+        );
+        let groups = groups(reader, &place, role, approves);
         let mut section = reader.section(&place);
         let tenant = section.optional("tenant", token::tenant, ToString::to_string);
         let starts = starts(reader, &place, "tenant", &given);
@@ -72,7 +79,7 @@ fn table(reader: &mut Reader) -> Tokens {
             reader.complain(&format!("{place}.tools"), problem);
         }
         check_calls(reader, &place);
-        let Some((hash, (role, also_works))) = hash.zip(widest) else {
+        let Some((hash, ((role, also_works), grant))) = hash.zip(widest) else {
             continue;
         };
         if tokens.iter().any(|known| known.hash == hash) {
@@ -91,6 +98,7 @@ fn table(reader: &mut Reader) -> Tokens {
             caller,
             also_works,
             bound: tenant.map(|tenant| Bound { tenant, starts }),
+            approver: Approver::with(grant),
         });
     }
     Tokens::of(tokens)
@@ -118,7 +126,7 @@ pub(super) fn starts(
     if is_bound && let Some(role) = roles.find(|role| matches!(role, Role::Work | Role::Admin)) {
         let role = role.as_str();
         let problem = format!(
-            "cannot be combined with the role {role}, which reaches all tenants; use read, submit or operate"
+            "cannot be combined with the role {role}, which reaches all tenants; use read, submit, operate or approve"
         );
         reader.complain(&setting, problem);
     }
@@ -140,11 +148,20 @@ pub(super) fn check_calls(reader: &mut Reader, place: &str) {
     }
 }
 
-fn groups(reader: &mut Reader, place: &str, role: Option<Role>) -> Option<Arc<[Arc<str>]>> {
+fn groups(
+    reader: &mut Reader,
+    place: &str,
+    role: Option<Role>,
+    approves: bool,
+) -> Option<Arc<[Arc<str>]>> {
     let mut section = reader.section(place);
     let groups = section.list("groups", check_group, ToString::to_string);
-    if !groups.is_empty() && matches!(role, Some(Role::Read | Role::Work)) {
-        let problem = "has no effect, requires the role submit, operate or admin";
+    if approves && groups.is_empty() {
+        let problem = "the role approve sees only the approvals of its groups; add groups, as in groups = [\"finance\"]";
+        reader.complain(place, problem);
+    }
+    if !approves && !groups.is_empty() && matches!(role, Some(Role::Read | Role::Work)) {
+        let problem = "has no effect, requires the role submit, operate, admin or approve";
         reader.complain(&format!("{place}.groups"), problem);
     }
     (!groups.is_empty()).then(|| groups.into())
@@ -153,12 +170,12 @@ fn groups(reader: &mut Reader, place: &str, role: Option<Role>) -> Option<Arc<[A
 /// The lists `tools` and `calls`.
 type Lists = [Option<Vec<ToolName>>; 2];
 
-fn token(mut section: Section<'_>) -> (Option<TokenHash>, Vec<Role>, Lists) {
+fn token(mut section: Section<'_>) -> (Option<TokenHash>, Vec<&'static str>, Lists) {
     let hash = section.optional("hash", hash, |_| "***".to_owned());
-    let show = |given: &Vec<Role>| match given.as_slice() {
+    let show = |given: &Vec<&str>| match given.as_slice() {
         [] => Json::Null,
-        [only] => only.as_str().into(),
-        several => several.iter().map(|role| role.as_str()).collect(),
+        [only] => (*only).into(),
+        several => several.into(),
     };
     let given = section.read("role", Vec::new(), one_or_more_roles, show);
     (hash, given, lists(&mut section))
@@ -183,7 +200,7 @@ fn hash(text: &str) -> Result<TokenHash, String> {
     }
 }
 
-fn one_or_more_roles(value: &Value) -> Result<Vec<Role>, String> {
+fn one_or_more_roles(value: &Value) -> Result<Vec<&'static str>, String> {
     let names = match value {
         Value::List(_) | Value::Words(_) => value.list()?,
         other => vec![other.text()?.to_owned()],
@@ -194,13 +211,13 @@ fn one_or_more_roles(value: &Value) -> Result<Vec<Role>, String> {
     names.iter().map(|name| role(name)).collect()
 }
 
-fn role(text: &str) -> Result<Role, String> {
-    let mut all = Role::ALL.into_iter();
-    let role = all.find(|role| role.as_str() == text);
+fn role(text: &str) -> Result<&'static str, String> {
+    let mut all = Role::ALL.map(Role::as_str).into_iter().chain([APPROVE]);
+    let role = all.find(|role| *role == text);
     role.ok_or_else(|| format!("invalid role {text:?}; use one of {}", roles()))
 }
 
 /// The names of all roles, for people.
 fn roles() -> String {
-    Role::ALL.map(Role::as_str).join(", ")
+    format!("{}, {APPROVE}", Role::ALL.map(Role::as_str).join(", "))
 }

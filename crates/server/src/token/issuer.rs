@@ -20,6 +20,8 @@ pub(crate) struct Issuer {
     pub(crate) claims: ClaimNames,
     /// Each group with a role that it gives.
     pub(crate) roles: Vec<(String, Role)>,
+    /// The groups that get the role `approve`.
+    pub(crate) approvers: Vec<String>,
     /// What its bound callers may start.
     pub(crate) starts: Arc<[Arc<str>]>,
     /// The limits of the role `work`, as in a [`Caller`].

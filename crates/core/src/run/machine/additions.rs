@@ -17,6 +17,7 @@ impl Run {
             | Addition::LookUpEnded { .. }
             | Addition::OutcomeAsked {}
             | Addition::CallSettled { .. } => step.and_then(|step| self.doubt(step)).is_some(),
+            Addition::PeopleNamed(_) => step.is_none(),
         };
         fits && self.accepted.is_some() && !self.status().is_ended()
     }
@@ -41,6 +42,10 @@ impl Run {
                 None
             }),
             Addition::CallSettled { how, .. } => self.end_doubt(step, how, record),
+            Addition::PeopleNamed(people) => match &mut self.facts.origin.people {
+                Some(known) => known.add(&people),
+                none => *none = Some(Box::new(people)),
+            },
             Addition::ChildInDoubt {} => {
                 let attempt = self.last_attempt(step);
                 self.facts.calls.doubts.children.insert(step, attempt);

@@ -11,8 +11,9 @@
 use std::sync::Arc;
 
 use super::messages::{Decision, Rejected};
+use crate::approvers::People;
 use crate::concurrency::thread::{Handover, JoinEnd, Opening};
-use crate::event::{Event, FailureReason};
+use crate::event::{Addition, Event, FailureReason};
 use crate::ids::{Round, RunId, StepIndex};
 use crate::json::Json;
 use crate::limits::{Limits, THREAD_STATE_BYTES, THREAD_STATE_WARNING_BYTES};
@@ -31,8 +32,16 @@ impl Decision {
         }
     }
 
+    /// Records that these people have asked for the run too.
+    pub(in crate::run) fn name_people(&mut self, people: People) {
+        if !people.is_empty() {
+            self.note(Addition::PeopleNamed(people));
+        }
+    }
+
     /// Adds what a new run has beside its request.
     pub(super) fn open(&mut self, opening: Opening) {
+        self.name_people(opening.people.unwrap_or_default());
         if let Some(until) = opening.at {
             self.note(Event::RunDelayed { until });
         }

@@ -65,6 +65,8 @@ pub(in crate::run) struct Origin {
     pub(in crate::run) parent: Option<Box<ParentOrder>>,
     /// The person or client that has submitted the run, if it has a name.
     pub(in crate::run) submitter: Option<Arc<str>>,
+    /// The other people who have asked for it.
+    pub(in crate::run) people: Option<Box<crate::approvers::People>>,
 }
 
 /// The steps by what happens to them next, so that no turn has to search for them.

@@ -26,6 +26,8 @@ pub struct SummaryView<'a> {
     run_id: RunId,
     #[serde(skip_serializing_if = "Option::is_none")]
     forked_from: Option<RunId>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    on_behalf_of: Option<&'a str>,
     goal: Cow<'a, str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     plan_name: Option<&'a str>,
@@ -233,6 +235,7 @@ pub(super) fn bare_summary<'a>(run: &'a Run, status: RunStatus, node: &'a str) -
     SummaryView {
         run_id: run.id,
         forked_from: run.forked_from(),
+        on_behalf_of: run.on_behalf_of().map(|name| &**name),
         goal: goal(run),
         plan_name: None,
         preview: Preview::default(),

@@ -105,7 +105,7 @@ impl Run {
                     .to_owned(),
             ),
             (Some(by), Some(true)) => refuse(format!(
-                "{by} has submitted the run, so somebody else must decide"
+                "{by} has submitted the run or asked for it, so somebody else must decide"
             )),
             (Some(_), Some(false)) => Ok(()),
             // The step has asked only after the sender's node had looked at the run.

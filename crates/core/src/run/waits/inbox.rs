@@ -10,6 +10,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::approvers::People;
 use crate::event::{Event, WaitKind};
 use crate::ids::{Attempt, StepIndex};
 use crate::json::Json;
@@ -99,6 +100,7 @@ impl Run {
             workflow: self.plan.as_ref()?.only_workflow().cloned(),
             accepted: self.accepted.clone()?,
             submitter: self.submitter().cloned(),
+            on_behalf_of: self.on_behalf_of().cloned(),
             fixed: self.sent().map(|sent| sent.fixed),
         })
     }
@@ -153,6 +155,11 @@ impl Run {
         if let Some(latest) = messages.iter().map(|message| message.created_at).max() {
             decision.note(self.about(step, Event::MessagesTaken { runs, latest }));
         }
+        let mut people = People::default();
+        for more in messages.iter().filter_map(|it| it.people.as_deref()) {
+            people.add(more);
+        }
+        decision.name_people(people.without(&self.people()));
         decision.note(self.about(step, self.group_done(step, output, now)));
     }
 }

@@ -6,17 +6,23 @@ use axum::body::Body;
 use axum::extract::MatchedPath;
 use axum::http::{Extensions, HeaderMap, Request, header};
 use crane_api_types::{BASE, ErrorType, Role};
+use serde_json::json;
 
 use super::doors::Doors;
 use super::issuers::{Expiry, Issuers};
 use super::roles::{self, Need};
 use crate::api::http::error::ApiError;
 use crate::config::ApiConfig;
-use crate::token::{self, Bound, Caller, Known, Tokens};
+use crate::token::approver::{APPROVE, Approver, Grant};
+use crate::token::{self, Bound, Caller, Known, TokenHash, Tokens};
 
 /// Marks a request that the node sends to itself for a caller whose token it has checked.
 #[derive(Clone, Debug)]
-pub(in crate::api) struct OnBehalfOf(pub(in crate::api) Caller, pub(in crate::api) Option<Bound>);
+pub(in crate::api) struct OnBehalfOf(
+    pub(in crate::api) Caller,
+    pub(in crate::api) Option<Bound>,
+    pub(in crate::api) Approver,
+);
 
 /// Refuses foreign pages and, where there are tokens, requests without one that allows them.
 #[derive(Debug)]
@@ -36,6 +42,7 @@ pub(in crate::api) enum Checked {
 /// A caller who has the role that its request needs.
 pub(in crate::api) struct Admitted {
     caller: Caller,
+    approver: Approver,
     /// If it is set, the request still has to pass the gate.
     pub(in crate::api) bound: Option<Bound>,
     expiry: Option<Expiry>,
@@ -44,7 +51,25 @@ pub(in crate::api) struct Admitted {
 /// A token that an issuer may have signed.
 pub(in crate::api) struct Unverified {
     token: Box<[u8]>,
+    route: Route,
+}
+
+/// What the table of roles says of a request.
+#[derive(Clone, Copy)]
+struct Route {
     need: Need,
+    is_of_inbox: bool,
+}
+
+impl Route {
+    fn of(request: &Request<Body>) -> Self {
+        let route = request.extensions().get::<MatchedPath>();
+        let route = route.map_or("", MatchedPath::as_str);
+        Self {
+            need: roles::need(request.method(), route),
+            is_of_inbox: roles::is_of_inbox(request.method(), route),
+        }
+    }
 }
 
 impl Access {
@@ -65,29 +90,36 @@ impl Access {
         issuers: Option<&Issuers>,
     ) -> Result<Checked, ApiError> {
         self.doors.check(request)?;
-        if self.tokens.is_empty() {
-            return Ok(Checked::Admitted(Admitted::new(Caller::admin(), None)));
+        let admin = |grant| Admitted::new(Caller::admin(), None, Approver::with(grant));
+        if let Some(kit) = self.tokens.kit
+            && token_of(request.headers()).map(TokenHash::of) == Ok(kit)
+            && Route::of(request).is_of_inbox
+        {
+            return Ok(Checked::Admitted(admin(Grant::Kit)));
         }
-        let route = request.extensions().get::<MatchedPath>();
-        let need = roles::need(request.method(), route.map_or("", MatchedPath::as_str));
-        if matches!(need, Need::Nothing | Need::Pass) {
+        if self.tokens.is_empty() {
+            return Ok(Checked::Admitted(admin(Grant::ByRole)));
+        }
+        let route = Route::of(request);
+        if matches!(route.need, Need::Nothing | Need::Pass) {
             return Ok(Checked::Anonymous);
         }
-        if let Some(OnBehalfOf(caller, bound)) = request.extensions().get() {
-            let caller = permit(caller, false, need)?;
-            return Ok(Checked::Admitted(Admitted::new(caller, bound.clone())));
+        if let Some(OnBehalfOf(caller, bound, approver)) = request.extensions().get() {
+            let caller = permit(caller, false, approver.grant, route)?;
+            let admitted = Admitted::new(caller, bound.clone(), approver.clone());
+            return Ok(Checked::Admitted(admitted));
         }
         let refuse = |reason: &str| ApiError::new(ErrorType::Unauthorized, reason);
         let token = token_of(request.headers()).map_err(refuse)?;
         let issuers = issuers.filter(|issuers| issuers.may_know(token));
         if let Some(found) = issuers.and_then(|issuers| issuers.remembered(token)) {
-            return Admitted::of(&found.known, Some(found.expiry), need).map(Checked::Admitted);
+            return Admitted::of(&found.known, Some(found.expiry), route).map(Checked::Admitted);
         }
         match (self.tokens.find(token), issuers) {
-            (Some(known), _) => Admitted::of(known, None, need).map(Checked::Admitted),
+            (Some(known), _) => Admitted::of(known, None, route).map(Checked::Admitted),
             (None, Some(_)) => {
                 let token = token.into();
-                Ok(Checked::Unverified(Unverified { token, need }))
+                Ok(Checked::Unverified(Unverified { token, route }))
             }
             (None, None) => Err(refuse(token::UNKNOWN)),
         }
@@ -98,28 +130,30 @@ impl Unverified {
     /// The rest of [`Access::check`].
     pub(in crate::api) async fn verify(self, issuers: &Issuers) -> Result<Admitted, ApiError> {
         let verified = issuers.verify(&self.token).await?;
-        Admitted::of(&verified.known, Some(verified.expiry), self.need)
+        Admitted::of(&verified.known, Some(verified.expiry), self.route)
     }
 }
 
 impl Admitted {
-    fn new(caller: Caller, bound: Option<Bound>) -> Self {
+    fn new(caller: Caller, bound: Option<Bound>, approver: Approver) -> Self {
         let expiry = None;
         Self {
             caller,
+            approver,
             bound,
             expiry,
         }
     }
 
-    fn of(known: &Known, expiry: Option<Expiry>, need: Need) -> Result<Self, ApiError> {
+    fn of(known: &Known, expiry: Option<Expiry>, route: Route) -> Result<Self, ApiError> {
         // Another role would not help.
-        if known.bound.is_some() && need == Need::Role(Role::Work) {
+        if known.bound.is_some() && route.need == Need::Role(Role::Work) {
             let detail = "a token that is bound to a tenant cannot run a worker, which serves all tenants; give the worker a token of its own";
             return Err(ApiError::new(ErrorType::Forbidden, detail));
         }
         Ok(Self {
-            caller: permit(&known.caller, known.also_works, need)?,
+            caller: permit(&known.caller, known.also_works, known.approver.grant, route)?,
+            approver: known.approver.clone(),
             bound: known.bound.clone(),
             expiry,
         })
@@ -128,6 +162,9 @@ impl Admitted {
     /// Tells the handler of a request who has sent it, and returns when the token expires.
     pub(in crate::api) fn enter(self, extensions: &mut Extensions) -> Option<Expiry> {
         extensions.insert(self.caller);
+        if self.approver != Approver::default() {
+            extensions.insert(self.approver);
+        }
         if let Some(bound) = self.bound {
             extensions.insert(bound);
         }
@@ -139,7 +176,27 @@ impl Admitted {
 }
 
 /// The caller in the role in which it meets a need.
-fn permit(caller: &Caller, also_works: bool, need: Need) -> Result<Caller, ApiError> {
+fn permit(
+    caller: &Caller,
+    also_works: bool,
+    grant: Grant,
+    route: Route,
+) -> Result<Caller, ApiError> {
+    let Route { need, is_of_inbox } = route;
+    if matches!(grant, Grant::Also | Grant::Only) && is_of_inbox {
+        return Ok(caller.clone());
+    }
+    if grant == Grant::Only && caller.role != Role::Work {
+        let needed = match need {
+            Need::Role(role) | Need::RoleOrWork(role) => role.as_str(),
+            Need::Nothing | Need::Pass | Need::Token | Need::Approver => Role::Read.as_str(),
+        };
+        let detail = format!(
+            "this request needs the role {needed}; the role approve only lists and decides the approvals of its groups"
+        );
+        let details = json!({ "needed": needed, "role": APPROVE });
+        return Err(ApiError::new(ErrorType::Forbidden, detail).with(details));
+    }
     // A token with two roles acts in the one that the request needs.
     if also_works && roles::needs_work(need, caller.role) {
         let role = Role::Work;

@@ -23,6 +23,7 @@ use crate::api::http::answer;
 use crate::api::http::error::ApiError;
 use crate::api::state::Api;
 use crate::token::Bound;
+use crate::token::approver::{Approver, Grant};
 pub(in crate::api) use scope::Scope;
 
 /// A request that the gate has let pass.
@@ -52,12 +53,15 @@ pub(in crate::api) async fn gate(
     let scope = Scope::new(api, bound)?;
     let route = request.extensions.get::<MatchedPath>();
     let reach = roles::reach(&request.method, route.map_or("", MatchedPath::as_str));
+    let grant = request.extensions.get::<Approver>().map(|it| it.grant);
     match reach {
         Reach::Closed => {
             return Err(scope.refuse(
                 "cannot make this request; it has only the runs, waits, files, threads and figures of its tenant",
             ));
         }
+        // The inbox checks the tenant itself. A refusal of its own here would tell which runs the tenant has.
+        Reach::OwnRun | Reach::OwnValue if grant == Some(Grant::Only) => {}
         Reach::OwnRun | Reach::OwnValue => {
             let named = RawPathParams::from_request_parts(request, api).await.ok();
             let first = named.as_ref().and_then(|named| named.iter().next());

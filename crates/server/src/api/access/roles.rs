@@ -10,6 +10,8 @@
 //!
 //! The last column is for callers that are bound to a tenant. To them a request without a line is closed, even if it
 //! only reads.
+//!
+//! The role `approve` stands apart. It opens the requests in [`INBOX`], and no others.
 
 use axum::http::Method;
 use crane_api_types::{BASE, ErrorType, Role};
@@ -33,7 +35,7 @@ pub(in crate::api) enum Need {
     Role(Role),
     /// The same, or a token with the role `work`, which the handler may limit.
     RoleOrWork(Role),
-    /// The role `operate`, or `submit` with a group. The run decides whether that group counts.
+    /// The role `operate`, or `submit` or `approve` with a group. The run decides whether that group counts.
     Approver,
 }
 
@@ -155,6 +157,7 @@ const TABLE: &[(&str, &str, Need, Reach)] = &[
     ("GET", "/runs/events", READ, ScopedRuns),
     ("GET", "/runs/{id}", READ, OwnRun),
     ("GET", "/runs/{id}/events", READ, OwnRun),
+    ("GET", "/runs/{id}/approvals", READ, OwnValue),
     ("GET", "/runs/{id}/graph", READ, OwnRun),
     ("GET", "/runs/{id}/steps", READ, OwnRun),
     ("GET", "/runs/{id}/steps/{address}", READ, OwnRun),
@@ -177,6 +180,27 @@ const TABLE: &[(&str, &str, Need, Reach)] = &[
     ("GET", "/stats", READ, Scoped),
     ("GET", "/openapi.json", READ, Open),
 ];
+
+/// The requests of the role `approve`. Each handler keeps to the approvals of the caller's groups and tenant, by its
+/// [`Decider`](super::decider::Decider).
+const INBOX: [(&str, &str); 6] = [
+    ("GET", "/me"),
+    ("GET", "/waits"),
+    ("GET", "/runs/{id}/approvals"),
+    ("GET", "/files/{id}"),
+    ("POST", "/runs/{id}/steps/{address}/approve"),
+    ("POST", "/runs/{id}/steps/{address}/reject"),
+];
+
+/// Whether a request is open to the role `approve`.
+pub(in crate::api) fn is_of_inbox(method: &Method, route: &str) -> bool {
+    let name = if method.is_safe() {
+        "GET"
+    } else {
+        method.as_str()
+    };
+    INBOX.contains(&(name, without_base(route)))
+}
 
 /// What a request needs. `route` is the pattern that matched, such as `/api/v1/runs/{id}`, or empty if
 /// none did.

@@ -18,7 +18,9 @@ use crane_router::RouteError;
 use http_body_util::BodyExt as _;
 use serde_json::json;
 
+use super::approvals::inbox;
 use crate::api::access::bound::Scope;
+use crate::api::access::decider::Decider;
 use crate::api::access::roles;
 use crate::api::http::error::{ApiError, shorten};
 use crate::api::http::routing::{Routes, handlers};
@@ -111,6 +113,8 @@ async fn post_file(
     params(
         ("id" = String, Path, description = "The file: 32 hexadecimal digits"),
         ("task" = Option<String>, Query, description = "The task for which a worker reads it"),
+        ("run" = Option<String>, Query, format = "uuid",
+            description = "For the role `approve`: the run whose approval has the file, which saves a search"),
     ),
     responses(
         (status = OK, description = "The content",
@@ -122,18 +126,18 @@ async fn post_file(
 )]
 async fn get_file(
     State(api): State<Api>,
-    scope: Option<Scope>,
-    Extension(caller): Extension<Caller>,
+    decider: Decider,
     id: Result<Path<String>, PathRejection>,
     uri: Uri,
     headers: HeaderMap,
 ) -> Result<Response, ApiError> {
-    let [task] = query::values(uri.query(), ["task"])?;
-    let own = scope.map(|scope| bound_owner(&scope, task.as_deref(), None));
+    let [task, run] = query::values(uri.query(), ["task", "run"])?;
+    let (caller, scope) = (&decider.caller, decider.scope.as_ref());
+    let own = scope.map(|scope| bound_owner(scope, task.as_deref(), None));
     let mut reader = own.transpose()?.as_deref().map(Tenant::new);
     let is_worker = task.is_some() && caller.role == Role::Work;
-    if !is_worker {
-        roles::permit(&caller, Role::Read)?;
+    if !is_worker && !decider.only_approves() {
+        roles::permit(caller, Role::Read)?;
     }
     let id = id.map_or_else(|_| "(not UTF-8)".to_owned(), |Path(id)| id);
     let file = id.parse().map_err(|_| {
@@ -141,13 +145,22 @@ async fn get_file(
         let detail = format!("file not found: {id}; the id of a file has 32 hexadecimal digits");
         ApiError::new(ErrorType::NotFound, detail).with(json!({ "file": id }))
     })?;
+    if !is_worker && decider.only_approves() {
+        return Box::pin(inbox::file(
+            &api,
+            &decider,
+            (file, run.as_deref()),
+            &headers,
+        ))
+        .await;
+    }
     if let Some(task) = task {
         if is_worker {
-            permit_task(&api, &caller, &task, file).await?;
+            permit_task(&api, caller, &task, file).await?;
         }
         // A worker acts for the run, whatever else its token may read.
         if api.node.runtime().tenant_label().is_some() {
-            let run = run_of(&api, &caller, &task).await?;
+            let run = run_of(&api, caller, &task).await?;
             reader = Some(owner(&api, None, Some(run)).await?);
         }
     }

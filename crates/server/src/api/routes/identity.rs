@@ -4,11 +4,14 @@ use axum::extract::State;
 use axum::{Extension, Json};
 use crane_api_types::Identity;
 use crane_core::ToolName;
+use serde_json::{Value, json};
 
+use crate::api::access::decider::Decider;
 use crate::api::access::issuers::Expiry;
 use crate::api::http::routing::{Routes, handlers};
 use crate::api::state::Api;
-use crate::token::{Bound, Caller};
+use crate::token::Bound;
+use crate::token::approver::Grant;
 
 pub(in crate::api) fn routes() -> Routes {
     Routes::default().under_base(handlers!(get_me))
@@ -16,22 +19,25 @@ pub(in crate::api) fn routes() -> Routes {
 
 /// Shows the name of your token, and what you may do with it.
 ///
-/// If the token has the role `work` beside another one, `role` is that other one.
+/// If the token has the role `work` beside another one, `role` is that other one. For a token with only the role
+/// `approve`, it is `read`, and `only_approves` is true.
 #[utoipa::path(
     get, path = "/me", tag = "operating", operation_id = "me",
     responses((status = OK, description = "The caller", body = Identity)),
 )]
 async fn get_me(
     State(api): State<Api>,
-    Extension(caller): Extension<Caller>,
+    Decider {
+        caller, approver, ..
+    }: Decider,
     bound: Option<Extension<Bound>>,
     expiry: Option<Extension<Expiry>>,
-) -> Json<Identity> {
+) -> Json<Value> {
     let tools = caller.tools.as_deref();
     let names = |tools: &[ToolName]| tools.iter().map(ToolName::to_string).collect::<Vec<_>>();
     let groups = caller.groups.iter().flat_map(|groups| groups.iter());
     let starts = |bound: &Bound| bound.starts.iter().map(ToString::to_string).collect();
-    Json(Identity {
+    let identity = Identity {
         name: caller.name.as_deref().map(str::to_owned),
         role: caller.role,
         tools: tools.map(names),
@@ -42,5 +48,16 @@ async fn get_me(
         starts: bound.as_deref().map(starts),
         expires_at: expiry.map(|Extension(Expiry(at))| at),
         token_required: !api.config.tokens.is_empty(),
-    })
+    };
+    let mut identity = json!(identity);
+    let flags: &[&str] = match approver.grant {
+        Grant::ByRole | Grant::Kit => &[],
+        Grant::Also => &["approves"],
+        Grant::Only => &["approves", "only_approves"],
+        Grant::Owner => &["decides_all"],
+    };
+    for flag in flags {
+        identity[flag] = true.into();
+    }
+    Json(identity)
 }

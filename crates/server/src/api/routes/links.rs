@@ -9,6 +9,7 @@
 //! A link needs no token of the API: it is a proof of its own, which the node that has the run checks. It may be
 //! in no log, so that no error here repeats it.
 
+mod arguments;
 mod content;
 mod form;
 mod frame;
@@ -38,9 +39,9 @@ use crate::api::http::error::ApiError;
 use crate::api::http::routing::{Routes, handlers};
 use crate::api::http::{answer, query};
 use crate::api::state::Api;
+use arguments::Calls;
 use content::Content;
 use page::Refused;
-use question::Question;
 use question_link::unknown;
 
 /// The route of links.
@@ -98,10 +99,15 @@ async fn get_link(
         let file = Box::pin(file(&api, &token, &id, &headers)).await;
         return file.map_or_else(|error| page::error(&error), frame::protect);
     }
-    match view(&api, &token).await {
-        Ok(view) => {
+    match Box::pin(view_with_calls(&api, &token)).await {
+        Ok((view, calls)) => {
             let step = parameter(query.as_deref(), "step");
-            page::show(StatusCode::OK, &view, step.as_deref(), Refused::default())
+            page::show(
+                StatusCode::OK,
+                (&view, &calls),
+                step.as_deref(),
+                Refused::default(),
+            )
         }
         Err(error) => page::error(&error),
     }
@@ -109,10 +115,11 @@ async fn get_link(
 
 /// The content of a file, if a question that is open at the link names it.
 async fn file(api: &Api, token: &str, id: &str, headers: &HeaderMap) -> Result<Response, ApiError> {
-    let view = view(api, token).await?;
-    let texts = view.open.iter().filter_map(|wait| wait.text.as_deref());
-    let named = texts
-        .flat_map(|text| Question::read(text).files)
+    let (view, calls) = view_with_calls(api, token).await?;
+    let named = view
+        .open
+        .iter()
+        .flat_map(|wait| page::asked(wait, &calls).files)
         .find(|file| id.parse() == Ok(file.id));
     let detail = "no open question at this link has this file";
     let file = named.ok_or_else(|| ApiError::new(ErrorType::NotFound, detail))?;
@@ -160,7 +167,12 @@ async fn post_link(State(api): State<Api>, Token(token): Token, request: Request
                     findings: &error.findings(),
                 };
                 let status = StatusCode::UNPROCESSABLE_ENTITY;
-                page::show(status, &form.view, form.step.as_deref(), refused)
+                match Box::pin(arguments::calls(&api, &token, &form.view)).await {
+                    Ok(calls) => {
+                        page::show(status, (&form.view, &calls), form.step.as_deref(), refused)
+                    }
+                    Err(error) => page::error(&error),
+                }
             }
             (error, _) => refuse(error, is_browser),
         },
@@ -277,6 +289,13 @@ async fn view(api: &Api, token: &str) -> Result<LinkView, ApiError> {
     }
     let view = api.node.router().linked(token).await;
     view.map_err(refusal)?.ok_or_else(unknown)
+}
+
+/// The same with the calls that wait there for their approval.
+async fn view_with_calls(api: &Api, token: &str) -> Result<(LinkView, Calls), ApiError> {
+    let view = view(api, token).await?;
+    let calls = arguments::calls(api, token, &view).await?;
+    Ok((view, calls))
 }
 
 /// The wait that a page shows: the one that is named, or the only one.

@@ -22,6 +22,7 @@ use crate::api::http::body;
 use crate::api::http::error::ApiError;
 use crate::api::state::Api;
 use crate::life::{Life, Phase};
+use crate::token::approver::Approver;
 use crate::token::{Bound, Caller};
 
 /// Where the server is.
@@ -39,6 +40,7 @@ pub(in crate::api) fn handler(api: Api, routes: Router) -> MethodRouter<Api> {
                 routes,
                 caller,
                 bound: head.extensions.get::<Bound>().cloned(),
+                approver: head.extensions.get().cloned().unwrap_or_default(),
                 life: api.life.clone(),
                 trace: crate::api::http::trace::caller_span(&head.headers),
             });
@@ -51,6 +53,7 @@ struct LocalApi {
     routes: Router,
     caller: Caller,
     bound: Option<Bound>,
+    approver: Approver,
     life: Life,
     trace: Option<TraceContext>,
 }
@@ -76,7 +79,11 @@ impl CraneApi for LocalApi {
                 .method(call.method)
                 .uri(format!("{BASE}{}", call.path))
                 .header(CONTENT_TYPE, body::JSON)
-                .extension(OnBehalfOf(self.caller.clone(), bound));
+                .extension(OnBehalfOf(
+                    self.caller.clone(),
+                    bound,
+                    self.approver.clone(),
+                ));
             if let Some(trace) = self.trace {
                 request = request.header("traceparent", trace.to_string());
             }

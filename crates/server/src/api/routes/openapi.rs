@@ -10,6 +10,7 @@
 //! occur follows from what the route takes.
 
 mod effects;
+mod people;
 mod shapes;
 
 use axum::extract::State;
@@ -118,6 +119,7 @@ fn text(api: &Api) -> Result<Bytes, serde_json::Error> {
         api.node.runtime().prompt_chars(),
     );
     effects::add(&mut document["components"]["schemas"]);
+    people::add(&mut document["components"]["schemas"]);
     document["components"]["responses"] = errors();
     shapes::open_objects(&mut document);
     if let Value::Object(paths) = &mut document["paths"] {

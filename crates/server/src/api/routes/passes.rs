@@ -12,6 +12,7 @@ use crane_router::RouteError;
 use serde_json::{Map, Value};
 
 use super::follow_links::ttl;
+use super::runs::people::person;
 use crate::api::access::bound::Scope;
 use crate::api::http::error::ApiError;
 use crate::api::http::routing::{Routes, handlers};
@@ -61,6 +62,10 @@ async fn post_pass(
     let expires_at = runtime.now().after(ttl);
     let mut order = Order::new(asked.workflow.into(), expires_at);
     order.maker = caller.name;
+    let named = asked.on_behalf_of.map(|name| person("on_behalf_of", &name));
+    order.on_behalf_of = named
+        .transpose()
+        .map_err(|found| ApiError::invalid(&[found]))?;
     order.labels = asked.labels.unwrap_or_default();
     order.regenerate = asked.regenerate.unwrap_or(false);
     order.sight.steps = asked.steps;

@@ -9,6 +9,7 @@ mod fork;
 mod guard;
 mod list;
 pub(super) mod message;
+pub(super) mod people;
 mod read;
 mod scores;
 pub(super) mod selection;

@@ -11,11 +11,12 @@ use serde_json::json;
 use super::audit::Auditor;
 use super::plans::{Named, failed, not_found, page, page_query, refuse_late};
 use super::runs::message::delayed;
+use super::runs::people::Askers;
 use super::runs::submit::{accept, wait};
 use crate::api::access::bound::Scope;
 use crate::api::http::error::ApiError;
 use crate::api::http::routing::{Routes, handlers};
-use crate::api::http::{answer, body, key, trace};
+use crate::api::http::{answer, key, trace};
 use crate::api::state::Api;
 use crate::plan_view;
 use crate::token::Caller;
@@ -68,6 +69,8 @@ async fn get_schedules(
         ("name" = String, Path, description = "The stored plan or the workflow"),
         ("wait" = Option<String>, Query, example = "30s", pattern = r"^([1-9][0-9]{0,2}ms|[1-9]s|[1-5][0-9]s|60s)$",
             description = "Respond when the run has ended, but after this time (1ms to 60s) at the latest"),
+        ("Crane-Started-By" = Option<String>, Header, format = "uuid",
+            description = "The run whose code makes this request. `not_submitter` excludes its people in the new run too"),
         ("Idempotency-Key" = Option<String>, Header, min_length = 1, max_length = 255, pattern = r"^[!-~]+$",
             description = "A key of your choice. The same request with the same key returns the same run"),
     ),
@@ -91,13 +94,14 @@ async fn post_plan_run(
     let wait = wait(request.uri().query())?;
     let key = key::read(request.headers(), key::IDEMPOTENCY)?;
     let trace = trace::caller_span(request.headers());
+    let (askers, options) = Askers::read(&api, request).await?;
     let PlanRun {
         input,
         labels,
         priority,
         delay,
         at,
-    } = body::read_options(request, api.limits.request_bytes).await?;
+    } = options;
     let terms = delayed(delay.as_deref(), at).map_err(|found| ApiError::invalid(&[found]))?;
     let runtime = api.node.runtime();
     let named = runtime.named_plan(&name).await.map_err(failed)?;
@@ -120,6 +124,7 @@ async fn post_plan_run(
         Some(scope) => scope.adopt(&mut request).await?,
         None => runtime.trigger(&name, &mut request).await.map_err(failed)?,
     }
+    askers.add_to(&mut request, &api, scope.as_ref()).await?;
     accept(&api, request, wait).await
 }
 

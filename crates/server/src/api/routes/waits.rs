@@ -8,8 +8,9 @@ use crane_core::event::WaitKind;
 use crane_core::run::OpenWaits;
 use crane_router::{WaitPosition, WaitQuery};
 
-use super::models;
+use super::{approvals, models};
 use crate::api::access::bound::Scope;
+use crate::api::access::decider::Decider;
 use crate::api::http::error::ApiError;
 use crate::api::http::routing::{Routes, handlers};
 use crate::api::http::{answer, query};
@@ -20,6 +21,8 @@ pub(in crate::api) fn routes() -> Routes {
 }
 
 /// Lists the steps that wait for a signal, an approval or an answer, and held workflows, those of the newest run first.
+///
+/// The role `approve` gets only the approvals of its groups, without labels.
 #[utoipa::path(
     get, path = "/waits", tag = "runs", operation_id = "list_waits",
     params(
@@ -40,12 +43,16 @@ pub(in crate::api) fn routes() -> Routes {
 )]
 async fn get_waits(
     State(api): State<Api>,
-    scope: Option<Scope>,
+    decider: Decider,
     RawQuery(query): RawQuery,
 ) -> Result<Response, ApiError> {
     let query = read(query.as_deref().unwrap_or_default())?;
-    let label = scope.as_ref().map(Scope::label);
-    let page = api.node.router().waits_within(query, label).await?;
+    if decider.only_approves() {
+        return Box::pin(approvals::inbox::list(&api, &decider, query)).await;
+    }
+    let label = decider.scope.as_ref().map(Scope::label);
+    let mut page = api.node.router().waits_within(query, label).await?;
+    approvals::name_excluded(&api, &decider, &mut page.waits).await?;
     let mut response = answer::json(StatusCode::OK, &page.waits)?;
     let next = page.next.map(|next| next.to_string());
     if let Some(next) = next.and_then(|next| HeaderValue::try_from(next).ok()) {

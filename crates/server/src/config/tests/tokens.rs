@@ -116,6 +116,11 @@ const REFUSED: &[(&str, &str, &str)] = &[
         "read, submit, operate, work, admin",
     ),
     (
+        "[api.tokens.ci]\nhash = \"HASH\"\nrole = \"approve\"",
+        "crane.toml:1: api.tokens.ci: the role approve sees only",
+        "add groups",
+    ),
+    (
         "[api.tokens.ci]\nhash = \"s3cret\"\nrole = \"read\"",
         "crane.toml:2: api.tokens.ci.hash: must be blake3:",
         "--stdin",

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::approvers::is_same_caller;
+use crate::approvers::{People, is_same_caller};
 use crate::concurrency::thread::Thread;
 use crate::event::{Accepted, Labels};
 use crate::ids::{Attempt, RunId, StepIndex, ToolName};
@@ -42,6 +42,7 @@ pub struct Gathering {
     pub(in crate::run) workflow: Option<ToolName>,
     pub(in crate::run) accepted: Arc<Accepted>,
     pub(in crate::run) submitter: Option<Arc<str>>,
+    pub(in crate::run) on_behalf_of: Option<Arc<str>>,
     /// The hash of its fixed inputs, if a page has sent the turn's message.
     pub(in crate::run) fixed: Option<u128>,
 }
@@ -56,6 +57,8 @@ pub struct InboxMessage {
     pub input: Json,
     /// When it was accepted.
     pub created_at: Timestamp,
+    /// Who has asked for it beside its submitter.
+    pub(in crate::run) people: Option<Box<People>>,
 }
 
 /// What a look into the line has come to.
@@ -75,6 +78,7 @@ impl InboxMessage {
             run_id,
             input,
             created_at,
+            people: None,
         }
     }
 }
@@ -90,10 +94,13 @@ impl Gathering {
         let is_alike = run.plan.as_ref()?.only_workflow() == self.workflow.as_ref()
             && of_sender(&accepted.labels).eq(of_sender(&self.accepted.labels))
             && is_same_caller(run.submitter().map(|by| &**by), self.submitter.as_deref())
+            && run.on_behalf_of() == self.on_behalf_of.as_ref()
             && run.sent().map(|sent| sent.fixed) == self.fixed;
         let is_waiting = run.queued_for_thread().is_some() && !run.was_delayed();
-        (is_alike && is_waiting)
-            .then(|| InboxMessage::new(run.id, accepted.input.clone(), run.created_at))
+        (is_alike && is_waiting).then(|| InboxMessage {
+            people: run.facts.origin.people.clone(),
+            ..InboxMessage::new(run.id, accepted.input.clone(), run.created_at)
+        })
     }
 
     /// Adds a message to those that were found, if the call has room for it. Returns whether it has.

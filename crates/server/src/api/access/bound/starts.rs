@@ -13,7 +13,15 @@ use crate::api::http::error::{ApiError, shorten};
 use crate::api::routes::plans::failed;
 
 /// The members of a run message that a bound caller may send. One that is added to the message is thus refused.
-const MEMBERS: [&str; 6] = ["plan_name", "workflow", "input", "labels", "delay", "at"];
+const MEMBERS: [&str; 7] = [
+    "plan_name",
+    "workflow",
+    "input",
+    "labels",
+    "delay",
+    "at",
+    "on_behalf_of",
+];
 
 impl Scope {
     /// Refuses the members of a run message that could reach beyond the tenant; `null` counts as absent.
@@ -31,7 +39,7 @@ impl Scope {
     /// The refusal of one such member.
     pub(in crate::api) fn refuse_member(&self, name: &str) -> ApiError {
         self.refuse(&format!(
-            "cannot send \"{}\"; it starts a workflow or a stored plan by its name, with input, delay or at",
+            "cannot send \"{}\"; it starts a workflow or a stored plan by its name, with input, delay, at or on_behalf_of",
             shorten(name)
         ))
     }

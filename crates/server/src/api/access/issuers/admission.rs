@@ -10,6 +10,7 @@ use serde_json::Value;
 use super::claims::{Claims, members};
 use super::refuse;
 use crate::api::http::error::ApiError;
+use crate::token::approver::{self, Approver, Grant};
 use crate::token::issuer::Issuer;
 use crate::token::{self, Bound, Caller, Known, TokenHash};
 
@@ -53,13 +54,16 @@ pub(super) fn admit(
     let mut reasons = Vec::new();
     for entry in fitting {
         match (entry.roles(claims), entry.bound(claims)) {
-            (Ok(roles), Ok(bound)) => {
+            (Ok((roles, grant)), Ok(bound)) => {
+                let names = claims.text(&entry.claims.name).into_iter().chain([subject]);
+                let aliases = Some(names.map(|name| name.trim().into()).collect());
                 let caller = entry.caller(claims, subject, roles);
                 return Ok(Known {
                     hash,
                     caller,
                     also_works: roles.1,
                     bound,
+                    approver: Approver { grant, aliases },
                 });
             }
             (Ok(_), Err(reason)) => return Err(ApiError::new(ErrorType::Forbidden, reason)),
@@ -86,8 +90,8 @@ impl Issuer {
         }
     }
 
-    /// The widest role of a token and whether it also works, or why it has none.
-    fn roles(&self, claims: &Claims) -> Result<(Role, bool), String> {
+    /// The widest role of a token, whether it also works and whether it approves; or why it has no role.
+    fn roles(&self, claims: &Claims) -> Result<((Role, bool), Grant), String> {
         let (name, claim) = (&self.name, &self.claims.groups);
         let problem = if claims.is_unverified(claim) {
             "is an address that the provider has not verified".to_owned()
@@ -100,7 +104,11 @@ impl Issuer {
             let own = self.roles.iter();
             let own = own.filter(|(group, _)| groups.contains(&folded(group)));
             let own: Vec<Role> = own.map(|(_, role)| *role).collect();
-            match (token::widest(&own), claims.get(claim)) {
+            let approves = self
+                .approvers
+                .iter()
+                .any(|group| groups.contains(&folded(group)));
+            match (approver::combine(&own, approves), claims.get(claim)) {
                 (Some(roles), _) => return Ok(roles),
                 (None, Some(given)) => format!(
                     "has none of the groups that are listed there; it is {:.300}",
@@ -158,7 +166,8 @@ impl Issuer {
     fn caller(&self, claims: &Claims, subject: &str, (role, also_works): (Role, bool)) -> Caller {
         // Customers may be able to name groups of their own, which must not pass for those of the staff.
         let counts = |name: &&str| {
-            self.claims.tenant.is_none() || self.roles.iter().any(|(group, _)| group == name)
+            let listed = self.roles.iter().map(|(group, _)| group);
+            self.claims.tenant.is_none() || listed.chain(&self.approvers).any(|group| group == name)
         };
         let groups = self.groups(claims).into_iter().filter(counts);
         let groups: Vec<Arc<str>> = groups.filter_map(|name| check_group(name).ok()).collect();

@@ -83,6 +83,7 @@ fn entry() -> Issuer {
             tenant_from_key: false,
         },
         roles: vec![("staff".to_owned(), Role::Read)],
+        approvers: Vec::new(),
         starts: Arc::default(),
         tools: None,
         calls: None,

@@ -9,6 +9,7 @@ use crane_core::plan::Finding;
 use crane_core::run::view::{LinkView, OpenWait, PastWait};
 use serde_json::Value;
 
+use super::arguments::Calls;
 use super::form::{self, Control, Field, Fields, ONLY};
 use super::frame::{Standing, nonce, page};
 use super::html::Html;
@@ -27,13 +28,13 @@ pub(super) struct Refused<'a> {
 /// The page of a link. With `step` that of one wait, where several are open.
 pub(super) fn show(
     status: StatusCode,
-    view: &LinkView,
+    (view, calls): (&LinkView, &Calls),
     step: Option<&str>,
     refused: Refused<'_>,
 ) -> Response {
     match super::chosen(view, step) {
         Some(wait) => {
-            let question = question(wait.kind, wait.text.as_deref());
+            let question = asked(wait, calls);
             page(status, asking(wait.kind), title(&question), |html| {
                 question.write(html);
                 if let Some(until) = wait.until {
@@ -209,6 +210,14 @@ fn sentence(message: &str) -> String {
     let mut rest = message.chars();
     let first = rest.next().into_iter().flat_map(char::to_uppercase);
     first.chain(rest).chain(['.']).collect()
+}
+
+/// The question of an open wait.
+pub(super) fn asked(wait: &OpenWait, calls: &Calls) -> Question {
+    match calls.iter().find(|(step, _)| *step == wait.step) {
+        Some((_, call)) => Question::about(call),
+        None => question(wait.kind, wait.text.as_deref()),
+    }
 }
 
 fn question(kind: WaitKind, text: Option<&str>) -> Question {

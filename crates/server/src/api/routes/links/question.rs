@@ -8,8 +8,10 @@
 use std::collections::BTreeSet;
 
 use crane_core::file::{FileRef, essence};
-use serde_json::Value;
+use crane_core::tool::CallToApprove;
+use serde_json::{Map, Value};
 
+use super::arguments;
 use super::html::Html;
 
 /// How the JSON of a file begins.
@@ -28,6 +30,8 @@ pub(super) struct Question {
     pub(super) text: String,
     /// Its files, each once.
     pub(super) files: Vec<FileRef>,
+    /// Those of the call that it is about.
+    pub(super) arguments: Map<String, Value>,
 }
 
 impl Question {
@@ -57,7 +61,31 @@ impl Question {
         if !text[..end].trim().is_empty() {
             text.truncate(text[..end].trim_end().len());
         }
-        Self { text, files }
+        Self {
+            text,
+            files,
+            ..Self::default()
+        }
+    }
+
+    /// The question whether a call may be made.
+    pub(super) fn about(call: &CallToApprove) -> Self {
+        let plain = format!("Call {}?", call.target);
+        let mut question = Self::read(call.text.as_deref().unwrap_or(&plain));
+        if let Some(warning) = &call.warning {
+            question.text = format!("{}\n{warning}", question.text);
+        }
+        for file in call
+            .files
+            .iter()
+            .filter_map(|it| FileRef::of_value(it)?.ok())
+        {
+            if question.files.iter().all(|known| known.id != file.id) {
+                question.files.push(file);
+            }
+        }
+        question.arguments.clone_from(&call.arguments);
+        question
     }
 
     /// The first line if it can be a heading, and the rest. Nothing is left out, since a person decides by it.
@@ -79,6 +107,9 @@ impl Question {
             && !rest.is_empty()
         {
             html.classed("p", "more", rest);
+        }
+        if !self.arguments.is_empty() {
+            arguments::write(html, &self.arguments);
         }
         if !self.files.is_empty() {
             html.element("ul", &[("class", "files")], |html| {
@@ -141,7 +172,7 @@ mod tests {
         let question = Question::read(&format!("Is {b} paid?\nSee below. {a} {b}\n"));
         assert_eq!(question.heading(), (Some("Is “b.pdf” paid?"), "See below."));
         let files = Vec::from_iter(files.into_iter().rev());
-        assert_eq!(question, Question { text, files });
+        assert_eq!((question.text, question.files), (text, files));
         assert_eq!(Question::read(&b.to_string()).text, "“b.pdf”");
     }
 

@@ -13,10 +13,11 @@ use crane_router::RouteError;
 use utoipa::ToSchema;
 
 use super::guard::WithEffects;
+use super::people::Askers;
 use super::submit::{respond, wait};
 use crate::api::http::answer::{self, Named};
 use crate::api::http::error::ApiError;
-use crate::api::http::{body, key, query, trace};
+use crate::api::http::{key, query, trace};
 use crate::api::state::Api;
 use crate::token::Caller;
 
@@ -41,6 +42,8 @@ enum RunOrForkPreview {
             description = "Respond with the steps that would be kept and called, and create no run"),
         ("wait" = Option<String>, Query, example = "30s", pattern = r"^([1-9][0-9]{0,2}ms|[1-9]s|[1-5][0-9]s|60s)$",
             description = "Respond when the new run has ended, but after this time (1ms to 60s) at the latest"),
+        ("Crane-Started-By" = Option<String>, Header, format = "uuid",
+            description = "The run whose code makes this request. `not_submitter` excludes its people in the new run too"),
         ("Idempotency-Key" = Option<String>, Header, min_length = 1, max_length = 255, pattern = r"^[!-~]+$",
             description = "A key of your choice. The same request with the same key returns the same run"),
     ),
@@ -65,15 +68,14 @@ pub(super) async fn post_fork(
         wait(request.uri().query())?,
         query::is_preview(request.uri().query())?,
     );
+    let key = key::read(request.headers(), key::IDEMPOTENCY)?;
+    let trace = trace::caller_span(request.headers());
+    let (askers, edits) = Askers::read(&api, request).await?;
     let mut request = submit::Request {
-        key: key::read(request.headers(), key::IDEMPOTENCY)?,
-        trace: trace::caller_span(request.headers()),
+        key,
+        trace,
         by: caller.name,
-        ..fork_request(
-            id,
-            body::read_options(request, api.limits.request_bytes).await?,
-            is_preview,
-        )?
+        ..fork_request(id, edits, is_preview)?
     };
     let runtime = api.node.runtime();
     runtime
@@ -89,6 +91,7 @@ pub(super) async fn post_fork(
         };
         return answer::json(StatusCode::OK, &shown);
     }
+    askers.add_to(&mut request, &api, None).await?;
     let accepted = api
         .node
         .router()

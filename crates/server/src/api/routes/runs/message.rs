@@ -13,11 +13,12 @@ use crane_router::RouteError;
 use serde_json::{Map, Value};
 
 use super::document;
+use super::people::Askers;
 use crate::api::access::bound::Scope;
 use crate::api::http::error::{ApiError, shorten};
 
 /// The fields of a run message.
-const FIELDS: [&str; 10] = [
+const FIELDS: [&str; 11] = [
     "prompt",
     "plan",
     "plan_name",
@@ -28,6 +29,7 @@ const FIELDS: [&str; 10] = [
     "priority",
     "delay",
     "at",
+    "on_behalf_of",
 ];
 
 /// A run of a plan that was sent without anything else.
@@ -47,6 +49,7 @@ pub(super) async fn read(
     limit: usize,
     runtime: &Runtime,
     scope: Option<&Scope>,
+    askers: &mut Askers,
 ) -> Result<Request, ApiError> {
     let (document, parsed_plan) = document::parse(&body, limit, runtime)?;
     drop(body);
@@ -59,7 +62,7 @@ pub(super) async fn read(
     if let Some(scope) = scope {
         scope.check_members(&fields)?;
     }
-    let mut findings = Vec::new();
+    let mut findings = Vec::from_iter(askers.take(&mut fields).err());
     let mut request = Request {
         prompt: take_text(&mut fields, "prompt", &mut findings),
         plan: take(&mut fields, "plan"),

@@ -6,12 +6,11 @@
 //!   steps/ADDRESS/answer ───────────> that wait ──────────────────┘
 //! ```
 
-use axum::Extension;
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
 use crane_api_types::{DecisionComment, ErrorType, Role, RunSummary};
-use crane_core::approvers::Sender;
+use crane_core::approvers::check_group;
 use crane_core::plan::Finding;
 use crane_core::run::{Signal, SignalKind, SignalTo};
 use crane_core::{Address, Json, RunId};
@@ -19,13 +18,16 @@ use crane_router::ErrorKind;
 use serde_json::{Value, json};
 
 use super::commands::about;
-use crate::api::access::bound::Scope;
+use super::people::person;
+use crate::api::access::decider::Decider;
 use crate::api::access::roles;
 use crate::api::http::answer::{self, NamedInRun};
 use crate::api::http::error::ApiError;
 use crate::api::http::{body, key, query};
+use crate::api::routes::approvals::inbox;
 use crate::api::state::Api;
 use crate::token::Caller;
+use crate::token::approver::Grant;
 
 /// Sends a signal to a run, with any JSON as its data.
 ///
@@ -50,10 +52,11 @@ use crate::token::Caller;
 )]
 pub(super) async fn post_signal(
     State(api): State<Api>,
-    Extension(caller): Extension<Caller>,
+    decider: Decider,
     NamedInRun(run, name): NamedInRun,
     request: Request,
 ) -> Result<Response, ApiError> {
+    let caller = &decider.caller;
     let key = signal_key(request.headers(), &name)?;
     let data = data(&api, request).await?;
     let signal = Signal {
@@ -61,16 +64,16 @@ pub(super) async fn post_signal(
         data,
         by: caller.name.clone(),
         key,
-        kind: kind(&caller),
-        sender: sender(&caller),
+        kind: kind(caller),
+        sender: decider.sender(),
     };
-    send(&api, &caller, run, signal, StatusCode::ACCEPTED).await
+    send(&api, caller, run, signal, StatusCode::ACCEPTED).await
 }
 
 /// Approves what a step asks for.
 ///
 /// The first decision counts. The same one again gets the same response, another one a conflict. If the approval names
-/// groups, only their members may decide it, and the role `submit` is enough for them.
+/// groups, only their members may decide it, and the role `submit` or `approve` is enough for them.
 #[utoipa::path(
     post, path = "/runs/{id}/steps/{address}/approve", tag = "runs", operation_id = "approve_step",
     params(
@@ -87,17 +90,17 @@ pub(super) async fn post_signal(
 )]
 pub(super) async fn post_approve(
     State(api): State<Api>,
-    Extension(caller): Extension<Caller>,
+    decider: Decider,
     NamedInRun(run, step): NamedInRun,
     request: Request,
 ) -> Result<Response, ApiError> {
-    decide(&api, &caller, (run, step), request, true).await
+    decide(&api, decider, (run, step), request, true).await
 }
 
 /// Rejects what a step asks for: the step fails.
 ///
 /// The first decision counts. The same one again gets the same response, another one a conflict. If the approval names
-/// groups, only their members may decide it, and the role `submit` is enough for them.
+/// groups, only their members may decide it, and the role `submit` or `approve` is enough for them.
 #[utoipa::path(
     post, path = "/runs/{id}/steps/{address}/reject", tag = "runs", operation_id = "reject_step",
     params(
@@ -114,11 +117,11 @@ pub(super) async fn post_approve(
 )]
 pub(super) async fn post_reject(
     State(api): State<Api>,
-    Extension(caller): Extension<Caller>,
+    decider: Decider,
     NamedInRun(run, step): NamedInRun,
     request: Request,
 ) -> Result<Response, ApiError> {
-    decide(&api, &caller, (run, step), request, false).await
+    decide(&api, decider, (run, step), request, false).await
 }
 
 /// Answers the question of a step. The body is the answer, any JSON that fits the step's schema.
@@ -142,25 +145,25 @@ pub(super) async fn post_reject(
 )]
 pub(super) async fn post_answer(
     State(api): State<Api>,
-    scope: Option<Scope>,
-    Extension(caller): Extension<Caller>,
+    decider: Decider,
     NamedInRun(run, step): NamedInRun,
     request: Request,
 ) -> Result<Response, ApiError> {
+    let (caller, scope) = (&decider.caller, decider.scope.as_ref());
     let mut signal = Signal {
         to: receiver(step, &request)?,
         data: data(&api, request).await?,
         by: caller.name.clone(),
         key: None,
-        kind: kind(&caller),
-        sender: sender(&caller),
+        kind: kind(caller),
+        sender: decider.sender(),
     };
     let Some(scope) = scope.filter(|_| signal.data.as_str().starts_with('"')) else {
-        return send(&api, &caller, run, signal, StatusCode::OK).await;
+        return send(&api, caller, run, signal, StatusCode::OK).await;
     };
     // A string approves nothing, but it could let a held workflow repeat its calls. As mere data it cannot.
     signal.kind = SignalKind::Data;
-    let sent = send(&api, &caller, run, signal, StatusCode::OK).await;
+    let sent = send(&api, caller, run, signal, StatusCode::OK).await;
     sent.map_err(|error| match error.error_type {
         ErrorType::Forbidden => scope
             .refuse("cannot decide about a held workflow, nor answer an approval with a string"),
@@ -171,16 +174,22 @@ pub(super) async fn post_answer(
 /// A person's yes or no to one step.
 async fn decide(
     api: &Api,
-    caller: &Caller,
+    mut decider: Decider,
     (run, step): (RunId, String),
     request: Request,
     is_approved: bool,
 ) -> Result<Response, ApiError> {
-    let to = receiver(step, &request)?;
-    let given: Value = body::read_options(request, api.limits.request_bytes).await?;
+    let to = receiver(step.clone(), &request)?;
+    let mut given: Value = body::read_options(request, api.limits.request_bytes).await?;
+    stand_in(&mut decider, &mut given)?;
+    let caller = &decider.caller;
     let DecisionComment { comment, input } = decision(given.clone())?;
     let mut data = Signal::decision(is_approved, comment.as_deref()).to_value();
     if input.is_some() {
+        roles::permit(caller, Role::Submit).map_err(|_| {
+            let detail = "the role approve cannot change the arguments of a call; leave input out, or reject the call";
+            ApiError::new(ErrorType::Forbidden, detail)
+        })?;
         data["input"] = given["input"].clone();
     }
     let signal = Signal {
@@ -192,9 +201,40 @@ async fn decide(
             SignalKind::Any => SignalKind::Decision,
             _ => SignalKind::GroupDecision,
         },
-        sender: sender(caller),
+        sender: decider.sender(),
     };
+    if decider.only_approves() {
+        return Box::pin(inbox::decide(api, &decider, (run, &step), signal)).await;
+    }
     send(api, caller, run, signal, StatusCode::OK).await
+}
+
+/// Takes `by` and `groups` out of a decision, and makes a testing kit that person.
+fn stand_in(decider: &mut Decider, given: &mut Value) -> Result<(), ApiError> {
+    let take = |name| {
+        given
+            .as_object_mut()?
+            .shift_remove(name)
+            .filter(|it| !it.is_null())
+    };
+    let [by, groups] = ["by", "groups"].map(take);
+    if decider.approver.grant != Grant::Kit {
+        let detail = "only the testing kit can decide for somebody else; leave by and groups out, and use that person's token";
+        return by
+            .or(groups)
+            .map_or(Ok(()), |_| Err(ApiError::new(ErrorType::Forbidden, detail)));
+    }
+    let refuse = |found| ApiError::invalid(&[found]);
+    let by = by
+        .as_ref()
+        .map_or("test", |by| by.as_str().unwrap_or_default());
+    decider.caller.name = Some(person("by", by).map_err(refuse)?);
+    let names = groups.map_or(Ok(Vec::new()), serde_json::from_value::<Vec<String>>);
+    let names = names.map_err(|_| "must be a list of names".to_owned());
+    let groups = names.and_then(|names| names.iter().map(|name| check_group(name)).collect());
+    let path = "groups".to_owned();
+    decider.caller.groups = Some(groups.map_err(|message| refuse(Finding { path, message }))?);
+    Ok(())
 }
 
 /// The step, or one certain question of it.
@@ -224,13 +264,6 @@ fn kind(caller: &Caller) -> SignalKind {
     match roles::permit(caller, Role::Operate) {
         Ok(()) => SignalKind::Any,
         Err(_) => SignalKind::Data,
-    }
-}
-
-fn sender(caller: &Caller) -> Sender {
-    Sender {
-        groups: caller.groups.as_deref().unwrap_or_default().to_vec(),
-        ..Sender::default()
     }
 }
 

@@ -19,6 +19,7 @@ use crane_core::{limits, plan};
 use crane_router::{RouteError, View};
 
 use super::message;
+use super::people::Askers;
 use crate::api::access::bound::Scope;
 use crate::api::http::error::ApiError;
 use crate::api::http::{answer, body, key, query, trace};
@@ -45,6 +46,8 @@ const SHORTEST_WAIT: Duration = Duration::from_millis(1);
             description = "`summary`: respond with a summary that has the `result` or `failure`, and without the values of the steps"),
         ("plan" = Option<String>, Query, pattern = "^(only|graph)$",
             description = "`only`: check the request and respond with the plan, and create no run; `graph`: the same with the graph of the plan. `wait` and a key have no effect then; a prompt without a plan is refused"),
+        ("Crane-Started-By" = Option<String>, Header, format = "uuid",
+            description = "The run whose code makes this request. `not_submitter` excludes its people in the new run too"),
         ("Idempotency-Key" = Option<String>, Header, min_length = 1, max_length = 255, pattern = r"^[!-~]+$",
             description = "A key of your choice. A request with the same key and the same body returns the same run; with another body it is refused"),
         ("traceparent" = Option<String>, Header,
@@ -88,9 +91,17 @@ pub(super) async fn post_run(
     let limit = api.limits.request_bytes;
     let grammars = [Grammar::Json, Grammar::Yaml];
     let (grammar, bytes) = body::read_unparsed(&parts.headers, body, &grammars, limit).await?;
+    let mut askers = Askers::of(&parts.headers);
     let mut request = match (grammar, &scope) {
         (Grammar::Json, _) => {
-            message::read(bytes, limit, api.node.runtime(), scope.as_ref()).await?
+            message::read(
+                bytes,
+                limit,
+                api.node.runtime(),
+                scope.as_ref(),
+                &mut askers,
+            )
+            .await?
         }
         (Grammar::Yaml, Some(scope)) => return Err(scope.refuse_member("plan")),
         (Grammar::Yaml, None) => {
@@ -104,6 +115,7 @@ pub(super) async fn post_run(
     if let Some(form) = preview {
         return Box::pin(plan_only(&api, &request, form == "graph")).await;
     }
+    askers.add_to(&mut request, &api, scope.as_ref()).await?;
     let wait = wait.map(|wait| api.wait(wait));
     let accepted = api.node.router().route_submit_as(request, wait, view);
     Ok(respond(accepted.await?, created))

@@ -1,0 +1,142 @@
+//! The open approvals of a run as one caller sees them, with the people who may not decide them.
+
+pub(super) mod inbox;
+
+use std::collections::BTreeMap;
+
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::Response;
+use crane_api_types::OpenWait;
+use crane_core::event::WaitKind;
+use crane_core::run::view::wait_view;
+use crane_core::{Run, RunId, StepIndex, limits};
+use serde_json::value::{RawValue, to_raw_value};
+use serde_json::{Value, json};
+
+use super::plans::failed;
+use crate::api::access::decider::Decider;
+use crate::api::http::answer::{self, Named};
+use crate::api::http::error::ApiError;
+use crate::api::http::routing::{Routes, handlers};
+use crate::api::state::Api;
+use crate::token::approver::Grant;
+
+/// The members of a wait that the role `approve` sees. One that is added to waits is thus hidden from it.
+const FOR_APPROVERS: [&str; 9] = [
+    "run_id",
+    "step",
+    "kind",
+    "text",
+    "schema",
+    "since",
+    "expires_at",
+    "approvers",
+    "call",
+];
+
+pub(super) fn routes() -> Routes {
+    Routes::default().under_base(handlers!(get_approvals))
+}
+
+/// Lists the open approvals of a run, in the order of its steps.
+///
+/// The role `approve` gets only those of its groups, and an empty list for a run that does not exist.
+#[utoipa::path(
+    get, path = "/runs/{id}/approvals", tag = "runs", operation_id = "list_approvals",
+    params(("id" = String, Path, format = "uuid", description = "The run")),
+    responses((status = OK, body = Vec<OpenWait>, description = "The first 1,000 approvals")),
+)]
+async fn get_approvals(
+    State(api): State<Api>,
+    decider: Decider,
+    Named(id): Named,
+) -> Result<Response, ApiError> {
+    let mut waits = match read(&api, &decider, id).await? {
+        Some(run) => open(&run, &decider)
+            .take(limits::LISTED_APPROVALS)
+            .map(|step| entry(&run, step, &decider))
+            .collect::<Result<_, _>>()?,
+        None if decider.only_approves() => Vec::new(),
+        None => return Err(ApiError::run_not_found(id)),
+    };
+    name_excluded(&api, &decider, &mut waits).await?;
+    answer::json(StatusCode::OK, &waits)
+}
+
+/// A run, unless it is not of the caller's tenant. For the role `approve`, a damaged one does not exist.
+async fn read(api: &Api, decider: &Decider, id: RunId) -> Result<Option<Run>, ApiError> {
+    if let Some(scope) = &decider.scope
+        && !scope.owns(id).await?
+    {
+        return Ok(None);
+    }
+    match Box::pin(api.node.runtime().folded(id)).await {
+        Err(error) if error.is_damage() && decider.only_approves() => {
+            tracing::error!(run_id = %id, %error, "the approvals of a run cannot be read");
+            Ok(None)
+        }
+        run => run.map_err(failed),
+    }
+}
+
+/// Whether a step asks one of the caller's groups, or has asked it.
+fn asks(run: &Run, step: StepIndex, decider: &Decider) -> bool {
+    let mut groups = run.approvers(step).into_iter().flat_map(|it| &it.groups);
+    groups.any(|group| decider.groups().contains(group))
+}
+
+/// The steps with an open approval that the caller may see.
+fn open(run: &Run, decider: &Decider) -> impl Iterator<Item = StepIndex> {
+    run.open_waits().filter_map(move |(step, kind)| {
+        let is_visible = !decider.only_approves() || asks(run, step, decider);
+        (kind == WaitKind::Approval && is_visible).then_some(step)
+    })
+}
+
+/// Such an approval as lists show it.
+fn entry(run: &Run, step: StepIndex, decider: &Decider) -> Result<Box<RawValue>, ApiError> {
+    let mut wait = json!(wait_view(run, step, WaitKind::Approval));
+    if let Some(members) = wait.as_object_mut().filter(|_| decider.only_approves()) {
+        members.retain(|name, _| FOR_APPROVERS.contains(&name.as_str()));
+        members.insert("labels".to_owned(), json!({}));
+        if let Some(call) = members.get_mut("call") {
+            call["editable"] = false.into();
+        }
+    }
+    to_raw_value(&wait).map_err(ApiError::internal)
+}
+
+/// Adds `excluded` and `excludes_you` to the approvals with `not_submitter`.
+pub(super) async fn name_excluded(
+    api: &Api,
+    decider: &Decider,
+    waits: &mut [Box<RawValue>],
+) -> Result<(), ApiError> {
+    let mut by_run = BTreeMap::new();
+    for text in waits {
+        if !text.get().contains(r#""not_submitter":true"#) {
+            continue;
+        }
+        let mut wait: Value = serde_json::from_str(text.get()).map_err(ApiError::internal)?;
+        let id = wait["run_id"]
+            .as_str()
+            .and_then(|id| id.parse::<RunId>().ok());
+        let Some(id) = id.filter(|_| wait["approvers"]["not_submitter"] == true) else {
+            continue;
+        };
+        let people = match by_run.remove(&id) {
+            Some(people) => people,
+            // A parent that cannot be read hides no wait. A decision would report it.
+            None => api.node.runtime().people(id).await.ok().flatten(),
+        };
+        if let Some(people) = by_run.entry(id).or_insert(people) {
+            let (by, approver) = (decider.caller.name.as_deref(), &decider.approver);
+            let is_excluded = by.is_none_or(|by| people.include(by, approver.aliases()));
+            wait["excluded"] = people.names().take(limits::SHOWN_PEOPLE).collect();
+            wait["excludes_you"] = (is_excluded && approver.grant != Grant::Owner).into();
+            *text = to_raw_value(&wait).map_err(ApiError::internal)?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,92 @@
+//! For whom a request starts a run, and from which other run.
+
+use std::sync::Arc;
+
+use axum::extract::Request;
+use axum::http::HeaderMap;
+use crane_actors::submit;
+use crane_core::RunId;
+use crane_core::approvers::check_person;
+use crane_core::plan::Finding;
+use crane_router::RouteError;
+use serde::de::DeserializeOwned;
+use serde_json::{Map, Value};
+
+use crate::api::access::bound::Scope;
+use crate::api::http::body;
+use crate::api::http::error::ApiError;
+use crate::api::state::Api;
+
+const ON_BEHALF_OF: &str = "on_behalf_of";
+/// The header with the run whose code makes a request.
+const STARTED_BY: &str = "crane-started-by";
+/// Earlier SDKs name that run only in this label, and only without a key.
+const STARTED_BY_LABEL: &str = "started_by";
+
+/// What a request says of the people behind it.
+#[derive(Debug)]
+pub(in crate::api) struct Askers {
+    on_behalf_of: Option<Arc<str>>,
+    starter: Option<RunId>,
+}
+
+/// Checks a person's name in the member `path` of a body.
+pub(in crate::api) fn person(path: &str, name: &str) -> Result<Arc<str>, Finding> {
+    let path = path.to_owned();
+    check_person(name).map_err(|message| Finding { path, message })
+}
+
+impl Askers {
+    pub(super) fn of(headers: &HeaderMap) -> Self {
+        let starter = headers.get(STARTED_BY);
+        Self {
+            on_behalf_of: None,
+            starter: starter.and_then(|id| id.to_str().ok()?.parse().ok()),
+        }
+    }
+
+    /// Takes `on_behalf_of` out of a body.
+    pub(super) fn take(&mut self, fields: &mut Map<String, Value>) -> Result<(), Finding> {
+        if let Some(given) = fields.shift_remove(ON_BEHALF_OF).filter(|it| !it.is_null()) {
+            self.on_behalf_of = Some(person(ON_BEHALF_OF, given.as_str().unwrap_or_default())?);
+        }
+        Ok(())
+    }
+
+    /// Reads a request whose body has the members of `T` beside `on_behalf_of`.
+    pub(in crate::api) async fn read<T: DeserializeOwned>(
+        api: &Api,
+        request: Request,
+    ) -> Result<(Self, T), ApiError> {
+        let refuse = |found| ApiError::invalid(&[found]);
+        let mut askers = Self::of(request.headers());
+        let mut fields = body::read_options(request, api.limits.request_bytes).await?;
+        askers.take(&mut fields).map_err(refuse)?;
+        let rest = serde_json::from_value(Value::Object(fields)).map_err(|error| {
+            let (path, message) = (String::new(), error.to_string());
+            refuse(Finding { path, message })
+        })?;
+        Ok((askers, rest))
+    }
+
+    /// Adds them to a request that has its labels and its submitter.
+    pub(in crate::api) async fn add_to(
+        self,
+        request: &mut submit::Request,
+        api: &Api,
+        scope: Option<&Scope>,
+    ) -> Result<(), RouteError> {
+        let labeled = || request.labels.get(STARTED_BY_LABEL)?.parse().ok();
+        let mut starter = self.starter.or_else(labeled);
+        if let Some((scope, run)) = scope.zip(starter)
+            && !scope.owns(run).await?
+        {
+            starter = None;
+        }
+        if self.on_behalf_of.is_some() || starter.is_some() || request.derived.is_some() {
+            let runtime = api.node.runtime();
+            Box::pin(runtime.name_people(request, self.on_behalf_of, starter)).await?;
+        }
+        Ok(())
+    }
+}
