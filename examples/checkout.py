@@ -1,8 +1,16 @@
-"""A workflow that survives a crash. Run it, kill it while it ships, and run it again: nobody pays twice."""
+"""A workflow that survives a crash. Run it, kill it while it charges or ships, and run it again: nobody pays twice.
 
+It keeps a stand-in for a bank, and the shop's database, in ./checkout-data.
+"""
+
+import sqlite3
 import time
+from pathlib import Path
 
 import crane
+
+DATA = Path("checkout-data")
+DATA.mkdir(exist_ok=True)
 
 
 @crane.step
@@ -11,10 +19,27 @@ def reserve(item: str) -> int:
     return 4200
 
 
-@crane.step(idempotent=False)  # never repeated
+def find_receipt() -> str | None:
+    receipt = f"receipt-{crane.current().reference}"
+    return receipt if (DATA / receipt).exists() else None
+
+
+@crane.step(
+    approve=crane.Approve(when=lambda cents: cents > 50_000, text="Charge this large order?"),
+    reconcile=find_receipt,  # after a crash, Crane looks for the receipt instead of charging again
+)
 def charge(customer: str, cents: int) -> str:
-    print(f"charged {customer} {cents} cents")
-    return "receipt-1"
+    receipt = f"receipt-{crane.current().reference}"
+    (DATA / receipt).touch()
+    print(f"charged {customer} {cents} cents; kill -9 me before the bank answers")
+    time.sleep(5)
+    return receipt
+
+
+@crane.transaction(lambda: sqlite3.connect(DATA / "shop.db"))
+def book(db: sqlite3.Connection, item: str, receipt: str) -> None:
+    db.execute("CREATE TABLE IF NOT EXISTS sales (item text, receipt text)")
+    db.execute("INSERT INTO sales VALUES (?, ?)", [item, receipt])
 
 
 @crane.step
@@ -27,6 +52,7 @@ def ship(item: str) -> None:
 def checkout(customer: str, item: str) -> str:
     cents = reserve(item)
     receipt = charge(customer, cents)
+    book(item, receipt)
     ship(item)
     return f"{customer} has the {item} and {receipt}"
 

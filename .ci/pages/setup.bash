@@ -73,6 +73,10 @@ has_status() {
     curl "$url/api/v1/runs/$ID" | jq -e ".status == \"$1\""
 }
 
+is_in_doubt() {
+    curl "$url/api/v1/runs/$ID" | jq -e .calls_in_doubt
+}
+
 # Starts a run of the steps $2, sets ID, and waits for the status $1.
 submit() {
     [[ -n $server ]] || serve crane serve
@@ -89,6 +93,10 @@ new_run() {
         *chat.1.person*) submit waiting '{id: chat, until: "true", steps: [{id: person, wait: {ask: When}}]}' ;;
         *signal* | *pause* | *cancel*) submit waiting '{id: a, wait: {signal: paid}}' ;;
         *"runs resume"* | */resume*) ;;
+        *settle.pay.1*)
+            ID=$(curl -s "$url/api/v1/runs" --json '{"workflow": "settle"}' | jq -r .run_id)
+            await is_in_doubt
+            ;;
         *--assume* | *--repeat* | *mark-checked*)
             rm -f paid
             submit failed '{id: pay, tool: pay, delivery: at_most_once, timeout: 2s}'
@@ -205,6 +213,18 @@ case $1 in
         await find_waiting_run
         ;;
     docs/retries.md | docs/child-runs.md) work crane work --tool pay -- sh -c 'test -e paid || sleep 60' ;;
+    docs/payments.md)
+        serve crane serve
+        export CRANE_SERVER=$url
+        save app.py 'import crane
+@crane.step(reconcile="ask")
+def pay() -> str: raise TimeoutError
+@crane.workflow
+def settle(): return pay()
+crane.serve()'
+        python app.py &
+        await curl "$url/api/v1/tools/settle"
+        ;;
     docs/approvals.md)
         work crane work --tool mail -- sh -c 'jq -r .link >link'
         submit waiting '{id: a, tool: mail, input: {link: "${signals.b.url}"}}, {id: b, wait: {approval: Pay}}'

@@ -1,9 +1,9 @@
 // prints: Refund 80 EUR?
 // prints: refunded 80 EUR
-import { CallFailed, client, Rejected, step, workflow } from 'crane-runtime'
+import { client, Expired, Rejected, step, workflow } from 'crane-runtime'
 import { z } from 'zod'
 
-const pay = step('pay', (euros: number) => `refunded ${euros} EUR`, { idempotent: false })
+const pay = step('pay', (euros: number) => `refunded ${euros} EUR`, { reconcile: 'ask' })
 
 const refund = workflow('refund', {
   input: z.object({ euros: z.int() }),
@@ -13,7 +13,7 @@ const refund = workflow('refund', {
       await ctx.approve(`Refund ${euros} EUR?`, { timeout: '3d' })
     } catch (error) {
       if (error instanceof Rejected) return 'no refund'
-      if (error instanceof CallFailed && error.kind === 'timeout') return 'nobody has answered'
+      if (error instanceof Expired) return 'nobody has answered'
       throw error
     }
     return pay(euros)

@@ -3,7 +3,7 @@
 import crane
 
 
-@crane.step(idempotent=False)
+@crane.step(reconcile="ask")
 async def pay(euros: int) -> str:
     return f"refunded {euros} EUR"
 
@@ -15,9 +15,7 @@ async def refund(ctx: crane.Flow, euros: int) -> str:
         await ctx.approve(f"Refund {euros} EUR?", timeout="3d")
     except crane.Rejected:
         return "no refund"
-    except crane.CallFailed as error:
-        if error.kind != "timeout":
-            raise
+    except crane.Expired:
         return "nobody has answered"
     return await pay(euros)
 

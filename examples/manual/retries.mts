@@ -15,11 +15,12 @@ function reserve({ city }: { city: string }) {
   return 'room 7'
 }
 
+const book = step('book', reserve, { retry: 5, undo: unbook })
+
 function pay(card: string): void {
   throw new Declined(`${card} has expired`)
 }
 
-const book = step('book', reserve, { retry: 5, undo: unbook })
 const charge = step('charge', pay, { idempotent: false })
 
 const trip = workflow('trip', {

@@ -19,7 +19,7 @@ def book(city: str) -> str:
     return "room 7"
 
 
-@crane.step(idempotent=False)  # never runs twice
+@crane.step(idempotent=False)  # gets one attempt
 def charge(card: str) -> None:
     raise Declined(f"{card} has expired")
 

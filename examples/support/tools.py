@@ -42,8 +42,8 @@ def track_parcel(number: str) -> str:
 @tool
 def send_mail(to: str, subject: str, text: str, ctx: crane.Context) -> None:
     """Sends a mail."""
-    # After a crash this call may be repeated. Its key stays the same, so the mail service sends one mail.
-    post(f"{COMPANY}/mail", {"to": to, "subject": subject, "text": text}, key=ctx.key)
+    # After a crash this call may be repeated. Its reference stays the same, so the mail service sends one mail.
+    post(f"{COMPANY}/mail", {"to": to, "subject": subject, "text": text}, key=ctx.reference)
 
 
 @tool
