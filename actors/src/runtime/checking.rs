@@ -10,7 +10,7 @@ use std::sync::Arc;
 use crane_core::run::{OutcomeCheck, Rejected, Rest};
 use crane_core::{Json, Run, RunId, limits};
 use crane_store::tables::CHECKS as TABLE;
-use crane_store::{Receipt, RowWrite, Table, Write, commit};
+use crane_store::{Receipt, RowWrite, Table, Write, checks_key, commit};
 use futures_util::{StreamExt as _, stream};
 use serde_json::json;
 
@@ -52,7 +52,7 @@ impl Runtime {
             .iter()
             .map(|late| late.at)
             .fold(self.now(), Ord::max);
-        let key = key(&run);
+        let key = checks_key(&run);
         let check = OutcomeCheck {
             by,
             at,
@@ -150,7 +150,7 @@ impl Runtime {
             }
         }
         if run.needs_check() {
-            match self.stored_checks(&key(&run)).await {
+            match self.stored_checks(&checks_key(&run)).await {
                 Ok(checks) => run.outcome_checks = checks,
                 Err(error) => {
                     tracing::warn!(run_id = %run.id, %error, "cannot read whether a run was checked");
@@ -185,11 +185,6 @@ fn is_new(run: &Run, check: &OutcomeCheck) -> bool {
     let comment = latest.and_then(|old| old.comment.as_ref());
     check.withdrawn == run.outcomes_checked().is_some()
         || check.comment.is_some() && check.comment.as_ref() != comment
-}
-
-/// A later round can have other unknown outcomes, and so can a later run with the same idempotency key.
-fn key(run: &Run) -> String {
-    format!("{}/{}/{}", run.id, run.created_at.0, run.round)
 }
 
 fn numbered(key: &str, number: usize) -> String {

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use crane_core::run::{LateResult, Signal};
 use crane_core::workflow::{CallResult, RaisedKind};
 use crane_core::{Attempt, Cause, Json, Run, RunId, StepIndex, StepStatus, limits};
-use crane_store::{Error, attach, attachment};
+use crane_store::{Error, attach, attachment, late_results_name};
 use futures_util::future::{BoxFuture, try_join_all};
 
 use crate::support::error::ReadError;
@@ -162,7 +162,7 @@ async fn keep_one(
         Json::from_value(&serde_json::json!(late)),
     );
     for (name, value) in [
-        (marker(run), Json::null()),
+        (late_results_name(run), Json::null()),
         (name(run, step, attempt), value),
     ] {
         match attach(store, run.id, &name, value).await {
@@ -224,7 +224,10 @@ fn fill(services: &Services, late: &mut LateResult, end: End) {
 /// The late results of a run, in the order of its steps.
 pub(crate) async fn read(services: &Services, run: &Run) -> Result<Vec<LateResult>, Error> {
     let (store, mut found) = (services.store.as_ref(), Vec::new());
-    if attachment(store, run.id, &marker(run)).await?.is_none() {
+    if attachment(store, run.id, &late_results_name(run))
+        .await?
+        .is_none()
+    {
         return Ok(found);
     }
     let mut names = Vec::new();
@@ -244,11 +247,6 @@ pub(crate) async fn read(services: &Services, run: &Run) -> Result<Vec<LateResul
     Ok(found)
 }
 
-/// The time tells a run from an earlier one with the same idempotency key.
-fn marker(run: &Run) -> String {
-    format!("late/{}", run.created_at.0)
-}
-
 fn name(run: &Run, step: StepIndex, attempt: Attempt) -> String {
-    format!("{}/{step}/{attempt}", marker(run))
+    format!("{}/{step}/{attempt}", late_results_name(run))
 }

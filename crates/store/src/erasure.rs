@@ -11,6 +11,7 @@
 //! Architecture Invariant: no run exists while it has a mark, and a mark outlives every record of its run in history.
 
 pub(crate) mod attachments;
+pub(crate) mod unchecked;
 
 use std::sync::LazyLock;
 

@@ -72,6 +72,7 @@ use serde::{Deserialize, Serialize, Serializer};
 
 pub use catalog::pages::{Paged, pages};
 pub use erasure::attachments::{attach, attachment};
+pub use erasure::unchecked::{checks_key, late_results_name};
 pub use erasure::{LabelQuery, LabeledRun};
 pub use error::Error;
 pub use rows::{Receipt, Row, RowQuery, RowWrite, Table};
@@ -109,7 +110,7 @@ pub struct Summary {
     /// Its open waits that somebody can end, as [`Run::count_waits`] gives them.
     #[serde(default)]
     pub waits: Box<[OpenWaits]>,
-    /// Whether it is certain that no call of the run has an unknown outcome. Otherwise the run is *in doubt*, as are
+    /// Whether it is certain that the run has no unknown outcome and no undos left. Otherwise the run is *in doubt*, as are
     /// all that an older version has written last.
     #[serde(default)]
     pub is_certain: bool,
@@ -227,7 +228,7 @@ impl Append {
                 completed_at: run.completed_at,
                 wake_at: run.restore_at(),
                 waits: run.count_waits(),
-                is_certain: !run.may_have_unknown_calls(),
+                is_certain: !run.may_need_check(),
                 usage: run.usage(),
                 code_version: run.code_version().cloned(),
             },

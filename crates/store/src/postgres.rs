@@ -50,6 +50,7 @@ mod problem;
 mod queue;
 mod reads;
 mod renewal;
+mod retention;
 mod rows;
 mod scores;
 mod server;

@@ -101,6 +101,10 @@ pub const HISTORY_WAITING: usize = 50_000;
 pub const HISTORY_BATCH: usize = 64;
 /// How long fewer of them wait for others.
 pub const HISTORY_DELAY: Duration = Duration::from_millis(100);
+/// How much longer retention keeps a run with an unchecked unknown outcome, or with undos left.
+pub const UNCHECKED_TIME: Duration = Duration::from_secs(30 * 24 * 3600);
+/// Most such runs that the horizon of a replicated store passes over. It waits for any further one.
+pub const SPARED_RUNS: usize = 20_000;
 /// Old runs that one statement removes.
 pub const RETIRE_BATCH: i64 = 500;
 /// Bytes of payloads after which a statement removes no further ones.

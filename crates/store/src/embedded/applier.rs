@@ -3,17 +3,17 @@
 //! Every verdict follows from the runs and rows that exist, which are the same on all members. It never depends on
 //! where a run is stored, on free space or on a clock. Fences are checked by the caller.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::fs::{self, OpenOptions};
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, MutexGuard};
-use std::time::Duration;
 
-use crane_core::{Epoch, Json, RunId, RunStatus, Seq, Timestamp};
+use crane_core::{Epoch, Json, RunId, Seq, Timestamp};
 
 use super::behind::{Behind, MARK, Pending};
 use super::files::Release;
+use super::horizon::{CLOCK_SKEW, Horizon, Wanted};
 use super::large::Reach;
 use super::layout::{At, create_private, remove_all, sync_dir, write_format};
 use super::live::{Chunk, FROM_HISTORY};
@@ -23,12 +23,10 @@ use super::{EmbeddedStore, Shared, horizon, lock, read, record, write};
 use crate::erasure::{self, Erasure};
 use crate::tables::REPLICA;
 use crate::waiter::Waiter;
-use crate::{Append, Error, Filter, Page, RowWrite, Table, files};
+use crate::{Append, Error, Page, RowWrite, Table, files};
 
 /// The directory of commands whose last fragment is missing.
 pub(crate) const STAGING: &str = "staging";
-/// How much earlier than its acceptance a run may seem to have ended, by the clocks of two nodes.
-const CLOCK_SKEW: Duration = Duration::from_secs(60);
 
 /// What has become of an append.
 pub(crate) enum Verdict {
@@ -100,7 +98,7 @@ impl EmbeddedStore {
     pub(crate) fn dedicate(&self) -> Result<(), Error> {
         let root = &self.shared.dirs.root;
         self.flush()?;
-        horizon::write(root, self.behind()?.horizon())?;
+        horizon::write(root, &self.behind()?.horizon())?;
         write_format(root, true)
     }
 
@@ -146,17 +144,43 @@ impl EmbeddedStore {
             .row(&Table::shared(REPLICA), key)
     }
 
-    /// The horizon that this node's retention asks for, and when it has asked by this node's clock.
-    pub(crate) fn wanted_horizon(&self) -> (Timestamp, Timestamp) {
-        self.behind()
-            .map_or((horizon::NONE, horizon::NONE), Behind::wanted)
+    /// The horizon that this node's retention asks for.
+    pub(crate) fn wanted_horizon(&self) -> Arc<Wanted> {
+        self.behind().map(Behind::wanted).unwrap_or_default()
     }
 
-    /// Continues with the horizon of the last command, which the file may lack after a crash.
-    pub(crate) fn resume_at(&self, horizon: Timestamp) -> Result<(), Error> {
+    /// Continues with the horizon of the last command, which the file may lack after a crash. It has spared the runs
+    /// before it that the journal has not retired.
+    pub(crate) fn resume_at(&self, before: Timestamp) -> Result<(), Error> {
         let mut pending = lock(&self.behind()?.pending);
-        pending.horizon = pending.horizon.max(horizon);
+        if before >= pending.horizon.before {
+            let spared = Arc::new(self.ended_before(before).collect());
+            pending.horizon = Horizon { before, spared };
+        }
         Ok(())
+    }
+
+    fn ended_before(&self, before: Timestamp) -> impl Iterator<Item = RunId> {
+        let (filter, all) = (horizon::may_be_past(before), Page::new(0, usize::MAX));
+        let runs = read(&self.shared.catalog)
+            .list(&filter, all)
+            .runs
+            .into_iter();
+        runs.filter_map(move |(run, summary)| horizon::is_past(&summary, before).then_some(run))
+    }
+
+    /// The horizon at this time that spares those of these runs which it would remove.
+    pub(crate) fn horizon_at(&self, before: Timestamp, mut spared: BTreeSet<RunId>) -> Horizon {
+        let catalog = read(&self.shared.catalog);
+        spared.retain(|run| {
+            catalog
+                .get(*run)
+                .is_some_and(|entry| horizon::is_past(&entry.summary, before))
+        });
+        Horizon {
+            before,
+            spared: Arc::new(spared),
+        }
     }
 
     /// Reports to `waiter` whether a repeated append has the stored bytes.
@@ -184,22 +208,10 @@ impl EmbeddedStore {
     /// The runs that a move of the horizon removes. Pass them to [`Applier::retire`] while the guard lives.
     pub(crate) fn expiring(
         &self,
-        before: Timestamp,
+        horizon: &Horizon,
     ) -> Result<(Vec<RunId>, Option<MutexGuard<'_, ()>>), Error> {
-        let filter = Filter {
-            statuses: RunStatus::ALL
-                .into_iter()
-                .filter(|status| status.is_ended())
-                .collect(),
-            until: Some(before.after(CLOCK_SKEW)),
-            ..Filter::default()
-        };
-        let listing = read(&self.shared.catalog).list(&filter, Page::new(0, usize::MAX));
-        let past = listing
-            .runs
-            .into_iter()
-            .filter(|(_, summary)| horizon::is_past(summary, before));
-        let runs: Vec<RunId> = past.map(|(run, _)| run).collect();
+        let past = self.ended_before(horizon.before);
+        let runs = Vec::from_iter(past.filter(|run| !horizon.spared.contains(run)));
         // The checkpointer must not store a run that is gone. It has no business with those in history.
         let turn = &self.behind()?.turn;
         let is_live = |run: &RunId| self.shared.live.get(*run).is_some();
@@ -250,8 +262,8 @@ impl Applier<'_> {
             *ended = accepted;
         }
         // The clock of its owner is behind. A start would take the run for one that retention has removed.
-        if horizon::is_past(&append.summary, self.pending.horizon) {
-            append.summary.completed_at = Some(self.pending.horizon);
+        if horizon::is_past(&append.summary, self.pending.horizon.before) {
+            append.summary.completed_at = Some(self.pending.horizon.before);
         }
         self.pending.record(|out| record::put_append(out, &append));
         if append.summary.status.is_ended() {
@@ -341,7 +353,7 @@ impl Applier<'_> {
     }
 
     /// Moves the horizon, and removes the runs that [`EmbeddedStore::expiring`] has returned for it.
-    pub(crate) fn retire(&mut self, horizon: Timestamp, runs: Vec<RunId>) {
+    pub(crate) fn retire(&mut self, horizon: Horizon, runs: Vec<RunId>) {
         let shared = self.shared;
         self.pending.horizon = horizon;
         let mut outdated = Vec::new();
@@ -363,7 +375,7 @@ impl Applier<'_> {
             rows.lsn = self.pending.lsn;
         }
         // A start passes over the records of these runs because of the horizon.
-        let marks = shared.marks_before(horizon);
+        let marks = shared.marks_before(self.pending.horizon.before);
         let marked: Vec<RunId> = marks.into_iter().map(|(run, _)| run).collect();
         for some in marked.chunks(record::RETIRED_AT_ONCE) {
             self.pending.put_rows(shared, &erasure::unmark(some));

@@ -14,11 +14,12 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs::File;
 use std::io::ErrorKind;
 use std::path::PathBuf;
-use std::sync::MutexGuard;
+use std::sync::{Arc, MutexGuard};
 
-use crane_core::{Json, Timestamp};
+use crane_core::Json;
 
 use super::frame::Builder;
+use super::horizon::{Horizon, Wanted};
 use super::journal::Journal;
 use super::layout::remove_all;
 use super::{Mutex, Shared, horizon, lock, record};
@@ -36,8 +37,8 @@ pub(crate) struct Behind {
     written: Mutex<Written>,
     /// Held by the applier for a whole command.
     pub(crate) pending: Mutex<Pending>,
-    /// The horizon that this node's retention asks for, and the time that it has computed it from.
-    wanted: Mutex<(Timestamp, Timestamp)>,
+    /// The horizon that this node's retention asks for.
+    wanted: Mutex<Arc<Wanted>>,
 }
 
 /// The journal, and the frames that it has not taken yet.
@@ -45,7 +46,7 @@ pub(crate) struct Behind {
 pub(crate) struct Written {
     journal: Journal,
     frames: VecDeque<Unwritten>,
-    horizon: Timestamp,
+    horizon: Horizon,
 }
 
 /// A frame, and the files that it relies on.
@@ -67,18 +68,18 @@ pub(crate) struct Pending {
     pub(crate) lsn: u64,
     /// The mark of the last command, unless a sealed frame has it.
     pub(crate) mark: Option<Json>,
-    pub(crate) horizon: Timestamp,
+    pub(crate) horizon: Horizon,
 }
 
 impl Behind {
     /// Continues where `journal` ends.
-    pub(crate) fn new(journal: Journal, horizon: Timestamp) -> Self {
+    pub(crate) fn new(journal: Journal, horizon: Horizon) -> Self {
         let pending = Pending {
             open: Unwritten::default(),
             sealed: Vec::new(),
             lsn: journal.lsn(),
             mark: None,
-            horizon,
+            horizon: horizon.clone(),
         };
         Self {
             turn: Mutex::new(()),
@@ -88,7 +89,7 @@ impl Behind {
                 horizon,
             }),
             pending: Mutex::new(pending),
-            wanted: Mutex::new((horizon::NONE, horizon::NONE)),
+            wanted: Mutex::new(Arc::default()),
         }
     }
 
@@ -109,7 +110,7 @@ impl Behind {
             shared.still_open()?;
             pending.seal(shared);
             written.frames.extend(pending.sealed.drain(..));
-            pending.horizon
+            pending.horizon.clone()
         };
         while let Some(next) = written.frames.front_mut() {
             if let Err(error) = next.write(shared, &mut written.journal) {
@@ -127,26 +128,26 @@ impl Behind {
                 remove_all(&path)?;
             }
         }
-        if horizon > written.horizon {
-            horizon::write(&shared.dirs.root, horizon)?;
+        if horizon != written.horizon {
+            horizon::write(&shared.dirs.root, &horizon)?;
             written.horizon = horizon;
         }
         Ok(guard)
     }
 
     /// The horizon on disk.
-    pub(crate) fn horizon(&self) -> Timestamp {
-        lock(&self.written).horizon
+    pub(crate) fn horizon(&self) -> Horizon {
+        lock(&self.written).horizon.clone()
     }
 
-    /// Notes the horizon that retention asks for at `now`, if any.
-    pub(crate) fn ask_for(&self, horizon: Option<Timestamp>, now: Timestamp) {
-        *lock(&self.wanted) = (horizon.unwrap_or(horizon::NONE), now);
+    /// Notes the horizon that retention asks for.
+    pub(crate) fn ask_for(&self, wanted: Wanted) {
+        *lock(&self.wanted) = Arc::new(wanted);
     }
 
-    /// The horizon that retention has last asked for, and when by this node's clock.
-    pub(crate) fn wanted(&self) -> (Timestamp, Timestamp) {
-        *lock(&self.wanted)
+    /// The horizon that retention has last asked for.
+    pub(crate) fn wanted(&self) -> Arc<Wanted> {
+        Arc::clone(&lock(&self.wanted))
     }
 }
 

@@ -18,6 +18,7 @@ mod history;
 mod large;
 mod marks;
 mod rows;
+mod unchecked;
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -36,6 +37,7 @@ use super::snapshots::{Cursor, Snapshots};
 use super::work::{Backlog, PASSIVE_RUNS};
 use super::{Shared, lock};
 use crate::Error;
+use crate::erasure::unchecked::Verdicts;
 use crate::history::History;
 use crate::metrics::Trouble;
 use crane_system::boot_time;
@@ -86,6 +88,8 @@ pub(crate) struct Checkpointer {
     outdated: HashSet<RunId>,
     /// Bytes of history and its payloads when retention last looked.
     retired_at: Option<u64>,
+    /// Which of the old runs in doubt it has found to be unchecked.
+    verdicts: Verdicts,
     /// Whether the size of sled has changed since it was measured: that reads a directory.
     is_resized: bool,
 }
@@ -105,6 +109,7 @@ impl Checkpointer {
             segments: BTreeMap::new(),
             outdated: parts.outdated.into_iter().collect(),
             retired_at: None,
+            verdicts: Verdicts::new(),
             is_resized: true,
         }
     }

@@ -3,20 +3,99 @@
 //! All members must agree on which runs exist, but their history segments differ. So a command of the log moves the
 //! horizon, and with it every run that ended before that time is gone. Its record stays in history until the rest of
 //! its segment is gone too. The file `HORIZON` shows a start which records to skip.
+//!
+//! The command also names the [unchecked](crate::erasure::unchecked) runs that the horizon passes over.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
 
-use crane_core::Timestamp;
+use crane_core::{RunId, RunStatus, Timestamp};
 
 use super::layout::{At, replace_file};
-use crate::{Error, Summary};
+use crate::{Error, Filter, Summary};
 
 /// The name of the file.
 pub(crate) const FILE: &str = "HORIZON";
 /// The horizon before retention has removed anything.
 pub(crate) const NONE: Timestamp = Timestamp(i64::MIN);
+/// How much earlier than its acceptance a run may seem to have ended, by the clocks of two nodes.
+pub(crate) const CLOCK_SKEW: Duration = Duration::from_secs(60);
+
+/// Which runs are gone.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Horizon {
+    /// Those that ended before this time.
+    pub(crate) before: Timestamp,
+    /// Except for these.
+    pub(crate) spared: Arc<BTreeSet<RunId>>,
+}
+
+impl Default for Horizon {
+    fn default() -> Self {
+        Self {
+            before: NONE,
+            spared: Arc::default(),
+        }
+    }
+}
+
+impl Horizon {
+    /// Whether the run with this summary is gone.
+    pub(crate) fn removes(&self, run: RunId, summary: &Summary) -> bool {
+        is_past(summary, self.before) && !self.spared.contains(&run)
+    }
+}
+
+/// The horizon that the retention of one node asks for.
+#[derive(Debug)]
+pub(crate) struct Wanted {
+    pub(crate) before: Timestamp,
+    /// When it has asked, by that node's clock.
+    pub(crate) at: Timestamp,
+    /// The runs to spare, with their ends.
+    pub(crate) unchecked: BTreeMap<RunId, Timestamp>,
+}
+
+impl Default for Wanted {
+    fn default() -> Self {
+        Self {
+            before: NONE,
+            at: NONE,
+            unchecked: BTreeMap::new(),
+        }
+    }
+}
+
+impl Wanted {
+    /// The latest horizon that passes no more than `most` of the runs to spare, and those runs.
+    pub(crate) fn sparing(&self, most: usize) -> (Timestamp, BTreeSet<RunId>) {
+        let mut runs = Vec::from_iter(self.unchecked.iter().map(|(run, ended)| (*ended, *run)));
+        runs.sort_unstable();
+        let before = runs
+            .get(most)
+            .map_or(self.before, |(ended, _)| self.before.min(*ended));
+        (
+            before,
+            runs.into_iter().take(most).map(|(_, run)| run).collect(),
+        )
+    }
+}
+
+/// A filter that finds all runs which ended before this time, and some more.
+pub(crate) fn may_be_past(before: Timestamp) -> Filter {
+    let ended = RunStatus::ALL
+        .into_iter()
+        .filter(|status| status.is_ended());
+    Filter {
+        statuses: ended.collect(),
+        until: Some(before.after(CLOCK_SKEW)),
+        ..Filter::default()
+    }
+}
 
 /// Whether a run ended before the horizon.
 pub(crate) fn is_past(summary: &Summary, horizon: Timestamp) -> bool {
@@ -24,7 +103,7 @@ pub(crate) fn is_past(summary: &Summary, horizon: Timestamp) -> bool {
 }
 
 /// The horizon of the store in `root`; `None` if the store was never replicated.
-pub(crate) fn read(root: &Path) -> Result<Option<Timestamp>, Error> {
+pub(crate) fn read(root: &Path) -> Result<Option<Horizon>, Error> {
     let path = root.join(FILE);
     let text = match fs::read_to_string(&path) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
@@ -34,8 +113,17 @@ pub(crate) fn read(root: &Path) -> Result<Option<Timestamp>, Error> {
         .split(' ')
         .next()
         .and_then(|number| number.parse().ok());
-    match number.map(Timestamp) {
-        Some(horizon) if line(horizon) == text => Ok(Some(horizon)),
+    let spared = Arc::new(
+        text.lines()
+            .skip(1)
+            .filter_map(|run| run.parse().ok())
+            .collect(),
+    );
+    match number
+        .map(Timestamp)
+        .map(|before| Horizon { before, spared })
+    {
+        Some(horizon) if lines(&horizon) == text => Ok(Some(horizon)),
         Some(_) | None => Err(Error::Corrupt {
             file: path.display().to_string(),
             offset: 0,
@@ -45,10 +133,13 @@ pub(crate) fn read(root: &Path) -> Result<Option<Timestamp>, Error> {
 }
 
 /// Stores a horizon. The journal must have retired all runs before it.
-pub(crate) fn write(root: &Path, horizon: Timestamp) -> Result<(), Error> {
-    replace_file(&root.join(FILE), &line(horizon))
+pub(crate) fn write(root: &Path, horizon: &Horizon) -> Result<(), Error> {
+    replace_file(&root.join(FILE), &lines(horizon))
 }
 
-fn line(Timestamp(micros): Timestamp) -> String {
-    format!("{micros} {:08x}\n", crc32c::crc32c(&micros.to_le_bytes()))
+fn lines(horizon: &Horizon) -> String {
+    let (micros, runs) = (horizon.before.0, horizon.spared.iter());
+    let runs = String::from_iter(runs.map(|run| format!("{run}\n")));
+    let sum = crc32c::crc32c(&[&micros.to_le_bytes(), runs.as_bytes()].concat());
+    format!("{micros} {sum:08x}\n{runs}")
 }

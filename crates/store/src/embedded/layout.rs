@@ -13,7 +13,7 @@
 //!   migration/   the new store, while one of format 1 is being migrated
 //!
 //!   in a cluster without a database also:
-//!   HORIZON      runs that ended before this time are gone
+//!   HORIZON      runs that ended before this time are gone, except for those that it names
 //!   replica/     the replicated log
 //!   staging/     large commands whose last fragment is missing
 //!   incoming/    a copy that is being received, or the new parts of any scrub; installing/ when they are complete

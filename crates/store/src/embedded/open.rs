@@ -18,7 +18,7 @@ use super::recovery::{self, Recovered};
 use super::segments::Segments;
 use super::shared::{ClockHolder, Directories, Rows, Shared};
 use super::store::EmbeddedStore;
-use super::{Mutex, Options, RwLock, copy, horizon, migration, readers, record, threads};
+use super::{Mutex, Options, RwLock, copy, migration, readers, record, threads};
 use crate::metrics::Metrics;
 use crate::rows::RowData;
 use crate::{Error, files};
@@ -78,7 +78,7 @@ impl EmbeddedStore {
         super::layout::remove_all(&options.dir.join(super::backup::FILES))?;
         let recovered = recovery::recover(&layout, options)?;
         let unfinished = recovered.catalog.count_unfinished();
-        let horizon = recovered.horizon.unwrap_or(horizon::NONE);
+        let horizon = recovered.horizon.clone().unwrap_or_default();
         let (mut shared, journal, checkpointer) = assemble(layout, options, recovered, metrics)?;
         let mut journal = Some(journal);
         shared.behind = journal

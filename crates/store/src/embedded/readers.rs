@@ -137,7 +137,7 @@ pub(crate) fn load_from_memory(shared: &Shared, run: RunId) -> Option<RunImage> 
     })
 }
 
-fn load(shared: &Shared, run: RunId) -> Result<Option<RunImage>, Error> {
+pub(super) fn load(shared: &Shared, run: RunId) -> Result<Option<RunImage>, Error> {
     // A run moves on from the live table to history, and from there into nothing; between two
     // looks it may have been in both or in neither.
     for _ in 0..limits::MOVED_RUN_TRIES {

@@ -20,7 +20,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crane_core::event::Labels;
-use crane_core::{Epoch, RunId, Seq, Timestamp};
+use crane_core::{Epoch, RunId, Seq};
 
 use super::frame::Frame;
 use super::large::LargeTable;
@@ -53,7 +53,7 @@ pub(crate) struct Recovered {
     pub(crate) export: Option<export::Export>,
     pub(crate) cursor: Cursor,
     /// See [`horizon`].
-    pub(crate) horizon: Option<Timestamp>,
+    pub(crate) horizon: Option<horizon::Horizon>,
     /// The highest epoch that was ever opened.
     pub(crate) epoch: Epoch,
     /// Number of the next record.

@@ -78,7 +78,7 @@ pub fn verify(dir: &Path) -> Result<Report, Error> {
     super::copy::install(dir, &Default::default())?;
     let mut check = Check::default();
     check.report.findings = backup::missing_files(dir)?;
-    check.history(&layout.history(), horizon::read(dir)?)?;
+    check.history(&layout.history(), horizon::read(dir)?.as_ref())?;
     check.snapshots(&layout.snapshots())?;
     check.exports(&layout.export())?;
     let large = LargeTable::open(&Options::new(dir, Arc::new(|| Timestamp(0))));
@@ -201,11 +201,11 @@ impl Check {
         }
     }
 
-    fn history(&mut self, dir: &Path, horizon: Option<Timestamp>) -> Result<(), Error> {
+    fn history(&mut self, dir: &Path, horizon: Option<&horizon::Horizon>) -> Result<(), Error> {
         let mut expired = RunMap::default();
         let damages = history::verify(dir, |finished| {
             // Its payloads may be gone, and another run may have its id.
-            if horizon.is_some_and(|horizon| horizon::is_past(&finished.summary, horizon)) {
+            if horizon.is_some_and(|horizon| horizon.removes(finished.run, &finished.summary)) {
                 expired.insert(finished.run, finished.summary.seq);
                 return;
             }

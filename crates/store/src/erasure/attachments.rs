@@ -44,6 +44,6 @@ pub async fn attachment(
     store.receipt(&MARKS, &key(run, name)).await
 }
 
-fn key(run: RunId, name: &str) -> String {
+pub(super) fn key(run: RunId, name: &str) -> String {
     format!("attached/{run}/{name}")
 }

@@ -97,8 +97,58 @@ impl History {
     }
 
     fn is_due(&self, first: &Info, now: Timestamp, payload_bytes: u64) -> bool {
-        let retention = &self.options.retention;
-        now.since(first.newest) > retention.age || self.bytes() + payload_bytes > retention.bytes
+        now.since(first.newest) > self.options.retention.age || self.is_too_large(payload_bytes)
+    }
+
+    /// Whether it takes more bytes than retention allows, together with the payloads of its runs.
+    pub(crate) fn is_too_large(&self, payload_bytes: u64) -> bool {
+        self.bytes() + payload_bytes > self.options.retention.bytes
+    }
+
+    /// Whether a record is in the segment that retention removes next.
+    pub(crate) fn is_in_oldest(&self, place: Place) -> bool {
+        self.sealed
+            .front()
+            .is_some_and(|first| first.id == place.segment)
+    }
+
+    /// The time before which all runs ended of the first segment that `horizon` has not passed, if that is old enough to go.
+    pub(crate) fn due_behind(&self, horizon: Timestamp, now: Timestamp) -> Option<Timestamp> {
+        let next = self.sealed.iter().find(|info| info.newest >= horizon)?;
+        (now.since(next.newest) > self.options.retention.age)
+            .then_some(Timestamp(next.newest.0.saturating_add(1)))
+    }
+
+    /// The records of spared runs that alone keep retention from removing others, in the oldest segments whose runs all
+    /// ended before `before`. `standing` returns `None` for such a record.
+    pub(crate) fn in_the_way(
+        &self,
+        before: Timestamp,
+        standing: impl Fn(RunId, Place) -> Option<Standing>,
+    ) -> Result<Vec<Place>, Error> {
+        let (mut found, mut spared) = (Vec::new(), Vec::new());
+        for info in self.sealed.iter().take_while(|info| info.newest < before) {
+            let mut has_others = false;
+            for entry in entries(&self.index_of(info)?, info.id) {
+                let (place, head) = entry?;
+                match standing(head.run, place) {
+                    None => spared.push(place),
+                    Some(Standing::Needed) => return Ok(found),
+                    Some(Standing::Current | Standing::Superseded) => has_others = true,
+                }
+            }
+            if has_others {
+                found.append(&mut spared);
+            }
+        }
+        Ok(found)
+    }
+
+    fn index_of(&self, sealed: &Info) -> Result<Vec<u8>, Error> {
+        let path = path(&self.dir, sealed.id);
+        let file = File::open(&path).map_err(io_error("opening", &path))?;
+        read_index(&file, &path, sealed.id)?
+            .ok_or_else(|| corrupt(&path, 0, "the index is damaged"))
     }
 
     /// Removes the oldest segment; the runs that are gone with it, or `None` if it must stay.
@@ -107,10 +157,7 @@ impl History {
         first: &Info,
         standing: &mut dyn FnMut(RunId, Place) -> Standing,
     ) -> Result<Option<Vec<RunId>>, Error> {
-        let path = path(&self.dir, first.id);
-        let file = File::open(&path).map_err(io_error("opening", &path))?;
-        let index = read_index(&file, &path, first.id)?
-            .ok_or_else(|| corrupt(&path, 0, "the index is damaged"))?;
+        let (path, index) = (path(&self.dir, first.id), self.index_of(first)?);
         let mut current = Vec::new();
         for entry in entries(&index, first.id) {
             let (place, head) = entry?;

@@ -16,9 +16,11 @@ use tokio::time::Instant;
 use super::connect::Conn;
 use super::describe::{Describer, NOTHING};
 use super::problem::Problem;
+use super::retention::retire;
 use super::shared::{Delays, Shared};
-use super::types::{Time, Uuid};
-use super::{lock, merge, payloads, shards, sql};
+use super::types::Uuid;
+use super::{lock, merge, shards, sql};
+use crate::erasure::unchecked::Verdicts;
 use crate::metrics::{self, Trouble};
 use crate::{Append, Encoded, Error, codec};
 
@@ -186,12 +188,13 @@ impl Inner {
 /// Works until the store closes.
 pub(crate) async fn run(shared: Arc<Shared>) {
     let mut delays = Delays::new(shared.lease.ttl());
+    let mut verdicts = Verdicts::new();
     while let Some(work) = shared.jobs.next().await {
         let result = match &work {
             Work::Describe(runs) => describe_runs(&shared, runs).await,
             Work::Merge(run) => merge::merge(&shared, *run).await,
             Work::Sweep(shards) => sweep(&shared, shards).await,
-            Work::Retire | Work::Answer(_) => retire(&shared).await,
+            Work::Retire | Work::Answer(_) => retire(&shared, &mut verdicts).await,
         };
         match (result, work) {
             (Ok(()), Work::Answer(answer)) => {
@@ -218,27 +221,6 @@ pub(crate) async fn run(shared: Arc<Shared>) {
                 tokio::time::sleep(delays.next()).await;
             }
         }
-    }
-}
-
-async fn retire(shared: &Shared) -> Result<(), Problem> {
-    let age = i64::try_from(shared.retention.age.as_micros()).unwrap_or(i64::MAX);
-    // The database's clock may be the wrong one, so the machine's must agree that a run is old.
-    let machine = shared.store_clock.as_ref().map(|clock| clock.machine());
-    let now = machine.into_iter().fold(shared.now(), Ord::min);
-    let before = Time(crane_core::Timestamp(now.0.saturating_sub(age)));
-    loop {
-        let loan = shared.pool.get(&shared.connector).await?;
-        let removed = loan
-            .conn()?
-            .execute(sql::RETIRE, &[&before, &limits::RETIRE_BATCH])
-            .await?;
-        if removed == 0 {
-            drop(loan);
-            super::erasure::remove_marks(shared, &before).await?;
-            return payloads::release(shared).await;
-        }
-        tracing::debug!(removed, "removed old runs");
     }
 }
 

@@ -313,23 +313,6 @@ pub(crate) const DESCRIBE: &str = "UPDATE runs r SET history = x.history::jsonb 
      FROM unnest($1::uuid[], $2::bigint[], $3::text[]) x (run_id, seq, history) \
      WHERE r.run_id = x.run_id AND r.status + 0 >= 10 AND r.seq = x.seq";
 
-/// Removes some of the runs that ended before $1; of those that somebody is looking at (a run that
-/// is being reopened) none. Answers how many.
-///
-/// `OFFSET 0` makes it look up the row that spares each run, and never join the whole large table.
-pub(crate) const RETIRE: &str = "WITH old AS (
-        SELECT run_id FROM runs WHERE status >= 10 AND completed_at < $1
-            AND NOT EXISTS (SELECT FROM large_rows l WHERE l.key = 'spare/' || run_id::text OFFSET 0)
-        ORDER BY completed_at LIMIT $2 FOR UPDATE SKIP LOCKED
-    ), events AS (
-        DELETE FROM journal j USING old WHERE j.run_id = old.run_id
-    ), released AS (
-        UPDATE payload_references p SET named = false FROM old WHERE p.run_id = old.run_id
-    ), forgotten AS (
-        DELETE FROM receipts t USING old WHERE t.run_id = old.run_id
-    )
-    DELETE FROM runs r USING old WHERE r.run_id = old.run_id";
-
 /// Every run with the rows of its events, for verifying.
 pub(crate) const EVERYTHING: &str = "SELECT r.run_id, r.shard, r.status, r.round, r.seq, \
             s.epoch, j.after, j.seq, j.epoch, j.incarnation, j.events \

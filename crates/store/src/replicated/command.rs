@@ -12,6 +12,8 @@
 //!
 //! Writes above [`FRAGMENT_BYTES`] are cut into fragments, each a command of its own.
 
+use std::collections::BTreeSet;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -84,6 +86,11 @@ pub(crate) enum Change {
     Leave { by: u64 },
     /// Moves the horizon of retention, in microseconds since the Unix epoch.
     Retire { before: i64 },
+    /// The same, except for these runs.
+    RetireSparing {
+        before: i64,
+        spared: BTreeSet<RunId>,
+    },
     /// Begins a new cluster: ends all lives and sessions, and raises all epochs to this one at least.
     Reset { epoch: u64 },
     /// Erases those of the runs that have ended, at this time in microseconds since the Unix epoch.

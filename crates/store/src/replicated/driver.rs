@@ -95,6 +95,8 @@ struct Peer {
     heard_at: Duration,
     /// Its clock in its last hello, and when that arrived.
     clock: Option<(Timestamp, Duration)>,
+    /// Whether its last hello has shown a version whose horizon can spare runs.
+    spares_runs: bool,
 }
 
 /// The state of the thread. All times are those of [`boot_time`].

@@ -3,7 +3,7 @@
 //! Its state is in the embedded store, which survives a restart. So a snapshot in the log is only the index of the
 //! last command, and a member whose store lacks that command copies the files of another one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::{Arc, RwLock};
 
@@ -17,6 +17,7 @@ use super::command::{self, Change, Entry, Kind, Origin};
 use super::ownership::{Outcome, Ownership};
 use super::session::{Session, respond};
 use crate::embedded::applier::{Applier, Verdict};
+use crate::embedded::horizon::Horizon;
 use crate::embedded::{EmbeddedStore, read, write};
 use crate::{Error, Write};
 use crane_system::boot_time;
@@ -133,14 +134,9 @@ impl Machine {
         let change = (kind == Kind::Change)
             .then(|| Change::decode(body))
             .transpose()?;
-        let horizon = match change {
-            Some(Change::Retire { before }) if Some(before) > self.mark.horizon => {
-                let sparing = local.sparing_horizon(Timestamp(before))?;
-                Some(sparing).max(self.mark.horizon.map(Timestamp))
-            }
-            Some(_) | None => None,
-        };
+        let horizon = self.moved_horizon(change.as_ref())?;
         let (expiring, _turn) = horizon
+            .as_ref()
             .map(|horizon| local.expiring(horizon))
             .transpose()?
             .unwrap_or_default();
@@ -149,7 +145,7 @@ impl Machine {
             let whole = self.mark.advance(applier, index, kind, origin, body)?;
             match (&change, horizon) {
                 (_, Some(horizon)) => {
-                    self.mark.horizon = Some(horizon.0);
+                    self.mark.horizon = Some(horizon.before.0);
                     applier.retire(horizon, expiring);
                 }
                 (Some(Change::Erase { runs, at }), None) => {
@@ -178,6 +174,26 @@ impl Machine {
             }
         }
         Ok(())
+    }
+
+    /// The horizon after a command that moves it.
+    fn moved_horizon(&self, change: Option<&Change>) -> Result<Option<Horizon>, Error> {
+        let (before, spared) = match change {
+            Some(Change::Retire { before }) => (*before, BTreeSet::new()),
+            Some(Change::RetireSparing { before, spared }) => (*before, spared.clone()),
+            Some(_) | None => return Ok(None),
+        };
+        if Some(before) <= self.mark.horizon {
+            return Ok(None);
+        }
+        let sparing = self.local.sparing_horizon(Timestamp(before))?;
+        let before = self
+            .mark
+            .horizon
+            .map(Timestamp)
+            .into_iter()
+            .fold(sparing, Ord::max);
+        Ok(Some(self.local.horizon_at(before, spared)))
     }
 
     fn change(

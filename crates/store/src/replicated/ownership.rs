@@ -95,6 +95,7 @@ impl Ownership {
             | Change::Hand { .. }
             | Change::DeclareDead { .. }
             | Change::Retire { .. }
+            | Change::RetireSparing { .. }
             | Change::Erase { .. } => {}
         }
         outcome

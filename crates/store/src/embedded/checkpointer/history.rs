@@ -4,11 +4,12 @@ use std::collections::HashSet;
 use std::sync::{Arc, mpsc};
 
 use crane_core::event::Labels;
-use crane_core::{RunId, Seq};
+use crane_core::{RunId, Seq, Timestamp};
 
 use super::Checkpointer;
 use super::rows::is_merely_thawed;
 use crate::embedded::behind::Behind;
+use crate::embedded::horizon::{self, Horizon, Wanted};
 use crate::embedded::layout::At;
 use crate::embedded::live::FROM_HISTORY;
 use crate::embedded::queue::{Job, Task, Waiter};
@@ -161,7 +162,17 @@ impl Checkpointer {
         let (now, bytes) = (shared.now(), self.ended_payload_bytes());
         let due = self.history.due_before(now, bytes)?;
         shared.flush_ahead()?;
-        let horizon = behind.horizon();
+        let Horizon {
+            before: horizon,
+            spared,
+        } = behind.horizon();
+        self.move_spared(spared.iter(), horizon, |run, place| {
+            match standing(&shared, run, place) {
+                Standing::Current if spared.contains(&run) => None,
+                Standing::Current | Standing::Needed => Some(Standing::Needed),
+                Standing::Superseded => Some(Standing::Superseded),
+            }
+        })?;
         let mut removed = false;
         // Only the log removes runs, so a record that is still current keeps its segment.
         let standing = |run, place| match standing(&shared, run, place) {
@@ -177,14 +188,30 @@ impl Checkpointer {
             due
         };
         let for_marks = with_marks.then(|| self.horizon_for_marks()).flatten();
-        let wanted = due
-            .max(for_marks)
-            .map(|wanted| shared.sparing_horizon(wanted));
-        behind.ask_for(wanted.transpose()?, now);
+        // The oldest segment may stay for its spared runs.
+        let next = self
+            .history
+            .due_behind(horizon, now)
+            .filter(|_| !spared.is_empty());
+        let mut before = due.max(next).max(for_marks).unwrap_or(horizon::NONE);
+        // Only a move of the horizon lets a spared run go.
+        let least = Timestamp(horizon.0.saturating_add(1));
+        let unchecked = self.unchecked_runs(before.max(least))?;
+        if spared.iter().any(|run| !unchecked.contains_key(run)) {
+            before = before.max(least);
+        }
+        if before > horizon::NONE {
+            before = shared.sparing_horizon(before)?;
+        }
+        behind.ask_for(Wanted {
+            before,
+            at: now,
+            unchecked,
+        });
         Ok(())
     }
 
-    fn ended_payload_bytes(&self) -> u64 {
+    pub(super) fn ended_payload_bytes(&self) -> u64 {
         lock(&self.shared.payloads.references).ended_bytes
     }
 
@@ -212,6 +239,14 @@ impl Checkpointer {
             }
             standing => standing,
         };
+        let before = now.before(self.settings.retention_age);
+        let unchecked = self.unchecked_runs(before)?;
+        let unless_unchecked = |run, place| match standing(run, place) {
+            Standing::Current if unchecked.contains_key(&run) => None,
+            standing => Some(standing),
+        };
+        self.move_spared(unchecked.keys(), before, unless_unchecked)?;
+        let standing = |run, place| unless_unchecked(run, place).unwrap_or(Standing::Needed);
         let removed = {
             let _retiring = lock(&shared.retiring);
             let Some(removed) = self.history.retire_oldest(now, bytes, standing)? else {

@@ -34,7 +34,8 @@ impl Checkpointer {
         marks.iter().map(|(_, at)| Timestamp(at.0 + 1)).max()
     }
 
-    fn expiry(&self) -> Timestamp {
+    /// The time before which runs are old enough to go.
+    pub(super) fn expiry(&self) -> Timestamp {
         self.shared.now().before(self.settings.retention_age)
     }
 }

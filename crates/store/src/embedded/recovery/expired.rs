@@ -1,20 +1,20 @@
 //! The records of history that lie before the [horizon](crate::embedded::horizon), during a start.
 
-use crane_core::{RunId, Seq, Timestamp};
+use crane_core::{RunId, Seq};
 
 use crate::catalog::Catalog;
-use crate::embedded::horizon;
+use crate::embedded::horizon::Horizon;
 use crate::embedded::live::RunMap;
 use crate::history::HistoryEntry;
 
 /// The records that stay out of the catalog, unless the journal reopens their run.
 pub(super) struct Expired {
-    pub(super) horizon: Option<Timestamp>,
+    pub(super) horizon: Option<Horizon>,
     records: RunMap<HistoryEntry>,
 }
 
 impl Expired {
-    pub(super) fn before(horizon: Option<Timestamp>) -> Self {
+    pub(super) fn before(horizon: Option<Horizon>) -> Self {
         Self {
             horizon,
             records: RunMap::default(),
@@ -25,7 +25,8 @@ impl Expired {
     pub(super) fn sort(&mut self, entry: HistoryEntry, catalog: &mut Catalog) {
         if self
             .horizon
-            .is_some_and(|horizon| horizon::is_past(&entry.summary, horizon))
+            .as_ref()
+            .is_some_and(|horizon| horizon.removes(entry.run, &entry.summary))
         {
             catalog.remove(entry.run);
             self.records.insert(entry.run, entry);

@@ -51,6 +51,7 @@ impl Driver {
                 address: Some(hello.address.clone()),
                 heard_at: self.now,
                 clock: hello.now.map(|now| (Timestamp(now), self.now)),
+                spares_runs: hello.keeps_additions,
             },
         );
         self.learn_time(hello);

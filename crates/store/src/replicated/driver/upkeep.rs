@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use crane_consensus::MemberId;
-use crane_core::Timestamp;
+use crane_core::{Timestamp, limits};
 use crane_system::boot_time;
 use tokio::sync::oneshot;
 
 use super::Driver;
-use crate::embedded::horizon;
+use crate::embedded::horizon::{self, Wanted};
 use crate::replicated::command::Change;
 use crate::replicated::protocol::Hello;
 use crate::replicated::session::Job;
@@ -45,25 +45,50 @@ impl Driver {
             !matches!(outcome.try_recv(), Err(oneshot::error::TryRecvError::Empty))
         });
         let machine = self.replica.machine();
-        let (Timestamp(before), asked_at) = machine.local.wanted_horizon();
-        let is_due = before > machine.horizon().unwrap_or(horizon::NONE.0);
-        if !is_due || self.leader().is_none() || self.retiring.is_some() {
+        let wanted = machine.local.wanted_horizon();
+        let (asked_at, applied) = (
+            wanted.at,
+            machine.horizon().map_or(horizon::NONE, Timestamp),
+        );
+        if wanted.before <= applied || self.leader().is_none() || self.retiring.is_some() {
             return;
         }
-        if Timestamp(before) > asked_at.after(CLOCK_SKEW) {
+        if wanted.before > asked_at.after(CLOCK_SKEW) {
             // It would remove every run that has ended since, too.
             self.shared.notify(
                 "retention cannot free space: the oldest part of the history has a run that ended in the future, by a wrong clock",
             );
-        } else if self.has_majority_reached(asked_at) {
+        } else if self.has_majority_reached(asked_at)
+            && let Some(change) = self.retirement(&wanted, applied)
+        {
             let (responder, outcome) = oneshot::channel();
-            let job = Job::Change(Change::Retire { before }, responder);
+            let job = Job::Change(change, responder);
             self.replica.machine_mut().session.push(job);
             self.retiring = Some(outcome);
         } else if self.now >= self.upkeep.clocks_at {
             self.upkeep.clocks_at = self.now + CLOCKS_PAUSE;
             self.survey();
         }
+    }
+
+    /// The command that moves the horizon from `applied` as far as it may go. While a member may lack the command that
+    /// spares runs, the horizon waits at the first of them.
+    fn retirement(&self, wanted: &Wanted, applied: Timestamp) -> Option<Change> {
+        let can_spare = |member: MemberId| {
+            member == self.replica.identity().member
+                || self
+                    .peers
+                    .get(&member.get())
+                    .is_some_and(|peer| peer.spares_runs)
+        };
+        let has_spared = wanted.unchecked.values().any(|ended| *ended < applied);
+        let may_spare = has_spared || self.replica.members().iter().all(|(id, _)| can_spare(id));
+        let (Timestamp(before), spared) =
+            wanted.sparing(if may_spare { limits::SPARED_RUNS } else { 0 });
+        (before > applied.0).then_some(match spared.is_empty() {
+            true => Change::Retire { before },
+            false => Change::RetireSparing { before, spared },
+        })
     }
 
     /// The same without a pause before the clocks of the others are read again. Returns the horizon that is applied.

@@ -222,7 +222,7 @@ impl RunStore for ReplicatedStore {
             let (local, mut horizon) = (self.shared.local()?, horizon::NONE);
             loop {
                 local.checkpoint().await?;
-                let (wanted, _) = local.wanted_horizon();
+                let wanted = local.wanted_horizon().before;
                 if wanted <= horizon || !self.reaches_horizon(wanted).await? {
                     return Ok(());
                 }
