@@ -12,6 +12,7 @@
 //! at those around it, never at all steps, of which a run may have 100,000.
 
 mod bars;
+pub(crate) mod calls;
 mod loops;
 mod sentence;
 #[cfg(test)]
@@ -19,7 +20,7 @@ mod tests;
 mod text;
 mod workflows;
 
-use crane_core::event::Event;
+use crane_core::event::{Addition, Event};
 use crane_core::{Address, Record, Run, RunId, StepIndex};
 
 use crate::output::{self, Paint};
@@ -296,6 +297,8 @@ impl Live {
         ) && record
             .step
             .is_some_and(|(step, _)| loops::asks_a_person(run, step));
+        let is_question =
+            is_question || matches!(record.event.addition(), Some(Addition::ApprovalAsked(_)));
         if has_bar || (is_question && self.asks) || workflows::is_routine(run, record) {
             return None;
         }

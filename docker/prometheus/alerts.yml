@@ -397,6 +397,16 @@ groups:
           command: "crane runs list --unknown-outcomes"
           runbook_url: "docs/alerts-outages.md#craneoutcomeisunknown"
 
+      - alert: CraneOutcomeQuestions
+        expr: max by (job) (crane_waits{kind="outcome"}) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "calls of {{ $labels.job }} are in doubt"
+          description: "Their runs wait until a person says whether they have had their effect."
+          command: "crane waits --kind outcome"
+          runbook_url: "docs/alerts-outages.md#craneoutcomequestions"
+
       - alert: CraneRunIsHeld
         expr: max by (job) (crane_waits{kind="diverged"}) > 0
         for: 1m

@@ -979,6 +979,21 @@ tests:
         exp_samples:
           - { labels: '{link="a/b"}', value: 1 }
 
+  - name: a call in doubt, until somebody answers for it
+    interval: 15s
+    input_series:
+      - series: 'crane_waits{job="crane",instance="a",kind="outcome"}'
+        values: "0 1x10 0x10"
+      - series: 'crane_waits{job="crane",instance="a",kind="approval"}'
+        values: "1x22"
+    alert_rule_test:
+      - { alertname: CraneOutcomeQuestions, eval_time: 4m, exp_alerts: [] }
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="CraneOutcomeQuestions",alertstate="firing"})
+        eval_time: 2m
+        exp_samples:
+          - { labels: '{job="crane"}', value: 1 }
+
   - name: one held run, a clock that is behind, and the loss of the synchronous standby
     interval: 15s
     input_series:

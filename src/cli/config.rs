@@ -166,7 +166,7 @@ fn token(arguments: &Token) -> Result<u8, Failure> {
 fn lines(hash: &str) -> String {
     let roles = Role::ALL.map(Role::as_str).join(", ");
     format!(
-        "tokens = [\"{hash}\"]\n\n# Or, to give the token a name and a role ({roles}):\n\
+        "tokens = [\"{hash}\"]\n\n# Or, to give the token a name and a role ({roles}, or approve):\n\
          # [api.tokens.NAME]\n# hash = \"{hash}\"\n# role = \"submit\"\n\n\
          # To bind it to one customer on a node with [tenants], add to that table:\n\
          # tenant = \"CUSTOMER\"\n# starts = [\"WORKFLOW\"]"

@@ -96,6 +96,11 @@ pub(super) fn one_of<T: Copy>(
     })
 }
 
+/// Whether a server has refused the body of a request as a whole, as an older one does if it lacks a member.
+pub(super) fn refuses_whole_body(error: &Error) -> bool {
+    matches!(error, Error::Refused(refusal) if refusal.findings.iter().any(|found| found.path.is_empty()))
+}
+
 /// `NAME=VALUE` of `--label`.
 pub(super) fn label(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {

@@ -67,7 +67,7 @@ pub(super) struct Arguments {
     /// Resume the unfinished runs of the data directory, or only this one (an id, its first
     /// characters, or `last`). With `-o json` it prints an array of runs
     #[arg(long, value_name = "ID", num_args = 0..=1,
-        conflicts_with_all = ["plan", "inputs", "input_file", "files", "labels", "key", "priority", "delay", "at"])]
+        conflicts_with_all = ["plan", "inputs", "input_file", "files", "labels", "key", "priority", "delay", "at", "on_behalf_of"])]
     resume: Option<Option<Reference>>,
 
     #[command(flatten)]
@@ -103,6 +103,10 @@ struct StartOptions {
     /// A label, to find the run later with `crane runs list --label`
     #[arg(long = "label", value_name = "NAME=VALUE", value_parser = request::label)]
     labels: Vec<(String, String)>,
+
+    /// The person for whom you act; an approval with `not_submitter` excludes them, too
+    #[arg(long, value_name = "NAME")]
+    on_behalf_of: Option<String>,
 
     /// `high`, `normal` or `low`: the turns of the run while others wait too [default: that of the plan, or normal]
     #[arg(long, value_name = "PRIORITY")]
@@ -169,19 +173,19 @@ impl StartOptions {
             detach: self.detach,
             is_verbose: self.verbose,
         };
-        let key = self.key.as_deref();
+        let (key, person) = (self.key.as_deref(), self.on_behalf_of.as_deref());
         let files = InputFiles::open(&self.files, &self.inputs)?;
         let launched = launch.run(target, access, async |connection| {
             let is_alone = connection.local.is_some_and(|local| !local.has_workers());
             let lacks_worker = is_alone && request.workflow.is_some();
             let client = &connection.client;
             files.upload(client, &mut request).await?;
-            let submit = async || client.submit_or_find(&request, key).await;
+            let submit = async || client.submit_for(&request, person, key).await;
             let mut submitted = connection.with_late_tools(submit).await;
             if let Err(refusal) = &submitted
                 && let Some(same) = Box::pin(files.as_before(client, &request, refusal)).await?
             {
-                submitted = Box::pin(client.submit_or_find(&same, key)).await;
+                submitted = Box::pin(client.submit_for(&same, person, key)).await;
             }
             let (run, exists) = submitted.map_err(|error| match request::refused(error, plan) {
                 Failure::Usage(errors) if lacks_worker && request::is_unknown(&errors) => {

@@ -11,9 +11,11 @@ mod list;
 mod messages;
 mod read;
 mod reference;
+mod repeats;
 mod retry;
 mod score;
 mod send;
+mod settle;
 mod show;
 mod waiting;
 
@@ -77,16 +79,17 @@ pub(super) enum Command {
     TryNow(control::TryNow),
     /// End the run's next sleep, timeout of a wait, or backoff now
     SkipTimer(One),
-    /// Repeat the undos that have failed in a failed or cancelled run
+    /// Repeat the undos of a failed or cancelled run that have failed, or start those that it keeps back
     Undo(control::Undo),
     /// Continue a failed or cancelled run; completed steps do not run again
     ///
     /// A call that got no answer may have had its effect. It is repeated with the same idempotency key.
     /// An at_most_once step is not repeated on its own: name it with --assume or --repeat.
+    /// On a terminal, it asks before it repeats one that has raised an error and may have had its effect.
     Retry(Retry),
-    /// Mark the unknown outcomes of an ended run as checked
+    /// Mark the unknown outcomes and failed undos of an ended run as checked
     ///
-    /// The run leaves the list of `--unknown-outcomes`. Its status and result stay the same.
+    /// The run leaves the list of `--unknown-outcomes`, and retention no longer spares it. Its status and result stay the same.
     /// To correct a mark, repeat the command with another comment. `crane runs show` prints all marks.
     MarkChecked(control::MarkChecked),
     /// Keep a number with a run, such as a user's rating
@@ -97,7 +100,7 @@ pub(super) enum Command {
     /// A call whose outcome is unknown is not repeated on its own: name it with --repeat.
     /// The same command with --repeat starts no second fork, unless it has a new --key.
     Fork(fork::Arguments),
-    /// Cancel, retry, pause, resume, try now, or answer keep or repeat for all runs that match a filter
+    /// Cancel, retry, pause, resume, try now, or answer for all runs that match a filter
     Bulk(bulk::Arguments),
     /// Erase an ended run for good, with its children, forks and files
     Erase(super::erase::EraseRun),
@@ -107,10 +110,11 @@ pub(super) enum Command {
     Approve(Approve),
     /// Reject what a step of a run asks for: the step fails
     Reject(Decide),
-    /// Answer the question of a step, or decide about a workflow that is held
+    /// Answer the question of a step, or decide about a held workflow or a call in doubt
     ///
     /// A held workflow takes `--data keep` (use the result of the recorded call), `--data repeat` (make the new call
     /// as well) or `--data fail`. `crane runs show` prints both calls.
+    /// A call in doubt takes --assume, --repeat or --fail.
     Answer(Answer),
     /// Send a signal to a run that waits for it, or will
     Signal(SendSignal),

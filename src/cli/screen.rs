@@ -13,7 +13,7 @@ mod answer;
 mod children;
 mod dialog;
 mod questions;
-mod terminal;
+pub(super) mod terminal;
 mod unserved;
 
 use std::convert::Infallible;

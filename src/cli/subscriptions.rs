@@ -61,7 +61,7 @@ struct Put {
     plan: Option<String>,
 
     /// What to report, separated by commas: run.completed, run.failed, run.cancelled, run.outcome_unknown, wait.opened,
-    /// wait.closed
+    /// wait.closed, outcome.asked, outcome.settled
     #[arg(
         long = "event",
         alias = "events",

@@ -4,14 +4,17 @@ mod blocked;
 
 use clap::Args;
 use crane_api_types::Waiting;
-use crane_client::{OpenWait, WaitQuery};
+use crane_client::{Client, ListedWait, OpenWait, RunSummary, WaitPage, WaitQuery};
 use crane_core::event::WaitKind;
+use crane_core::run::OpenWaits;
 
 use super::failure::Failure;
 use super::format::{Format, host_of, print_lines};
 use super::request;
 use super::session::Access;
 use super::target::Place;
+use super::watch;
+use crate::live::calls;
 use crate::output::{self, Table, one_line, seconds};
 
 /// Longest question in a table, in characters.
@@ -19,7 +22,7 @@ const TEXT_CHARS: usize = 100;
 /// Longest [`reason`] in a list of runs, in characters.
 pub(super) const REASON_CHARS: usize = 40;
 
-/// List the steps that wait for an approval, an answer or a signal
+/// List the steps that wait for an approval, an answer, a signal or the outcome of a call
 #[derive(Debug, Args)]
 #[command(
     after_help = "Examples:\n  crane waits --kind approval,ask --server http://127.0.0.1:8080\n  \
@@ -27,7 +30,7 @@ pub(super) const REASON_CHARS: usize = 40;
     With -o ids each line has the id of a run and the address of the step that waits."
 )]
 pub(super) struct Arguments {
-    /// Only waits of this kind: approval, ask, signal or diverged (a workflow that is held); may be repeated, or separated by commas
+    /// Only waits of this kind: approval, ask, signal, diverged (a workflow that is held) or outcome (a call in doubt); may be repeated, or separated by commas
     #[arg(long, value_name = "KIND", value_delimiter = ',', value_parser = kind)]
     kind: Vec<WaitKind>,
 
@@ -53,7 +56,7 @@ pub(super) struct Arguments {
 }
 
 fn kind(text: &str) -> Result<WaitKind, String> {
-    request::one_of(&WaitKind::ANSWERABLE, WaitKind::as_str, text)
+    request::one_of(&OpenWaits::KINDS, OpenWaits::name, text)
 }
 
 /// Executes the command.
@@ -66,22 +69,24 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
     };
     let target = arguments.place.find()?;
     let read = target.open(Access::Read, async |connection| {
-        let page = match (connection.client.waits(&query).await, &query.before) {
+        let (listed, next) = match (connection.client.listed_waits(&query).await, &query.before) {
             (Err(error), Some(text)) if error.detail("parameter") == Some("before".to_owned()) => {
                 let problem = format!("invalid --before {text}; copy it from the end of a list");
                 return Err(Failure::usage(problem));
             }
             (page, _) => page?,
         };
+        let waits = listed.iter().map(|one| one.wait.clone()).collect();
+        let page = WaitPage { waits, next };
         let notes = match arguments.output {
             Format::Table => {
                 blocked::notes(&page.waits, &connection.client, &connection.option).await
             }
             Format::Json | Format::Ids => Vec::new(),
         };
-        Ok((page, notes))
+        Ok((page, listed, notes))
     });
-    let (page, notes) = read.await?;
+    let (page, listed, notes) = read.await?;
     if page.waits.is_empty() {
         target.note_no_node();
     }
@@ -89,8 +94,8 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
         Format::Table | Format::Ids if page.waits.is_empty() => {
             output::note("no waits found");
         }
-        Format::Table => output::print(&table(&page.waits))?,
-        Format::Json => output::print_json(&page.waits)?,
+        Format::Table => output::print(&table(&listed))?,
+        Format::Json => output::print_json(&Vec::from_iter(listed.iter().map(|one| &one.json)))?,
         Format::Ids => {
             let line = |wait: &OpenWait| format!("{} {}", wait.run_id, wait.step);
             print_lines(page.waits.iter().map(line))?;
@@ -104,6 +109,17 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
         let (id, option) = (wait.run_id, target.option());
         output::note(&format!(
             "hint: to compare the calls of a held workflow: crane runs show {id}{option}"
+        ));
+    }
+    let doubt = page
+        .waits
+        .iter()
+        .find(|wait| wait.kind == OpenWaits::OUTCOME);
+    if let Some(wait) = doubt.filter(|_| arguments.output == Format::Table) {
+        output::note(&watch::how_to_settle(
+            wait.run_id,
+            &wait.step,
+            &target.option(),
         ));
     }
     for note in &notes {
@@ -132,22 +148,34 @@ pub(super) fn reason(wait: &Waiting) -> String {
     }
 }
 
+/// The same for a listed run. Its summary shows a call in doubt as waiting for a retry.
+pub(super) async fn reason_of(client: &Client, run: &RunSummary) -> Option<String> {
+    let wait = run.waiting_for.as_ref()?;
+    if wait.kind == OpenWaits::OUTCOME.as_str()
+        && let Ok(summary) = client.summary_json(run.run_id).await
+        && let Some(step) = summary.to_value()["calls_in_doubt"][0].as_str()
+    {
+        return Some(format!("outcome: {step}"));
+    }
+    Some(reason(wait))
+}
+
 /// The kind of a wait, with the groups that may decide it.
 fn shown_kind(wait: &OpenWait) -> String {
-    let (kind, approvers) = (wait.kind.as_str(), wait.approvers.as_ref());
+    let (kind, approvers) = (OpenWaits::name(wait.kind), wait.approvers.as_ref());
     match approvers.filter(|approvers| !approvers.groups.is_empty()) {
         Some(approvers) => format!("{kind} by {}", approvers.groups.join(" or ")),
         None => kind.to_owned(),
     }
 }
 
-/// The waits, a line each, and below them the whole of each question that its line has cut.
-fn table(waits: &[OpenWait]) -> String {
+/// The waits, a line each, and below them the whole of each question that its line has cut, or that says more.
+fn table(waits: &[ListedWait]) -> String {
     let columns = ["RUN", "STEP", "KIND", "SINCE", "EXPIRES", "TEXT"];
     let mut table = Table::new(columns)
         .optional(&["EXPIRES", "SINCE"])
         .cut_at(TEXT_CHARS);
-    for wait in waits {
+    for ListedWait { wait, .. } in waits {
         table.row([
             wait.run_id.to_string(),
             wait.step.to_string(),
@@ -161,9 +189,14 @@ fn table(waits: &[OpenWait]) -> String {
                 .to_owned(),
         ]);
     }
-    let whole = table.cut_rows().into_iter().filter_map(|row| {
-        let wait = &waits[row];
-        let text = one_line(wait.text.as_deref()?, usize::MAX);
+    let cut = table.cut_rows();
+    let whole = waits.iter().enumerate().filter_map(|(row, listed)| {
+        let (wait, more) = (&listed.wait, details(listed));
+        let text = wait
+            .text
+            .as_deref()
+            .filter(|_| cut.contains(&row) || !more.is_empty());
+        let text = one_line(text?, usize::MAX) + &more;
         let verb = if wait.kind == WaitKind::Diverged {
             "is held"
         } else {
@@ -173,4 +206,22 @@ fn table(waits: &[OpenWait]) -> String {
     });
     let parts: Vec<String> = std::iter::once(table.render()).chain(whole).collect();
     parts.join("\n\n")
+}
+
+/// The lines below a question: the call that it is about, and who may not decide it.
+fn details(listed: &ListedWait) -> String {
+    let mut text = String::from_iter(
+        listed
+            .call
+            .iter()
+            .map(|call| calls::arguments(&call.arguments)),
+    );
+    text.extend(listed.outcome.iter().map(calls::outcome));
+    if !listed.excluded.is_empty() {
+        text += &format!(
+            "\nIt cannot be decided by {}.",
+            one_line(&listed.excluded.join(", "), usize::MAX)
+        );
+    }
+    text
 }

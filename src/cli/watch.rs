@@ -103,6 +103,19 @@ pub(super) fn how_to_end_hold(
     )
 }
 
+/// The commands that answer for a call in doubt.
+pub(super) fn how_to_settle(id: RunId, step: &Address, option: &str) -> String {
+    let answer = format!(
+        "crane runs answer {id} {}{}",
+        quoted_word(step),
+        sender_option(option)
+    );
+    format!(
+        "if {step} had its effect: {answer} --assume JSON   (its output)\n\
+         if it had none, and can have none any more: {answer} --repeat   (or --fail)"
+    )
+}
+
 /// Whether a script has started the run on its own node, so that no other worker serves it.
 pub(super) fn is_of_script(run: &Run) -> bool {
     let group = run
@@ -203,7 +216,8 @@ pub(super) fn advise(run: &Run, target: &Target, fork: Option<(RunId, RunStatus)
     } else if run.status().is_ended() && run.unchecked_calls().next().is_some() {
         let mark = mark_command(run.id, target);
         output::note(&format!("When you have checked: {mark}"));
-        if fork.is_some() {
+        // A call whose late result contradicts its settlement has had its effect.
+        if fork.is_some() || !run.unknown_calls().all(|step| run.is_outcome_unknown(step)) {
             return;
         }
         let unknown = unknown_steps(run);
@@ -251,11 +265,15 @@ pub(super) fn state(run: &Run) -> String {
 
 /// What [`state`] adds to the status.
 pub(super) fn state_details(run: &Run) -> String {
+    let pending = match run.keeps_undos_back() {
+        true => "kept back from undoing",
+        false => "to undo",
+    };
     let undos = run.undo_counts().into_iter().flat_map(|undos| {
         [
             (undos.completed, "undone"),
             (undos.failed, "not undone"),
-            (undos.pending, "to undo"),
+            (undos.pending, pending),
         ]
     });
     let undos = undos

@@ -139,7 +139,7 @@ impl Shown {
             }
             Event::CodeDiverged(_) => true,
             Event::StepWaiting { .. } | Event::SignalReceived { .. } => asks_a_person(run, step),
-            _ => false,
+            _ => super::calls::is_for_people(record),
         }
     }
 

@@ -9,6 +9,7 @@ use crane_core::run::view::without_credentials;
 use crane_core::tool::{ErrorKind, ToolError};
 use crane_core::{Address, Attempt, Json, Record, Run, StepIndex, StepStatus};
 
+use super::calls;
 use crate::output::{Paint, counted, divergence, duration, micros, one_line, spending};
 
 /// Longest error in a line, in characters; `crane runs show` has the whole.
@@ -84,8 +85,8 @@ pub(super) fn of(run: &Run, record: &Record, paint: Paint) -> Option<String> {
         Event::StepRetryRequested if run.has_skipped_wait(step) => "its wait is skipped".to_owned(),
         Event::StepRetryRequested => "the next attempt is due now".to_owned(),
         Event::StepCancelled { .. } => paint.step(StepStatus::Cancelled),
-        // The events before and after them have the news.
-        _ => return None,
+        // For most others, the events before and after them have the news.
+        _ => calls::sentence(run, step, record, paint)?,
     };
     Some(format!("{}: {text}", paint.bold(address(run, step))))
 }
@@ -121,6 +122,9 @@ fn of_run(run: &Run, record: &Record, paint: Paint) -> Option<String> {
         Event::RunForked { source } => format!("run {id} is a fork of {source}"),
         Event::RunPaused => format!("run {id} is paused"),
         Event::RunResumed => format!("run {id} is resumed"),
+        Event::RunUndoing { .. } if run.keeps_undos_back() => {
+            format!("run {id} keeps its undos back, since a call was in doubt")
+        }
         Event::RunUndoing { .. } | Event::RunReopened { undo: true, .. } => format!(
             "run {id} takes back {}",
             counted(run.undo_counts()?.pending as usize, "step")

@@ -82,7 +82,7 @@ impl Calls {
                 count.notable += 1;
                 count.notable <= NOTABLE
             }
-            _ => false,
+            _ => super::calls::is_for_people(record),
         }
     }
 }

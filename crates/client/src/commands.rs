@@ -1,5 +1,6 @@
 //! Commands for a run. Route, body and repetition follow from the [`RunCommand`].
 
+use crane_api_types::UndoOptions;
 use crane_core::run::RetryOptions;
 use crane_core::{Address, Json, RunCommand, RunId, Seq};
 
@@ -92,7 +93,44 @@ impl Client {
     /// # Errors
     /// As [`Client::run`]; `conflict` for a run that cannot be retried.
     pub async fn retry(&self, id: RunId, seen: Seq, options: &RetryOptions) -> Result<(), Error> {
-        let command = RunCommand::Retry(Box::new(options.clone()));
+        self.reopen(id, seen, RunCommand::Retry(Box::new(options.clone())))
+            .await
+    }
+
+    /// As [`Client::retry`], but the options must also name the at-most-once calls that may have had an effect.
+    ///
+    /// # Errors
+    /// The same; a `conflict` has those calls in its [detail](Error::detail) `possible_effects`.
+    pub async fn guarded_retry(
+        &self,
+        id: RunId,
+        seen: Seq,
+        options: &RetryOptions,
+    ) -> Result<(), Error> {
+        self.reopen(
+            id,
+            seen,
+            RunCommand::GuardedRetry(Box::new(options.clone())),
+        )
+        .await
+    }
+
+    /// As [`Client::undo`], unless that would repeat an at-most-once undo which may have had its effect. A server of an
+    /// earlier release does not check that.
+    ///
+    /// # Errors
+    /// As [`Client::guarded_retry`].
+    pub async fn guarded_undo(&self, id: RunId) -> Result<Run, Error> {
+        let mut options = UndoOptions::default();
+        options.refuse_unknown_outcomes = true;
+        let request = self
+            .0
+            .http
+            .post(self.route(&["runs", &id.to_string(), "undo"]));
+        self.read(&self.once(request.json(&options)).await?.body)
+    }
+
+    async fn reopen(&self, id: RunId, seen: Seq, command: RunCommand) -> Result<(), Error> {
         match self.send_command(id, &command).await {
             Err(error @ (Error::Lost { .. } | Error::TimedOut { .. })) => {
                 // The response is lost. Nothing else writes to an ended run, so its seq shows the outcome.

@@ -50,10 +50,24 @@ impl Client {
     /// # Errors
     /// As [`Client::run`], or when the events do not make a run.
     pub async fn folded(&self, id: RunId) -> Result<Run, Error> {
+        self.folded_with(id, |_, _| {}).await
+    }
+
+    /// The same, and calls `each` with every event and the run right after it.
+    ///
+    /// # Errors
+    /// As [`Client::folded`].
+    pub async fn folded_with(
+        &self,
+        id: RunId,
+        mut each: impl FnMut(&Run, &Record),
+    ) -> Result<Run, Error> {
         let mut run = Run::empty(id);
         for event in self.stored_events::<Json>(id).await? {
             // The list of events has had its own budget.
-            self.fold(&mut run, event.as_str(), None).await?;
+            if let Some(record) = self.fold(&mut run, event.as_str(), None).await? {
+                each(&run, &record);
+            }
         }
         if run.may_have_late_results() || run.needs_check() {
             let shown: Additions =

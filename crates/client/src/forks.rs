@@ -4,7 +4,9 @@ use crane_api_types::{BulkPreview, BulkRequest, ForkPreview, ForkRequest};
 use crane_core::RunId;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 
+use super::runs::ForPerson;
 use super::{Client, Error, Run};
 
 impl Client {
@@ -18,12 +20,26 @@ impl Client {
         edits: &ForkRequest,
         key: Option<&str>,
     ) -> Result<(Run, bool), Error> {
-        self.create_or_find(
-            self.route(&["runs", &source.to_string(), "fork"]),
-            edits,
-            key,
-        )
-        .await
+        self.fork_for(source, edits, None, key).await
+    }
+
+    /// The same for a person, as in [`Client::submit_for`].
+    ///
+    /// # Errors
+    /// As [`Client::fork`].
+    pub async fn fork_for(
+        &self,
+        source: RunId,
+        request: &ForkRequest,
+        on_behalf_of: Option<&str>,
+        key: Option<&str>,
+    ) -> Result<(Run, bool), Error> {
+        let url = self.route(&["runs", &source.to_string(), "fork"]);
+        let body = ForPerson {
+            request,
+            on_behalf_of,
+        };
+        self.create_or_find(url, &body, key).await
     }
 
     /// What a fork would keep and call; nothing runs.
@@ -35,6 +51,19 @@ impl Client {
         source: RunId,
         edits: &ForkRequest,
     ) -> Result<ForkPreview, Error> {
+        self.preview(&["runs", &source.to_string(), "fork"], edits)
+            .await
+    }
+
+    /// The same preview as the node has written it, with its `possible_effects`.
+    ///
+    /// # Errors
+    /// As [`Client::fork`].
+    pub async fn preview_fork_json(
+        &self,
+        source: RunId,
+        edits: &ForkRequest,
+    ) -> Result<Value, Error> {
         self.preview(&["runs", &source.to_string(), "fork"], edits)
             .await
     }
@@ -53,6 +82,23 @@ impl Client {
     /// # Errors
     /// The server's refusal of the filter; or no response.
     pub async fn preview_bulk(&self, request: &BulkRequest) -> Result<BulkPreview, Error> {
+        self.preview(&["runs", "bulk"], request).await
+    }
+
+    /// As [`Client::bulk`], for a request with what [`BulkRequest`] lacks: the action `fail`, or `refuse_unknown_outcomes`.
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn bulk_json(&self, request: &Value, key: Option<&str>) -> Result<Run, Error> {
+        self.create(self.route(&["runs", "bulk"]), request, key)
+            .await
+    }
+
+    /// The preview of such a request as the node has written it, with its `possible_effects`.
+    ///
+    /// # Errors
+    /// As [`Client::preview_bulk`].
+    pub async fn preview_bulk_json(&self, request: &Value) -> Result<Value, Error> {
         self.preview(&["runs", "bulk"], request).await
     }
 

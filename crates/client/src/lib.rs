@@ -83,6 +83,7 @@ pub use crane_api_types::{
     WorkflowSettings,
 };
 pub use crane_api_types::{Figures, NewScore, RunSelection, Score, Selection};
+pub use crane_api_types::{OutcomeQuestion, PossibleEffect};
 pub use crane_api_types::{Thread, ThreadPage, ThreadSummary, Turn, TurnPage};
 pub use crane_core::Json;
 pub use crane_core::delta::StepDelta;
@@ -93,10 +94,10 @@ pub use follow::Follower;
 pub use reqwest::StatusCode;
 pub use runs::threads::{ThreadHandle, ThreadQuery};
 pub use runs::{Page, RunQuery};
-pub use signals::{Asker, Resolution};
+pub use signals::{Asker, OutcomeAnswer, Resolution};
 pub use steps::{StepFilter, StepPage};
 pub use transport::{BodyStream, Routes};
-pub use waits::{WaitPage, WaitQuery};
+pub use waits::{ListedWait, WaitPage, WaitQuery};
 pub use worker::{LateResult, Worker};
 
 /// What a client is made with.

@@ -93,6 +93,15 @@ pub struct Page<R = Run> {
     pub next: Option<RunId>,
 }
 
+/// A request that creates a run, with the person for whom it is made.
+#[derive(serde::Serialize)]
+pub(crate) struct ForPerson<'a, T> {
+    #[serde(flatten)]
+    pub(crate) request: &'a T,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) on_behalf_of: Option<&'a str>,
+}
+
 impl Client {
     /// Submits a run, which is durable when this returns. With the same key and the same run again it
     /// returns the run that there is.
@@ -115,6 +124,23 @@ impl Client {
         key: Option<&str>,
     ) -> Result<(Run, bool), Error> {
         self.create_or_find(self.route(&["runs"]), run, key).await
+    }
+
+    /// As [`Client::submit_or_find`], for a person whom `not_submitter` excludes like the submitter.
+    ///
+    /// # Errors
+    /// As [`Client::submit`].
+    pub async fn submit_for(
+        &self,
+        request: &NewRun,
+        on_behalf_of: Option<&str>,
+        key: Option<&str>,
+    ) -> Result<(Run, bool), Error> {
+        let body = ForPerson {
+            request,
+            on_behalf_of,
+        };
+        self.create_or_find(self.route(&["runs"]), &body, key).await
     }
 
     /// Sends a request that creates a run, in the way of [`Client::submit`].
@@ -230,6 +256,18 @@ impl Client {
     /// # Errors
     /// As [`Client::run`].
     pub async fn summary(&self, id: RunId) -> Result<RunSummary, Error> {
+        self.summary_as(id).await
+    }
+
+    /// The same summary as the node has written it.
+    ///
+    /// # Errors
+    /// As [`Client::run`].
+    pub async fn summary_json(&self, id: RunId) -> Result<Json, Error> {
+        self.summary_as(id).await
+    }
+
+    async fn summary_as<T: DeserializeOwned>(&self, id: RunId) -> Result<T, Error> {
         let mut url = self.route(&["runs", &id.to_string()]);
         url.set_query(Some("view=summary"));
         self.get(url).await

@@ -1,7 +1,7 @@
 //! What is sent to runs that wait: signals, approvals, answers.
 
 use crane_api_types::DecisionComment;
-use crane_core::{RunId, Timestamp};
+use crane_core::{Attempt, RunId, Timestamp};
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -45,6 +45,19 @@ impl Resolution {
             Self::Fail => "fail",
         }
     }
+}
+
+/// What a person has found out about a call in doubt.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+#[serde(tag = "outcome", content = "output", rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum OutcomeAnswer {
+    /// It has had its effect, and completes with this output.
+    Assume(Value),
+    /// It has had none, and is made again.
+    Repeat,
+    /// It has had none, and fails.
+    Fail,
 }
 
 impl Client {
@@ -159,6 +172,23 @@ impl Client {
     ) -> Result<RunSummary, Error> {
         self.send_to(run, step.into(), "answer", &resolution.as_str())
             .await
+    }
+
+    /// Settles one attempt of a call in doubt.
+    ///
+    /// # Errors
+    /// As [`Client::resolve`]; `conflict` if another attempt is in doubt by now.
+    pub async fn settle(
+        &self,
+        run: RunId,
+        step: &str,
+        attempt: Attempt,
+        answer: &OutcomeAnswer,
+        comment: Option<&str>,
+    ) -> Result<RunSummary, Error> {
+        let mut body = json!(answer);
+        (body["attempt"], body["comment"]) = (json!(attempt), json!(comment));
+        self.send_to(run, step.into(), "answer", &body).await
     }
 
     /// The same request again has no further effect.

@@ -1,7 +1,13 @@
 //! What runs of a server wait for and somebody can send.
 
-use crane_api_types::{NEXT, OpenWait};
+use crane_api_types::{NEXT, OpenWait, OutcomeQuestion};
+use crane_core::RunId;
 use crane_core::event::WaitKind;
+use crane_core::run::OpenWaits;
+use crane_core::tool::CallToApprove;
+use reqwest::Url;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
 
 use super::{Client, Error};
 
@@ -27,18 +33,87 @@ pub struct WaitPage {
     pub next: Option<String>,
 }
 
+/// A wait with all that a list says about it.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct ListedWait {
+    /// What every wait has. A question about an outcome has the kind [`OpenWaits::OUTCOME`].
+    pub wait: OpenWait,
+    /// The call in doubt that it asks about.
+    pub outcome: Option<OutcomeQuestion>,
+    /// The call that it asks to approve.
+    pub call: Option<CallToApprove>,
+    /// The people who may not decide it.
+    pub excluded: Vec<String>,
+    /// All of it as the node has written it.
+    pub json: Value,
+}
+
 impl Client {
     /// A page of the steps that wait for a signal, an approval or an answer.
     ///
     /// # Errors
     /// As [`Client::run`].
     pub async fn waits(&self, query: &WaitQuery) -> Result<WaitPage, Error> {
+        let (waits, next) = self.wait_page(self.route(&["waits"]), query).await?;
+        Ok(WaitPage { waits, next })
+    }
+
+    /// A page that also has the questions about outcomes, unless the query names kinds without [`OpenWaits::OUTCOME`].
+    /// Also returns what continues the list, if there are more.
+    ///
+    /// # Errors
+    /// As [`Client::run`].
+    pub async fn listed_waits(
+        &self,
+        query: &WaitQuery,
+    ) -> Result<(Vec<ListedWait>, Option<String>), Error> {
         let mut url = self.route(&["waits"]);
+        url.set_query(query.kinds.is_empty().then_some("outcomes=true"));
+        let (waits, next) = self.wait_page(url, query).await?;
+        Ok((self.listed(waits)?, next))
+    }
+
+    /// The open approvals of one run. A token with the role `approve` gets those of its groups.
+    ///
+    /// # Errors
+    /// As [`Client::run`].
+    pub async fn approvals(&self, id: RunId) -> Result<Vec<ListedWait>, Error> {
+        self.listed(
+            self.get(self.route(&["runs", &id.to_string(), "approvals"]))
+                .await?,
+        )
+    }
+
+    fn listed(&self, waits: Vec<Value>) -> Result<Vec<ListedWait>, Error> {
+        let read = |json: Value| {
+            let mut wait = json.clone();
+            if wait["kind"] == OpenWaits::name(OpenWaits::OUTCOME) {
+                wait["kind"] = json!(OpenWaits::OUTCOME);
+            }
+            let member = |name: &str| json[name].to_string().into_bytes();
+            let excluded: Option<_> = self.read(&member("excluded"))?;
+            Ok(ListedWait {
+                wait: self.read(wait.to_string().as_bytes())?,
+                outcome: self.read(&member("outcome"))?,
+                call: self.read(&member("call"))?,
+                excluded: excluded.unwrap_or_default(),
+                json,
+            })
+        };
+        waits.into_iter().map(read).collect()
+    }
+
+    async fn wait_page<T: DeserializeOwned>(
+        &self,
+        mut url: Url,
+        query: &WaitQuery,
+    ) -> Result<(Vec<T>, Option<String>), Error> {
         {
             let mut pairs = url.query_pairs_mut();
             pairs.append_pair("limit", &query.limit.to_string());
             if !query.kinds.is_empty() {
-                let names = query.kinds.iter().map(|kind| kind.as_str());
+                let names = query.kinds.iter().copied().map(OpenWaits::name);
                 pairs.append_pair("kind", &names.collect::<Vec<_>>().join(","));
             }
             for (name, value) in &query.labels {
@@ -50,9 +125,6 @@ impl Client {
         }
         let answer = self.repeat(self.0.http.get(url)).await?;
         let header = |name: &str| answer.headers.get(name)?.to_str().ok();
-        Ok(WaitPage {
-            waits: self.read(&answer.body)?,
-            next: header(NEXT).map(str::to_owned),
-        })
+        Ok((self.read(&answer.body)?, header(NEXT).map(str::to_owned)))
     }
 }

@@ -3,7 +3,7 @@
 mod examples;
 
 use clap::Args;
-use crane_api_types::{BulkPreview, BulkRequest};
+use crane_api_types::BulkPreview;
 use crane_client::Client;
 use crane_core::bulk::BulkAction;
 use crane_core::{Json, Run};
@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 
 use super::filters::Filters;
 use super::read::print_result;
+use super::repeats::{Guard, read_preview};
 use crate::cli::failure::{FAILED, Failure};
 use crate::cli::format::{Shape, print_lines};
 use crate::cli::session::Access;
@@ -20,12 +21,15 @@ use crate::cli::{request, watch};
 use crate::live::harmless;
 use crate::output::{self, counted};
 
+/// The member of a request that turns the guard on. An older server refuses it, even if it is false.
+const GUARD: &str = "refuse_unknown_outcomes";
+
 #[derive(Debug, Args)]
 #[command(mut_group(Filters::GROUP, |group| group.required(true)))]
 pub(crate) struct Arguments {
-    /// cancel, retry, pause, resume or try-now; for held runs also keep or repeat
+    /// cancel, retry, pause, resume or try-now; for held runs also keep or repeat; with `--waiting-for outcome`, repeat or fail
     #[arg(value_parser = action)]
-    action: BulkAction,
+    action: Action,
 
     #[command(flatten)]
     filters: Filters,
@@ -38,6 +42,11 @@ pub(crate) struct Arguments {
     #[arg(long, conflicts_with = "expect")]
     preview: bool,
 
+    /// With retry: leave out the runs in which that would repeat an at-most-once call that may have had its effect; on a
+    /// terminal, the default is to ask
+    #[arg(long)]
+    refuse_unknown_outcomes: bool,
+
     /// `json` prints the result for each run
     #[arg(short, long, value_enum, value_name = "FORMAT", default_value_t)]
     output: Shape,
@@ -49,8 +58,35 @@ pub(crate) struct Arguments {
     place: Place,
 }
 
-fn action(text: &str) -> Result<BulkAction, String> {
-    request::one_of(&BulkAction::ALL, BulkAction::as_str, text)
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Action {
+    Plain(BulkAction),
+    /// Answers questions about outcomes with `fail`.
+    Fail,
+}
+
+impl Action {
+    fn as_str(self) -> &'static str {
+        match self {
+            Self::Plain(action) => action.as_str(),
+            Self::Fail => "fail",
+        }
+    }
+
+    fn is_answer(self) -> bool {
+        matches!(
+            self,
+            Self::Plain(BulkAction::Keep | BulkAction::Repeat) | Self::Fail
+        )
+    }
+}
+
+fn action(text: &str) -> Result<Action, String> {
+    let all = BulkAction::ALL
+        .map(Action::Plain)
+        .into_iter()
+        .chain([Action::Fail]);
+    request::one_of(&Vec::from_iter(all), Action::as_str, text)
 }
 
 /// How many of the selected runs wait for what, if any waits or was not read.
@@ -70,12 +106,12 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
         return arguments.count(&target).await;
     }
     let code = arguments.print_results(&apply(&arguments, &target).await?)?;
-    if target.is_local()
-        && matches!(
+    let is_due = arguments.action.is_answer()
+        || matches!(
             arguments.action,
-            BulkAction::Cancel | BulkAction::Resume | BulkAction::Keep | BulkAction::Repeat
-        )
-    {
+            Action::Plain(BulkAction::Cancel | BulkAction::Resume)
+        );
+    if target.is_local() && is_due {
         output::note(&format!(
             "to execute steps and undos that are due: crane run --resume{}",
             target.option()
@@ -86,15 +122,18 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
 
 /// Applies the action, and returns the run that has done that when it has ended.
 async fn apply(arguments: &Arguments, target: &Target) -> Result<Run, Failure> {
-    let is_retry = arguments.action == BulkAction::Retry;
+    let is_retry = arguments.action == Action::Plain(BulkAction::Retry);
     let access = if is_retry {
         Access::Execute
     } else {
         Access::Save
     };
     let applied = target.open(access, async |connection| {
-        let request = arguments.request(&connection.client).await?;
-        let id = connection.client.bulk(&request, None).await?.run_id;
+        let mut request = arguments.request(&connection.client).await?;
+        if let guard @ Guard::Asks(_) = Guard::new(arguments.refuse_unknown_outcomes, is_retry) {
+            Box::pin(confirm(guard, &connection.client, &mut request)).await?;
+        }
+        let id = connection.client.bulk_json(&request, None).await?.run_id;
         if connection.local.is_none() {
             let option = &connection.option;
             output::note(&format!(
@@ -115,47 +154,76 @@ async fn apply(arguments: &Arguments, target: &Target) -> Result<Run, Failure> {
     applied.await
 }
 
+/// Asks before a retry repeats calls that may have had an effect. If the preview has found none but has not read all
+/// runs, the node leaves out those that have any.
+async fn confirm(guard: Guard, client: &Client, request: &mut Value) -> Result<(), Failure> {
+    let json = client.preview_bulk_json(request).await?;
+    let (preview, warning) = read_preview::<BulkPreview>(client, &json).await?;
+    if let Some(mut warning) = warning {
+        warning.extend(preview.unread.map(|count| {
+            format!(
+                "\n  and perhaps more in {} that nobody has read",
+                counted(count, "run")
+            )
+        }));
+        return guard
+            .allow(
+                &warning,
+                "to retry only the other runs, add --refuse-unknown-outcomes",
+            )
+            .await;
+    } else if preview.unread.is_some() {
+        request[GUARD] = true.into();
+    }
+    Ok(())
+}
+
 /// The entry of each run in the report of a bulk action.
 fn results(report: &Value) -> impl Iterator<Item = &Value> {
     report["results"].as_array().into_iter().flatten()
 }
 
 impl Arguments {
-    async fn request(&self, client: &Client) -> Result<BulkRequest, Failure> {
-        Ok(BulkRequest {
-            action: self.action,
-            filter: json!(self.filters.query(client).await?.selection),
-            expect: self.expect,
-        })
+    async fn request(&self, client: &Client) -> Result<Value, Failure> {
+        let filter = self.filters.query(client).await?.selection;
+        let mut request =
+            json!({ "action": self.action.as_str(), "filter": filter, "expect": self.expect });
+        if self.refuse_unknown_outcomes {
+            request[GUARD] = true.into();
+        }
+        Ok(request)
     }
 
     /// Counts the runs that match. Without `--preview` that is an error, since nothing was done.
     async fn count(&self, target: &Target) -> Result<u8, Failure> {
         let counted_runs = target.open(Access::Save, async |connection| {
             let client = &connection.client;
-            let preview = client.preview_bulk(&self.request(client).await?).await?;
+            let json = client
+                .preview_bulk_json(&self.request(client).await?)
+                .await?;
+            let (preview, warning) = read_preview::<BulkPreview>(client, &json).await?;
             let examples = match self.output {
                 Shape::Text if self.preview => examples::table(&preview, client).await,
                 Shape::Text | Shape::Json => None,
             };
-            Ok((preview, examples))
+            Ok((json, preview, examples, warning))
         });
-        let (preview, examples) = counted_runs.await?;
+        let (json, preview, examples, warning) = counted_runs.await?;
         let (action, count) = (self.action.as_str(), preview.count);
         let matches = format!("the filter matches {}", counted(count, "run"));
         match self.output {
             _ if !self.preview => {
-                let purpose = match self.action {
-                    BulkAction::Keep | BulkAction::Repeat => format!("answer them with {action}"),
-                    _ => format!("{action} them"),
+                let purpose = match self.action.is_answer() {
+                    true => format!("answer them with {action}"),
+                    false => format!("{action} them"),
                 };
                 return Err(Failure::usage(format!(
                     "{matches}, and nothing was done; to {purpose}, add --expect {count}"
                 )));
             }
-            Shape::Json => output::print_json(&preview)?,
+            Shape::Json => output::print_json(&json)?,
             Shape::Text => print_lines(
-                [Some(matches), wait_counts(&preview), examples]
+                [Some(matches), wait_counts(&preview), examples, warning]
                     .into_iter()
                     .flatten(),
             )?,

@@ -7,6 +7,7 @@ use crane_core::run::StepState;
 use crane_core::{Address, Json, Run, RunCommand, RunId, RunStatus, StepStatus};
 
 use super::reference::One;
+use super::repeats::Guard;
 use crate::cli::failure::{FAILED, Failure};
 use crate::cli::format::Format;
 use crate::cli::screen::Screen;
@@ -32,9 +33,13 @@ pub(crate) struct Undo {
     #[command(flatten)]
     one: One,
 
-    /// Also if a late result shows that one of them has returned after all
+    /// Also if a late result shows that one of them has returned after all, and without a question
     #[arg(long)]
     anyway: bool,
+
+    /// Refuse to repeat an at-most-once undo that may have had its effect; on a terminal, the default is to ask
+    #[arg(long, conflicts_with = "anyway")]
+    refuse_unknown_outcomes: bool,
 
     #[command(flatten)]
     work: WorkOptions,
@@ -105,7 +110,13 @@ pub(super) async fn change(
     let changed = target.open(access, async |connection| {
         let mut change = Box::pin(work(connection)).await?;
         if format == Format::Json && change.run.is_none() {
-            change.run = Some(watch::as_json(&connection.client, change.id).await?);
+            change.run = Some(match watch::as_json(&connection.client, change.id).await {
+                // A token that only approves has made its change, and may not read the run.
+                Err(error) if error.is(ErrorType::Forbidden) => {
+                    Json::from_value(&serde_json::json!({ "run_id": change.id }))
+                }
+                run => run?,
+            });
         }
         let mut next = None;
         if change.is_due && target.is_local() {
@@ -152,14 +163,15 @@ impl TryNow {
     }
 }
 
-/// The only step of a run that is a held function, or that waits for the time of its next attempt.
+/// The only step of a run that is a held function or in doubt, or that waits for the time of its next attempt.
 fn only_step_to_try(run: &Run) -> Result<Address, Failure> {
     let sleeps =
         |state: &StepState| state.status == StepStatus::Waiting && state.retry_at().is_some();
-    let steps = Vec::from_iter(
-        watch::steps(run)
-            .filter(|step| run.divergence(*step).is_some() || run.step(*step).is_some_and(sleeps)),
-    );
+    let steps = Vec::from_iter(watch::steps(run).filter(|step| {
+        run.divergence(*step).is_some()
+            || run.doubt(*step).is_some()
+            || run.step(*step).is_some_and(sleeps)
+    }));
     let only = steps.first().filter(|_| steps.len() == 1);
     only.and_then(|step| run.address(*step)).ok_or_else(|| {
         let id = run.id;
@@ -248,7 +260,7 @@ impl Undo {
                 let id = self.one.id.find(&connection.client).await?;
                 let before = connection.client.folded(id).await?;
                 // The request would wake an unfinished run.
-                if !watch::has_failed_undos(&before) {
+                if !before.has_undos_left() {
                     let state = watch::state(&before);
                     return Err(Failure::failed(format!(
                         "run {id} is {state}; there is no failed undo to repeat"
@@ -260,7 +272,13 @@ impl Undo {
                         "{step} has returned after all, so nothing was repeated; to make it once more, add --anyway"
                     )));
                 }
-                connection.client.undo(id).await?;
+                let guard = Guard::new(self.refuse_unknown_outcomes, !self.anyway);
+                let undo = async |is_guarded| match is_guarded {
+                    true => connection.client.guarded_undo(id).await,
+                    false => connection.client.undo(id).await,
+                };
+                let advice = "if they had no effect, add --anyway";
+                Box::pin(guard.send(&connection.client, undo, advice)).await??;
                 let run = follow_undos(connection, before).await?;
                 let code = if watch::has_failed_undos(&run) {
                     FAILED

@@ -12,6 +12,7 @@ use serde_json::Value;
 
 use super::fork_key::default_key;
 use super::reference::Reference;
+use super::repeats::{Guard, read_preview};
 use crate::cli::failure::Failure;
 use crate::cli::format::Shape;
 use crate::cli::launch::{Launch, Started};
@@ -58,6 +59,10 @@ pub(crate) struct Arguments {
     /// A label on top of those of the source
     #[arg(long = "label", value_name = "NAME=VALUE", value_parser = request::label)]
     labels: Vec<(String, String)>,
+
+    /// The person for whom you act; an approval with `not_submitter` excludes them, too
+    #[arg(long, value_name = "NAME")]
+    on_behalf_of: Option<String>,
 
     /// `high`, `normal` or `low` [default: that of the source]
     #[arg(long, value_name = "PRIORITY")]
@@ -128,15 +133,37 @@ impl Forking {
     async fn preview(&self, target: &Target) -> Result<u8, Failure> {
         let preview = target.open(Access::Execute, async |connection| {
             let source = self.arguments.id.find(&connection.client).await?;
-            let preview = connection.client.preview_fork(source, &self.edits).await;
-            let preview = preview.map_err(|error| self.refused(error))?;
+            let preview = connection
+                .client
+                .preview_fork_json(source, &self.edits)
+                .await;
+            let json = preview.map_err(|error| self.refused(error))?;
+            let (preview, warning) = read_preview::<ForkPreview>(&connection.client, &json).await?;
             if !preview.unknown_outcomes.is_empty() {
                 watch::print_late_results(&Box::pin(connection.client.folded(source)).await?);
             }
-            Ok(preview)
+            Ok((json, preview, warning))
         });
-        print_preview(&preview.await?, &self.arguments)?;
+        let (json, preview, warning) = preview.await?;
+        match self.arguments.output {
+            Shape::Json => output::print_json(&json)?,
+            Shape::Text => print_preview(&preview, warning, &self.arguments)?,
+        }
         Ok(0)
+    }
+
+    /// Asks on a terminal before the fork repeats calls that may have had an effect.
+    async fn confirm(&self, client: &Client, source: RunId) -> Result<(), Failure> {
+        let guard @ Guard::Asks(_) = Guard::new(false, true) else {
+            return Ok(());
+        };
+        let json = client.preview_fork_json(source, &self.edits).await;
+        let json = json.map_err(|error| self.refused(error))?;
+        let advice = "if a call had its effect, retry its run with --assume STEP=OUTPUT";
+        match read_preview::<ForkPreview>(client, &json).await? {
+            (_, Some(warning)) => guard.allow(&warning, advice).await,
+            (_, None) => Ok(()),
+        }
     }
 
     async fn start(&self, target: &Target) -> Result<u8, Failure> {
@@ -160,6 +187,7 @@ impl Forking {
                 let is_unchecked = run.status().is_ended() && run.unchecked_calls().next().is_some();
                 unchecked.set(is_unchecked.then_some(source));
             }
+            Box::pin(self.confirm(client, source)).await?;
             let (fork, exists) = Box::pin(self.fork(client, source, key.as_deref())).await?;
             // With a random key, the earlier request was this command's own.
             let is_existing = exists && key.is_some();
@@ -197,11 +225,10 @@ impl Forking {
             ..self.edits.clone()
         };
         let refused = |error| self.refused(error);
-        match client.fork(source, &guarded, key).await {
+        let person = self.arguments.on_behalf_of.as_deref();
+        match client.fork_for(source, &guarded, person, key).await {
             // An older server refuses the whole body, since it has no guard. Its preview lists the calls.
-            Err(Error::Refused(refusal))
-                if refusal.findings.iter().any(|found| found.path.is_empty()) =>
-            {
+            Err(error) if request::refuses_whole_body(&error) => {
                 let preview = client.preview_fork(source, &self.edits).await;
                 let unknown = preview.map_err(refused)?.unknown_outcomes;
                 if let Some(warning) = repeat_warning(&unknown, repeat) {
@@ -210,7 +237,10 @@ impl Forking {
                 if let Some(step) = repeat.iter().find(|step| !unknown.contains(step)) {
                     return Err(nothing_to_repeat(step));
                 }
-                client.fork(source, &self.edits, key).await.map_err(refused)
+                client
+                    .fork_for(source, &self.edits, person, key)
+                    .await
+                    .map_err(refused)
             }
             Err(error) if error.detail::<Vec<String>>("unknown_outcomes").is_some() => {
                 watch::print_late_results(&Box::pin(client.folded(source)).await?);
@@ -275,10 +305,11 @@ fn repeat_warning(unknown: &[String], named: &[String]) -> Option<String> {
     })
 }
 
-fn print_preview(preview: &ForkPreview, arguments: &Arguments) -> std::io::Result<()> {
-    if arguments.output == Shape::Json {
-        return output::print_json(preview);
-    }
+fn print_preview(
+    preview: &ForkPreview,
+    effects: Option<String>,
+    arguments: &Arguments,
+) -> std::io::Result<()> {
     let uncertain = BTreeSet::from_iter(&preview.uncertain);
     let mut lines = vec![format!(
         "a fork would keep {} and run {}",
@@ -303,5 +334,6 @@ fn print_preview(preview: &ForkPreview, arguments: &Arguments) -> std::io::Resul
     lines.extend(error.map(|error| format!("it would fail: {error}")));
     let warning = repeat_warning(&preview.unknown_outcomes, &arguments.repeat);
     lines.extend(warning.map(|warning| format!("warning: {warning}")));
+    lines.extend(effects);
     output::print(&lines.join("\n"))
 }

@@ -6,6 +6,7 @@
 //! | one | that run; refused while a newer run could be meant that has not asked yet |
 //! | several | refused |
 
+use crane_api_types::ErrorType;
 use crane_client::{Client, OpenWait, RunQuery, WaitQuery};
 use crane_core::event::WaitKind;
 use crane_core::limits::PAGE_RUNS;
@@ -34,7 +35,11 @@ pub(super) async fn waiting_run(
         limit: 1,
         ..RunQuery::default()
     };
-    let active = client.summaries(&query).await?;
+    let active = match client.summaries(&query).await {
+        // A token that only approves sees no other runs.
+        Err(error) if error.is(ErrorType::Forbidden) => return choose(&waits, None),
+        active => active?,
+    };
     let mut newer = None;
     if let ([only], Some(run)) = (waits.as_slice(), active.runs.first()) {
         let (id, asking) = (run.run_id, client.summary(only.run_id).await?);
@@ -61,15 +66,16 @@ async fn fitting_waits(
     };
     let mut waits: Vec<OpenWait> = Vec::new();
     loop {
-        let read = client.waits(&query).await?;
+        let (listed, next) = client.listed_waits(&query).await?;
         waits.extend(
-            read.waits
+            listed
                 .into_iter()
+                .map(|one| one.wait)
                 .filter(|wait| kinds.contains(&wait.kind) && fits(wait)),
         );
         // The waits of a run are listed together.
         waits.dedup_by_key(|wait| wait.run_id);
-        query.before = read.next;
+        query.before = next;
         if query.before.is_none() || waits.len() > NAMED {
             return Ok(waits);
         }

@@ -88,7 +88,10 @@ pub(super) async fn show(Show { one, step, all }: Show) -> Result<u8, Failure> {
         }
         (None, Format::Table) => {
             let read = one.id.read(&target, async |client, id| {
-                let mut run = client.folded(id).await?;
+                let mut decisions = show::decisions::Decisions::default();
+                let mut run = client
+                    .folded_with(id, |run, record| decisions.note(run, record))
+                    .await?;
                 Box::pin(waiting::add(&mut run, client)).await?;
                 let fork = repeating_fork(client, &run).await;
                 let option = target.option();
@@ -100,10 +103,11 @@ pub(super) async fn show(Show { one, step, all }: Show) -> Result<u8, Failure> {
                     true => Box::pin(show::status(client, &summary)).await,
                     false => output::COLORS.run(run.status()),
                 };
-                Ok((run, status, summary.scores, fork, hints))
+                let text = show::run(&run, &status, &summary.scores, all) + &decisions.text(all);
+                Ok((run, text, fork, hints))
             });
-            let (run, status, scores, fork, hints) = read.await?;
-            output::print(&show::run(&run, &status, &scores, all))?;
+            let (run, text, fork, hints) = read.await?;
+            output::print(&text)?;
             if let Some(lost) = output::caveats::first_lost_history(&run) {
                 output::note(&lost);
             }

@@ -2,13 +2,14 @@
 
 use clap::Args;
 use crane_api_types::ErrorType;
-use crane_client::Error;
+use crane_client::{Client, Error};
 use crane_core::budget::Budget;
 use crane_core::run::RetryOptions;
 use crane_core::{Json, Run, RunStatus};
 use serde_json::Value;
 
 use super::reference::Reference;
+use super::repeats::Guard;
 use crate::cli::failure::Failure;
 use crate::cli::format::Shape;
 use crate::cli::launch::{Beginning, Launch, Started};
@@ -30,6 +31,11 @@ pub(crate) struct Retry {
     /// Run this step again, although it may have had its effect
     #[arg(long, value_name = "STEP")]
     repeat: Vec<String>,
+
+    /// Refuse to repeat an at-most-once call that has raised an error and may have had its effect, unless --repeat names
+    /// it; on a terminal, the default is to ask
+    #[arg(long)]
+    refuse_unknown_outcomes: bool,
 
     /// Add to the budget, such as usd=0.50, tokens=10000, model_calls=5, tool_calls=5 or time=5m; may be repeated
     #[arg(long, value_name = "NAME=AMOUNT", value_delimiter = ',', value_parser = request::budget)]
@@ -77,7 +83,7 @@ impl Retry {
                     before.id
                 )));
             }
-            let retried = client.retry(before.id, before.seq, &options).await;
+            let retried = Box::pin(self.send(client, &before, &options)).await?;
             retried.map_err(|error| refused(error, &before, &target))?;
             Ok(Started {
                 run: client.run(before.id).await?,
@@ -85,6 +91,30 @@ impl Retry {
             })
         });
         launched.await
+    }
+
+    /// Sends the retry, unless its guard objects. The inner error is the node's.
+    async fn send(
+        &self,
+        client: &Client,
+        run: &Run,
+        options: &RetryOptions,
+    ) -> Result<Result<(), Error>, Failure> {
+        let mut guard = Guard::new(self.refuse_unknown_outcomes, true);
+        // A node of an earlier release would refuse a guard that is not needed.
+        if matches!(guard, Guard::Asks(_))
+            && !run.has_children()
+            && !run.has_undos_left()
+            && client.run_json(run.id).await?.to_value()["possible_effects"].is_null()
+        {
+            guard = Guard::Repeats;
+        }
+        let retry = async |is_guarded| match is_guarded {
+            true => client.guarded_retry(run.id, run.seq, options).await,
+            false => client.retry(run.id, run.seq, options).await,
+        };
+        let advice = "retry the run of each call with --assume STEP=OUTPUT if it had its effect, or with --repeat STEP if not";
+        guard.send(client, retry, advice).await
     }
 }
 

@@ -1,7 +1,8 @@
 //! `crane runs approve`, `reject`, `answer` and `signal`: what people send to runs that wait.
 
-use clap::Args;
-use crane_client::{Asker, Client, OpenWait, Resolution, RunSummary};
+use clap::{ArgGroup, Args};
+use crane_api_types::ErrorType;
+use crane_client::{Asker, Client, OpenWait, OutcomeAnswer, Resolution, RunSummary};
 use crane_core::event::WaitKind;
 use crane_core::run::Hold;
 use crane_core::{Address, Run, RunId, RunStatus, StepStatus, Timestamp, number};
@@ -10,6 +11,7 @@ use serde_json::{Value, json};
 use super::control::{Change, change};
 use super::last;
 use super::reference::Reference;
+use super::settle::Settling;
 use crate::cli::failure::Failure;
 use crate::cli::format::Format;
 use crate::cli::request;
@@ -60,6 +62,7 @@ pub(crate) struct Approve {
 }
 
 #[derive(Debug, Args)]
+#[command(group(ArgGroup::new("given").required(true)))]
 pub(crate) struct Answer {
     /// The run
     #[arg(value_name = "ID")]
@@ -70,8 +73,28 @@ pub(crate) struct Answer {
     step: Option<String>,
 
     /// The answer; for a held workflow keep, repeat or fail
-    #[arg(long, value_name = "JSON", value_parser = answer)]
-    data: Value,
+    #[arg(long, value_name = "JSON", value_parser = answer, group = "given")]
+    data: Option<Value>,
+
+    /// The call in doubt has had its effect, and completes with this output
+    #[arg(long, value_name = "JSON", value_parser = json_text, group = "given")]
+    assume: Option<Value>,
+
+    /// The call in doubt has had no effect and can have none any more, so make it again
+    #[arg(long, group = "given")]
+    repeat: bool,
+
+    /// The call in doubt has had no effect, and fails
+    #[arg(long, group = "given")]
+    fail: bool,
+
+    /// Settle only this attempt of the call; --repeat needs it for any but the first
+    #[arg(long, value_name = "N", conflicts_with = "data")]
+    attempt: Option<u32>,
+
+    /// What you have found out about the call; it is saved with your name
+    #[arg(long, value_name = "TEXT", conflicts_with = "data")]
+    comment: Option<String>,
 
     /// How to print the run
     #[arg(short, long, value_enum, value_name = "FORMAT", default_value_t)]
@@ -175,11 +198,25 @@ impl Decide {
 
 impl Answer {
     pub(super) async fn send(self) -> Result<u8, Failure> {
+        let Some(data) = self.data else {
+            let settling = Settling {
+                run: self.id,
+                step: self.step,
+                attempt: self.attempt,
+                answer: match self.assume {
+                    Some(output) => OutcomeAnswer::Assume(output),
+                    None if self.repeat => OutcomeAnswer::Repeat,
+                    None => OutcomeAnswer::Fail,
+                },
+                comment: self.comment,
+            };
+            return Box::pin(settling.send(&self.place.find()?, self.output)).await;
+        };
         let sending = Sending {
             run: self.id,
             to: self.step,
             since: None,
-            message: Message::Answer(self.data),
+            message: Message::Answer(data),
         };
         sending.send(&self.place.find()?, self.output).await
     }
@@ -299,6 +336,44 @@ impl Sending {
         self.run.find(client).await
     }
 
+    /// The receiver for a token that sees only the approvals of its groups. It cannot tell whether a question has
+    /// replaced an earlier one, so a yes has to name its step.
+    async fn own_approval(&self, client: &Client, id: RunId) -> Result<Receiver, Failure> {
+        let waits = client
+            .approvals(id)
+            .await?
+            .into_iter()
+            .map(|listed| listed.wait);
+        let mut open = Vec::from_iter(waits.map(|wait| Receiver {
+            step: wait.step.to_string(),
+            since: self.since.or(Some(wait.since)),
+            question: wait.text.map(|text| one_line(&text, QUESTION_CHARS)),
+        }));
+        open.retain(|one| self.to.as_ref().is_none_or(|to| *to == one.step));
+        let is_exact = self.to.is_some()
+            || self.since.is_some()
+            || matches!(self.message, Message::Rejection(_));
+        match open.len() {
+            0 => Err(Failure::failed(format!(
+                "run {id} has no such approval for you; `crane waits` lists yours"
+            ))),
+            1 if is_exact => Ok(open.remove(0)),
+            _ => {
+                let line = |one: &Receiver| {
+                    format!(
+                        "\n  {}  {}",
+                        one.step,
+                        one.question.as_deref().unwrap_or_default()
+                    )
+                };
+                let lines = String::from_iter(open.iter().take(NAMED).map(line));
+                Err(Failure::failed(format!(
+                    "name the step of run {id} that you decide:{lines}"
+                )))
+            }
+        }
+    }
+
     async fn receiver(&self, client: &Client, id: RunId) -> Result<Receiver, Failure> {
         if let Some(to) = &self.to
             && (self.since.is_some() || matches!(self.message, Message::Signal(_)))
@@ -309,7 +384,15 @@ impl Sending {
                 question: None,
             });
         }
-        let run = client.folded(id).await?;
+        let run = match client.folded(id).await {
+            Err(error)
+                if error.is(ErrorType::Forbidden)
+                    && self.message.kinds() == [WaitKind::Approval] =>
+            {
+                return self.own_approval(client, id).await;
+            }
+            run => run?,
+        };
         let to = match &self.to {
             Some(to) => to.clone(),
             None => self.message.only_step(&run)?,
@@ -409,6 +492,9 @@ impl Message {
                     "run {id} is held; decide with `crane runs answer` and --data keep, repeat or fail"
                 )))
             }
+            [] if run.calls_in_doubt().next().is_some() => Err(Failure::failed(format!(
+                "run {id} has a call in doubt; decide with `crane runs answer` and --assume JSON, --repeat or --fail"
+            ))),
             [] => {
                 let status = run.status().as_str();
                 Err(Failure::failed(format!(

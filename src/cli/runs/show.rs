@@ -1,5 +1,6 @@
 //! Runs and events as text for people.
 
+pub(super) mod decisions;
 mod events;
 mod listed;
 mod models;
@@ -84,7 +85,7 @@ pub(super) async fn list(client: &Client, runs: &[api::RunSummary]) -> String {
         let done = steps.completed + steps.skipped;
         let all =
             done + steps.failed + steps.cancelled + steps.pending + steps.running + steps.waiting;
-        let wait = run.waiting_for.as_ref().map(waits::reason);
+        let wait = waits::reason_of(client, run).await;
         table.row([
             run.run_id.to_string(),
             status(client, run).await
@@ -247,27 +248,33 @@ pub(super) fn run(
 /// The table of the steps, what it has cut short, and the tables of models.
 fn steps(run: &Run, all: bool) -> Vec<String> {
     let (table, listed) = step_table(run, all);
-    let cut = table.cut_rows().into_iter().map(|row| listed[row]);
-    let questions = waiting::questions(run, cut);
+    let cut = table.cut_rows();
+    let is_more = |row: &usize| cut.contains(row) || run.call_to_approve(listed[*row]).is_some();
+    let questions = waiting::questions(
+        run,
+        (0..listed.len()).filter(is_more).map(|row| listed[row]),
+    );
     let table = table.render();
     let errors = waiting::cut_errors(run, &table);
     let mut lines = vec![String::new(), table];
     lines.extend(listed::rest(run, &listed));
     lines.extend(waiting::holds(run));
     lines.extend(questions);
+    lines.extend(waiting::doubts(run));
     lines.extend(errors);
     lines.extend(waiting::deadline(run));
     lines.extend(models::tables(run).map(|table| format!("\n{table}")));
     lines
 }
 
-/// When a run was due, how urgent it is, and which code it runs.
+/// When a run was due, how urgent it is, whom it is for, and which code it runs.
 fn settings(run: &Run) -> impl Iterator<Item = (&'static str, String)> {
     let priority = run.priority();
     [
         run.scheduled_at().map(|at| ("scheduled", at)),
         (run.delayed_until()).map(|at| ("delayed", format!("until {at}"))),
         (!priority.is_normal()).then(|| ("priority", priority.to_string())),
+        (run.on_behalf_of()).map(|name| ("for", one_line(name, usize::MAX))),
         (run.code_version()).map(|version| ("version", one_line(version, usize::MAX))),
     ]
     .into_iter()
@@ -352,6 +359,7 @@ fn step_table(run: &Run, all: bool) -> (Table, Vec<StepIndex>) {
                 .map_or_else(String::new, |tool| one_line(tool.as_str(), CELL_CHARS)),
             match state.status {
                 _ if run.is_undone(index) => COLORS.warn("undone"),
+                _ if run.doubt(index).is_some() => COLORS.warn("in doubt"),
                 StepStatus::Completed if run.is_kept(index) => COLORS.dim("kept"),
                 StepStatus::Failed => COLORS.failed_step(run, index),
                 status => COLORS.step(status),

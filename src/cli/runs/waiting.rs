@@ -16,7 +16,7 @@ use crane_core::{Address, Run, RunId, RunStatus, StepIndex, StepStatus};
 
 use crate::cli::tools::reset::pause_hint;
 use crate::cli::{models, waits, watch};
-use crate::live::callee;
+use crate::live::{callee, calls};
 use crate::output::{self, divergence, one_line};
 
 /// Most waiting steps inside of groups and loops that are asked for: one page.
@@ -143,11 +143,35 @@ fn running_call(run: &Run, step: StepIndex) -> Option<&StepState> {
 pub(super) fn questions(run: &Run, steps: impl Iterator<Item = StepIndex>) -> Vec<String> {
     let questions = steps.filter_map(|step| {
         let (address, state) = (run.address(step)?, run.step(step)?);
-        let question = one_line(state.question.as_deref()?, usize::MAX);
+        let mut question = one_line(state.question.as_deref()?, usize::MAX);
+        question.extend(
+            run.call_to_approve(step)
+                .map(|call| calls::arguments(&call.arguments)),
+        );
         (state.status == StepStatus::Waiting && !run.executor(step).sends_entries())
             .then(|| format!("\n{address} asks: {question}"))
     });
     questions.collect()
+}
+
+/// The first calls in doubt, each with its question or with the state of its look-ups.
+pub(super) fn doubts(run: &Run) -> impl Iterator<Item = String> {
+    run.calls_in_doubt().take(WHOLE_ERRORS).filter_map(|step| {
+        let (address, doubt) = (run.address(step)?, run.doubt(step)?);
+        Some(match calls::outcome_question(run, step) {
+            Some(question) => format!("\n{address} asks: {question}"),
+            None => {
+                let problem = doubt
+                    .problem
+                    .as_deref()
+                    .unwrap_or("no look-up has ended yet");
+                format!(
+                    "\n{address} is being looked up: {}",
+                    one_line(problem, usize::MAX)
+                )
+            }
+        })
+    })
 }
 
 /// Whether the step is the function of a workflow, and no worker has it while its calls go on.
@@ -290,6 +314,12 @@ pub(super) async fn hints(run: &Run, client: &Client, option: &str) -> Vec<Strin
     let mut hints = Vec::from_iter(held(run).map(|(step, why)| {
         watch::how_to_end_hold(run.id, &step, &divergence::choices(why), option)
     }));
+    let asked = run.outcome_questions().filter_map(|step| run.address(step));
+    hints.extend(
+        asked
+            .take(WHOLE_ERRORS)
+            .map(|step| watch::how_to_settle(run.id, &step, option)),
+    );
     hints.extend(asked_file(run).map(|id| {
         format!("hint: to save a file of a question: crane files get {id} PATH{option}")
     }));

@@ -122,6 +122,7 @@ impl<'a> Dialog<'a> {
         };
         // The cursor may still stand behind the prompt.
         match has_input {
+            true if screen.questions.is_open(question) => output::note(""),
             true if terminal.is_reading() => output::note("no answer is needed any more"),
             true => {}
             false => output::note(""),

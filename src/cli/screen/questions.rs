@@ -2,17 +2,17 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crane_core::event::WaitKind;
+use crane_core::event::{Addition, WaitKind};
 use crane_core::plan::WaitFor;
-use crane_core::run::Hold;
+use crane_core::run::{Hold, OpenWaits};
 use crane_core::{Address, Event, Record, Run, RunId, StepIndex, StepStatus, Timestamp};
 use serde_json::Value;
 use tokio::sync::watch;
 
 use super::answer;
 use crate::cli::place::{quoted_word, sender_option};
-use crate::cli::watch::how_to_end_hold;
-use crate::live::harmless;
+use crate::cli::watch::{how_to_end_hold, how_to_settle};
+use crate::live::{calls, harmless};
 use crate::output::{divergence, one_line};
 
 /// A step of a run.
@@ -56,9 +56,29 @@ impl Question {
                 choices: divergence::choices(held),
             });
         }
+        if let Some(doubt) = run.doubt(index) {
+            return Some(Self {
+                run: run.id,
+                step: run.address(index)?,
+                since: doubt.asked_at?,
+                index,
+                kind: OpenWaits::OUTCOME,
+                text: String::new(),
+                schema: None,
+                editable: None,
+                choices: Vec::new(),
+            });
+        }
+        let call = run.call_to_approve(index);
         let editable = match run.hold(index) {
             // The function has the arguments, and would not learn of others.
-            Some(Hold::Approval) if run.recorded_call(index).is_some() => None,
+            Some(Hold::Approval)
+                if call
+                    .as_ref()
+                    .map_or(run.recorded_call(index).is_some(), |call| !call.editable) =>
+            {
+                None
+            }
             Some(Hold::Approval) => Some("with other arguments"),
             Some(Hold::Raise(..)) => Some("with what to add to the budget"),
             None if run.tool(index).is_none() => None,
@@ -78,7 +98,10 @@ impl Question {
             since: state.attempted_at,
             index,
             kind,
-            text: harmless(state.question.as_deref().unwrap_or_default()),
+            text: match &call {
+                Some(call) => calls::approval(call),
+                None => harmless(state.question.as_deref().unwrap_or_default()),
+            },
             schema: wait.schema.clone(),
             editable,
             choices: Vec::new(),
@@ -89,7 +112,7 @@ impl Question {
         (self.run, self.index)
     }
 
-    /// Whether a person has to answer it, and no service.
+    /// Whether it is asked on a terminal. A signal is for a service, and an outcome has to be looked into first.
     pub(super) fn is_for_people(&self) -> bool {
         matches!(
             self.kind,
@@ -168,6 +191,7 @@ impl Question {
         let (run, step, text) = (self.run, quoted_word(&self.step), quoted_word(&self.text));
         let sending = format!("{} --data JSON", sender_option(option));
         match self.kind {
+            OpenWaits::OUTCOME => how_to_settle(run, &self.step, option),
             WaitKind::Diverged => how_to_end_hold(run, &self.step, &self.choices, option),
             WaitKind::Approval => format!(
                 "to answer {step}: crane runs approve {run} {step}{option}   (or reject, in place of \
@@ -214,7 +238,10 @@ impl Open {
 impl Questions {
     /// Adds what a run waits for that was loaded.
     pub(super) fn resumes(&self, run: &Run) {
-        let steps = run.open_waits().map(|(step, _)| step);
+        let steps = run
+            .open_waits()
+            .map(|(step, _)| step)
+            .chain(run.outcome_questions());
         self.0.send_modify(|open| {
             for question in steps.filter_map(|step| Question::of(run, step)) {
                 open.add(question);
@@ -234,12 +261,25 @@ impl Questions {
                 }
             }
             // The end of the wait is an event of its own.
-            Event::SignalReceived { .. } => {}
+            Event::SignalReceived { .. } | Event::ApproversNamed(_) => {}
+            event if event.addition().is_some() => self.added(run, step, event),
             _ => {
                 let key = (run.id, step);
                 self.0
                     .send_if_modified(|open| open.all.remove(&key).is_some());
             }
+        }
+    }
+
+    /// An addition closes no question. It may ask one, or bring the arguments of a call that has just asked.
+    fn added(&self, run: &Run, step: StepIndex, event: &Event) {
+        if let Some(Addition::OutcomeAsked {} | Addition::ApprovalAsked(_)) = event.addition()
+            && let Some(question) = Question::of(run, step)
+        {
+            self.0.send_modify(|open| {
+                open.new.retain(|key| *key != question.key());
+                open.add(question);
+            });
         }
     }
 
@@ -260,11 +300,20 @@ impl Questions {
         }
     }
 
-    /// Waits until a question has an answer, or needs none any more.
+    /// Whether a question is still asked, perhaps with more to read.
+    pub(super) fn is_open(&self, question: &Question) -> bool {
+        let open = self.0.borrow();
+        open.all
+            .get(&question.key())
+            .is_some_and(|now| now.since == question.since)
+    }
+
+    /// Waits until a question has an answer, needs none any more, or has got its arguments.
     pub(super) async fn closed(&self, question: &Question) {
         let key = question.key();
         let mut changes = self.0.subscribe();
-        let is_other = |other: &Question| other.since != question.since;
+        let is_other =
+            |other: &Question| other.since != question.since || other.text != question.text;
         let _ = changes
             .wait_for(|open| open.all.get(&key).is_none_or(is_other))
             .await;

@@ -12,7 +12,7 @@ use crate::output;
 
 /// Reads lines, each only when it is asked for.
 #[derive(Debug)]
-pub(super) struct Terminal {
+pub(in crate::cli) struct Terminal {
     wanted: SyncSender<()>,
     /// What was typed; `None` at the end of the input.
     typed: Receiver<Option<String>>,
@@ -22,7 +22,7 @@ pub(super) struct Terminal {
 impl Terminal {
     /// The terminal, if a person types and reads there. In the background a process that reads would be
     /// stopped.
-    pub(super) fn of_this_process() -> Option<Self> {
+    pub(in crate::cli) fn of_this_process() -> Option<Self> {
         let in_background = matches!(tcgetpgrp(io::stdin()), Ok(group) if group != getpgrp());
         if !io::stdin().is_terminal() || !io::stderr().is_terminal() || in_background {
             return None;
@@ -60,6 +60,13 @@ impl Terminal {
         let line = self.typed.recv().await;
         self.is_reading = false;
         line.flatten()
+    }
+
+    /// Asks a question, and returns whether the answer is yes.
+    pub(in crate::cli) async fn confirms(mut self, question: &str) -> bool {
+        self.forget();
+        let line = self.line(&format!("{question} y or n: ")).await;
+        line.is_some_and(|line| matches!(line.trim().to_lowercase().as_str(), "y" | "yes"))
     }
 
     /// Whether a line was asked for and has not come.

@@ -6,7 +6,7 @@ use axum::http::{HeaderMap, Method};
 use crane_actors::clock::Clock;
 use crane_api_types::{Cluster, LanguageModel, RunSummary, Stats, Supervision, Tool};
 use crane_client::Client;
-use crane_core::{RunId, RunStatus, Timestamp};
+use crane_core::{RunCommand, RunId, RunStatus, Timestamp};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -123,15 +123,34 @@ impl RunChange {
 
     /// Asks for the change, and returns the outcome as a sentence.
     pub(super) async fn send(self, client: &Client, id: RunId) -> String {
-        let (method, path) = match self {
-            Self::Cancel => (Method::DELETE, format!("/runs/{id}")),
-            Self::Retry => (Method::POST, format!("/runs/{id}/retry")),
+        let sent = match self {
+            Self::Cancel => request(client, Method::DELETE, &format!("/runs/{id}"))
+                .await
+                .map(drop),
+            Self::Retry => Box::pin(retry(client, id)).await,
         };
-        match request(client, method, &path).await {
-            Ok(_) => format!("{} of run {id} accepted", self.verb()),
+        match sent {
+            Ok(()) => format!("{} of run {id} accepted", self.verb()),
             Err(error) => format!("cannot {}: {}", self.verb(), with_flags(&error)),
         }
     }
+}
+
+/// This screen has no room for the calls that may have had an effect, so it leaves those to `crane runs retry`.
+async fn retry(client: &Client, id: RunId) -> Result<(), String> {
+    let mut sent = client
+        .command(id, &RunCommand::GuardedRetry(Box::default()))
+        .await;
+    if sent
+        .as_ref()
+        .is_err_and(crate::cli::request::refuses_whole_body)
+    {
+        sent = client.command(id, &RunCommand::Retry(Box::default())).await;
+    }
+    sent.map(drop).map_err(|error| match error {
+        crane_client::Error::Refused(refusal) => refusal.detail,
+        other => other.to_string(),
+    })
 }
 
 async fn count(client: &Client, filter: &str) -> Result<RunCount, String> {

@@ -18,7 +18,11 @@ const INPUT_CHARS: usize = 200;
 /// How to continue a run that has failed or was cancelled, and what a retry may do twice.
 pub(super) fn print(run: &Run, option: &str) {
     let id = run.id;
-    if has_failed_undos(run) {
+    if run.keeps_undos_back() && run.has_undos_left() {
+        output::note(&format!(
+            "warning: the undos are kept back, since a call was in doubt; when you know its outcome: crane runs undo {id}{option}"
+        ));
+    } else if has_failed_undos(run) {
         output::note(&format!(
             "warning: not all steps were undone; to try again: crane runs undo {id}{option}"
         ));
@@ -60,6 +64,13 @@ pub(in crate::cli) fn print_unknown_calls(run: &Run, can_retry: bool) {
     let named: Vec<Address> = run.unanswered().filter(|_| can_retry).collect();
     let warnings = run.unchecked_calls().filter_map(|step| {
         let address = run.address(step).filter(|step| !named.contains(step))?;
+        if !run.is_outcome_unknown(step) {
+            return Some(format!(
+                "warning: step {address} was settled as having had no effect, but has reported a success since; \
+                 check what has happened{}",
+                input_line(run, step).unwrap_or_default()
+            ));
+        }
         let tool = output::one_line(run.tool(step)?.as_str(), usize::MAX);
         Some(format!(
             "warning: the outcome of step {address} is unknown: the call of {tool} may have had its \
@@ -210,6 +221,10 @@ fn failed_in_tool(run: &Run) -> Option<Address> {
 /// The refusal of a retry, with the options of `crane runs retry` in place of the fields of the request.
 pub(in crate::cli) fn with_flags(refusal: &str) -> String {
     refusal
+        .replace(
+            r#"in "repeat" if it had none"#,
+            "in `crane runs retry` with --repeat if it had none",
+        )
         .replace(
             r#"add each to "assume" with its output, or to "repeat""#,
             "name each in `crane runs retry` with --assume STEP=OUTPUT or --repeat STEP",

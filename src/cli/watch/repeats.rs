@@ -82,6 +82,9 @@ fn failed_once(run: &Run) -> impl Iterator<Item = StepIndex> {
                 | ErrorKind::RateLimited
                 | ErrorKind::Rejected
         );
+        let error = run.step(step)?.error.as_ref()?;
+        let had_no_effect =
+            had_no_effect || error.had_no_effect() || run.settlement(step).is_some();
         let is_once = run.delivery(step) == Delivery::AtMostOnce;
         (is_once && !had_no_effect && !run.step(step)?.is_unanswered).then_some(step)
     })

@@ -227,7 +227,7 @@ const GAUGES: &[(&str, &str)] = &[
     (
         "crane_waits",
         "Open waits in the store, and held workflows; timers are not counted. Labels: kind \
-         (signal, approval, ask, diverged).",
+         (signal, approval, ask, diverged, outcome).",
     ),
     (
         "crane_wait_oldest_seconds",

@@ -1,6 +1,6 @@
 //! The runs that `crane runs bulk --preview` shows. A run that cannot be read is shown by its id alone.
 
-use crane_api_types::{BulkPreview, RunSummary};
+use crane_api_types::BulkPreview;
 use crane_client::Client;
 use crane_core::RunId;
 
@@ -18,7 +18,7 @@ pub(super) async fn table(preview: &BulkPreview, client: &Client) -> Option<Stri
     let others = preview.count.saturating_sub(preview.examples.len());
     let mut table = Table::new(["RUN", "STATUS", "WAITS FOR", "GOAL"]);
     for &id in &preview.examples {
-        table.row(row(id, client.summary(id).await.ok()));
+        table.row(row(client, id).await);
     }
     Some(match others {
         0 => table.render(),
@@ -26,11 +26,11 @@ pub(super) async fn table(preview: &BulkPreview, client: &Client) -> Option<Stri
     })
 }
 
-fn row(id: RunId, run: Option<RunSummary>) -> [String; 4] {
-    let Some(run) = run else {
+async fn row(client: &Client, id: RunId) -> [String; 4] {
+    let Ok(run) = client.summary(id).await else {
         return [id.to_string(), "-".into(), "-".into(), "-".into()];
     };
-    let wait = run.waiting_for.as_ref().map(waits::reason);
+    let wait = waits::reason_of(client, &run).await;
     [
         id.to_string(),
         COLORS.run(run.status),

@@ -14,6 +14,9 @@ const WIDTHS: [usize; 5] = [4, 27, 20, 16, 7];
 
 /// The cells of an event.
 fn cells(event: &Event) -> [String; 6] {
+    // It comes first, since a narrow terminal cuts the data.
+    let by = event.by.iter().map(|by| format!("by {by}"));
+    let data = Some(event.data.to_value().to_string()).filter(|data| data != "{}");
     [
         event.seq.to_string(),
         event.at.to_string(),
@@ -23,10 +26,7 @@ fn cells(event: &Event) -> [String; 6] {
             .attempt
             .map(|attempt| attempt.to_string())
             .unwrap_or_default(),
-        match event.data.to_value().to_string() {
-            empty if empty == "{}" => String::new(),
-            data => one_line(&data, CELL_CHARS),
-        },
+        one_line(&Vec::from_iter(by.chain(data)).join(": "), CELL_CHARS),
     ]
 }
 

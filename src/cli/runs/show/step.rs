@@ -1,6 +1,7 @@
 //! One step of a run: its output, which is JSON, or all that is known of the step.
 
 use crane_api_types::{StepAttempt, StepDetail};
+use crane_core::plan::Delivery;
 use crane_core::run::view::step_view;
 use crane_core::{Run, StepIndex, StepStatus};
 use serde_json::{Value, json};
@@ -64,6 +65,12 @@ pub(in super::super) fn print_step(
         .chain(output::caveats::lost_history(run, step))
     {
         output::note(&text);
+    }
+    if format == Format::Table
+        && run.delivery(step) == Delivery::AtMostOnce
+        && let Some(reference) = run.reference(step)
+    {
+        output::note(&format!("reference: {reference}"));
     }
     if let (Format::Table, paths @ [_, ..]) = (format, run.changed_paths(step)) {
         let paths = output::one_line(&paths.join(", "), usize::MAX);

@@ -1,0 +1,112 @@
+//! Asks before a command repeats at-most-once calls that may have had an effect. Scripts are not asked.
+
+use crane_client::{Client, Error, PossibleEffect};
+use crane_core::run::view::input_for_logs;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use crate::cli::failure::Failure;
+use crate::cli::request::refuses_whole_body;
+use crate::cli::screen::terminal::Terminal;
+use crate::output::{self, one_line};
+
+/// Most calls that are named.
+const NAMED: usize = 10;
+/// Longest input or error of one, in characters.
+const CHARS: usize = 200;
+
+/// What a command does about such calls.
+pub(super) enum Guard {
+    Repeats,
+    Asks(Terminal),
+    Refuses,
+}
+
+impl Guard {
+    pub(super) fn new(refuses: bool, may_ask: bool) -> Self {
+        match may_ask.then(Terminal::of_this_process).flatten() {
+            _ if refuses => Self::Refuses,
+            Some(terminal) => Self::Asks(terminal),
+            None => Self::Repeats,
+        }
+    }
+
+    /// Sends a `request` with the node's guard, and without it after a yes. The inner error is any other refusal.
+    pub(super) async fn send<T>(
+        self,
+        client: &Client,
+        request: impl AsyncFn(bool) -> Result<T, Error>,
+        advice: &str,
+    ) -> Result<Result<T, Error>, Failure> {
+        let error = match request(!matches!(self, Self::Repeats)).await {
+            Ok(done) => return Ok(Ok(done)),
+            Err(error) => error,
+        };
+        match error.detail::<Vec<PossibleEffect>>("possible_effects") {
+            Some(calls) => {
+                self.allow(&describe(client, &calls, calls.len()).await, advice)
+                    .await?
+            }
+            // An older server has no guard.
+            None if refuses_whole_body(&error) && matches!(self, Self::Asks(_)) => {}
+            None => return Ok(Err(error)),
+        }
+        Ok(request(false).await)
+    }
+
+    /// Prints the warning about the calls, and fails with `advice` unless they may be repeated.
+    pub(super) async fn allow(self, warning: &str, advice: &str) -> Result<(), Failure> {
+        output::note(warning);
+        let is_allowed = match self {
+            Self::Repeats => true,
+            Self::Asks(terminal) => terminal.confirms("Make them again?").await,
+            Self::Refuses => false,
+        };
+        is_allowed
+            .then_some(())
+            .ok_or_else(|| Failure::failed(format!("nothing was repeated; {advice}")))
+    }
+}
+
+/// A preview, and the warning about the calls that it lists, if it does.
+pub(super) async fn read_preview<T: DeserializeOwned>(
+    client: &Client,
+    preview: &Value,
+) -> Result<(T, Option<String>), Failure> {
+    let Some(calls) = read::<Option<Vec<PossibleEffect>>>(&preview["possible_effects"])? else {
+        return Ok((read(preview)?, None));
+    };
+    let runs: Option<usize> = read(&preview["runs_with_possible_effects"])?;
+    let warning = describe(client, &calls, runs.unwrap_or(calls.len())).await;
+    Ok((read(preview)?, Some(warning)))
+}
+
+fn read<T: DeserializeOwned>(value: &Value) -> std::io::Result<T> {
+    Ok(serde_json::from_str(&value.to_string())?)
+}
+
+/// The first of `total` calls, each with its error and with the input by which a person finds its effect.
+async fn describe(client: &Client, calls: &[PossibleEffect], total: usize) -> String {
+    let mut text =
+        "warning: these at-most-once calls may have had an effect, and would be made again:"
+            .to_owned();
+    for call in calls.iter().take(NAMED) {
+        text += &format!("\n  {} of run {}", call.step, call.run_id);
+        if let Ok(run) = Box::pin(client.folded(call.run_id)).await {
+            if run.parent().is_some() && call.via != call.step {
+                text += &format!(", below step {}", call.via);
+            }
+            let input = run
+                .find(call.step.as_str())
+                .and_then(|step| input_for_logs(&run, step));
+            text.extend(
+                input.map(|input| format!("\n    input: {}", one_line(input.as_str(), CHARS))),
+            );
+        }
+        text += &format!("\n    error: {}", one_line(&call.error, CHARS));
+    }
+    match total.saturating_sub(calls.len().min(NAMED)) {
+        0 => text,
+        more => format!("{text}\n  and {more} more"),
+    }
+}

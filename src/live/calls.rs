@@ -1,0 +1,127 @@
+//! Calls as text for the person who decides about them: those to approve, and those in doubt.
+
+use crane_api_types::OutcomeQuestion;
+use crane_core::event::{Addition, Settled};
+use crane_core::run::view::outcome_question_view;
+use crane_core::tool::CallToApprove;
+use crane_core::{Record, Run, StepIndex};
+use serde_json::{Map, Value, json};
+
+use crate::output::{Paint, one_line};
+
+/// Longest error in a line, in characters.
+const ERROR_CHARS: usize = 300;
+
+/// A further line with a name and a value. Nothing is cut, since a person decides by it.
+fn line(name: &str, value: &str) -> String {
+    format!("\n  {}", one_line(&format!("{name}: {value}"), usize::MAX))
+}
+
+/// A line for each argument. Values are JSON, so that no text can pass for a further argument.
+pub(crate) fn arguments(named: &Map<String, Value>) -> String {
+    named
+        .iter()
+        .map(|(name, value)| line(name, &value.to_string()))
+        .collect()
+}
+
+/// The question whether to make a call, with its arguments below.
+pub(crate) fn approval(call: &CallToApprove) -> String {
+    let plain = format!("Call {}?", call.target);
+    let parts = call
+        .warning
+        .as_deref()
+        .into_iter()
+        .chain([call.text.as_deref().unwrap_or(&plain)]);
+    let files = call
+        .files
+        .iter()
+        .map(|file| line("(file)", &file.to_string()));
+    one_line(&Vec::from_iter(parts).join(" "), usize::MAX)
+        + &arguments(&call.arguments)
+        + &String::from_iter(files)
+}
+
+/// The lines below the question about an outcome.
+pub(crate) fn outcome(call: &OutcomeQuestion) -> String {
+    let late = call
+        .late_result
+        .as_ref()
+        .map(|late| json!(late).to_string());
+    let parts = [
+        ("arguments", Some(call.arguments.to_string())),
+        ("reference", call.reference.clone()),
+        ("attempt", Some(call.attempt.to_string())),
+        ("error", Some(call.error.clone())),
+        ("last look-up", call.problem.clone()),
+        ("late result", late),
+    ];
+    parts
+        .iter()
+        .filter_map(|(name, value)| Some(line(name, value.as_ref()?)))
+        .collect()
+}
+
+/// The question about the outcome of a step's call with those lines, if a person is asked.
+pub(crate) fn outcome_question(run: &Run, step: StepIndex) -> Option<String> {
+    let view = serde_json::to_value(outcome_question_view(run, step)?).ok()?;
+    let call = serde_json::from_str(&view["outcome"].to_string()).ok()?;
+    Some(one_line(view["text"].as_str()?, usize::MAX) + &outcome(&call))
+}
+
+/// How a doubt has ended.
+pub(crate) fn settled(how: Settled) -> &'static str {
+    match how {
+        Settled::Reconciled => "reconciled by its look-up",
+        Settled::Late => "settled by its late result",
+        Settled::NoEffect => "found to have had no effect",
+        Settled::Failed => "settled as failed",
+        Settled::Assumed => "assumed to have had its effect",
+        Settled::Repeated => "ordered again",
+        _ => "settled",
+    }
+}
+
+/// Whether an event is needed to answer a question, so that it has a line also inside of loops and long workflows.
+pub(super) fn is_for_people(record: &Record) -> bool {
+    matches!(
+        record.event.addition(),
+        Some(Addition::OutcomeAsked {} | Addition::ApprovalAsked(_))
+    )
+}
+
+/// The line for an added event of a step, without its address.
+pub(super) fn sentence(
+    run: &Run,
+    step: StepIndex,
+    record: &Record,
+    paint: Paint,
+) -> Option<String> {
+    let cut = |text: &str| one_line(text, ERROR_CHARS);
+    Some(match record.event.addition()? {
+        Addition::CallInDoubt { error, .. } => {
+            format!("{}: {}", paint.warn("in doubt"), cut(&error.message))
+        }
+        Addition::LookUpStarted { .. } => "is being looked up".to_owned(),
+        Addition::LookUpEnded { problem } => format!("still in doubt: {}", cut(&problem)),
+        Addition::OutcomeAsked {} => {
+            format!("waiting for its outcome: {}", outcome_question(run, step)?)
+        }
+        Addition::CallSettled { how, .. } => match &record.by {
+            Some(by) => format!("{} by {}", settled(how), cut(by)),
+            None => settled(how).to_owned(),
+        },
+        Addition::ChildInDoubt {} => {
+            "its child run has ended with a call in doubt, so the undos are kept back".to_owned()
+        }
+        Addition::ApprovalAsked(_) => {
+            let call = run.call_to_approve(step)?;
+            format!(
+                "would call {}{}",
+                cut(&call.target),
+                arguments(&call.arguments)
+            )
+        }
+        _ => return None,
+    })
+}
