@@ -13,7 +13,13 @@ import pytest
 import crane
 
 SDKS = Path(__file__).parent
-SUITES = {"python/tests": "python", "tests/wires": "python", "tests/frameworks": "frameworks", "tests/hosts": "hosts"}
+SUITES = {
+    "python/tests": "python",
+    "tests/wires": "python",
+    "tests/frameworks": "frameworks",
+    "tests/hosts": "hosts",
+    "tests/transactions": "transactions",
+}
 """The argument of `prepare_tests` for each folder that is not in the suite `main`."""
 
 

@@ -21,6 +21,7 @@ OTHERS = ["restate", "crane_postgres", "crane.plan", "crane_typescript", "restat
 OTHERS += ["temporal", "temporal.tuned", "dbos", "langgraph"]
 # These keep a state for each of 100 keys, and are measured only on request.
 KEYED = ["crane.threads", "restate.objects"]
+TRANSACTIONS = ["crane_transactions", "dbos_transactions"]
 # The systems take turns, so that a machine whose speed changes treats them alike.
 ROUNDS_A_TURN = 3
 CAVEAT = """\
@@ -87,11 +88,11 @@ def table(rows, options, busy):
     return "\n".join(lines)
 
 
-def write(document, text):
+def write(document: str, mark: str, text: str) -> None:
     path = HERE.parents[1] / document
-    new, count = re.subn(r"(?s)(?<=<!-- compare -->\n).*?(?=<!-- /compare -->)", f"\n{text}\n\n", path.read_text())
+    new, count = re.subn(rf"(?s)(?<=<!-- {mark} -->\n).*?(?=<!-- /{mark} -->)", f"\n{text}\n\n", path.read_text())
     if count != 1:
-        sys.exit(f"missing <!-- compare --> and <!-- /compare --> in {document}")
+        sys.exit(f"missing <!-- {mark} --> and <!-- /{mark} --> in {document}")
     path.write_text(new)
 
 
@@ -101,6 +102,7 @@ def main():
     parser.add_argument("--write", action="store_true", help="put the table into docs/comparison.md")
     parser.add_argument("--first", choices=OTHERS + KEYED, default="crane", help="the first row (crane)")
     parser.add_argument("--against", nargs="*", choices=OTHERS + KEYED, default=OTHERS, help="other systems")
+    parser.add_argument("--transactions", action="store_true", help="compare the transactions of Crane and DBOS")
     parser.add_argument("--rounds", type=int, default=scaled(9), help="for each workload (9)")
     parser.add_argument("--seconds", type=float, default=scaled(1.5), help="of a round; half for latencies (1.5)")
     parser.add_argument("--clients", type=int, default=scaled(32), help="runs at a time, for throughput (32)")
@@ -109,7 +111,7 @@ def main():
 
     rows, busy = {}, 0
     for left in range(options.rounds, 0, -ROUNDS_A_TURN):
-        for system in [options.first, *options.against]:
+        for system in TRANSACTIONS if options.transactions else [options.first, *options.against]:
             busy, began = max(busy, busy_cores()), time.monotonic()
             figures = measure(system, min(left, ROUNDS_A_TURN), options)
             for key in ("chain", "fan", "rate"):
@@ -119,7 +121,7 @@ def main():
     text = table(list(rows.values()), options, busy)
     print(text)
     if options.write:
-        write("docs/comparison.md", text)
+        write("docs/comparison.md", "transactions" if options.transactions else "compare", text)
 
 
 main()

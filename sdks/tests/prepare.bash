@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # Sourced by conftest.py and by the scripts of CI. Provides what the tests need besides Python's packages.
-#   prepare_tests DIRECTORY SUITE    fills the directory for `main`, `frameworks`, `hosts` or `python`, and exports the
-#                                    variables that lead there
+#   prepare_tests DIRECTORY SUITE    fills the directory for `main`, `frameworks`, `hosts`, `transactions` or `python`,
+#                                    and exports the variables that lead there
 #   framework_packages               prints the directory with the frameworks for Node
 # shellcheck disable=SC2154    # tools.bash sets sdks, cache and node_modules
 
@@ -97,4 +97,16 @@ prepare_hosts() {
         # `next build` checks the application's types.
         add_typed_sdk
     fi
+}
+
+prepare_transactions() {
+    local packages
+    packages=$(node_environment pg@8.23.1 @types/pg@8.23.1 @types/node@22.19.0)
+    # Node 20 has no SQLite.
+    PATH=$(conda_environment nodejs=22)/bin:$PATH
+    transpile_sdk "$SDK_NODE_MODULES"
+    ! is_full || add_typed_sdk
+    ln -sf "$packages"/node_modules/{pg,@types} "$SDK_NODE_MODULES"
+    cp "$sdks/tests/transactions/app.mjs" "$SDK_BUILD/installed"
+    esbuild --log-level=warning "$sdks/typescript/test/cases/world.ts" --outfile="$SDK_BUILD/installed/world.mjs"
 }

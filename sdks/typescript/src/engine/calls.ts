@@ -262,6 +262,17 @@ export class Calls {
     this.unsent.add(call)
   }
 
+  /** Gives up a transaction that was sent only to settle its commit, unless the node has started it. */
+  cancelUnstarted(call: Call): void {
+    if (this.#isDueTransaction(call) && !call.hasRun && !call.scope.open.has(call)) {
+      this.attempt.outbox.push({ list: 'cancel', json: `"${call.id}"` })
+    }
+  }
+
+  #isDueTransaction({ id, request }: Call): boolean {
+    return !!(request.body?.isTransaction && this.attempt.record.due?.has(id))
+  }
+
   #settle(call: Call): void {
     const { scope, request } = call
     const { error, step = request.target, output = null, seq = 0 } = call.end!
@@ -308,6 +319,11 @@ export class Calls {
   }
 
   #withdraw(call: Call): void {
+    // A lost transaction starts once more, to find out whether it has committed.
+    if (this.#isDueTransaction(call) && !call.scope.id && this.unsent.has(call)) {
+      this.#close(call)
+      return void this.unsent.add(call)
+    }
     const hasReturned = call.hasRun && !call.hasFailed && !this.attempt.bodies.has(call.id)
     if (call.end ? !call.end.error : hasReturned) warnOfAbandoned(call)
     if (call.isSent && (!call.end || call.request.takesMessages) && !this.attempt.bodies.has(call.id))

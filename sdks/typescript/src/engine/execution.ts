@@ -118,7 +118,10 @@ export class Execution implements EntrySource, Evictable {
     this.#isReading = !!answer.more
     if (answer.rehearsal) this.#rehearse()
     if (this.#hasBegun) this.#apply(entry, answer)
-    else for (const item of answer.record ?? []) this.attempt.record.load(item)
+    else {
+      for (const item of answer.record ?? []) this.attempt.record.load(item)
+      for (const id of answer.ready ?? []) (this.attempt.record.due ??= new Set()).add(id)
+    }
     // After an output that was never stored, no request may leave.
     if (!this.#wantsReplay || this.host.replays) {
       this.attempt.outbox.sending = []
@@ -220,7 +223,11 @@ export class Execution implements EntrySource, Evictable {
     // A worker that stops begins nothing new, but lets its steps end.
     if (this.host.isDraining) calls = calls.filter(({ scope }) => scope !== attempt.root)
     const { outcome } = attempt
-    const ends = !!outcome && !calls.length && attempt.calls.activity !== 'steps' && attempt.calls.activity !== 'calls'
+    const ends =
+      !!outcome &&
+      !attempt.calls.unsent.size &&
+      attempt.calls.activity !== 'steps' &&
+      attempt.calls.activity !== 'calls'
     if (this.refusedAt !== undefined && (this.refusedAt !== attempt.record.claims || !(calls.length || ends))) {
       this.refusedAt = undefined
       for (const call of calls) call.isRefused = false
@@ -316,6 +323,7 @@ export class Execution implements EntrySource, Evictable {
       const call = calls.get(one.id)
       if (call) attempt.start(call, one)
     }
+    if (attempt.record.due) for (const call of calls.values()) attempt.calls.cancelUnstarted(call)
     for (const id of ready) attempt.calls.ready(id)
   }
 }

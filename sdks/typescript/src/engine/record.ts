@@ -30,6 +30,8 @@ export class Recording {
   readonly unreached = new Set<string>()
   /** The unreached calls that count for the guard. */
   readonly guarded = new Set<string>()
+  /** The steps that were ready when the attempt began, as lost ones are. A transaction leaves when it runs. */
+  due: Set<string> | undefined
   /** How many unreached calls have been claimed, and when the latest was. */
   claims = 0
   claimedAt = performance.now()

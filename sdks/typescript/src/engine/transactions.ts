@@ -20,6 +20,7 @@ export class Transaction<C> {
   readonly #row: Row<C>
   readonly #timeoutMs: number
   readonly #failedCommits: unknown[] = []
+  readonly #onlySettles: boolean
   #isSettled: boolean
   #lacksTable = false
   #deadline = 0
@@ -35,6 +36,7 @@ export class Transaction<C> {
     const { target, body } = scope.call!.request
     this.#timeoutMs = Math.min(body!.timeoutMs ?? Infinity, LONGEST_TIMER_MS)
     this.#row = new Row(database, `transaction "${target}"`, reference, scope.attempt.task, this.#timeoutMs)
+    this.#onlySettles = !!scope.attempt.record.due?.delete(scope.id!) && !scope.call!.scope.open.has(scope.call!)
     const earlier = scope.start!.attempt - 1
     this.#isSettled = !earlier || !!scope.attempt.record.get(this.#mark(earlier))
   }
@@ -113,6 +115,9 @@ export class Transaction<C> {
   /** Does all that comes between the insert and the commit. */
   async #work(db: C, id: string): Promise<string> {
     const row = this.#row
+    if (this.#onlySettles) {
+      throw new Permanent(`${row.what} has not committed, and the workflow has stopped waiting for it`)
+    }
     // One commit may be lost on its way. If the next fails too, the database refuses it, as for a deferred check.
     if (this.#failedCommits.length > 1) throw this.#failedCommits.at(-1)
     let result: string

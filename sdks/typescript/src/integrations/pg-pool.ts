@@ -82,7 +82,7 @@ async function withoutEnds(client: PgClient, what: string, work: (db: PgClient) 
   const get = (_: object, key: PropertyKey) =>
     key === 'query' ? query : key === 'release' ? release : Reflect.get(client, key)
   try {
-    await work(new Proxy(client, { get }))
+    await work(new Proxy<PgClient>(client, { get }))
     if (refusal) throw refusal
   } finally {
     // By then the client may be in the transaction of another call.

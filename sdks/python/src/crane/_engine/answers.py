@@ -39,6 +39,9 @@ def apply(execution: "Execution", entry: Entry, answer: dict[str, Any]) -> None:
         schema = attempt.definition.declaration.get("input_schema")
         steps = list(replay_worker.steps)
         outbox.declared = {"input_schema": schema, "strict": attempt.definition.is_strict, "steps": steps}
+    if attempt.record.due:
+        # Those that were sent only to settle a commit. A start takes its cancel back.
+        outbox.cancels |= {call.id: None for call in entry.calls if call.is_settled and call.form.transaction}
     if status == "diverges":
         outbox.restore_calls(entry)
         outbox.doubted, outbox.insists = entry.claims, False
@@ -70,6 +73,7 @@ def _read(execution: "Execution", answer: dict[str, Any]) -> None:
     if not execution.has_begun:
         for item in items:
             attempt.record.update(item)
+        attempt.record.due.update(answer.get("ready", ()))
         execution.begin()
     elif may_start_over and _starts_over(execution, answer, wants_replay):
         execution.restart()

@@ -229,7 +229,12 @@ class Attempt:
             del self.outbox.calls[call]
             self.outbox.doubted = None
         if call.is_sent and call.seq is None and call not in self.calls.bodies:
-            self.outbox.cancels[call.id] = None
+            is_on_its_way = self.exchange.entry and call in self.exchange.entry.calls
+            # A lost transaction starts once more, to find out whether it has committed.
+            if call.form.transaction and call.id in self.record.due and not (call.scope.id or is_on_its_way):
+                self.outbox.calls[call] = None
+            else:
+                self.outbox.cancels[call.id] = None
 
     def push(self) -> None:
         """Has the next entry sent, if there is anything to send."""

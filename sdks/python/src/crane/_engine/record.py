@@ -24,6 +24,8 @@ class Record:
         self.values: dict[str, Any] = {}
         self.starts: dict[str, Any] = {}
         """By the id of a call: the value that has come for its next start."""
+        self.due: set[str] = set()
+        """The steps that were ready when the attempt began, as lost ones are. A transaction leaves when it runs."""
         self.claims = 0
         """Grows whenever a call stops being unreached."""
         self.reached: set[str] = set()

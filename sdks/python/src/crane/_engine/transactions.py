@@ -56,6 +56,9 @@ class Transaction:
         self._is_settled = scope.number == 1 or self._mark(scope.number - 1) in scope.attempt.record.values
         self._connection: Connection | None = None
         self._failed_commits: list[Exception] = []
+        self._logged = ""
+        self._only_settles = call.is_settled and call.id in scope.attempt.record.due
+        scope.attempt.record.due.discard(call.id)
 
     async def run(self, function: Callable[[Any], Any]) -> bytes:
         """Returns the output that the database has for the call."""
@@ -74,7 +77,7 @@ class Transaction:
         return self._output(result)
 
     async def _persist(self, function: Callable[[Any], Any]) -> str | None:
-        pause, logged = _FIRST_PAUSE_SECONDS, ""
+        pause = _FIRST_PAUSE_SECONDS
         while not self._scope.is_closed:
             try:
                 try:
@@ -87,9 +90,8 @@ class Transaction:
                     # After the deadline, the host's clock is about to report the timeout.
                     if isinstance(error, OutcomeUnknown) or not (is_conflict(error) or self._is_late()):
                         raise
-                elif logged != (logged := describe(error)):
-                    names = (self._row.what, self._scope.attempt.task["run_id"])
-                    log.warning("%s of run %s may have committed, and waits for its database: %s", *names, logged)
+                else:
+                    self._log_wait(describe(error))
             await self._sleep(random.uniform(pause / 2, pause))
             pause = min(2 * pause, _LONGEST_PAUSE_SECONDS)
             if not self._is_settled:
@@ -128,6 +130,8 @@ class Transaction:
 
     async def _work(self, connection: Connection, function: Callable[[Any], Any]) -> str:
         """Does all that comes between the insert and the commit."""
+        if self._only_settles:
+            raise Permanent(f"{self._row.what} has not committed, and the workflow has stopped waiting for it")
         # One commit may be lost on its way. If the next fails too, the database refuses it, as for a deferred check.
         if len(self._failed_commits) > 1:
             raise self._failed_commits[-1]
@@ -168,7 +172,13 @@ class Transaction:
             self._note_rollback()
             return False
         self._restart_clock()
+        self._log_wait(f"it has not answered within {self._timeout:g}s")
         return True
+
+    def _log_wait(self, reason: str) -> None:
+        if reason != self._logged:
+            self._logged, names = reason, (self._row.what, self._scope.attempt.task["run_id"])
+            log.warning("%s of run %s may have committed, and waits for its database: %s", *names, reason)
 
     def _restart_clock(self) -> None:
         self._scope.deadline = time.monotonic() + self._timeout

@@ -150,8 +150,8 @@ class Connection:
         elif _is(made, "psycopg", "BaseConnection"):
             begin, is_idle = self._begin_psycopg, made.info.transaction_status.name in ("IDLE", "UNKNOWN")
         elif _is(made, "sqlite3", "Connection"):
-            # With autocommit=False, even a new connection is in a transaction.
-            is_new = getattr(made, "autocommit", None) is False and not made.total_changes
+            # With autocommit=False it is always in a transaction, which in one from a pool is as good as new.
+            is_new = getattr(made, "autocommit", None) is False and (is_lent or not made.total_changes)
             begin, is_idle = self._begin_sqlite, is_new or not made.in_transaction
         else:
             database.check_kind(database.is_async or inspect.isawaitable(made))
@@ -244,7 +244,8 @@ class Connection:
     def _without_ends(self, *owners: object) -> Generator[None, None, None]:
         with ExitStack() as stack:
             for owner in owners:
-                for name in ("commit", "rollback"):
+                # The second owner is the connection of a session, which SQLAlchemy itself may close.
+                for name in ("commit", "rollback", "close") if owner is owners[0] else ("commit", "rollback"):
                     setattr(owner, name, self._refuse)
                     stack.callback(delattr, owner, name)
             yield
@@ -270,8 +271,8 @@ class Connection:
     def _refuse(self) -> NoReturn:
         self._has_refused = True
         raise Permanent(
-            f"{self._database.what} must not be ended inside its function; remove commit(), rollback() and `with db:` "
-            "there, since it commits when the function returns, and rolls back when it raises"
+            f"{self._database.what} must not be ended inside its function; remove commit(), rollback(), close() and "
+            "`with db:` there, since it commits when the function returns, and rolls back when it raises"
         )
 
     async def _enter(self, manager: Any) -> Any:

@@ -1,0 +1,1 @@
+"""Transactions of both SDKs, on real databases. `.ci/transactions` runs these tests."""

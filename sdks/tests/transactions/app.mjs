@@ -1,0 +1,91 @@
+// A worker with a transaction for each library, whose function follows a script: the twin of app.py.
+
+import { current, Permanent, step, transaction } from 'crane-runtime'
+import pg from 'pg'
+import { z } from 'zod'
+import { isOpen, passage, settings, worker, write } from './world.mjs'
+
+const { sqlite } = await import(`${process.cwd()}/sqlite.mts`)
+const server = { host: '127.0.0.1', port: settings.port, database: 'postgres' }
+const ignore = () => {}
+
+const databases = {
+  pg: new pg.Pool({ ...server, user: 'pg' }).on('error', ignore),
+  // It ignores the signal, as most libraries do.
+  interface: {
+    dialect: 'postgresql',
+    async transaction(work) {
+      const client = new pg.Client({ ...server, user: 'interface' }).on('error', ignore)
+      await client.connect()
+      try {
+        await client.query('BEGIN')
+        await work(client)
+        await client.query('COMMIT')
+      } finally {
+        await client.end()
+      }
+    },
+    query: async (db, sql, values) => (await db.query(sql, values)).rows,
+  },
+  'interface.db': sqlite('interface.db'),
+}
+
+const note = (word) => write(current().runId, { note: word })
+
+async function gate(name) {
+  note(name)
+  if (current().attempt === 1) await passage(current().runId, name)
+}
+
+async function book(db, script) {
+  const execute = async (sql) => (db.exec ? db.exec(sql) : db.query(sql))
+  note('called')
+  for (const line of script) {
+    if (line === 'wait') await gate('inside')
+    else if (line === 'raise') throw new Error('no such claim')
+    else if (line === 'call') await other()
+    else if (line === 'nest') await books.pg.function([])
+    else if (line === 'commit()' || line === 'rollback()') await execute(line.slice(0, -2))
+    else if (line === 'hide') await execute('ROLLBACK').catch(ignore)
+    else if (line === 'unwritable') return { db: new WeakMap() }
+    else await execute(line.replace('RUN', current().runId))
+  }
+  return { attempt: current().attempt }
+}
+
+const books = Object.fromEntries(Object.entries(databases).map(([name, one]) => [name, transaction('book', one, book)]))
+const other = step('other', () => note('other'))
+const unbook = worker.tool('unbook', { input: z.object({}), run: () => note('undone') })
+const sibling = step('sibling', async () => {
+  await passage(current().runId, 'sibling')
+  throw new Permanent('the sibling has failed')
+})
+
+worker.options.aroundStep = async (run) => {
+  try {
+    await run()
+  } finally {
+    note('returned')
+  }
+  if (current().labels.raise && current().attempt === 1) throw new Error('after the commit')
+  if (current().labels.after) await gate('after')
+}
+
+worker.workflow(settings.flow, {
+  lease: 300_000,
+  input: z.object({ library: z.string(), script: z.array(z.string()), options: z.any(), way: z.string() }),
+  async run({ library, script, options, way }, ctx) {
+    if (way === 'leak') {
+      await step('leak', () => databases.pg.query('BEGIN').then(ignore))()
+    }
+    const chosen = way === 'control' ? step('book', (lines) => books[library].function(lines)) : books[library]
+    const undo = way === 'no undo' ? undefined : { tool: unbook, input: () => ({}) }
+    const call = chosen.options({ undo, ...options })(script)
+    const [output] = await Promise.all([call, way === 'sibling' && sibling()])
+    if (way === 'twice') await chosen(script)
+    if (way === 'fail' && !isOpen(ctx.runId, 'mended')) throw new Permanent('a later failure')
+    return output
+  },
+})
+
+await worker.run()
