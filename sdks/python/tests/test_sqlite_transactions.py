@@ -11,7 +11,8 @@ import pytest
 import crane
 
 MODES: list[dict[str, Any]] = [{}, {"isolation_level": None}]
-MODES += [{"autocommit": True}, {"autocommit": False}] if sys.version_info >= (3, 12) else []
+if sys.version_info >= (3, 12):
+    MODES.extend([{"autocommit": True}, {"autocommit": False}])
 
 
 @pytest.mark.interpreter

@@ -276,7 +276,8 @@ class Connection:
         )
 
     async def _enter(self, manager: Any) -> Any:
-        self._database.check_kind(hasattr(manager, "__aenter__"))
+        if hasattr(manager, "__aenter__") != hasattr(manager, "__enter__"):
+            self._database.check_kind(hasattr(manager, "__aenter__"))
         enter: Any = self._stack.enter_async_context if self._database.is_async else self._stack.enter_context
         return await self._done(enter(manager))
 
