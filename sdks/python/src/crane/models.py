@@ -43,28 +43,39 @@ class BudgetLimits(BaseModel):
 WaitingForAdditionalProperty = TypeAliasType("WaitingForAdditionalProperty", Annotated[int, Field(ge=0)])
 
 
-class BulkPreview(BaseModel):
+class CallDoubt(BaseModel):
     """
-    The runs that a bulk action would change.
+    Why a call with `reconcile` is in doubt, and how far its look-ups are.
     """
 
     model_config = ConfigDict(
         extra="allow",
         protected_namespaces=(),
     )
-    count: Annotated[int, Field(description="How many match: the value for `expect`.", ge=0)]
-    examples: Annotated[list[str], Field(description="The newest of them.")]
-    unread: Annotated[
-        int | None,
-        Field(
-            description="How many of them were not read for `waiting_for`, since they are too many or a read failed; left out if all were.",
-            ge=0,
-        ),
-    ] = None
-    waiting_for: Annotated[
-        dict[str, WaitingForAdditionalProperty] | None,
-        Field(description="How many of them wait, by the kind of their wait; left out if none does."),
-    ] = None
+    asked_at: Annotated[AwareDatetime | None, Field(description="Since when a person is asked.")] = None
+    attempt: Annotated[int, Field(description="The attempt whose outcome is not known.", ge=0)]
+    error: Annotated[str, Field(description="How it ended.")]
+    looks: Annotated[int, Field(description="How often the call was looked up.", ge=0)]
+    problem: Annotated[str | None, Field(description="Why the last look-up has settled nothing.")] = None
+    reference: Annotated[str | None, Field(description="What identifies the call to the outside.")] = None
+    since: Annotated[AwareDatetime, Field(description="When that attempt ended.")]
+
+
+class CallToApprove(BaseModel):
+    """
+    A call that waits for its approval.
+    """
+
+    model_config = ConfigDict(
+        extra="allow",
+        protected_namespaces=(),
+    )
+    target: Annotated[str, Field(description="The step, tool, workflow or plan that is called.")]
+    text: Annotated[str | None, Field(description="The question, if its author has written one.")] = None
+    warning: Annotated[str | None, Field(description="What to know about an earlier call.")] = None
+    arguments: Annotated[dict[str, Any], Field(description="The arguments by name, without credentials.")]
+    files: Annotated[list[dict[str, Any]], Field(description="The files of the question and of the arguments.")]
+    editable: Annotated[bool, Field(description="Whether the approval may have another `input`.")]
 
 
 class Cap(BaseModel):
@@ -149,34 +160,6 @@ class FollowLink(BaseModel):
     url: Annotated[str, Field(description="The address of an event stream, for an `EventSource` of any origin.")]
 
 
-class ForkPreview(BaseModel):
-    """
-    What a fork would do, by the addresses of its steps.
-    """
-
-    model_config = ConfigDict(
-        extra="allow",
-        protected_namespaces=(),
-    )
-    called: Annotated[
-        list[str], Field(description="Called or asked anew. A group or loop that begins later stands for its steps.")
-    ]
-    error: Annotated[str | None, Field(description="Why the fork would fail, if that is known without a call.")] = None
-    kept: Annotated[list[str], Field(description="Taken over from the source.")]
-    uncertain: Annotated[
-        list[str],
-        Field(
-            description="Those of `called` that may still be kept or skipped: they depend on a new output, or are child runs that keep steps."
-        ),
-    ]
-    unknown_outcomes: Annotated[
-        list[str] | None,
-        Field(
-            description="The calls of the source with an unknown outcome that the fork would or may make again, by their addresses in the source."
-        ),
-    ] = None
-
-
 class HookResponse(BaseModel):
     """
     What has come of a webhook that was accepted.
@@ -232,6 +215,24 @@ class OutcomeCheck(BaseModel):
     ] = None
 
 
+class OutcomeQuestion(BaseModel):
+    """
+    The call that a wait of the kind `outcome` asks about.
+    """
+
+    model_config = ConfigDict(
+        extra="allow",
+        protected_namespaces=(),
+    )
+    arguments: Annotated[Any, Field(description="The input of the call.")]
+    attempt: Annotated[int, Field(description="The attempt whose outcome is not known.", ge=0)]
+    error: Annotated[str, Field(description="How that attempt ended.")]
+    late_result: LateResult | None = None
+    problem: Annotated[str | None, Field(description="Why the last look-up has settled nothing.")] = None
+    reference: Annotated[str | None, Field(description="What identifies the call to the outside.")] = None
+    target: Annotated[str, Field(description="The name of the step or tool.")]
+
+
 class PartCounts(BaseModel):
     """
     The items or turns of a step by how far they are.
@@ -246,6 +247,26 @@ class PartCounts(BaseModel):
     running: Annotated[int, Field(description="At least one of its steps is running, or could.", ge=0)]
     total: Annotated[int, Field(description="All; of a `for_each` also those that have not begun.", ge=0)]
     waiting: Annotated[int, Field(description="Everything in it that has begun waits.", ge=0)]
+
+
+class PossibleEffect(BaseModel):
+    """
+    An at-most-once call that may have had an effect, and would be made again.
+    """
+
+    model_config = ConfigDict(
+        extra="allow",
+        protected_namespaces=(),
+    )
+    error: Annotated[str, Field(description="How the call ended.")]
+    run_id: Annotated[str, Field(description="The run of the call, which may be a child run.")]
+    step: Annotated[str, Field(description="The address of the call in that run.")]
+    via: Annotated[
+        str,
+        Field(
+            description="The step of the run that the request is about: the call itself, or the step with its child run."
+        ),
+    ]
 
 
 class RecordedError(BaseModel):
@@ -612,6 +633,36 @@ class Waiting(BaseModel):
     ] = None
     turn_waits_for: Waiting | None = None
     until: Annotated[AwareDatetime | None, Field(description="When it ends at the latest.")] = None
+    call: CallToApprove | None = None
+
+
+class BulkPreview(BaseModel):
+    """
+    The runs that a bulk action would change.
+    """
+
+    model_config = ConfigDict(
+        extra="allow",
+        protected_namespaces=(),
+    )
+    count: Annotated[int, Field(description="How many match: the value for `expect`.", ge=0)]
+    examples: Annotated[list[str], Field(description="The newest of them.")]
+    unread: Annotated[
+        int | None,
+        Field(
+            description="How many of them were not read for `waiting_for` or `possible_effects`, since they are too many or a read failed; left out if all were.",
+            ge=0,
+        ),
+    ] = None
+    waiting_for: Annotated[
+        dict[str, WaitingForAdditionalProperty] | None,
+        Field(description="How many of them wait, by the kind of their wait; left out if none does."),
+    ] = None
+    possible_effects: Annotated[
+        list[PossibleEffect] | None,
+        Field(description="The first of the calls that may have had an effect, and that a retry would make again."),
+    ] = None
+    runs_with_possible_effects: Annotated[int | None, Field(description="How many of the runs have such calls.")] = None
 
 
 class Divergence(BaseModel):
@@ -708,6 +759,45 @@ class ExecutedStep(BaseModel):
     undone: Annotated[bool | None, Field(description="Whether its undo has taken it back.")] = None
     usage: StepUsage | None = None
     waiting_for: Waiting | None = None
+    in_doubt: Annotated[CallDoubt | None, Field(description="Set while the call is in doubt.")] = None
+    settled: Annotated[
+        str | None,
+        Field(description="How its last doubt has ended: reconciled, late, no_effect, failed, assumed or repeated."),
+    ] = None
+
+
+class ForkPreview(BaseModel):
+    """
+    What a fork would do, by the addresses of its steps.
+    """
+
+    model_config = ConfigDict(
+        extra="allow",
+        protected_namespaces=(),
+    )
+    called: Annotated[
+        list[str], Field(description="Called or asked anew. A group or loop that begins later stands for its steps.")
+    ]
+    error: Annotated[str | None, Field(description="Why the fork would fail, if that is known without a call.")] = None
+    kept: Annotated[list[str], Field(description="Taken over from the source.")]
+    uncertain: Annotated[
+        list[str],
+        Field(
+            description="Those of `called` that may still be kept or skipped: they depend on a new output, or are child runs that keep steps."
+        ),
+    ]
+    unknown_outcomes: Annotated[
+        list[str] | None,
+        Field(
+            description="The calls of the source with an unknown outcome that the fork would or may make again, by their addresses in the source."
+        ),
+    ] = None
+    possible_effects: Annotated[
+        list[PossibleEffect] | None,
+        Field(
+            description="The calls besides `unknown_outcomes` that may have had an effect, and that the fork may make again."
+        ),
+    ] = None
 
 
 class OpenWait(BaseModel):
@@ -734,6 +824,12 @@ class OpenWait(BaseModel):
     since: Annotated[AwareDatetime, Field(description="When the wait began.")]
     step: Annotated[str, Field(description="The address of the step, such as `page.3.approve`.")]
     text: Annotated[str | None, Field(description="The question, or the name of the signal.")] = None
+    call: CallToApprove | None = None
+    outcome: Annotated[OutcomeQuestion | None, Field(description="The call, if the kind is `outcome`.")] = None
+    excluded: Annotated[
+        list[str] | None, Field(description="The people whom `not_submitter` excludes, up to 100 of them.")
+    ] = None
+    excludes_you: Annotated[bool | None, Field(description="Whether `not_submitter` excludes the caller.")] = None
 
 
 class PlannedStep(BaseModel):
@@ -894,6 +990,22 @@ class RunSummary(BaseModel):
             description="Where a replay may differ from the first attempt: at most 32 warnings, oldest first, if there are any."
         ),
     ] = None
+    calls_in_doubt: Annotated[
+        list[str] | None,
+        Field(description="The calls with `reconcile` whose outcome is being looked up, or is asked of a person."),
+    ] = None
+    undos_kept_back: Annotated[
+        bool | None,
+        Field(
+            description="Whether the run has ended during a doubt, so that its undos wait for `POST /runs/{id}/undo`."
+        ),
+    ] = None
+    on_behalf_of: Annotated[
+        str | None,
+        Field(
+            description="The person for whom an application acts. An approval with `not_submitter` excludes a caller with this name or subject."
+        ),
+    ] = None
 
 
 class Schedule(BaseModel):
@@ -1042,6 +1154,28 @@ class Run(BaseModel):
     late_results: Annotated[
         list[LateResult] | None,
         Field(description="What at-most-once calls have reported after the end of their attempts, if anything."),
+    ] = None
+    calls_in_doubt: Annotated[
+        list[str] | None,
+        Field(description="The calls with `reconcile` whose outcome is being looked up, or is asked of a person."),
+    ] = None
+    undos_kept_back: Annotated[
+        bool | None,
+        Field(
+            description="Whether the run has ended during a doubt, so that its undos wait for `POST /runs/{id}/undo`."
+        ),
+    ] = None
+    possible_effects: Annotated[
+        list[str] | None,
+        Field(
+            description="The at-most-once calls that have failed with an error which does not rule out their effect."
+        ),
+    ] = None
+    on_behalf_of: Annotated[
+        str | None,
+        Field(
+            description="The person for whom an application acts. An approval with `not_submitter` excludes a caller with this name or subject."
+        ),
     ] = None
 
 
