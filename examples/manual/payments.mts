@@ -28,6 +28,7 @@ const pay = step('pay', (claim: number, cents: number) => bank.pay(cents, curren
     timeout: '3d',
   },
   reconcile: () => bank.find(current().reference),
+  output: z.string(), // also checks what the look-up finds
   timeout: '30s',
 })
 
