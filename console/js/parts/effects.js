@@ -11,11 +11,12 @@ import { namedArguments } from "./named.js";
 import { facts, note } from "./widgets.js";
 
 /**
- * @typedef {{run_id: string, step: string, via?: string}} Place `via` is the step that has started the call's run.
+ * @typedef {{run_id: string, step: string, via?: string}} Place `via` is the step that a retry names for it.
  * @typedef {{arguments: unknown, reference?: string, error?: string}} Attempt
  * @typedef {Attempt & {target: string, late_result?: import("./late.js").LateResult}} Call
  */
 
+const MOST_RUNS = 100;
 export const MOST_CALLS = 10;
 export const MAY_HAVE_ACTED = "These calls may have had their effect";
 export const CHECK_FIRST = "An error can come after the effect. Check what each call has done before you repeat it.";
@@ -24,6 +25,28 @@ export const GUARD = { refuse_unknown_outcomes: true };
 
 /** @type {(run: string, steps?: string[]) => Place[]} */
 export const placesIn = (run, steps = []) => steps.map((step) => ({ run_id: run, step }));
+
+/**
+ * Such calls in a run and its children. `unread` is a sentence if there are too many children to read them all.
+ * @param {string} run
+ */
+export async function doubtfulCalls(run) {
+  const open = [run];
+  const places = [];
+  for (let read = 0; open.length && read < MOST_RUNS; read++) {
+    const view = await get(path`/runs/${open.shift()}?view=steps`).catch((error) =>
+      error.status === 404 ? null : Promise.reject(error),
+    );
+    if (!view) continue;
+    const steps = [view.possible_effects, view.unknown_outcomes, view.calls_in_doubt].flatMap((some) => some ?? []);
+    places.push(...placesIn(view.run_id, [...new Set(steps)]));
+    for (const { child_run: child, status } of view.execution_log) {
+      if (child) open[status === "completed" ? "push" : "unshift"](child);
+    }
+  }
+  const unread = open.length ? `The console has not looked into ${count(open.length, "more child run")}.` : "";
+  return { places, unread };
+}
 
 /**
  * The options of a retry that repeats these calls. A user who is bound to a tenant cannot name any.

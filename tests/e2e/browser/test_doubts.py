@@ -118,3 +118,17 @@ def test_only_an_operator_is_offered_the_answers(browser: Browser, office: Offic
     assert not browser.has("button", "Repeat")
     answer = office.ask("POST", f"/runs/{run}/steps/settle.pay.1/answer", {"outcome": "fail"}, bearer(token(who)))
     assert answer.status == 403
+
+
+@pytest.mark.long
+def test_a_fork_and_a_new_run_ask_while_a_call_is_in_doubt(browser: Browser, office: Office) -> None:
+    run = office.claim("settle", "coffee")
+    office.question(run)
+    browser.open(office.page(f"runs/{run}"))
+    browser.click("button", "Fork…")
+    browser.see("dialog .effect dd", "coffee")
+    browser.click("dialog button", "Close")
+    browser.click("a", "Run again")
+    browser.click("button", "Start run")
+    browser.see("dialog .effect dd", "coffee")
+    assert len(office.payments("coffee")) == 1

@@ -107,3 +107,16 @@ def test_a_user_of_one_tenant_is_asked_too(browser: Browser, office: Office) -> 
     browser.click("a", "Run again")
     browser.click("button", "Start run")
     see_the_call(browser, office, "books", 2)
+
+
+@pytest.mark.long
+def test_a_failed_undo_is_repeated_only_after_a_confirmation(browser: Browser, office: Office) -> None:
+    steps = [
+        {"id": "a", "tool": "echo", "undo": {"tool": "wire", "input": {"claim": "deposit", "cents": 70000}}},
+        {"id": "b", "tool": "fail", "input": {"kind": "permanent"}, "depends_on": ["a"]},
+    ]
+    run = office.api("POST", "/runs", {"plan": {"steps": steps}})["run_id"]
+    browser.open(office.page(f"runs/{run}"))
+    browser.click("button", "Repeat failed undos")
+    see_the_call(browser, office, "deposit")
+    confirm(browser, office, "deposit")

@@ -6,9 +6,8 @@ import { path, post } from "../../api.js";
 import { h } from "../../dom.js";
 import { count, line } from "../../format.js";
 import { hasEnded } from "../../model.js";
-import { GUARD, askToRepeat, callList, consent, placesIn } from "../../parts/effects.js";
+import { GUARD, askToRepeat, callList, consent, doubtfulCalls } from "../../parts/effects.js";
 import { dialog } from "../../parts/forms.js";
-import { currentLateResults } from "../../parts/late.js";
 import { button } from "../../parts/widgets.js";
 
 export function relatives({ id, view, steps }) {
@@ -37,9 +36,10 @@ export function tryNowButton(view, { id, waiting_for: wait, parts }) {
 
 function keptBack(view, undo) {
   const open = async () => {
+    const { places, unread } = await doubtfulCalls(view.run_id);
     const content = [
-      h("p", {}, "The undos take the run's steps back, whether or not these calls have had their effect."),
-      await callList(placesIn(view.run_id, view.unknown_outcomes)),
+      h("p", {}, "The undos take the run's steps back, whether or not these calls have had their effect. ", unread),
+      await callList(places),
       consent("I have checked what these calls have done", { required: true }).element,
     ];
     dialog("Run the undos?", content, "Run the undos", undo);
@@ -57,11 +57,9 @@ export function undos(view, reopened) {
   const url = path`/runs/${view.run_id}`;
   const send = (options) => post(`${url}/undo`, options).then(() => reopened());
   const repeat = async () => {
-    const late = (await currentLateResults(url)).map(({ step }) => step);
-    const doubtful = new Set([...late, ...(view.unknown_outcomes ?? []), ...(view.possible_effects ?? [])]);
-    const own = [...doubtful].filter((step) => step.endsWith(":undo"));
+    const doubtful = (await doubtfulCalls(view.run_id)).places.filter(({ step }) => step.endsWith(":undo"));
     const ask = (places) => askToRepeat(places, "Repeat them anyway", send);
-    if (own.length) return ask(placesIn(view.run_id, own));
+    if (doubtful.length) return ask(doubtful);
     await send(GUARD).catch((error) =>
       error.details?.possible_effects ? ask(error.details.possible_effects) : Promise.reject(error),
     );

@@ -26,6 +26,7 @@ const DETAILS = {
   look_up_ended: ({ problem }) => problem,
   outcome_asked: () => "a person has to say what has happened",
   call_settled: ({ how, comment }) => line(SETTLEMENTS[how]?.word ?? how, comment),
+  child_in_doubt: () => "so the undos are kept back",
   people_named: ({ on_behalf_of: person, submitters = [], persons = [] }) =>
     line(person && `on behalf of ${person}`, [...submitters, ...persons].map(shownName).join(", ")),
 };
