@@ -62,7 +62,11 @@ def deciders(groups: Any, not_submitter: object) -> dict[str, object]:
     return present(groups=names or None, not_submitter=not_submitter or None)
 
 
-def declared(approve: Approve, what: str) -> dict[str, object]:
+class Rule(dict[str, object]):
+    """An `Approve` whose expressions the node evaluates for each call."""
+
+
+def declared(approve: Approve, what: str) -> Rule:
     """The rule in a tool's declaration, or in its entry for an agent."""
     for name in _COMPUTED:
         if callable(getattr(approve, name)):
@@ -71,7 +75,7 @@ def declared(approve: Approve, what: str) -> dict[str, object]:
                 'as in when="${input.cents > 50000}" or text="Pay ${input.cents} cents?"'
             )
     when = {True: None, False: "${false}"}[approve.when] if isinstance(approve.when, bool) else approve.when
-    return _fixed(approve) | present(when=when)
+    return Rule(_fixed(approve) | present(when=when))
 
 
 class Question:

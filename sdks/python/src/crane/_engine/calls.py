@@ -7,7 +7,8 @@ import sys
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, cast
 
-from .._errors import upgrade_advice
+from .._errors import NoEffect, upgrade_advice
+from .._protocol.ledger import NO_EFFECT
 from .._serialization import numbers
 from .._serialization.frameworks import context_member, renew_interrupt
 from .._serialization.shapes import dotted
@@ -208,6 +209,9 @@ def result(call: Call) -> Any:
     error = recorded_errors.rebuilt(call.error, call.step, call.body.raised)
     if _has_expired(call.form, call.error):
         raise recorded_errors.as_expired(error)
+    if not (call.form.has_steps or call.error.get("type")) and str(error).startswith(NO_EFFECT):
+        # The verdict of a look-up names no class.
+        raise recorded_errors.without_retry(NoEffect(str(error).removeprefix(NO_EFFECT)))
     if call.body.raised is None:
         renew_interrupt(error)
     if call.origin:

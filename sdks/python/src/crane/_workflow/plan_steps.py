@@ -2,7 +2,11 @@
 
 from typing import TYPE_CHECKING, Any
 
+from pydantic_core import from_json
+
+from .._engine.approvals import Rule
 from .._engine.options import check
+from .._serialization.values import encode
 from .llm import AgentInput, LlmInput, model_input
 from .tool import Step
 
@@ -19,4 +23,14 @@ def llm_step(id: str, /, *, output: Any = str, **input: "Unpack[LlmInput]") -> S
 def agent_step(id: str, /, *, output: Any = str, **input: "Unpack[AgentInput]") -> Step:
     """Returns a step in which a model calls tools. It takes the input of `ctx.agent`; strings may have expressions."""
     check(input, AgentInput, "crane.agent_step")
-    return Step(id=id, tool="agent", input=model_input(input, output))
+    members: dict[str, Any] = model_input(input, output)
+    if "tools" in members:
+        members["tools"] = [_with_escaped_rule(entry) for entry in members["tools"]]
+    return Step(id=id, tool="agent", input=members)
+
+
+def _with_escaped_rule(entry: Any) -> object:
+    """The expressions of an `Approve` are about the input of a call, so the plan must not fill them in from its own."""
+    if isinstance(entry, str) or not isinstance(rule := entry.get("approve"), Rule):
+        return entry
+    return entry | {"approve": from_json(encode(rule).replace(b"${", b"$${"))}
