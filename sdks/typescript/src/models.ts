@@ -3,7 +3,7 @@ export type paths = Record<string, never>;
 export type webhooks = Record<string, never>;
 export interface components {
     schemas: {
-        /** @description What a wait is for that somebody can end: a signal, a yes or no, an answer. */
+        /** @description What a wait is for that somebody can end: a signal, a yes or no, an answer. Only a request that asks for it gets `outcome`. */
         AnswerableKind: string;
         /** @description Who may decide an approval. */
         Approvers: {
@@ -45,12 +45,64 @@ export interface components {
             count: number;
             /** @description The newest of them. */
             examples: string[];
-            /** @description How many of them were not read for `waiting_for`, since they are too many or a read failed; left out if all were. */
+            /** @description How many of them were not read for `waiting_for` or `possible_effects`, since they are too many or a read failed; left out if all were. */
             unread?: number | null;
             /** @description How many of them wait, by the kind of their wait; left out if none does. */
             waiting_for?: {
                 [key: string]: number;
             };
+            /** @description The first of the calls that may have had an effect, and that a retry would make again. */
+            possible_effects?: components["schemas"]["PossibleEffect"][];
+            /** @description How many of the runs have such calls. */
+            runs_with_possible_effects?: number;
+        };
+        /** @description Why a call with `reconcile` is in doubt, and how far its look-ups are. */
+        CallDoubt: {
+            /**
+             * Format: date-time
+             * @description Since when a person is asked.
+             */
+            asked_at?: string | null;
+            /**
+             * Format: int32
+             * @description The attempt whose outcome is not known.
+             */
+            attempt: number;
+            /** @description How it ended. */
+            error: string;
+            /**
+             * Format: int32
+             * @description How often the call was looked up.
+             */
+            looks: number;
+            /** @description Why the last look-up has settled nothing. */
+            problem?: string | null;
+            /** @description What identifies the call to the outside. */
+            reference?: string | null;
+            /**
+             * Format: date-time
+             * @description When that attempt ended.
+             */
+            since: string;
+        };
+        /** @description A call that waits for its approval. */
+        CallToApprove: {
+            /** @description The step, tool, workflow or plan that is called. */
+            target: string;
+            /** @description The question, if its author has written one. */
+            text?: string;
+            /** @description What to know about an earlier call. */
+            warning?: string;
+            /** @description The arguments by name, without credentials. */
+            arguments: {
+                [key: string]: unknown;
+            };
+            /** @description The files of the question and of the arguments. */
+            files: {
+                [key: string]: unknown;
+            }[];
+            /** @description Whether the approval may have another `input`. */
+            editable: boolean;
         };
         /** @description A cap, with its present use in the whole cluster. */
         Cap: {
@@ -247,6 +299,10 @@ export interface components {
             undone?: boolean;
             usage?: components["schemas"]["StepUsage"] | null;
             waiting_for?: components["schemas"]["Waiting"] | null;
+            /** @description Set while the call is in doubt. */
+            in_doubt?: components["schemas"]["CallDoubt"];
+            /** @description How its last doubt has ended: reconciled, late, no_effect, failed, assumed or repeated. */
+            settled?: string;
         };
         /** @description A link under which anybody can follow one run. */
         FollowLink: {
@@ -270,6 +326,8 @@ export interface components {
             uncertain: string[];
             /** @description The calls of the source with an unknown outcome that the fork would or may make again, by their addresses in the source. */
             unknown_outcomes?: string[];
+            /** @description The calls besides `unknown_outcomes` that may have had an effect, and that the fork may make again. */
+            possible_effects?: components["schemas"]["PossibleEffect"][];
         };
         /** @description What has come of a webhook that was accepted. */
         HookResponse: {
@@ -333,6 +391,13 @@ export interface components {
             step: string;
             /** @description The question, or the name of the signal. */
             text?: string | null;
+            call?: components["schemas"]["CallToApprove"];
+            /** @description The call, if the kind is `outcome`. */
+            outcome?: components["schemas"]["OutcomeQuestion"];
+            /** @description The people whom `not_submitter` excludes, up to 100 of them. */
+            excluded?: string[];
+            /** @description Whether `not_submitter` excludes the caller. */
+            excludes_you?: boolean;
         };
         /** @description The record that a person has checked all unknown outcomes of an ended run. */
         OutcomeCheck: {
@@ -347,6 +412,25 @@ export interface components {
             comment?: string | null;
             /** @description Whether this record withdraws the mark, so that the run is not checked. */
             withdrawn?: boolean;
+        };
+        /** @description The call that a wait of the kind `outcome` asks about. */
+        OutcomeQuestion: {
+            /** @description The input of the call. */
+            arguments: unknown;
+            /**
+             * Format: int32
+             * @description The attempt whose outcome is not known.
+             */
+            attempt: number;
+            /** @description How that attempt ended. */
+            error: string;
+            late_result?: components["schemas"]["LateResult"] | null;
+            /** @description Why the last look-up has settled nothing. */
+            problem?: string | null;
+            /** @description What identifies the call to the outside. */
+            reference?: string | null;
+            /** @description The name of the step or tool. */
+            target: string;
         };
         /** @description The items or turns of a step by how far they are. */
         PartCounts: {
@@ -711,6 +795,17 @@ export interface components {
             /** @description The name of the workflow that it carries out. */
             workflow?: string;
         };
+        /** @description An at-most-once call that may have had an effect, and would be made again. */
+        PossibleEffect: {
+            /** @description How the call ended. */
+            error: string;
+            /** @description The run of the call, which may be a child run. */
+            run_id: string;
+            /** @description The address of the call in that run. */
+            step: string;
+            /** @description The step of the run that the request is about: the call itself, or the step with its child run. */
+            via: string;
+        };
         /**
          * @description The turns of a run while others of its tenant wait too: 16, 4 and 1.
          * @enum {string}
@@ -840,6 +935,14 @@ export interface components {
             warnings?: components["schemas"]["RunWarning"][];
             /** @description What at-most-once calls have reported after the end of their attempts, if anything. */
             late_results?: components["schemas"]["LateResult"][];
+            /** @description The calls with `reconcile` whose outcome is being looked up, or is asked of a person. */
+            calls_in_doubt?: string[];
+            /** @description Whether the run has ended during a doubt, so that its undos wait for `POST /runs/{id}/undo`. */
+            undos_kept_back?: boolean;
+            /** @description The at-most-once calls that have failed with an error which does not rule out their effect. */
+            possible_effects?: string[];
+            /** @description The person for whom an application acts. An approval with `not_submitter` excludes a caller with this name or subject. */
+            on_behalf_of?: string | null;
         };
         /** @description The plan of a run. */
         RunPlan: {
@@ -984,6 +1087,12 @@ export interface components {
             waiting_for?: components["schemas"]["Waiting"] | null;
             /** @description Where a replay may differ from the first attempt: at most 32 warnings, oldest first, if there are any. */
             warnings?: components["schemas"]["RunWarning"][];
+            /** @description The calls with `reconcile` whose outcome is being looked up, or is asked of a person. */
+            calls_in_doubt?: string[];
+            /** @description Whether the run has ended during a doubt, so that its undos wait for `POST /runs/{id}/undo`. */
+            undos_kept_back?: boolean;
+            /** @description The person for whom an application acts. An approval with `not_submitter` excludes a caller with this name or subject. */
+            on_behalf_of?: string | null;
         };
         /** @description The thread of a run, within the run's tenant. */
         RunThread: {
@@ -1388,6 +1497,7 @@ export interface components {
              * @description When it ends at the latest.
              */
             until?: string;
+            call?: components["schemas"]["CallToApprove"];
         };
     };
     responses: never;
