@@ -107,3 +107,15 @@ def test_a_call_outside_of_a_run_is_refused_if_it_needs_approval(node: Node) -> 
     node.crane("tools", "call", "pay", "--input", json.dumps({"cents": 500}))
     refused = node.crane("tools", "call", "pay", "--input", json.dumps({"cents": 700}), code=1)
     assert "needs an approval" in refused.stdout + refused.stderr
+
+
+def test_an_undo_asks_and_asks_again_after_a_no(node: Node) -> None:
+    undo = {"tool": "pay", "input": {"cents": 700}}
+    steps = [{"id": "a", "tool": "echo", "undo": undo}, {"id": "b", "wait": "1d", "depends_on": ["a"]}]
+    run = node.api("POST", "/runs", {"plan": {"steps": steps}})["run_id"]
+    node.until(run, "waiting")
+    for order, decision, undone in [("cancel", "reject", 0), ("undo", "approve", 1)]:
+        node.api("POST", f"/runs/{run}/{order}")
+        assert question(node, run)["step"] == "a:undo"
+        node.crane("runs", decision, run)
+        assert node.until(run, "cancelled")["undo"]["completed"] == undone

@@ -110,7 +110,7 @@ impl Run {
             Some(time) => ToolError::new(ErrorKind::Timeout, format!("{EXPIRED} {time}{NOT_MADE}")),
             None => ToolError::new(
                 ErrorKind::Rejected,
-                format!("nobody approved the call in time{NOT_MADE}"),
+                "nobody approved the call in time, so it was not made",
             ),
         };
         decision.note(self.failure(step, error));

@@ -2,6 +2,7 @@
 
 use serde_json::json;
 
+use crate::event::Fact;
 use crate::expr::depth;
 use crate::ids::StepIndex;
 use crate::json::Json;
@@ -42,6 +43,10 @@ impl Run {
         limits: &Limits,
         decision: &mut Decision,
     ) -> Result<(), Rejected> {
+        // An undo may wait for the approval that its tool declares.
+        let is_for_undo = |fact: &Fact| {
+            self.is_undoing() && fact.step.is_some_and(|(step, _)| self.hold(step).is_some())
+        };
         match self.phase {
             Phase::Pending | Phase::Running | Phase::Failing if !self.is_undoing() => {
                 self.signal(signal, limits, decision)
@@ -51,6 +56,13 @@ impl Run {
                 let mut news = Decision::default();
                 match self.signal(signal, limits, &mut news) {
                     Ok(()) if news.events.is_empty() => Ok(()),
+                    Ok(()) if news.events.iter().all(is_for_undo) => {
+                        decision.events.append(&mut news.events);
+                        Ok(())
+                    }
+                    Err(refusal) if self.is_undoing() && !self.facts.agenda.held.is_empty() => {
+                        Err(refusal)
+                    }
                     Err(answered @ Rejected::Answered { .. }) => Err(answered),
                     Ok(()) | Err(_) => self.refuse("signal"),
                 }

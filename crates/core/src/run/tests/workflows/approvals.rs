@@ -2,6 +2,7 @@
 
 use super::super::agents::{agent, answered};
 use super::super::approvers::yes_of_finance;
+use super::super::notices::{outline, told};
 use super::*;
 use crate::run::Hold;
 use crate::run::view::wait_view;
@@ -374,5 +375,24 @@ fn a_repeat_of_a_call_in_doubt_asks_again_and_one_without_effect_does_not() {
     assert_eq!(
         flow.say(json!({ "calls": [call] }))["start"][0]["attempt"],
         3
+    );
+}
+
+#[test]
+fn subscribers_get_the_sentence_and_no_link_past_the_approvers() {
+    let (mut bench, plan) = (
+        Bench::limited(Limits::default()),
+        load(&json!({"steps": [payout(700)]})),
+    );
+    bench.turn([submit_plan(&plan)]);
+    let opened = told(&mut bench, [Input::Start]);
+    assert_eq!(outline(&opened), ["wait.opened a -"]);
+    assert_eq!(
+        (opened[0].data.text.as_deref(), &opened[0].data.link),
+        (Some("Pay 700?"), &None)
+    );
+    assert_eq!(
+        outline(&told(&mut bench, [Input::SkipTimer]))[0],
+        "wait.closed a expired"
     );
 }

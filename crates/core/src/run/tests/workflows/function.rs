@@ -159,6 +159,9 @@ impl Function {
             TOOL => member(tool("", "mail.send"), "name", &op.label),
             SLEEP => json!({"wait": {"for": "1m"}}),
             ASK => json!({"wait": {"approval": "Pay?"}}),
+            APPROVED if op.label.ends_with(['1', '3', '5']) => {
+                option(once("", &op.label), "approve", json!({"text": "Pay?"}))
+            }
             APPROVED => option(once("", &op.label), "approve", json!(true)),
             UNDONE => option(
                 local("", &op.label),

@@ -618,3 +618,26 @@ fn the_verdict_on_a_random_edit_is_what_a_deployment_does() {
 fn many_random_edits() {
     (150..2_000).for_each(|seed| _ = compare(seed, true));
 }
+
+#[test]
+fn a_call_that_waits_for_its_approval_would_be_held_only_for_other_arguments() {
+    let pay = |id| option(once(id, "pay"), "approve", json!({"text": "Pay?"}));
+    let mut source = Flow::new();
+    Worker::begin(&mut source, None, "old", Value::Null).say(json!({"calls": [pay("a")]}));
+    for (id, call, verdict) in [
+        ("a", once("a", "pay"), Verdict::Continues),
+        ("b", pay("b"), Verdict::WouldBeHeld),
+    ] {
+        let mut replay = replay_of(&source);
+        let mut worker = Worker::begin(
+            &mut replay,
+            Some(source.bench.replayed()),
+            "new",
+            json!({"steps": ["pay"]}),
+        );
+        worker.made.insert(id.to_owned());
+        worker.say(json!({ "calls": [call] }));
+        worker.rest(true);
+        assert_eq!(forecast_of(&replay).verdict, verdict);
+    }
+}
