@@ -10,9 +10,29 @@ from itertools import groupby
 from types import SimpleNamespace
 
 import pytest
-from bound_site import RUN, SHAPES, STEP, TENANTS, install, labels, ok, plan, start, upload
+from bound_site import (
+    RUN,
+    SHAPES,
+    STEP,
+    TENANTS,
+    install,
+    labels,
+    ok,
+    plan,
+    start,
+    upload,
+)
 from bound_walk import SECRET, Probe, operations, probes, walk
-from hidden_things import PUBLIC, differences, furnish, invented, leaks, numbers_of_events, report, subscribe
+from hidden_things import (
+    PUBLIC,
+    differences,
+    furnish,
+    invented,
+    leaks,
+    numbers_of_events,
+    report,
+    subscribe,
+)
 from sites import Site, static
 from tiers import IS_FULL
 

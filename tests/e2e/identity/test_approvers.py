@@ -47,20 +47,30 @@ def site(request, stack, start_site, mock, mailbox, tmp_path_factory) -> Site:
     site = sites[0]
     put(site, "/plans/payment", PAYOUT)
     for one in sites:
-        put(one, "/subscriptions/mail", {"events": ["wait.opened"], "url": mailbox.url, "labels": {"mail": "yes"}, "links": True})
+        put(
+            one,
+            "/subscriptions/mail",
+            {"events": ["wait.opened"], "url": mailbox.url, "labels": {"mail": "yes"}, "links": True},
+        )
     command = [sys.executable, Path(__file__).with_name("approvers_worker.py")]
-    stack.enter_context(Process(tmp_path_factory.mktemp("worker"), *command, variables={"CRANE_SERVER": site.url, "CRANE_TOKEN": "app"}))
+    stack.enter_context(
+        Process(tmp_path_factory.mktemp("worker"), *command, variables={"CRANE_SERVER": site.url, "CRANE_TOKEN": "app"})
+    )
     names = ("payout", "claim", "chat", "expense")
     eventually(lambda: all(site.get("root", f"/tools/{name}").is_success for name in names), lambda: site.log)
     return site
 
 
 def question(site: Site, run: str, token: str | None = "root") -> dict:
-    return eventually(lambda: ok(site.get(token, f"/runs/{run}/approvals")), lambda: site.get("root", f"/runs/{run}").text)[0]
+    return eventually(
+        lambda: ok(site.get(token, f"/runs/{run}/approvals")), lambda: site.get("root", f"/runs/{run}").text
+    )[0]
 
 
 def decide(site: Site, token: str | None, wait: dict, verb: str = "approve", **body) -> httpx.Response:
-    return site.post(token, f"/runs/{wait['run_id']}/steps/{wait['step']}/{verb}", body, params={"since": wait["since"]})
+    return site.post(
+        token, f"/runs/{wait['run_id']}/steps/{wait['step']}/{verb}", body, params={"since": wait["since"]}
+    )
 
 
 def check_excluded(site: Site, run: str, clerks: list[str]) -> list[str]:
@@ -242,7 +252,9 @@ def test_an_issuer_gives_the_role_to_customers(site, mock):
     token = mock.token("gil", groups=["buyers", "finance"], org="acme")
     me = ok(site.get(token, "/me"))
     assert (me["role"], me["only_approves"], me["groups"]) == ("read", True, ["buyers"])
-    runs = (site.submit("app", plan=for_groups("buyers", "finance"), labels={"customer": it}) for it in ("acme", "rival"))
+    runs = (
+        site.submit("app", plan=for_groups("buyers", "finance"), labels={"customer": it}) for it in ("acme", "rival")
+    )
     own, foreign = (question(site, run) for run in runs)
     assert ok(site.get(token, "/waits")) == [{**own, "labels": {}}]
     assert [decide(site, token, wait).status_code for wait in (own, foreign)] == [200, 404]
@@ -269,8 +281,6 @@ def test_only_the_testing_kit_decides_for_somebody(start_site, settings):
     assert decide(site, "kit", wait, groups=["owner:"]).status_code == 422
     ok(decide(site, "kit", wait, **bo))
     assert site.when("root", wait["run_id"], "completed")["result"]["by"] == "bo"
-
-
 
 
 @pytest.mark.parametrize("callers", ["none", "token", "issuer"])

@@ -7,27 +7,39 @@ is a part of the same walk with a token that is not bound.
 
 import json
 import re
-import uuid
 from contextlib import ExitStack
 from types import SimpleNamespace
 
 import pytest
 from bound_site import (
-    CHAT,
     OPEN,
     PLANS,
     SHAPES,
     install,
-    listed,
     ok,
-    put,
     runs_in_all_states,
     start,
-    upload,
 )
-from bound_walk import OTHER_NAMES, RUNS, SECRET, mcp, operations, probes, sample, tells, walk
-from hidden_things import PUBLIC, delivery, differences, furnish, invented, leaks, numbers_of_events, report, subscribe
-from kit import bearer, eventually
+from bound_walk import (
+    SECRET,
+    mcp,
+    operations,
+    probes,
+    sample,
+    walk,
+)
+from hidden_things import (
+    PUBLIC,
+    delivery,
+    differences,
+    furnish,
+    invented,
+    leaks,
+    numbers_of_events,
+    report,
+    subscribe,
+)
+from kit import bearer
 
 # The same for everybody, whatever exists.
 CONSTANT = {"GET /me", "GET /openapi.json"}
