@@ -8,8 +8,8 @@ import pytest
 
 pytest.register_assert_rewrite("providers", "sites")
 
-from providers import Mock, NodeJs, OidcProvider
-from sites import Site
+from providers import Mock, NodeJs, OidcProvider  # noqa: E402
+from sites import Site  # noqa: E402
 
 
 def pytest_configure(config):

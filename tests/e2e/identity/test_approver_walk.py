@@ -128,10 +128,10 @@ def test_the_responses_are_the_same_whether_anything_else_exists_or_not(seen, to
 def test_no_response_has_more_than_its_own_approval(seen, token):
     found = leaks(seen, token)
     assert not found, report(found)
-    assert {probe.operation for probe, _ in leaks(seen, "reader")} == INBOX - {"GET /me"}
+    # The control has approved all that it could reject.
+    assert {probe.operation for probe, _ in leaks(seen, "reader")} == INBOX - {"GET /me", f"POST {STEP}/reject"}
     assert [wait["text"] for wait in ok(seen.door.get(token, "/waits"))] == ["Pay?"]
-    own, anybodys, readers = (ok(seen.door.get(one, "/health")).keys() for one in (token, None, "reader"))
-    assert own == anybodys != readers
+    assert ["chat" in seen.door.get(one, "/health").text for one in (token, "reader")] == [False, True]
 
 
 def test_no_run_changes(seen):

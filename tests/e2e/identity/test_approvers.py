@@ -10,10 +10,11 @@ import sys
 import uuid
 from pathlib import Path
 
+import crane
 import httpx
 import pytest
-from bound_site import SHAPES, cluster, listed, ok, put, upload
-from kit import PATIENCE, Postgres, Process, bearer, eventually
+from bound_site import CHAT, SHAPES, cluster, listed, ok, put, upload
+from kit import PATIENCE, Postgres, Process, bearer, eventually, run_crane
 from kit.web_server import Response, Server
 from sites import Site, static
 
@@ -158,12 +159,28 @@ def test_the_people_outlast_their_run_and_a_crash(start_site):
     starter = site.submit("ada", plan=PAYOUT)
     # So many names are more than a value that stays in its event.
     for number in range(30):
-        starter = started(site, starter, plan=PAYOUT, on_behalf_of=str(number).ljust(256, "é"))
+        starter = started(site, starter, plan=NOTE, on_behalf_of=str(number).ljust(256, "é"))
     run = started(site, starter, plan=PAYOUT)
+    site.when("root", starter, "completed")
     ok(site.post("root", f"/runs/{starter}/erase?wait=30s"))
     assert site.get("root", f"/runs/{starter}").status_code == 404
     site.restart()
     assert len(check_excluded(site, run, ["ada"])) == 32
+
+
+@pytest.mark.long
+def test_a_person_is_refused_while_an_earlier_node_could_ignore_it(stack, start_site):
+    database = stack.enter_context(Postgres())
+    site = start_site(database.config + 'tenants.label = "customer"\n' + TOKENS)
+    put(site, "/tools/chat", CHAT)
+    source = site.submit("ada", plan=NOTE)
+    bodies = {"/runs": {"plan": NOTE}, f"/runs/{source}/fork": {}, "/passes": {"workflow": "chat", "input": {"key": "k"}}}
+    # An earlier node leaves this column false.
+    for is_upgraded, statuses, clerks in [(False, [422] * 3, []), (True, [201, 201, 200], ["ada"])]:
+        database.sql(f"UPDATE crane.nodes SET keeps_additions = {is_upgraded}")
+        sent = (site.post("app", path, {**body, "on_behalf_of": "bo"}) for path, body in bodies.items())
+        assert [response.status_code for response in sent] == statuses
+        check_excluded(site, started(site, source, plan=PAYOUT), clerks)
 
 
 def test_people_of_another_tenant_are_excluded_and_not_named(site):
@@ -227,6 +244,17 @@ def test_an_approver_does_not_learn_why_an_approval_is_over(site):
     ok(site.request("root", "DELETE", f"/runs/{wait['run_id']}"))
     late, control = (decide(site, token, wait) for token in ("accountant", "ada"))
     assert (late.status_code, "cancel" in late.text, "cancel" in control.text) == (409, False, True)
+
+
+def test_the_commands_and_the_sdk_work_with_the_role_approve(site):
+    first, second = (question(site, site.submit("app", plan=PAYOUT, on_behalf_of="dora"))["run_id"] for _ in range(2))
+    variables = {"CRANE_SERVER": site.url, "CRANE_TOKEN": "accountant"}
+    assert "dora" in run_crane(site.folder, "waits", "--json", variables=variables).stdout
+    run_crane(site.folder, "runs", "approve", first, variables=variables)
+    with crane.sync.Client(site.url, token="accountant") as client:
+        [wait] = (wait for wait in client.waits() if wait.run_id == second)
+        client.approve(wait, wait.step)
+    assert [site.when("root", run, "completed")["result"]["by"] for run in (first, second)] == ["accountant"] * 2
 
 
 def for_groups(*groups: str) -> dict:
@@ -298,7 +326,8 @@ def test_the_token_of_an_embedded_node_decides_all_unless_it_knows_other_callers
                 path = f"/runs/{ok(http.post('/runs', json={'plan': plan}))['run_id']}"
                 eventually(lambda: ok(http.get(f"{path}/approvals")), lambda: "no approval")
                 response = http.post(f"{path}/steps/w/approve")
-                sent = (event["by"] for event in ok(http.get(f"{path}/events")) if event["type"] == "signal_received")
+                events = ok(http.get(f"{path}/events?last=100"))
+                sent = (event["by"] for event in events if event["type"] == "signal_received")
                 return next(sent, response.status_code)
 
             assert approver({"steps": [{"id": "w", "wait": {"approval": "Pay?"}}]}) == "ada"

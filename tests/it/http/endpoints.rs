@@ -27,6 +27,7 @@ const ALL: &[(&str, &str, &str, &str, u16)] = &[
         "",
         404,
     ),
+    ("GET", "/runs/{id}/approvals", "/runs/ID/approvals", "", 200),
     ("GET", "/runs/{id}/graph", "/runs/ID/graph", "", 200),
     (
         "GET",

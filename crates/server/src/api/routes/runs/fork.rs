@@ -42,7 +42,7 @@ enum RunOrForkPreview {
             description = "Respond with the steps that would be kept and called, and create no run"),
         ("wait" = Option<String>, Query, example = "30s", pattern = r"^([1-9][0-9]{0,2}ms|[1-9]s|[1-5][0-9]s|60s)$",
             description = "Respond when the new run has ended, but after this time (1ms to 60s) at the latest"),
-        ("Crane-Started-By" = Option<String>, Header, format = "uuid",
+        ("Crane-Started-By" = Option<String>, Header,
             description = "The run whose code makes this request. `not_submitter` excludes its people in the new run too"),
         ("Idempotency-Key" = Option<String>, Header, min_length = 1, max_length = 255, pattern = r"^[!-~]+$",
             description = "A key of your choice. The same request with the same key returns the same run"),

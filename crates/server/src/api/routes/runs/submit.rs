@@ -46,7 +46,7 @@ const SHORTEST_WAIT: Duration = Duration::from_millis(1);
             description = "`summary`: respond with a summary that has the `result` or `failure`, and without the values of the steps"),
         ("plan" = Option<String>, Query, pattern = "^(only|graph)$",
             description = "`only`: check the request and respond with the plan, and create no run; `graph`: the same with the graph of the plan. `wait` and a key have no effect then; a prompt without a plan is refused"),
-        ("Crane-Started-By" = Option<String>, Header, format = "uuid",
+        ("Crane-Started-By" = Option<String>, Header,
             description = "The run whose code makes this request. `not_submitter` excludes its people in the new run too"),
         ("Idempotency-Key" = Option<String>, Header, min_length = 1, max_length = 255, pattern = r"^[!-~]+$",
             description = "A key of your choice. A request with the same key and the same body returns the same run; with another body it is refused"),
