@@ -33,7 +33,9 @@ class Bank:
         return self.node.api("POST", "/runs", request)["run_id"]
 
     def start_in_child(self) -> str:
-        return self.start({"id": "inner", "plan": "paying", "child_runs": True}, plans={"paying": {"steps": [self.step]}})
+        return self.start(
+            {"id": "inner", "plan": "paying", "child_runs": True}, plans={"paying": {"steps": [self.step]}}
+        )
 
     def start_as_undo(self) -> str:
         return self.start({**BOOKED, "undo": {"tool": self.name, "input": CLAIM}}, FAILING)

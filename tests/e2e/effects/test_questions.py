@@ -75,7 +75,9 @@ def test_views_and_commands_show_the_doubt_and_its_end(node, bank):
         assert "--assume JSON" in said.stderr
     assert "outcome: pay" in node.crane("runs", "list", "--waiting-for", "outcome").stdout
     assert "--assume JSON" in node.crane("runs", "answer", run, "--data", "repeat", code=1).stderr
-    with Process(node.folder, program(), "runs", "watch", run, "--server", node.url, variables=node.variables, log="watch.log") as watch:
+    with Process(
+        node.folder, program(), "runs", "watch", run, "--server", node.url, variables=node.variables, log="watch.log"
+    ) as watch:
         watch.printed("--assume JSON")
         node.crane("runs", "answer", run, "pay", "--assume", '{"id": 4}', "--comment", "line 12")
         watch.printed("assumed to have had its effect by olga")
@@ -104,7 +106,13 @@ def test_no_default_timer_signal_or_lesser_role_decides_it(node, bank):
     run = in_doubt(bank, bank.step, {"id": "other", "wait": {"ask": "Well?", "default": answer}, "timeout": "1h"})
     node.api("POST", f"/runs/{run}/skip-timer")
     before, path = seq(node, run), f"/runs/{run}/steps/pay"
-    for route, body in [(f"/runs/{run}/skip-timer", None), (f"/runs/{run}/signals/pay", answer), (f"{path}/approve", {}), (f"{path}/reject", {}), (f"{path}/answer", "repeat")]:
+    for route, body in [
+        (f"/runs/{run}/skip-timer", None),
+        (f"/runs/{run}/signals/pay", answer),
+        (f"{path}/approve", {}),
+        (f"{path}/reject", {}),
+        (f"{path}/answer", "repeat"),
+    ]:
         assert 400 <= node.ask("POST", route, body).status < 500, route
     for name in ["app", "tess"]:
         assert node.ask("POST", f"{path}/answer", answer, bearer(token(name))).status == 403
@@ -123,13 +131,24 @@ def test_a_follow_link_does_not_offer_it(node, bank):
 
 def test_a_chat_pass_does_not_decide_it(node, tmp_path):
     with python_worker(tmp_path, CHAT, node.url, node.variables):
-        asked = {"workflow": "chat", "input": {"customer": "ada"}, "tools": ["refund"], "confirm": ["refund"], "labels": {"chat": "ada"}}
+        asked = {
+            "workflow": "chat",
+            "input": {"customer": "ada"},
+            "tools": ["refund"],
+            "confirm": ["refund"],
+            "labels": {"chat": "ada"},
+        }
         made = eventually(lambda: node.ask("POST", "/passes", asked), holds=lambda got: got.status < 300)
         headers = {**bearer(made.json["token"]), "content-type": "application/json"}
 
         def post(role, part, name):
             with node.connect() as connection:
-                connection.request("POST", "/chat/ai-sdk", json.dumps({"message": {"id": name, "role": role, "parts": [part]}}), headers)
+                connection.request(
+                    "POST",
+                    "/chat/ai-sdk",
+                    json.dumps({"message": {"id": name, "role": role, "parts": [part]}}),
+                    headers,
+                )
                 return connection.getresponse().status
 
         assert post("user", {"type": "text", "text": "my money"}, "a") == 200
@@ -137,9 +156,16 @@ def test_a_chat_pass_does_not_decide_it(node, tmp_path):
         assert post("user", {"type": "text", "text": '{"outcome": "repeat"}'}, "b") == 200
         with node.connect() as connection:
             connection.request("GET", "/chat/ai-sdk/any/stream", headers=headers)
-            call = next(json.loads(line[5:]) for line in connection.getresponse() if b"toolCallId" in line)["toolCallId"]
+            call = next(json.loads(line[5:]) for line in connection.getresponse() if b"toolCallId" in line)[
+                "toolCallId"
+            ]
         since = (datetime.fromisoformat(wait["since"]) - datetime.fromtimestamp(0, UTC)) // timedelta(microseconds=1)
-        yes = {"type": "tool-refund", "toolCallId": call, "state": "approval-responded", "approval": {"id": f"{call}-{since}", "approved": True}}
+        yes = {
+            "type": "tool-refund",
+            "toolCallId": call,
+            "state": "approval-responded",
+            "approval": {"id": f"{call}-{since}", "approved": True},
+        }
         assert post("assistant", yes, wait["run_id"]) in (403, 409)
         assert node.api("GET", "/waits?kind=outcome&label=chat=ada") == [wait]
 
@@ -150,7 +176,13 @@ def test_a_bulk_answer_needs_its_own_filter_and_the_count(node, bank):
     for action in ["repeat", "keep", "retry", "try-now"]:
         for filters in [{"status": "waiting"}, {"waiting_for": "retry"}]:
             assert bank.bulk(action, 1, filters)["succeeded"] == 0
-    for action, filters, expect, status in [("fail", {}, 1, 422), ("assume", ASKING, 1, 422), ("keep", ASKING, 1, 422), ("repeat", ASKING, None, 422), ("repeat", ASKING, 2, 409)]:
+    for action, filters, expect, status in [
+        ("fail", {}, 1, 422),
+        ("assume", ASKING, 1, 422),
+        ("keep", ASKING, 1, 422),
+        ("repeat", ASKING, None, 422),
+        ("repeat", ASKING, 2, 409),
+    ]:
         request = {"action": action, "filter": {"label": bank.label, **filters}, "expect": expect}
         assert node.ask("POST", "/runs/bulk", request).status == status
     assert seq(node, run) == before

@@ -68,7 +68,15 @@ def test_a_guarded_retry_does_not_pay_an_approved_payout_again(node, worker):
     assert (worker.log.count("transferred\n"), warnings(node, run)) == (2, [("repeated_effect", "payout.transfer.1")])
 
 
-@pytest.mark.parametrize(("error", "named"), [(BROKEN, {"repeat": ["pay"]}), (BROKEN, {"assume": {"pay": 1}}), (DECLINED, {}), ({"kind": "transient", "message": "no effect: refused"}, {})])
+@pytest.mark.parametrize(
+    ("error", "named"),
+    [
+        (BROKEN, {"repeat": ["pay"]}),
+        (BROKEN, {"assume": {"pay": 1}}),
+        (DECLINED, {}),
+        ({"kind": "transient", "message": "no effect: refused"}, {}),
+    ],
+)
 def test_a_call_that_is_named_or_had_no_effect_passes_without_a_warning(node, bank, error, named):
     run = bank.failed(bank.start(), error=error)
     node.api("POST", f"/runs/{run}/retry", GUARD | named)
@@ -134,7 +142,11 @@ def test_a_guarded_bulk_retry_leaves_those_runs_out(node, bank):
 @pytest.mark.parametrize("verb", ["retry", "fork", "bulk"])
 def test_a_terminal_asks_and_a_script_repeats(node, bank, verb):
     run = bank.failed(bank.start(), error=BROKEN)
-    words = ["runs", verb, *(["retry", "--label", bank.label, "--expect", "1"] if verb == "bulk" else [run, "--detach"])]
+    words = [
+        "runs",
+        verb,
+        *(["retry", "--label", bank.label, "--expect", "1"] if verb == "bulk" else [run, "--detach"]),
+    ]
     before, shown = seq(node, run), on_terminal(node, "n", *words)
     assert all(part in shown for part in ["70000", "KeyError", "nothing was repeated"]), shown
     if verb != "fork":
@@ -149,7 +161,9 @@ def test_a_terminal_asks_and_a_script_repeats(node, bank, verb):
 @pytest.mark.parametrize("gives_up", [True, False])
 @pytest.mark.usefixtures("worker")
 def test_a_tool_that_completes_after_it_was_given_up_warns(node, bank, gives_up):
-    run = node.api("POST", "/runs", {"workflow": "impatient", "input": {"tool": bank.name, "gives_up": gives_up}})["run_id"]
+    run = node.api("POST", "/runs", {"workflow": "impatient", "input": {"tool": bank.name, "gives_up": gives_up}})[
+        "run_id"
+    ]
     task = bank.take()
     node.api("POST", asking(node, run))
     second = asking(node, run)
