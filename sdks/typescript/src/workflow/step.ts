@@ -87,7 +87,7 @@ const ARGUMENTS = {
 export function step<A extends unknown[], S extends z.ZodType, This = unknown>(
   name: string,
   fn: (this: This, ...args: A) => z.input<S> | Promise<z.input<S>>,
-  settings: StepSettings<NoInfer<A>, NoInfer<z.input<S>>> & { output: S },
+  settings: NoInfer<StepSettings<A, z.input<S>>> & { output: S },
 ): StepFunction<A, z.output<S>, This>
 /**
  * Makes a function a step. Once a call has ended, every replay of the workflow gets its result from the record.
@@ -97,7 +97,7 @@ export function step<A extends unknown[], S extends z.ZodType, This = unknown>(
 export function step<A extends unknown[], R, This = unknown>(
   name: string,
   fn: (this: This, ...args: A) => R,
-  settings?: StepSettings<NoInfer<A>, NoInfer<Awaited<R>>>,
+  settings?: NoInfer<StepSettings<A, Awaited<R>>>,
 ): StepFunction<A, Recorded<Awaited<R>>, This>
 export function step(name: string, fn: AnyFunction, settings: Settings = {}): StepFunction<unknown[], unknown> {
   if (typeof name !== 'string' || !name || typeof fn !== 'function') {

@@ -27,7 +27,7 @@ export function transaction<C, A extends unknown[], S extends z.ZodType>(
   name: string,
   database: PgPool<C> | Database<C>,
   fn: (db: NoInfer<C>, ...args: A) => z.input<S> | Promise<z.input<S>>,
-  settings: TransactionSettings<NoInfer<A>> & { output: S },
+  settings: NoInfer<TransactionSettings<A>> & { output: S },
 ): StepFunction<A, z.output<S>>
 /**
  * Makes a function a step that runs in one transaction of PostgreSQL or SQLite, which commits exactly once.
@@ -39,7 +39,7 @@ export function transaction<C, A extends unknown[], R>(
   name: string,
   database: PgPool<C> | Database<C>,
   fn: (db: NoInfer<C>, ...args: A) => R,
-  settings?: TransactionSettings<NoInfer<A>>,
+  settings?: NoInfer<TransactionSettings<A>>,
 ): StepFunction<A, Recorded<Awaited<R>>>
 export function transaction(
   name: string,
