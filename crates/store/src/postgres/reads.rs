@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use crane_core::event::{Labels, WaitKind};
+use crane_core::event::Labels;
 use crane_core::run::OpenWaits;
 use crane_core::usage::RunUsage;
 use crane_core::{Json, Round, RunId, Seq, ShardId, Timestamp, limits};
@@ -190,7 +190,7 @@ pub(crate) async fn waits(shared: &Shared) -> Result<Vec<OpenWaits>, Error> {
         let name: &str = row.try_get(0).map_err(unreadable)?;
         let count: i64 = row.try_get(1).map_err(unreadable)?;
         let Time(since) = row.try_get(2).map_err(unreadable)?;
-        let mut kinds = WaitKind::ANSWERABLE.into_iter();
+        let mut kinds = OpenWaits::KINDS.into_iter();
         let count = u32::try_from(count).unwrap_or(u32::MAX);
         // A kind that only a newer version knows is counted by its nodes.
         all.extend(
