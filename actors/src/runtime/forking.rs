@@ -73,7 +73,8 @@ impl Runtime {
                 let permit = self.forks.acquire().await;
                 let mut source = Source::read(&self.services, *source).await?;
                 let fork = source.fork(request, plan.as_ref(), from, hash).await?;
-                let has_unknown_calls = source.run.unknown_calls().next().is_some();
+                let has_unknown_calls = source.run.unknown_calls().next().is_some()
+                    || source.run.calls_in_doubt().next().is_some();
                 drop((source, permit));
                 if let Some(guard) = &request.fork_guard {
                     // A preview costs as much as the start of a fork, so most forks go without one.

@@ -51,7 +51,7 @@ impl Router {
         preview: &Preview,
     ) -> Result<Vec<PossibleEffect>, RouteError> {
         let mut calls = self.possible_effects(source, Repetition::Anew).await?;
-        let called = BTreeSet::from_iter(preview.called.iter().map(|step| step.split('.').next()));
+        let may_call = preview.may_call();
         let apart = BTreeSet::from_iter(
             preview
                 .kept
@@ -61,7 +61,7 @@ impl Router {
         );
         calls.retain(|call| {
             let via = call.via.as_str();
-            called.contains(&via.split('.').next()) && !apart.contains(via)
+            may_call(via) && !apart.contains(via)
         });
         Ok(calls)
     }

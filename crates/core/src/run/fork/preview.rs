@@ -64,11 +64,21 @@ impl Preview {
         }
     }
 
-    /// Adds those of the source's `unknown` calls whose outermost step calls anything. A closer match would miss
-    /// some: items move, and later turns of a loop or an agent are not known yet.
+    /// A test of whether the fork may make the source's call at an address again: its outermost step calls anything. A
+    /// closer match would miss some: items move, and later calls of a loop, an agent or a workflow are not known yet.
+    pub fn may_call(&self) -> impl Fn(&str) -> bool + use<> {
+        let outermost = self
+            .called
+            .iter()
+            .filter_map(|step| step.split(['.', ':']).next());
+        let called = BTreeSet::from_iter(outermost.map(str::to_owned));
+        move |step: &str| step.split('.').next().is_some_and(|it| called.contains(it))
+    }
+
+    /// Adds those of the source's `unknown` calls that the fork may make again.
     fn with_unknown(mut self, mut unknown: Vec<String>) -> Self {
-        let called = BTreeSet::from_iter(self.called.iter().map(|step| step.split('.').next()));
-        unknown.retain(|step| called.contains(&step.split('.').next()));
+        let may_call = self.may_call();
+        unknown.retain(|step| may_call(step.as_str()));
         self.unknown_outcomes = unknown;
         self
     }

@@ -123,6 +123,10 @@ impl Run {
         let hash = |value: &Json| value.reference().map(|payload| payload.hash);
         missing.sort_unstable_by_key(hash);
         missing.dedup();
+        // A workflow gets a failure that it has handled from its record, and does not make the call again.
+        let unknown = (self.unknown_calls().chain(self.calls_in_doubt()))
+            .filter(|step| !self.outward_steps(*step).any(|it| recorded.contains(&it)));
+        let unknown_outcomes = Vec::from_iter(unknown.map(|step| self.name_of(step)));
         missing
             .is_empty()
             .then_some(Inheritance {
@@ -132,10 +136,7 @@ impl Run {
                 replay: None,
                 rehearsed: None,
                 thread,
-                unknown_outcomes: Vec::from_iter(
-                    (self.unknown_calls().chain(self.calls_in_doubt()))
-                        .map(|step| self.name_of(step)),
-                ),
+                unknown_outcomes,
             })
             .ok_or(missing)
     }
