@@ -80,12 +80,13 @@ export async function listRuns(filter, signal) {
 }
 
 /** Sends a string of this media type, and reads JSON. */
-export const send = async (url, type, body, method = "POST") =>
-  read(await request(url, { method, headers: { "content-type": type }, body }));
+export const send = async (url, type, body, { method = "POST", headers = {} } = {}) =>
+  read(await request(url, { method, headers: { ...headers, "content-type": type }, body }));
 
 /** Sends and reads JSON. */
-export const post = (url, value = {}) => send(url, "application/json", JSON.stringify(value));
-export const put = (url, value) => send(url, "application/json", JSON.stringify(value), "PUT");
+export const post = (url, value = {}, headers = {}) =>
+  send(url, "application/json", JSON.stringify(value), { headers });
+export const put = (url, value) => send(url, "application/json", JSON.stringify(value), { method: "PUT" });
 
 /**
  * Calls `receive(type, data)` for each event after `lastId` until `signal` aborts, and `receive("open")` for each

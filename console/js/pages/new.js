@@ -35,10 +35,12 @@ let draft = EXAMPLE;
 const source = () => (Object.hasOwn(SOURCES, param("source")) ? param("source") : "plan");
 
 export async function newRunPage(root, signal) {
+  // The form keeps its content when the address changes.
+  const from = param("from");
   const [stored, tools, earlier] = await Promise.all([
     get("/plans?limit=100", signal),
     get("/tools", signal),
-    earlierRequest(signal),
+    earlierRequest(from, signal),
   ]);
   const workflows = tools.filter((tool) => tool.workflow);
   if (earlier.prompt && !param("source")) choose({ source: "prompt" });
@@ -85,7 +87,8 @@ export async function newRunPage(root, signal) {
     patch(drawing);
   }
 
-  const start = async () => (location.hash = runLink((await send("/runs", ...editor.read())).run_id));
+  const start = async (headers) =>
+    (location.hash = runLink((await send("/runs", ...editor.read(), { headers })).run_id));
   const buttons = h(
     ".row",
     {},
@@ -100,7 +103,7 @@ export async function newRunPage(root, signal) {
       h(
         ".card",
         { oninput: changed },
-        form(() => startAgain(start), tabs, editor.elements, buttons),
+        form(() => startAgain(from, start), tabs, editor.elements, buttons),
       ),
       card("Check", verdict, drawing),
     ),
@@ -109,10 +112,10 @@ export async function newRunPage(root, signal) {
   changed();
 }
 
-/** What the run in `?from=` was started with. */
-async function earlierRequest(signal) {
-  if (!param("from")) return {};
-  const url = path`/runs/${param("from")}`;
+/** What the run `from` was started with. */
+async function earlierRequest(from, signal) {
+  if (!from) return {};
+  const url = path`/runs/${from}`;
   const [[accepted], input] = await Promise.all([get(`${url}/events?limit=1`, signal), get(`${url}/input`, signal)]);
   return { ...accepted.data, input, workflow: workflowOf(accepted.data.plan) };
 }

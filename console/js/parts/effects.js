@@ -38,7 +38,7 @@ export async function doubtfulCalls(run) {
       error.status === 404 ? null : Promise.reject(error),
     );
     if (!view) continue;
-    const steps = [view.possible_effects, view.unknown_outcomes, view.calls_in_doubt].flatMap((some) => some ?? []);
+    const steps = [view.possible_effects, await unknownOutcomes(view), view.calls_in_doubt].flatMap((some) => some ?? []);
     places.push(...placesIn(view.run_id, [...new Set(steps)]));
     for (const { child_run: child, status } of view.execution_log) {
       if (child) open[status === "completed" ? "push" : "unshift"](child);
@@ -46,6 +46,15 @@ export async function doubtfulCalls(run) {
   }
   const unread = open.length ? `The console has not looked into ${count(open.length, "more child run")}.` : "";
   return { places, unread };
+}
+
+/**
+ * Only the whole view of a run names them. It is large, so it is read only where there can be any.
+ * @param {{run_id: string, unknown_outcome_count?: number, execution_log: {status: string}[]}} view
+ */
+async function unknownOutcomes({ run_id: run, unknown_outcome_count: unchecked, execution_log: steps }) {
+  const mayHave = unchecked || steps.some(({ status }) => ["failed", "cancelled"].includes(status));
+  return mayHave ? (await get(path`/runs/${run}`)).unknown_outcomes : [];
 }
 
 /**

@@ -66,13 +66,18 @@ def test_the_role_approve_has_only_an_inbox(browser: Browser, office: Office) ->
     assert browser.run(REFUSED) == []
 
 
-def test_an_excluded_person_is_named_and_gets_no_buttons(browser: Browser, office: Office) -> None:
+def test_an_excluded_person_is_named_and_gets_no_buttons_also_after_run_again(browser: Browser, office: Office) -> None:
     run = expense(office, "A conference")
     browser.open(office.page(f"runs/{run}"))
     browser.see(".question .note", "Ada")
     browser.see(".note", "on behalf of Ada")
+    office.api("DELETE", f"/runs/{run}")
+    browser.click("a", "Run again")
+    browser.click("button", "Start run")
+    browser.see(".question .note", "Ada")
+    again = browser.run("return document.querySelector('.question').dataset.key").partition("/")[0]
     browser.open("about:blank")
     browser.open(office.page("waiting", "ada"))
     browser.see("article", "You are excluded")
     assert not browser.has("button", "Approve")
-    office.api("DELETE", f"/runs/{run}")
+    office.api("DELETE", f"/runs/{again}")

@@ -91,6 +91,16 @@ def test_a_cancelled_run_keeps_its_undos_until_a_person_runs_them(browser: Brows
     browser.see(".callout", "1 step undone")
     assert (office.folder / "dinner is released").exists()
 
+    # The outcome is still unknown after a person has checked it, and the form stays filled at the plain address.
+    office.until(run, "cancelled")
+    office.crane("runs", "mark-checked", run)
+    browser.click("a", "Run again")
+    browser.see("button", "Start run")
+    browser.click("nav a", "New run")
+    browser.click("button", "Start run")
+    browser.see("dialog .effect dd", "dinner")
+    assert len(office.payments("dinner")) == 1
+
 
 def test_an_answer_for_all_needs_a_confirmation(browser: Browser, office: Office) -> None:
     run = office.claim("settle", "lunch")

@@ -93,6 +93,7 @@ def test_its_own_work_succeeds_on_every_open_route(nodes):
         assert any(asking in line for line, _ in zip(feed.iter_lines(), range(100), strict=False))
         used.add("GET /runs/events")
     assert {wait["step"] for wait in use("GET /waits") if wait["run_id"] == asking} == {"a", "b", "c"}
+    assert [wait["step"] for wait in use(f"GET {RUN}/approvals", id=asking)] == ["a"]
     page = site.get("acme", "/waits", params={"limit": 1})
     assert use("GET /waits", query={"before": page.headers["x-next"], "limit": 1})[0]["step"] == "b"
     assert listed(site, "acme", before=asking) == listed(site, "acme")[1:]

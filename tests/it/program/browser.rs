@@ -256,10 +256,11 @@ impl Browser {
     #[track_caller]
     pub(crate) fn fill(&self, selector: &str, value: &str) {
         let (field, value) = (element(selector, ""), json!(value));
-        let input = "new Event('input', {bubbles: true})";
-        self.until(&format!(
-            "Object.assign({field}, {{value: {value}}}).dispatchEvent({input})"
-        ));
+        let field = format!("Object.assign({field}, {{value: {value}}})");
+        // A choice in a list is also a change at once.
+        let types = "field.matches('select') ? ['input', 'change'] : ['input']";
+        let tell = "(type) => field.dispatchEvent(new Event(type, {bubbles: true}))";
+        self.until(&format!("((field) => ({types}).every({tell}))({field})"));
     }
 
     /// Presses keys, one after the other; a line break is Enter.

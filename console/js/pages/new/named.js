@@ -12,19 +12,22 @@ import { startAgain } from "./again.js";
  * @param {AbortSignal} signal
  */
 export async function namedRunPage(root, signal) {
-  const earlier = param("from") ? await get(path`/runs/${param("from")}/input`, signal) : undefined;
+  const from = param("from");
+  const earlier = from ? await get(path`/runs/${from}/input`, signal) : undefined;
   const options = (session.me?.starts ?? []).map((one) => h("option", { selected: one === param("name") }, one));
   const name = h("select", {}, options);
   const input = jsonField("Input", earlier, 'Its values by name, such as {"order": 17}.');
   input.input.rows = Math.max(input.input.rows, 6);
-  const start = async () => (location.hash = runLink((await startByName(name.value, input.read())).run_id));
+  /** @param {Record<string, string>} headers */
+  const start = async (headers) =>
+    (location.hash = runLink((await startByName(name.value, input.read(), headers)).run_id));
   root.classList.add("narrow");
   root.replaceChildren(
     h("h1", {}, "New run"),
     h(
       ".card",
       {},
-      form(() => startAgain(start), field("What to start", name), input.element, h(".row", {}, submit("Start run"))),
+      form(() => startAgain(from, start), field("What to start", name), input.element, h(".row", {}, submit("Start run"))),
     ),
   );
 }
@@ -33,11 +36,12 @@ export async function namedRunPage(root, signal) {
  * The lists of workflows and stored plans are closed to the user, so only the node's response tells which one a name is.
  * @param {string} name
  * @param {unknown} input
+ * @param {Record<string, string>} headers
  */
-async function startByName(name, input) {
+async function startByName(name, input, headers) {
   for (const member of ["workflow", "plan_name"]) {
     try {
-      return await post("/runs", { [member]: name, input });
+      return await post("/runs", { [member]: name, input }, headers);
     } catch (error) {
       /** @type {{path: string}[]} */
       const findings = (error instanceof ApiError && error.details.errors) || [];

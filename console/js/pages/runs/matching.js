@@ -19,6 +19,7 @@ const ACTIONS = {
 };
 const FOR_HELD = { keep: "Held runs: keep the recorded result", repeat: "Held runs: make the new call as well" };
 const FOR_DOUBTS = { repeat: "Calls in doubt: repeat them", fail: "Calls in doubt: fail them" };
+const LEFT_OUT = "Runs with a call that may have had its effect are left out. To repeat those, narrow the filters.";
 
 /** The button for the filters of a list, if it has any. */
 export function matchingButton(filter) {
@@ -56,10 +57,10 @@ async function confirm(filter) {
 
 /** The calls that a retry would repeat although they may have had their effect. */
 async function effects(filter) {
-  const { possible_effects: first, runs_with_possible_effects: runs } = await post("/runs/bulk?preview", {
-    action: "retry",
-    filter,
-  });
+  const preview = await post("/runs/bulk?preview", { action: "retry", filter });
+  const { possible_effects: first, runs_with_possible_effects: runs, unread } = preview;
+  // A confirmation would also cover calls that nobody has counted.
+  if (unread) return h("p", {}, `The node could not check ${count(unread, "run")}. ${LEFT_OUT}`);
   if (!runs) return null;
   return [
     h(
