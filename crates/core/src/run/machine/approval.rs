@@ -206,7 +206,10 @@ impl Run {
         let Some(terms) = self.missing_approval(step, input, own) else {
             return false;
         };
-        let shown = hide::excerpt(input).to_value();
+        // A caller whose input has no names gives them in its terms.
+        let renamed = (terms.arguments != named(input))
+            .then(|| Json::from_value(&Value::Object(terms.arguments.clone())));
+        let shown = hide::excerpt(renamed.as_ref().unwrap_or(input)).to_value();
         if let Err(error) = self.ask_approval(step, terms, &shown, now, limits, decision) {
             decision.note(self.failure(step, error));
         }
