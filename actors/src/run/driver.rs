@@ -102,7 +102,7 @@ impl RunState {
         let tracked = self.track(count);
         let now = self.services.clock.now();
         self.refresh_tools();
-        (self.run).watch_bodies(|| Arc::new(ReportedBodies(Arc::downgrade(&self.services))));
+        (self.run).watch_bodies(|| ReportedBodies::of(&self.services));
         let nothing_starts;
         let limits = if self.may_start() {
             &self.services.limits

@@ -6,6 +6,7 @@ use crane_core::{Address, RunId};
 use super::{ChangeError, Restore, Runtime};
 use crate::mail::queued::Queued;
 use crate::mail::submit::{Derived, Request, SubmitError};
+use crate::workers::look_ups::ReportedBodies;
 
 impl Runtime {
     /// Brings a child run into the state that its parent wants, and reports how it stands.
@@ -25,6 +26,7 @@ impl Runtime {
                 Err(error) => return refusal(&error),
             },
         };
+        run.watch_bodies(|| ReportedBodies::of(&self.services));
         if run.is_changed_by(&order.order) {
             run = self.change(id, order.to_input(), None).await?;
         }

@@ -67,6 +67,9 @@ impl Runtime {
         let Some(run) = known.filter(|run| run.status().is_reopenable()) else {
             return self.change(id, input, by).await;
         };
+        if let Input::Retry(options) = &input {
+            run.check_late_results(options)?;
+        }
         let round = run.round.next();
         // A delayed run joins its lines when it is due.
         let claims = run.claims(round).filter(|_| !run.was_never_due());

@@ -28,7 +28,6 @@ pub struct Report {
 #[derive(Debug)]
 enum End {
     Output(Json),
-    LargeOutput(usize),
     Error(Arc<str>),
 }
 
@@ -47,13 +46,7 @@ pub enum Keeping {
 impl Report {
     /// The report of an output or of the message of an error. `call` names a local call and its attempt.
     pub fn new(call: Option<(Arc<str>, Attempt)>, result: Result<Json, Arc<str>>) -> Self {
-        let end = match result {
-            Ok(output) if output.size() > limits::LATE_OUTPUT_BYTES => {
-                End::LargeOutput(output.size())
-            }
-            Ok(output) => End::Output(output),
-            Err(message) => End::Error(message),
-        };
+        let end = result.map_or_else(End::Error, End::Output);
         Self { call, end }
     }
 
@@ -150,12 +143,17 @@ async fn keep_one(
         return Ok(Keeping::NotNeeded);
     }
     let mut late = LateResult::new(address, attempt, services.clock.now());
+    let is_needed = |it: &Json| it.size() <= limits::LATE_OUTPUT_BYTES || run.doubt(step).is_some();
     match report.end {
         // Its task is gone, which alone could find these links in every encoding.
-        End::Output(output) if run.may_have_given_links(step) => {
+        End::Output(output) if run.may_have_given_links(step) || !is_needed(&output) => {
             late.output_bytes = Some(output.size())
         }
         end => fill(services, &mut late, end),
+    }
+    let settling = late.output.clone().filter(|_| run.doubt(step).is_some());
+    if let Some(large) = (late.output).take_if(|it| it.size() > limits::LATE_OUTPUT_BYTES) {
+        late.output_bytes = Some(large.size());
     }
     let (store, value) = (
         services.store.as_ref(),
@@ -171,7 +169,7 @@ async fn keep_one(
         }
     }
     tracing::warn!(run_id = %run.id, step = %late.step, "a late result of an at-most-once call is kept with its run");
-    if let Some(output) = late.output.filter(|_| run.doubt(step).is_some()) {
+    if let Some(output) = settling {
         settle(
             services,
             run.id,
@@ -200,7 +198,6 @@ async fn settle(services: &Services, run: RunId, signal: Signal) -> Result<(), E
 /// Sets the content of a result, with secrets and links hidden.
 fn fill(services: &Services, late: &mut LateResult, end: End) {
     match end {
-        End::LargeOutput(bytes) => late.output_bytes = Some(bytes),
         // With room for what is around it, for readers that limit the depth of JSON.
         End::Output(sent) => match crane_core::json::exact(&sent) {
             Ok(output)

@@ -138,7 +138,13 @@ fn open_queue(queues: &mut TaskQueues, name: &ToolName) -> Option<()> {
 
 /// The bodies that workers name to this node after the end of their attempts.
 #[derive(Debug)]
-pub(crate) struct ReportedBodies(pub(crate) Weak<Services>);
+pub(crate) struct ReportedBodies(Weak<Services>);
+
+impl ReportedBodies {
+    pub(crate) fn of(services: &Arc<Services>) -> Arc<dyn RunningBodies> {
+        Arc::new(Self(Arc::downgrade(services)))
+    }
+}
 
 impl RunningBodies for ReportedBodies {
     fn is_running(&self, run: &Run, call: StepIndex) -> bool {

@@ -40,8 +40,12 @@ impl Run {
 
     /// A step that the order would repeat, and that a person must decide on first.
     fn unknown_outcome(&self, order: &ParentOrder) -> Option<Address> {
+        let is_disputed = |step: StepIndex| {
+            self.is_denied(step) && (self.is_contradicted(step) || self.is_body_running(step))
+        };
         if !self.must_restart(order) {
-            return self.unknown_outcomes().next();
+            let disputed = || self.starting_over().into_iter().find(|it| is_disputed(*it));
+            return (self.unknown_outcomes().next()).or_else(|| self.address(disputed()?));
         }
         let mut failed = self
             .steps_that_are(StepStatus::Failed)
@@ -53,7 +57,9 @@ impl Run {
         };
         self.address(
             failed
-                .find(|(step, state)| state.is_unanswered && is_once(*step))?
+                .find(|(step, state)| {
+                    (state.is_unanswered || is_disputed(*step)) && is_once(*step)
+                })?
                 .0,
         )
     }

@@ -88,7 +88,7 @@ impl Run {
         let steps = self.starting_over().into_iter();
         steps.filter_map(|step| {
             let definition = self.definition(step).filter(|step| step.is_call())?;
-            let is_unanswered = self.step(step)?.is_unanswered;
+            let is_unanswered = self.step(step)?.is_unanswered || self.is_contradicted(step);
             is_unanswered.then_some((step, definition))
         })
     }

@@ -84,6 +84,23 @@ impl Run {
         };
         let named = Vec::from_iter(options.repeat.iter().filter_map(|id| self.find(id)));
         let running = over.iter().chain(&named).find(is_running);
+        self.check_named(options, effects)?;
+        running.map_or(Ok(assumed), |step| refuse(self.still_running(*step)))
+    }
+
+    /// Checks a retry against the late results, which only a reader's copy has.
+    ///
+    /// # Errors
+    /// When the options lack a call that has reported a success after it was settled as having had no effect.
+    pub fn check_late_results(&self, options: &RetryOptions) -> Result<(), Rejected> {
+        match self.contradicted_calls().is_empty() {
+            true => Ok(()),
+            false => self.check_named(options, self.repeated_effects(Repetition::Retry)),
+        }
+    }
+
+    /// Refuses options that lack an unknown outcome, or one of these possible effects if they ask for that.
+    fn check_named(&self, options: &RetryOptions, effects: Vec<StepIndex>) -> Result<(), Rejected> {
         let is_named = |id: &str| options.repeat.contains(id) || options.assume.contains_key(id);
         let is_guarded = options.repeat.contains(RetryOptions::GUARD);
         let guarded = effects.into_iter().filter(|_| is_guarded);
@@ -92,10 +109,9 @@ impl Run {
             .chain(guarded.filter_map(|step| self.address(step)))
             .filter(|step| !is_named(step.as_str()))
             .collect();
-        match running {
-            _ if !unnamed.is_empty() => Err(Rejected::OutcomeUnknown(unnamed)),
-            Some(step) => refuse(self.still_running(*step)),
-            None => Ok(assumed),
+        match unnamed.is_empty() {
+            true => Ok(()),
+            false => Err(Rejected::OutcomeUnknown(unnamed)),
         }
     }
 

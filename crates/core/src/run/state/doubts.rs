@@ -173,6 +173,20 @@ impl Run {
         denied.map(|(step, _)| step).collect()
     }
 
+    /// Whether that holds for the last attempt of a call, which a retry would follow with another.
+    pub(in crate::run) fn is_contradicted(&self, step: StepIndex) -> bool {
+        let mut successes = self.late_results().iter().filter(|it| it.error.is_none());
+        self.is_denied(step)
+            && successes.any(|it| {
+                it.attempt == self.last_attempt(step) && self.find(it.step.as_str()) == Some(step)
+            })
+    }
+
+    /// Whether the last attempt of a call was settled as having had no effect.
+    pub(in crate::run) fn is_denied(&self, step: StepIndex) -> bool {
+        self.settlement(step).is_some_and(|how| !how.had_effect())
+    }
+
     /// Gives the next turns what `make` returns, if they may need it.
     pub fn watch_bodies(&mut self, make: impl FnOnce() -> Arc<dyn RunningBodies>) {
         if self.facts.calls.doubts.is_used() {
