@@ -118,6 +118,18 @@ def test_edit_does_not_release_a_call_that_has_asked(office: Office):
     assert (office.bank.approvers, judged) == ([None, "eve"], [7])
 
 
+@pytest.mark.parametrize("before", [5, 60_000])
+def test_judges_new_arguments_anew(office: Office, before: int):
+    office.bank.answers, amounts = [raising(Declined())], [before]
+    run = office.start(lambda: office.payment("keyed", amounts[-1], approve=LARGE, if_changed="repeat")())
+    if before > 50_000:
+        office.server.approve(run, by="eve", groups=["finance"])
+    failed = office.client.wait(run)
+    amounts.append(90_000)
+    office.client.retry(failed)
+    assert (office.server.question(run).text, len(office.bank.paid)) == ("Pay 90000?", 1)
+
+
 @pytest.mark.parametrize("payer", ["once", "once_tool"])
 @pytest.mark.parametrize("is_undone", [False, True])
 def test_repeat_under_a_new_key_asks_again(office: Office, payer: str, is_undone: bool):
@@ -146,9 +158,10 @@ def test_excludes_the_person_for_whom_it_acts(office: Office, way: str):
     elif way == "fork":
         run = client.fork(client.wait(client.cancel(flow.start(pay))), on_behalf_of=ada)
     elif way == "pass":
-        url = office.chat.chat_pass_sync(input=input, on_behalf_of=ada).url
+        made = office.chat.chat_pass_sync(input=input, on_behalf_of=ada)
         message = {"id": "m", "role": "user", "parts": [{"type": "text", "text": "hi"}]}
-        threading.Thread(target=kit.fetch, args=(f"{url}/chat/ai", {"messages": [message]}), daemon=True).start()
+        request = f"{made.url}/chat/ai-sdk", {"messages": [message]}, {"Authorization": f"Bearer {made.token}"}
+        threading.Thread(target=kit.fetch, args=request, daemon=True).start()
         run = kit.eventually(lambda: client.list(plan="chat"))[0]
     else:
         other = flow.options(on_behalf_of="bob") if way == "start" else flow.options(key=way)
@@ -169,6 +182,10 @@ def test_declared_approval_has_no_other_door(office: Office):
     assert office.bank.paid == []
 
 
+def in_euros(euros: int) -> str:
+    return f"{euros} EUR"
+
+
 async def later() -> bool:
     return True
 
@@ -182,7 +199,7 @@ async def later() -> bool:
         ("step", {"when": 0}, "invalid when"),
         ("step", {"when": "${input.cents > 5}"}, "use a function"),
         ("step", {"when": later}, "is async"),
-        ("step", {"text": lambda euros: ""}, 'needs "euros".* cents, claim'),
+        ("step", {"text": in_euros}, 'needs "euros".* cents, claim'),
         ("approvers", {}, "both approvers and an Approve"),
         ("tool", {"when": lambda: True}, "use an expression"),
         ("agent", {"text": lambda: ""}, "use an expression"),

@@ -7,10 +7,12 @@ import importlib
 import json
 import os
 import pty
+import shlex
 import signal
 import subprocess
 import sys
-from contextlib import ExitStack
+from collections.abc import Generator
+from contextlib import ExitStack, contextmanager, suppress
 from datetime import date
 from pathlib import Path
 from typing import Any
@@ -31,13 +33,14 @@ PROGRAM = """
 import os, signal, sys, crane
 
 def find(claim: int) -> str | None:
+    open("looked", "w").close()
     return "found" if "FINDS" in os.environ and open("paid").read().split() == [crane.current().reference] else None
 
 @crane.step(reconcile=os.environ.get("HOW", find))
 def pay(claim: int) -> str:
     with open("paid", "a") as file:
         print(crane.current().reference, file=file)
-    os.kill(os.getpid(), int(os.environ["SIGNAL"]))
+    signal.raise_signal(int(os.environ["SIGNAL"]))
     return "late"
 
 @crane.workflow(lease=300)
@@ -73,6 +76,23 @@ def verdict(hint: Any, value: object) -> dict[str, Any]:
     if "found" in answer:
         answer["found"] = step.source.returns.take(Mock(), json.dumps(answer["found"]).encode())
     return answer
+
+
+@contextmanager
+def hired(
+    stack: ExitStack, folder: Path, url: str, name: str, variables: dict[str, str]
+) -> Generator[subprocess.Popen[Any], None, None]:
+    """Serves `PROGRAM` until the stack is closed. The end of the block ends its two sessions, as their leases would."""
+
+    def sessions() -> list[str]:
+        own = [one["session"] for one in kit.fetch(f"{url}/api/v1/workers").json if one["worker"] == f"{name}.py"]
+        return own if len(own) == 2 else []
+
+    worker = stack.enter_context(kit.python_worker(folder, PROGRAM, url, variables, name=name))
+    listed = kit.eventually(sessions)
+    yield worker.process
+    for session in listed:
+        kit.fetch(f"{url}/api/v1/workers/{session}", method="DELETE")
 
 
 def _nothing() -> None:
@@ -147,6 +167,33 @@ def test_worker_has_a_second_session_only_for_look_ups(monkeypatch: pytest.Monke
         assert flow.run() == [None]
 
 
+@pytest.mark.interpreter
+def test_replays_agree_with_an_approved_call_that_was_looked_up():
+    worker, paid = crane.Worker(), list[str]()
+
+    def find(day: date) -> Receipt | None:
+        return Receipt(day.day) if crane.current().reference in paid else None
+
+    @crane.step(reconcile=find, approve=crane.Approve(when=lambda cents: cents > 5, timeout="3d"))
+    def transfer(cents: int, day: date = date.max) -> Receipt:
+        paid.append(crane.current().reference)
+        return Receipt(0)
+
+    @worker.workflow
+    def claims() -> list[int]:
+        receipts = [transfer(cents).id for cents in (9, 1, 1)]
+        with suppress(crane.Expired):
+            transfer(9)
+        return [*receipts, transfer(1).id]
+
+    with crane.testing.server(worker, replay=True) as server:
+        server.lose_answer(transfer, times=2)
+        server.approve(run := claims.start())
+        server.question(run)
+        server.skip(run)
+        assert (run.result(), len(paid), len(set(paid))) == ([31, 31, 0, 0], 4, 4)
+
+
 def test_current_describes_a_tool_and_makes_no_calls():
     async def look() -> str:
         with pytest.raises(RuntimeError, match=r"current\(\).sleep is used outside of a workflow"):
@@ -164,28 +211,59 @@ def test_current_describes_a_tool_and_makes_no_calls():
 
 @pytest.mark.server_rule
 @pytest.mark.parametrize("fate", [signal.SIGKILL, signal.SIGSTOP])
-def test_another_worker_continues_after_the_payment(office: Office, tmp_path: Path, fate: int):
-    url, paid = office.server.url, tmp_path / "paid"
-
-    def dismiss() -> None:
-        for one in kit.fetch(f"{url}/api/v1/workers").json:
-            if one["worker"] in ("first.py", "second.py"):
-                kit.fetch(f"{url}/api/v1/workers/{one['session']}", method="DELETE")
-
-    with ExitStack() as stack:
-        stack.callback(dismiss)
-        first = stack.enter_context(kit.python_worker(tmp_path, PROGRAM, url, {"SIGNAL": f"{fate:d}"}, name="first"))
-        first.printed("serving")
-        run = office.client.submit(workflow="payout")
-        os.waitid(os.P_PID, first.process.pid, os.WEXITED | os.WSTOPPED | os.WNOWAIT)
-        dismiss()
+def test_another_worker_continues_after_the_payment(tmp_path: Path, fate: int):
+    with crane.testing.server() as server, server.client() as client, ExitStack() as stack:
+        with hired(stack, tmp_path, server.url, "first", {"SIGNAL": f"{fate:d}"}) as first:
+            run = client.submit(workflow="payout")
+            os.waitid(os.P_PID, first.pid, os.WEXITED | os.WSTOPPED | os.WNOWAIT)
         variables = {"FINDS": "1"} if fate == signal.SIGKILL else {}
-        stack.enter_context(kit.python_worker(tmp_path, PROGRAM, url, variables, name="second"))
-        if fate == signal.SIGSTOP:
-            office.server.outcome(run)
-            first.process.send_signal(signal.SIGCONT)
-        assert office.client.wait(run).result == ("found" if variables else "late")
-    assert len(paid.read_text().split()) == 1
+        with hired(stack, tmp_path, server.url, "second", variables):
+            if fate == signal.SIGSTOP:
+                server.outcome(run)
+                first.send_signal(signal.SIGCONT)
+            assert client.wait(run).result == ("found" if variables else "late")
+    assert len((tmp_path / "paid").read_text().split()) == 1
+
+
+@pytest.mark.long
+@pytest.mark.server_rule
+def test_asks_without_a_worker_and_no_replay_looks(tmp_path: Path):
+    looked, finder = tmp_path / "looked", {"FINDS": "1", "PYTHONPATH": str(Path(crane.__file__).parents[1])}
+
+    def replay(*options: str) -> dict[str, Any]:
+        work = shlex.join([sys.executable, "first.py"])
+        command = [kit.program(), "eval", "run", "--json", "--server", server.url, "--work", work, *options]
+        return json.loads(subprocess.check_output(command, cwd=tmp_path, env=environment(finder)))["cases"][0]
+
+    with crane.testing.server() as server, server.client() as client, ExitStack() as stack:
+        with hired(stack, tmp_path, server.url, "first", {"SIGNAL": f"{signal.SIGKILL:d}"}) as first:
+            run = client.submit(workflow="payout")
+            first.wait()
+        wait = server.outcome(run)
+        assert (replay("--open")["verdict"], server.outcome(run), looked.exists()) == ("continues", wait, False)
+        with hired(stack, tmp_path, server.url, "second", finder):
+            client.try_now(run, wait.step)
+            assert client.wait(run).result == "found"
+        looked.unlink()
+        assert client.get(replay("--run", run.run_id)["replay"]).result == "found"
+    assert (looked.exists(), len((tmp_path / "paid").read_text().split())) == (False, 1)
+
+
+@pytest.mark.older
+@pytest.mark.parametrize("option", [{"reconcile": "ask"}, {"approve": crane.Approve()}], ids=min)
+def test_earlier_node_drops_no_option(monkeypatch: pytest.MonkeyPatch, option: dict[str, Any]):
+    monkeypatch.setenv("CRANE_BIN", os.environ["CRANE_168B84C5_BIN"])
+    worker, body = crane.Worker(), Mock()
+    flow = worker.workflow(lambda: crane.step(lambda: body(), **option)(), name="flow")
+    with crane.testing.server(worker):
+        with pytest.raises(crane.CallFailed, match="too old"):
+            flow.run()
+        with pytest.raises(crane.ApiError, match="too old"):
+            flow.options(on_behalf_of="ada").start()
+    worker.tool(send, **option)
+    with pytest.raises(crane.ApiError, match="too old"), crane.testing.server(worker):
+        pass
+    body.assert_not_called()
 
 
 @pytest.mark.server_rule

@@ -3,6 +3,7 @@
 import asyncio
 import re
 import sys
+import time
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
@@ -27,6 +28,7 @@ DOUBTS: dict[str, Callable[[], Any]] = {
 }
 NO_VERDICTS: dict[str, Callable[[], Any]] = {
     "None": lambda: None,
+    "slower than the kit polls": lambda: time.sleep(0.1),
     "unfit": lambda: {"error": "not found"},
     "raises NoEffect": raising(crane.NoEffect("refused connection")),
     "raises Permanent": raising(crane.Permanent("401")),
@@ -223,6 +225,23 @@ def test_call_in_doubt_does_not_hold_the_event_loop(office: Office):
     assert (run.result(), len(office.bank.paid), len(office.bank.looks)) == (5, 2, 5)
 
 
+def test_edit_of_the_option_neither_repeats_a_call_nor_ends_its_doubt(office: Office):
+    plain = office.payers["keyed"]
+    steps = [plain, plain.options(reconcile="ask")]
+
+    async def program() -> list[int]:
+        # They block the loop, so the function is suspended as soon as one is in doubt.
+        return [step(7).id for step in steps]
+
+    office.bank.answers = [lambda: Receipt(1), LOST, LOST]
+    run = office.start(program)
+    next(event for event in office.client.events(run) if event.type == "code_suspended")
+    steps.reverse()
+    office.server.settle(run, "repeat")
+    office.server.settle(run, "assume", output=Receipt(5))
+    assert (run.result(), len(office.bank.paid)) == ([1, 5], 3)
+
+
 @pytest.mark.parametrize("place", ["step", "workflow", "child", "turn", "plan", "agent"])
 def test_reconciles_wherever_the_call_is_made(office: Office, place: str):
     pay, tool, labels = office.payment("step"), office.payers["tool"], {"customer": "88"}
@@ -256,6 +275,27 @@ def test_look_up_gets_and_returns_large_typed_values(office: Office):
     assert office.start(lambda: archive(Receipt(4), text) == f"41{text}").result()
 
 
+def test_reference_follows_the_arguments_when_a_run_begins_anew():
+    """Its key gives a run the same id on a node that has lost or removed it."""
+    worker, seen = crane.Worker(), list[tuple[str, str]]()
+
+    @crane.step
+    def note(claim: int) -> None:
+        seen.append((crane.current().reference, crane.current().key))
+
+    @worker.workflow
+    def payout(claims: list[int]) -> None:
+        for claim in claims:
+            note(claim)
+
+    for claims in ([1, 2, 3], [2, 1, 4]):
+        with crane.testing.server(worker):
+            payout.options(key="anew").run(claims)
+    references, keys = zip(*seen, strict=True)
+    assert [references.index(one) for one in references] == [0, 1, 2, 1, 0, 5]
+    assert keys[:3] == keys[3:], "the control: keys change their owners"
+
+
 @pytest.mark.parametrize("payer", ["keyed", "once_tool"])
 def test_reference_outlasts_a_retry_but_not_an_undo(office: Office, payer: str):
     bank = office.bank
@@ -284,7 +324,7 @@ def test_guarded_retry_refuses_a_possible_effect(office: Office, payer: str, err
     assert (run.result(), len(office.bank.paid), office.warnings(run)) == (7, 2, ["repeated_effect"] * is_possible)
 
 
-@pytest.mark.parametrize("payer", ["once", "once_tool", "keyed"])
+@pytest.mark.parametrize("payer", ["once", "once_tool", "async", "keyed"])
 def test_warns_of_an_abandoned_effect(office: Office, payer: str):
     async def program() -> None:
         payment = asyncio.ensure_future(crane.current().call(office.payers[payer], 7))
@@ -298,6 +338,21 @@ def test_warns_of_an_abandoned_effect(office: Office, payer: str):
     eventually(lambda: office.bank.paid)
     run.signal("deadline")
     assert office.warnings(run) == ["abandoned_effect"] * (payer != "keyed")
+
+
+@pytest.mark.parametrize("outcome", ["assume", "fail"])
+def test_abandoned_call_stays_in_doubt(office: Office, outcome: Any):
+    async def program() -> None:
+        payment = asyncio.ensure_future(office.payers["async"](7))
+        await crane.current().signal("deadline")
+        payment.cancel()
+
+    office.bank.answers, was_paid = [LOST], outcome == "assume"
+    office.server.outcome(run := office.start(program))
+    run.signal("deadline")
+    next(one for one in office.client.events(run) if one.type == "step_completed" and one.step == "awaiting:code")
+    office.server.settle(run, outcome, output=Receipt(5) if was_paid else ...)
+    assert office.warnings(run) == ["abandoned_effect"] * was_paid
 
 
 @pytest.mark.parametrize("payer", ["step", "tool", "async", "keyed", "once"])

@@ -161,11 +161,15 @@ class Server:
     def outcome(self, run: RunRef, *, timeout: float = 10) -> OpenWait:
         """Waits until the run asks for the outcome of a call in doubt, and skips the pauses between its look-ups."""
         found: list[OpenWait] = []
+        # A second request for the same pause would interrupt its look, or start one after the question.
+        skipped: set[object] = set()
 
         def attempt(client: sync.Client, run_id: str) -> bool:
             for step in client.get(run_id).execution_log:
-                if step.in_doubt and step.in_doubt.looks and not step.in_doubt.asked_at:
-                    _unless_refused(functools.partial(client.try_now, run_id, step.id))
+                if (doubt := step.in_doubt) and doubt.looks and not doubt.asked_at:
+                    pause = step.id, doubt.attempt, doubt.looks
+                    if pause not in skipped and _unless_refused(functools.partial(client.try_now, run_id, step.id)):
+                        skipped.add(pause)
             found.extend(wait for wait in client.waits(kind="outcome", limit=10_000) if wait.run_id == run_id)
             return bool(found)
 
