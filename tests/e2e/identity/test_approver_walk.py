@@ -131,7 +131,9 @@ def test_no_response_has_more_than_its_own_approval(seen, token):
     # The control has approved all that it could reject.
     assert {probe.operation for probe, _ in leaks(seen, "reader")} == INBOX - {"GET /me", f"POST {STEP}/reject"}
     assert [wait["text"] for wait in ok(seen.door.get(token, "/waits"))] == ["Pay?"]
-    assert ["chat" in seen.door.get(one, "/health").text for one in (token, "reader")] == [False, True]
+    # The workflow has no worker, which the health reports without its name.
+    tools = seen.door.get(token, "/health").json()["checks"]["tools"]
+    assert (tools["status"], "chat" in str(tools)) == ("degraded", False)
 
 
 def test_no_run_changes(seen):

@@ -276,6 +276,19 @@ def test_the_pages_of_an_inbox_count_only_its_own_approvals(site):
     assert [site.get("pager", path).status_code for path in ("/proxy", "/runs", "/waits?label=a=b")] == [200, 403, 403]
 
 
+def test_an_inbox_finds_a_run_that_has_asked_another_group_before(site):
+    def steps(token: str) -> list[str]:
+        return [wait["step"] for wait in ok(site.get(token, "/waits?limit=100")) if wait["run_id"] == run]
+
+    plan = for_groups("finance", "paged")
+    plan["steps"][1]["depends_on"] = ["w0"]
+    run = site.submit("app", plan=plan)
+    for step, asked, other in [("w0", "accountant", "pager"), ("w1", "pager", "accountant")]:
+        eventually(lambda: steps("root"), holds=[step].__eq__)
+        assert (steps(other), steps(asked)) == ([], [step])
+        ok(decide(site, asked, question(site, run)))
+
+
 def test_an_issuer_gives_the_role_to_customers(site, mock):
     token = mock.token("gil", groups=["buyers", "finance"], org="acme")
     me = ok(site.get(token, "/me"))

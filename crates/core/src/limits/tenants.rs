@@ -37,3 +37,5 @@ pub const KEPT_ORIGINS: usize = 256;
 pub const LISTED_APPROVALS: usize = 1_000;
 /// How many runs are listed at once in a search for the approvals of some groups.
 pub const INBOX_PAGE: usize = 100;
+/// For how many runs a node remembers which groups they ask.
+pub const KEPT_ASKING_RUNS: usize = 100_000;

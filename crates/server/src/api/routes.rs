@@ -1,6 +1,6 @@
 //! The handlers of the API, with one module for each resource.
 
-mod approvals;
+pub(super) mod approvals;
 mod audit;
 pub(super) mod backups;
 pub(super) mod caps;

@@ -12,6 +12,7 @@ use crane_router::Wait;
 
 use super::access::issuers::Issuers;
 use super::http::error::ApiError;
+use super::routes::approvals::asked::AskedGroups;
 use super::routes::backups::BackupList;
 use crate::config::ApiConfig;
 use crate::life::{Life, Phase};
@@ -34,6 +35,7 @@ struct Shared {
     parts: Parts,
     document: OnceLock<Option<Bytes>>,
     backups: BackupList,
+    asked_groups: AskedGroups,
     issuers: Issuers,
 }
 
@@ -62,6 +64,7 @@ impl Api {
             parts,
             document: OnceLock::new(),
             backups: BackupList::default(),
+            asked_groups: AskedGroups::default(),
         }))
     }
 
@@ -94,6 +97,11 @@ impl Api {
     /// The backups that were ordered through this API.
     pub(super) fn backups(&self) -> &BackupList {
         &self.shared().backups
+    }
+
+    /// The groups that runs ask for their approval, as far as the inboxes of approvers have read them.
+    pub(super) fn asked_groups(&self) -> &AskedGroups {
+        &self.shared().asked_groups
     }
 
     /// The text of the OpenAPI document, once somebody has asked for it.

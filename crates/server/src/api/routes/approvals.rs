@@ -1,5 +1,6 @@
 //! The open approvals of a run as one caller sees them, with the people who may not decide them.
 
+pub(in crate::api) mod asked;
 pub(super) mod inbox;
 
 use std::collections::BTreeMap;

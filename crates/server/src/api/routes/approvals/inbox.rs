@@ -78,7 +78,7 @@ pub(in crate::api) async fn list(
     Ok(response)
 }
 
-/// Visits the runs that wait for an approval, newest first, and returns the one at which `visit` stops.
+/// Visits the runs that may ask the caller's groups, newest first, and returns the one at which `visit` stops.
 async fn search(
     api: &Api,
     decider: &Decider,
@@ -95,8 +95,17 @@ async fn search(
     let mut pages = pages(before, limits::INBOX_PAGE, list);
     while let Some(page) = pages.try_next().await? {
         for listed in page.runs {
-            let run = read(api, decider, listed.id).await?;
-            if run.is_some_and(|run| visit(&run).is_break()) {
+            let (position, seq) = ((listed.outline.created_at, listed.id), listed.outline.seq);
+            if !api.asked_groups().may_ask(position, seq, decider.groups()) {
+                continue;
+            }
+            let Some(run) = read(api, decider, listed.id).await? else {
+                continue;
+            };
+            if run.seq == seq {
+                api.asked_groups().note(&run);
+            }
+            if visit(&run).is_break() {
                 return Ok(Some(listed.id));
             }
         }
