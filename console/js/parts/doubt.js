@@ -46,7 +46,11 @@ export function doubt({ outcome, isLooking }) {
   return [
     h("p.asked", {}, "Has this call of ", h("code", {}, outcome.target), " had its effect?"),
     evidence(outcome, ["Last look-up", outcome.problem && cut(outcome.problem, 600)]),
-    isLooking && note("Crane is looking the call up, and asks a person only if it finds nothing."),
+    note(
+      isLooking
+        ? "Crane is looking the call up, and asks a person only if it finds nothing."
+        : "Look for the call in the other system before you answer. Until then, nothing is repeated or undone.",
+    ),
   ];
 }
 

@@ -28,7 +28,7 @@ export const waitKey = (wait) => `${wait.run_id}/${wait.step}/${wait.outcome?.at
 /** When a wait ends by itself. The date is written out, since a phone shows no tooltips. */
 export function deadline(at) {
   const date = at && new Date(at).toLocaleString(undefined, { dateStyle: "medium", timeStyle: "short" });
-  return at && [" · expires ", moment(at), ` (${date})`];
+  return at && [" · ", h("span.deadline", {}, "expires ", moment(at), ` (${date})`)];
 }
 
 /** What is asked. It is never shortened, since a person decides by it. `edited` replaces the arguments of a call. */

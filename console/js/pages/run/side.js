@@ -129,7 +129,8 @@ function stepFacts(step, parent, view, child) {
       ["Function", step.local && `${step.target}, in the workflow's process`],
       ["Label", step.called_by && step.name],
       ["Was in doubt", !step.in_doubt && SETTLEMENTS[step.settled]?.text],
-      ["Reference", step.reference && h("code.reference", {}, step.reference)],
+      // A person could take a workflow's reference for that of its payment, not find it, and pay again.
+      ["Reference", step.kind !== "workflow" && !isCode(step) && step.reference && h("code.reference", {}, step.reference)],
       ["Has changed", step.changes && h("code", {}, step.changes.join(", "))],
       ["Kind of error", step.status === "failed" && step.error_kind && words(step.error_kind)],
       ["Exception", step.error_type && h("code", {}, step.error_type)],
