@@ -38,7 +38,9 @@ export async function doubtfulCalls(run) {
       error.status === 404 ? null : Promise.reject(error),
     );
     if (!view) continue;
-    const steps = [view.possible_effects, await unknownOutcomes(view), view.calls_in_doubt].flatMap((some) => some ?? []);
+    const steps = [view.possible_effects, await unknownOutcomes(view), view.calls_in_doubt].flatMap(
+      (some) => some ?? [],
+    );
     places.push(...placesIn(view.run_id, [...new Set(steps)]));
     for (const { child_run: child, status } of view.execution_log) {
       if (child) open[status === "completed" ? "push" : "unshift"](child);

@@ -174,7 +174,11 @@ def test_a_person_is_refused_while_an_earlier_node_could_ignore_it(stack, start_
     site = start_site(database.config + 'tenants.label = "customer"\n' + TOKENS)
     put(site, "/tools/chat", CHAT)
     source = site.submit("ada", plan=NOTE)
-    bodies = {"/runs": {"plan": NOTE}, f"/runs/{source}/fork": {}, "/passes": {"workflow": "chat", "input": {"key": "k"}}}
+    bodies = {
+        "/runs": {"plan": NOTE},
+        f"/runs/{source}/fork": {},
+        "/passes": {"workflow": "chat", "input": {"key": "k"}},
+    }
     # An earlier node leaves this column false.
     for is_upgraded, statuses, clerks in [(False, [422] * 3, []), (True, [201, 201, 200], ["ada"])]:
         database.sql(f"UPDATE crane.nodes SET keeps_additions = {is_upgraded}")

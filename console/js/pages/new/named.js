@@ -27,7 +27,12 @@ export async function namedRunPage(root, signal) {
     h(
       ".card",
       {},
-      form(() => startAgain(from, start), field("What to start", name), input.element, h(".row", {}, submit("Start run"))),
+      form(
+        () => startAgain(from, start),
+        field("What to start", name),
+        input.element,
+        h(".row", {}, submit("Start run")),
+      ),
     ),
   );
 }
