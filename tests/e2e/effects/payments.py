@@ -24,7 +24,7 @@ class Bank:
 
     def __init__(self, node: Node, **declared: object) -> None:
         self.node, self.name = node, f"pay_{uuid.uuid4().hex[:8]}"
-        self.label = f"bank={self.name}"
+        self.label, self.look_up = f"bank={self.name}", f"reconcile:{self.name}"
         self.step = {"id": "pay", "tool": self.name, "input": CLAIM}
         node.api("PUT", f"/tools/{self.name}", {"idempotent": False, "timeout": "5m", "lease": "5m", **declared})
 
@@ -40,9 +40,12 @@ class Bank:
     def start_as_undo(self) -> str:
         return self.start({**BOOKED, "undo": {"tool": self.name, "input": CLAIM}}, FAILING)
 
-    def take(self) -> Any:
-        poll = {"session": uuid.uuid4().hex, "tools": [self.name], "slots": 1, "wait": "2s"}
-        [task] = eventually(lambda: self.node.api("POST", "/work", poll)["tasks"])
+    def poll(self, tool: str, wait: str = "0s") -> Any:
+        poll = {"session": uuid.uuid4().hex, "tools": [tool], "slots": 1, "wait": wait}
+        return self.node.api("POST", "/work", poll)["tasks"]
+
+    def take(self, tool: str = "") -> Any:
+        [task] = eventually(lambda: self.poll(tool or self.name, "2s"))
         return task
 
     def end(self, task: Any = None, **result: object) -> Any:
@@ -69,12 +72,12 @@ class Bank:
 
 
 @contextmanager
-def nodes_on(store: str) -> Generator[list[Node], None, None]:
+def nodes_on(store: str, *, is_cluster: bool = False) -> Generator[list[Node], None, None]:
     with ExitStack() as stack:
-        if store == "replicated":
-            yield stack.enter_context(cluster())
+        settings = stack.enter_context(Postgres()).config if store == "postgresql" else ""
+        if is_cluster or store == "replicated":
+            yield stack.enter_context(cluster(None, settings))
         else:
-            settings = stack.enter_context(Postgres()).config if store == "postgresql" else ""
             yield [stack.enter_context(Node(settings=settings))]
 
 

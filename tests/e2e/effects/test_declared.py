@@ -114,8 +114,8 @@ def test_an_undo_asks_and_asks_again_after_a_no(node: Node) -> None:
     steps = [{"id": "a", "tool": "echo", "undo": undo}, {"id": "b", "wait": "1d", "depends_on": ["a"]}]
     run = node.api("POST", "/runs", {"plan": {"steps": steps}})["run_id"]
     node.until(run, "waiting")
-    for order, decision, undone in [("cancel", "reject", 0), ("undo", "approve", 1)]:
-        node.api("POST", f"/runs/{run}/{order}")
+    for method, order, decision, undone in [("DELETE", "", "reject", 0), ("POST", "/undo", "approve", 1)]:
+        node.api(method, f"/runs/{run}{order}")
         assert question(node, run)["step"] == "a:undo"
         node.crane("runs", decision, run)
         assert node.until(run, "cancelled")["undo"]["completed"] == undone
