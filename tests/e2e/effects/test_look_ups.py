@@ -96,7 +96,9 @@ def test_a_run_in_doubt_can_be_cancelled_and_erased(node, bank):
 def test_rehearsals_and_evaluations_make_none(node, tmp_path):
     def evaluate(*options):
         work = f"python {tmp_path}/worker.py"
-        return json.loads(node.crane("eval", "run", "--of-plan", "complaint", "--work", work, "--json", *options).stdout)
+        return json.loads(
+            node.crane("eval", "run", "--of-plan", "complaint", "--work", work, "--json", *options).stdout
+        )
 
     with python_worker(tmp_path, WORKFLOW, node.url, node.variables):
         eventually(lambda: node.ask("GET", "/tools/complaint").status == 200)

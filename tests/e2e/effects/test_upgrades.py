@@ -20,6 +20,7 @@ REQUESTS = [
     ("PUT", "/tools/approved", {"approve": True}),
     ("PUT", "/tools/reconciled", {"reconcile": "ask"}),
     ("POST", "/runs", {"plan": {"steps": [AGENT]}}),
+    ("POST", "/runs/bulk", {"action": "retry", "filter": "plan=none", "expect": 0, "refuse_unknown_outcomes": True}),
 ]
 
 

@@ -10,7 +10,7 @@ use crane_core::plan::Finding;
 use crane_core::run::OpenWaits;
 use crane_core::run::view::Search;
 use crane_core::{RunId, Seq, limits};
-use crane_router::{BulkOrder, Router};
+use crane_router::{BulkOrder, RouteError, Router};
 use crane_store::Filter;
 use serde_json::{Map, Value};
 use utoipa::ToSchema;
@@ -76,6 +76,11 @@ pub(super) async fn post_bulk(
     (order.key, order.by) = (key, caller.name);
     let router = api.node.router();
     if let Some(expect) = expect.filter(|_| !is_preview) {
+        // The job may land on any node, and an earlier one does not know this action.
+        if matches!(instead, Some(EffectAction::GuardedRetry)) {
+            let checked = Box::pin(api.node.runtime().check_option(guard::GUARD)).await;
+            checked.map_err(RouteError::from)?;
+        }
         let wait = wait.map(|wait| api.wait(wait));
         let accepted = Box::pin(router.bulk_as(order, instead, expect, wait)).await?;
         return Ok(respond(accepted, StatusCode::ACCEPTED));
