@@ -118,6 +118,24 @@ def test_an_answer_for_all_needs_a_confirmation(browser: Browser, office: Office
     office.until(run, "failed")
 
 
+def test_the_node_takes_no_answer_from_an_operator_of_one_tenant(office: Office) -> None:
+    def status(route: str, body: object) -> int:
+        return office.ask("POST", f"/runs/{run}/{route}", body, bearer(token("acme"))).status
+
+    run = office.claim("settle", "rent", customer="acme")
+    office.question(run)
+    for answer in ({"outcome": "repeat"}, {"outcome": "assume", "output": 1}, {"outcome": "fail"}):
+        assert status("steps/settle.pay.1/answer", answer) == 403
+        assert status("steps/settle.pay.1/answer", {**answer, "approved": True}) == 422
+    office.api("DELETE", f"/runs/{run}")
+    office.until(run, "cancelled")
+    assert (status("retry", {}), len(office.payments("rent"))) == (409, 1)
+
+    asking = {"plan": {"steps": [{"id": "a", "wait": {"ask": "How was it?"}}]}, "labels": {"customer": "acme"}}
+    run = office.until(office.api("POST", "/runs", asking)["run_id"], "waiting")["run_id"]
+    assert status("steps/a/answer", {"outcome": "fail"}) == 200
+
+
 @pytest.mark.long
 @pytest.mark.parametrize(("who", "reason"), [("reader", "the role operate"), ("acme", "the whole installation")])
 def test_only_an_operator_is_offered_the_answers(browser: Browser, office: Office, who: str, reason: str) -> None:

@@ -158,17 +158,24 @@ pub(super) async fn post_answer(
         kind: kind(caller),
         sender: decider.sender(),
     };
-    let Some(scope) = scope.filter(|_| signal.data.as_str().starts_with('"')) else {
+    let Some(scope) = scope.filter(|_| may_repeat_a_call(&signal.data)) else {
         return send(&api, caller, run, signal, StatusCode::OK).await;
     };
-    // A string approves nothing, but it could let a held workflow repeat its calls. As mere data it cannot.
+    // As mere data, it still answers a question, but it neither repeats a call nor makes up its output.
     signal.kind = SignalKind::Data;
     let sent = send(&api, caller, run, signal, StatusCode::OK).await;
     sent.map_err(|error| match error.error_type {
-        ErrorType::Forbidden => scope
-            .refuse("cannot decide about a held workflow, nor answer an approval with a string"),
+        ErrorType::Forbidden => scope.refuse(
+            "cannot decide about a held workflow or a call in doubt, nor give this answer to an approval; ask an operator of this installation",
+        ),
         _ => error,
     })
+}
+
+/// Whether an answer has the form of one for a held workflow or a call in doubt. Neither form approves anything.
+fn may_repeat_a_call(answer: &Json) -> bool {
+    let answer = answer.to_value();
+    answer.is_string() || (answer.get("outcome").is_some() && answer.get("approved").is_none())
 }
 
 /// A person's yes or no to one step.
