@@ -100,6 +100,17 @@ def test_a_retry_of_all_leaves_out_what_nobody_has_confirmed(browser: Browser, o
 
 
 @pytest.mark.long
+def test_sending_an_event_again_asks_for_the_call_of_its_handler(browser: Browser, office: Office) -> None:
+    step = {"id": "a", "tool": "wire", "input": {"claim": "bonus", "cents": 70000}}
+    office.api("PUT", "/plans/bonus", {"steps": [step]})
+    office.api("PUT", "/subscriptions/bonus", {"events": ["run.completed"], "plan": "bonus", "labels": {"due": "yes"}})
+    office.api("POST", "/runs", {"plan": {"steps": [{"id": "a", "tool": "echo"}]}, "labels": {"due": "yes"}})
+    browser.open(office.page("webhooks?subscription=bonus"))
+    browser.click("button", "Send again")
+    see_the_call(browser, office, "bonus")
+
+
+@pytest.mark.long
 def test_a_user_of_one_tenant_is_asked_too(browser: Browser, office: Office) -> None:
     run = failed(office, "books", customer="acme")
     browser.open(office.page(f"runs/{run}", "acme"))

@@ -8,6 +8,7 @@ import { ESTIMATED, cut, dollars, duration, milliseconds, number, runWaiting } f
 import { elapsed, hasEnded } from "../../model.js";
 import { budgetFields, dialog } from "../../parts/forms.js";
 import { lateResult } from "../../parts/late.js";
+import { retry } from "../../parts/retry.js";
 import { scoreButton, scoreTiles } from "../../parts/scores.js";
 import { copy } from "../../parts/value.js";
 import { badge, button, labels, meter, moment, note, soft, threadLabel, tile } from "../../parts/widgets.js";
@@ -16,7 +17,6 @@ import { pauseButton, relatives, undos } from "./control.js";
 import { forkButton } from "./fork.js";
 import { purpose } from "./purpose.js";
 import { isAnswerable } from "./questions.js";
-import { retry } from "./retry.js";
 
 /** `retried` is called after a retry, and `reload` after a new score or verdict. */
 export function head(run, retried, reload) {

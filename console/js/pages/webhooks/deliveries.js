@@ -6,6 +6,7 @@ import { get, listRuns, path, post } from "../../api.js";
 import { h } from "../../dom.js";
 import { cut, waiting } from "../../format.js";
 import { panel } from "../../parts/panel.js";
+import { retry } from "../../parts/retry.js";
 import { badge, button, card, chip, empty, moment, note, table } from "../../parts/widgets.js";
 
 /**
@@ -71,10 +72,10 @@ function row(run, error, refresh) {
   const { run_id: id, status, labels, waiting_for: wait } = run;
   const about = labels.subscription_run;
   const state = status === "completed" ? "delivered" : isRetrying(run) ? "retrying" : status;
-  const send = (/** @type {string} */ url) => () => post(url).then(refresh);
+  // The run may be that of a plan which handles the event, and makes payments.
   const action = hasStopped(run)
-    ? button("Send again", send(path`/runs/${id}/retry`))
-    : wait?.kind === "retry" && button("Try now", send(path`/runs/${id}/steps/${STEP}/try-now`));
+    ? button("Send again", () => retry(id, {}, refresh))
+    : wait?.kind === "retry" && button("Try now", () => post(path`/runs/${id}/steps/${STEP}/try-now`).then(refresh));
   return [
     id,
     [

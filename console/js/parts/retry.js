@@ -1,12 +1,12 @@
 // Retries a run. A call that may have had its effect is repeated only if a person decides so.
 
-import { isBound } from "../../access.js";
-import { ApiError, get, path, post } from "../../api.js";
-import { h } from "../../dom.js";
-import { CHECK_FIRST, GUARD, MAY_HAVE_ACTED, askToRepeat, callList, drawCall, readCall } from "../../parts/effects.js";
-import { dialog, field, jsonField } from "../../parts/forms.js";
+import { isBound } from "../access.js";
+import { ApiError, get, path, post } from "../api.js";
+import { h } from "../dom.js";
+import { CHECK_FIRST, GUARD, MAY_HAVE_ACTED, askToRepeat, callList, drawCall, readCall } from "./effects.js";
+import { dialog, field, jsonField } from "./forms.js";
 
-/** @typedef {import("../../parts/effects.js").Place} Place */
+/** @typedef {import("./effects.js").Place} Place */
 
 const UNGUARDED = "Until all nodes are upgraded, Crane cannot tell whether this repeats a call that had its effect.";
 
