@@ -153,6 +153,22 @@ describe('an approval', () => {
     assert.equal(await handle.result(), 'bob')
   })
 
+  it('judges new arguments anew', async () => {
+    for (const first of [100, 700]) {
+      let cents = first
+      const handle = await start(async (ctx) => {
+        const by = await pay.options({ ifChanged: 'repeat' })(cents)
+        await ctx.approve('Deployed?')
+        return by
+      })
+      if (first > 500) await node.approve(handle, bob)
+      await node.question(handle)
+      cents = 900
+      await node.approve(handle)
+      assert.match(String((await node.question(handle)).text), /Pay 900\?$/)
+    }
+  })
+
   it('is asked again when a retry repeats its call', async () => {
     const handle = await start((ctx) => ctx.run('pay', () => assert.fail('500'), { idempotent: false, approve: {} }))
     await node.approve(handle)

@@ -4,7 +4,8 @@ import assert from 'node:assert/strict'
 import { EventEmitter, once } from 'node:events'
 import { describe, it } from 'node:test'
 import { current, type Finding, type Handle, NoEffect, OutcomeUnknown, Permanent } from 'crane-runtime'
-import { step, Transient } from 'crane-runtime'
+import { step, Transient, Worker } from 'crane-runtime'
+import { server } from 'crane-runtime/testing'
 import { z } from 'zod'
 import { caught, prepare, until } from './flows.js'
 import { warningsOf } from './warned.js'
@@ -155,8 +156,8 @@ for (const [kind, target] of Object.entries(targets)) {
     it('is looked up but not repeated while its body runs, and takes its late result', async () => {
       const { claim, handle, finish } = await outliving(() => new NoEffect())
       await until(async () => (await doubtOf(handle)).in_doubt?.looks && claim.looked.length)
-      assert.equal((await caught(client.settle(handle, (await doubtOf(handle)).id, 'repeat'))).status, 409)
-      finish()
+      const repeat = client.settle(handle, (await doubtOf(handle)).id, 'repeat')
+      await assert.rejects(repeat.finally(finish), /may still be running/)
       assert.deepEqual([await handle.result(), claim.paid.length], [{ id: 'late' }, 1])
     })
 
@@ -270,6 +271,21 @@ describe('the look-up of a step', () => {
   })
 })
 
+it('records an abandoned payment that ends together with the last step', async () => {
+  const bank = new EventEmitter()
+  const { claim, paid } = newClaim(undefined, () => once(bank, 'answer').then(() => ({ id: 'r' })))
+  const handle = await start(async (ctx) => {
+    await ctx.race([unguarded({ claim }), ctx.signal('deadline')])
+    await ctx.run('go_on', () => bank.emit('answer'))
+  })
+  await until(() => paid.length)
+  await handle.signal('deadline')
+  await handle.result()
+  const payment = (await handle.get()).execution_log.find(({ id }) => id === 'any.unguarded.1')
+  assert.deepEqual(payment?.output, { id: 'r' })
+  assert.match(String(await warningsOf(client, handle)), /^abandoned_effect/)
+})
+
 describe('a client', () => {
   it('lists questions about outcomes on request, and answers them in bulk', async () => {
     const handle = await start((ctx) => ctx.run('inline', fail(new Error('500')), { reconcile: 'ask' }))
@@ -299,6 +315,30 @@ describe('a client', () => {
 })
 
 describe('a reference', () => {
+  it('stays with its arguments if a node has lost the run, where keys change owners', async () => {
+    const order = ['ada', 'bob']
+    const own = new Worker({ log() {} })
+    const tell = step('tell', (name: string) => ({ name, key: current().key, reference: current().reference }))
+    const both = own.workflow('both', { run: () => Promise.all(order.map((name) => tell(name))) })
+
+    async function onNewNode() {
+      const fresh = await server({ workers: [own] })
+      const told = await both
+        .options({ key: 'same' })
+        .run()
+        .finally(() => fresh.close())
+      return told.sort((one, other) => one.name.localeCompare(other.name))
+    }
+
+    const [ada, bob] = await onNewNode()
+    order.reverse()
+    assert.deepEqual(await onNewNode(), [
+      { ...ada, key: bob!.key },
+      { ...bob, key: ada!.key },
+    ])
+    assert.notEqual(ada!.reference, bob!.reference)
+  })
+
   it('differs between equal calls, and changes after an undo', async () => {
     const { claim, paid } = newClaim(undefined, () => ({ id: 'r' }))
     const pay = () => targets.step.options({ undo: refund })({ claim })

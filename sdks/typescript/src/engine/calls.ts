@@ -1,6 +1,7 @@
 // The calls of one attempt: their match with the record, and the order in which their ends are handed over.
 
 import { CraneError, misuses, Permanent } from '../errors.js'
+import { NO_EFFECT } from '../protocol/messages.js'
 import { decode } from '../serialization/decode.js'
 import { encode } from '../serialization/encode.js'
 import { isSignal, renewInterrupt } from '../serialization/langchain.js'
@@ -165,7 +166,8 @@ export class Calls {
 
   /** Moves the results of steps to the outbox. Returns whether the function has got one ahead of the record. */
   collect(): boolean {
-    for (const { call, start, scope, outcome, changes } of this.attempt.bodies.takeFinished()) {
+    const finished = this.attempt.bodies.takeFinished()
+    for (const { call, start, scope, outcome, changes } of finished) {
       const { id, attempt } = start
       const isUnique = call.request.body?.isIdempotent === false
       const head = `{"id":"${id}","attempt":${attempt}${changes ? `,"changes":${changes}` : ''}`
@@ -182,7 +184,9 @@ export class Calls {
       }
       if (!call.scope.open.has(call)) warnOfAbandoned(call)
       result.output = outcome.output
-      result.isAhead = !isUnique && outcome.output.length < AHEAD_CHARACTERS && this.#isAlone(call)
+      // A step that nothing awaits may have ended at the same time, and its result must be sent too.
+      const isLast = call === finished.at(-1)!.call
+      result.isAhead = isLast && !isUnique && outcome.output.length < AHEAD_CHARACTERS && this.#isAlone(call)
       result.json = `${head},"output":${outcome.output}${result.isAhead ? ',"ahead":true' : ''}}`
       if (!result.isAhead) continue
       this.#close(call)
@@ -282,7 +286,11 @@ export class Calls {
     if (!call.hasRun) request.body?.interrupts?.settle(call)
     // The next attempt of a step gets the outputs of its calls again, and this one may change them.
     if (!error) return call.succeed(scope.id && typeof output === 'object' ? structuredClone(output) : output)
-    const rebuilt = rebuildError(step, withAdvice(request, error), this.attempt.surroundings.errors)
+    const rebuilt = rebuildError(
+      step,
+      withAdvice(request, withVerdict(request, error)),
+      this.attempt.surroundings.errors,
+    )
     if (hasExpired(request, error)) markExpired(rebuilt)
     if (isSignal(rebuilt) && !call.hasRun) call.context?.runInAsyncScope(renewInterrupt, undefined, rebuilt)
     noteFailure(call, rebuilt)
@@ -372,6 +380,12 @@ function mayWait({ kind, needsApproval }: Request): boolean {
 /** Whether the call's own wait has timed out, and not its work or a wait inside it. */
 function hasExpired({ kind }: Request, error: RecordedError): boolean {
   return error.kind === 'timeout' && (kind === 'wait' || error.message.startsWith('nobody answered within'))
+}
+
+/** The `NoEffect` that a look-up has returned is recorded without its class. */
+function withVerdict({ kind }: Request, error: RecordedError): RecordedError {
+  const isOwn = (kind === 'step' || kind === 'tool') && error.kind === 'transient' && !error.type
+  return isOwn && error.message.startsWith(NO_EFFECT) ? { ...error, type: 'NoEffect' } : error
 }
 
 /** A node of an earlier release refuses the newer options in the words of its parser. */

@@ -1,7 +1,7 @@
 // Errors on their way into the record and back. The function gets what the record has, in the first attempt as well.
 
 import { ApiError, CallFailed, CraneError, type ErrorClass, OutcomeUnknown, Permanent, recorded } from '../errors.js'
-import { Expired, Rejected, RunFailed, Transient, Unreachable } from '../errors.js'
+import { Expired, NoEffect, Rejected, RunFailed, Transient, Unreachable } from '../errors.js'
 import type { Failure } from '../protocol/messages.js'
 import { encode } from '../serialization/encode.js'
 import { isSignal, ownFields, restoreSignal } from '../serialization/langchain.js'
@@ -19,7 +19,7 @@ const CAUSE_BYTES = 1_000
 const MOST_MEMBERS = 100
 
 const STANDARD: ErrorClass[] = [
-  ...[Permanent, Transient, OutcomeUnknown, Rejected, ApiError, Unreachable, RunFailed, CraneError],
+  ...[Permanent, Transient, NoEffect, OutcomeUnknown, Rejected, ApiError, Unreachable, RunFailed, CraneError],
   ...[TypeError, RangeError, SyntaxError, ReferenceError, EvalError, URIError, AggregateError, DOMException],
 ]
 // `instanceof` recognizes their subclasses by name.
