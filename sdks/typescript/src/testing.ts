@@ -221,10 +221,13 @@ export class Server {
 
   /** Waits for a call in doubt, hurries its remaining looks, and returns the question about its outcome. */
   outcome(run: RunRef): Promise<OpenWait> {
+    const hurried = new Set<string>()
     return this.#until(run, 'question about an outcome', async (client) => {
       const { run_id, execution_log: steps } = await client.get(run)
       for (const { id, in_doubt: doubt } of steps) {
-        if (doubt && !doubt.asked_at) await client.tryNow(run, id).catch(refused)
+        // A second request would replace a look that is under way, or add one after the question.
+        const pause = doubt?.looks && !doubt.asked_at && `${id} ${doubt.attempt} ${doubt.looks}`
+        if (pause && !hurried.has(pause) && (await client.tryNow(run, id).catch(refused))) hurried.add(pause)
       }
       return (await client.waits({ kind: 'outcome', limit: 10_000 })).find((wait) => wait.run_id === run_id)
     })
