@@ -14,7 +14,7 @@ const log: string[] = []
 const newWorker = () => new Worker({ server: node.url, log: (line) => log.push(line) })
 const helper = () => Promise.resolve().then(() => current().reference)
 
-/** It makes no `Client`, after which every tool would have its asynchronous context. */
+/** It makes no `Client`, since most such processes have none. */
 async function resultOf(worker: Worker, step: Step): Promise<unknown> {
   const ready = new Promise<void>((onReady) => Object.assign(worker.options, { onReady }))
   const done = worker.serve()
@@ -31,7 +31,8 @@ it('gives the reference to any function that a tool calls', async () => {
   for (const idempotent of [false, true]) {
     const worker = newWorker()
     const tell = worker.tool('tell', { input, idempotent, run: async (_, own) => own.reference === (await helper()) })
-    assert.deepEqual([await resultOf(worker, tell.step('a', {})), await call(tell, {})], [true, true])
+    const once = tell.step('a', {}, { retry: { max_attempts: 1 } })
+    assert.deepEqual([await resultOf(worker, once), await call(tell, {})], [true, true])
   }
   const nap = newWorker().tool('nap', { input, run: () => current().sleep(1) })
   await assert.rejects(call(nap, {}), /ctx.sleep is used in a tool/)

@@ -19,7 +19,7 @@ import { type File, uploadBy } from '../workflow/files.js'
 import { Administration } from './administration.js'
 import { type ChatPassOptions, passRequest, sendPass } from './passes.js'
 import { isYaml, readYaml, type YamlPlan } from './plans.js'
-import { clients, start } from './starter.js'
+import { start } from './starter.js'
 import { listThreads, Thread, type ThreadFilter, type ThreadScope } from './thread-handles.js'
 
 const ENDED = ['completed', 'failed', 'cancelled']
@@ -214,7 +214,6 @@ export class Client extends Administration {
     const transport = new Transport(endpoints(options), options.retryForMs ?? 15_000)
     super(transport)
     this.#transport = transport
-    clients.areUsed = true
   }
 
   /** Starts a run. It is on disk when the promise resolves. */

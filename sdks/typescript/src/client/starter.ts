@@ -14,9 +14,6 @@ const STARTED_BY = 'started_by'
 const BOUND = 'tenant_bound'
 const MOST_LABELS = 64
 
-/** Whether the program has made a client, with which a tool could start a run. */
-export const clients = { areUsed: false }
-
 /** A key that only lets one request be repeated. Like that of a step, it names the calling run. */
 export function privateKey(): string {
   return `${callingTask()?.run_id ?? ''}${randomUUID()}`

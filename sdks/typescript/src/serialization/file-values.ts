@@ -17,8 +17,8 @@ export interface FileValue {
 
 const REMEMBERED = 10_000
 
-/** The class `File`, and whether the program has asked for its schema, so that tools may get files. */
-export const files: { File?: new (value: FileValue) => object; isUsed: boolean } = { isUsed: false }
+/** The class `File`, which a higher layer defines. */
+export const files: { File?: new (value: FileValue) => object } = {}
 
 const contents = new Map<string, string>()
 

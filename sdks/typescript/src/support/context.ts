@@ -5,7 +5,7 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 /** Holds what the calling code knows of its workflow or its tool. */
 export const storage = new AsyncLocalStorage<object | undefined>()
 
-/** Whether the calling code belongs to a workflow or to a tool that is served beside workflows. */
+/** Whether the calling code belongs to a workflow or to a tool. */
 export function isInTask(): boolean {
   return storage.getStore() !== undefined
 }

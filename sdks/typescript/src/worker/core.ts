@@ -1,7 +1,6 @@
 // The state of a worker: what it defines, which server it uses, and for whom it serves there.
 
 import type { Client } from '../client/client.js'
-import { clients } from '../client/starter.js'
 import { adopt, attach } from '../discovery/embedded.js'
 import { register, unregister, workers } from '../discovery/workers.js'
 import { CraneError } from '../errors.js'
@@ -142,7 +141,6 @@ export class WorkerCore {
   }
 
   async client(): Promise<Client> {
-    clients.areUsed = true
     return (await this.connect()).client
   }
 

@@ -106,7 +106,7 @@ function offer(
       ...code,
     }
     return new Service(setup, {
-      call: toolCaller(core, hasWorkflows || !!isTest || workers().some((one) => one.workflows.size)),
+      call: toolCaller(core),
       isIdempotent: (tool) => definitions.tool(tool)?.declaration.idempotent !== false,
       errors,
       logger,

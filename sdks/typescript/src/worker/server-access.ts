@@ -1,7 +1,6 @@
 // A worker's clients of one server: a configured one, the embedded node of the folder, or that of a test.
 
 import { Client } from '../client/client.js'
-import { clients } from '../client/starter.js'
 import type { Embedded } from '../discovery/embedded.js'
 import { type Connection, endpoints } from '../http/endpoint.js'
 import { Transport } from '../http/transport.js'
@@ -33,10 +32,7 @@ export function accessTo(
   isTest = false,
 ): ServerAccess {
   const connection = { server, token, proxy }
-  const { areUsed } = clients
   const client = new Client(connection)
-  // Tools can reach this one only through `client`.
-  clients.areUsed = areUsed
   const { dataDir } = worker.options
   const flag = embedded
     ? dataDir && ` --data-dir ${word(dataDir)}`

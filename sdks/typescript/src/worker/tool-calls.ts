@@ -1,13 +1,10 @@
 // Finds the function for the task of a tool or a look-up, and calls it in its context.
 
-import { clients } from '../client/starter.js'
 import { wrapped } from '../engine/around.js'
 import { inTool } from '../engine/scope.js'
 import { LOOK_UP, type Task } from '../protocol/messages.js'
 import type { ToolContext } from '../protocol/tool-context.js'
-import { files } from '../serialization/file-values.js'
 import { hasLookUps, look, lookUpOfStep } from '../workflow/look-ups.js'
-import { contexts } from '../workflow/tool-flow.js'
 import { servedTools } from '../workflow/tool.js'
 import type { WorkerCore } from './core.js'
 import type { Tools } from './runner.js'
@@ -18,8 +15,8 @@ export function lookUpNames({ tools, workflows }: WorkerCore): string[] {
   return hasLookUps() ? [...names, ...workflows.keys()] : names
 }
 
-/** Returns the function that runs a worker's tasks. With `tracks`, each has its asynchronous context. */
-export function toolCaller(core: WorkerCore, tracks: boolean): Tools['call'] {
+/** Returns the function that runs a worker's tasks. */
+export function toolCaller(core: WorkerCore): Tools['call'] {
   return (task, context, nodes, isOver) => {
     const way = { runId: task.run_id, nodes, task: task.task, calling: task, context, isOver }
     if (task.tool.startsWith(LOOK_UP)) return inTool(way, () => lookUp(core, task, context))
@@ -29,9 +26,7 @@ export function toolCaller(core: WorkerCore, tracks: boolean): Tools['call'] {
     const served = servedTools.get(tool)
     const body = () => (served?.run ?? tool)(task.input as never, context)
     const call = wrapper ? () => wrapped(wrapper, { name: task.tool, runId, step, attempt }, body, core.log) : body
-    // Tracking the context slows all promises down, so it is left out where nothing would use it.
-    const isUsed = files.isUsed || clients.areUsed || contexts.areMissed || served?.needsContext || task.labels
-    return tracks || isUsed ? inTool(way, call) : call()
+    return inTool(way, call)
   }
 }
 

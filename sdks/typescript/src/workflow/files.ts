@@ -39,7 +39,6 @@ export class File implements FileValue {
 
   /** Describes a file in the `input` or the `output` of a tool or a workflow. */
   static get schema(): z.ZodType<File, FileValue> {
-    files.isUsed = true
     return (schema ??= z
       .object({ $file: z.object({ id: z.string(), name: z.string(), type: z.string(), bytes: z.number() }) })
       .transform((value) => new File(value)))

@@ -9,13 +9,9 @@ import type { ToolContext } from '../protocol/tool-context.js'
 /** The context of a tool that the testing kit calls without a worker. */
 export const tested = new AsyncLocalStorage<ToolContext>()
 
-/** Whether code has asked for the context of a tool in vain. From then on, workers track that of every tool. */
-export const contexts = { areMissed: false }
-
 /** Returns the stand-in for `ctx`, if the calling code belongs to a tool. The other members of `prototype` throw. */
 export function toolFlow(prototype: object): object | undefined {
   const context = currentTool()?.context ?? tested.getStore()
-  contexts.areMissed ||= !context
   if (!context) return undefined
   const { runId, labels, tenant, key, attempt, approval, logger, text, signal } = context
   const own = {

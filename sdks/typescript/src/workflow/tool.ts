@@ -81,8 +81,6 @@ export interface WorkerTool<I, O> extends Tool<I, O> {
 interface Served {
   run(input: never, context: ToolContext): Promise<unknown>
   lookUp(context: ToolContext): LookUp | undefined
-  /** Whether it is likely to use its asynchronous context, or could not be tried again if it missed that. */
-  needsContext: boolean
 }
 
 /** The code of each tool. */
@@ -118,7 +116,6 @@ export function defineTool<S extends z.ZodType, O>(
   const place = `tool "${name}"`
   const reconcile = reconcileOf(options, place)
   const approve = options.approve && ruleOf(options.approve === true ? {} : options.approve, place)
-  const isGuarded = !!(approve || reconcile)
   const plain = async (value: z.input<S>, given?: Context) => {
     refuseUnrecorded(place)
     const context = given && 'text' in given ? (given as ToolContext) : { ...testContext(), ...given }
@@ -159,8 +156,7 @@ export function defineTool<S extends z.ZodType, O>(
       rate_limit: rateLimit,
     },
   })
-  const needsContext = isGuarded || options.idempotent === false || /\b(current|Client)\b/.test(String(run))
-  servedTools.set(tool, { run: plain, lookUp: (context) => lookUpOf(name, options, context), needsContext })
+  servedTools.set(tool, { run: plain, lookUp: (context) => lookUpOf(name, options, context) })
   return tool
 }
 
