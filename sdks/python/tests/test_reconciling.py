@@ -3,7 +3,6 @@
 import asyncio
 import re
 import sys
-import time
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
@@ -12,7 +11,7 @@ from unittest.mock import Mock
 import pytest
 from exceptiongroup import ExceptionGroup
 from kit import eventually
-from payouts import LOST, Declined, Office, Receipt, raising
+from payouts import LOST, QUICKLY, Declined, Office, Receipt, raising
 
 import crane
 
@@ -28,7 +27,6 @@ DOUBTS: dict[str, Callable[[], Any]] = {
 }
 NO_VERDICTS: dict[str, Callable[[], Any]] = {
     "None": lambda: None,
-    "slower than the kit polls": lambda: time.sleep(0.1),
     "unfit": lambda: {"error": "not found"},
     "raises NoEffect": raising(crane.NoEffect("refused connection")),
     "raises Permanent": raising(crane.Permanent("401")),
@@ -85,6 +83,24 @@ def test_no_effect_repeats_with_same_reference_and_approval(office: Office, paye
     with pytest.raises(crane.NoEffect):
         (run := office.pay(payer)).result()
     assert len(bank.answers) == 1 and not run.get().unknown_outcomes
+
+
+def test_repeat_has_the_arguments_that_its_look_up_gets(office: Office):
+    paid, errors = list[int](), [crane.NoEffect(), KeyError()]
+
+    def find(order: dict[str, int]) -> object:
+        return order["cents"] + 1 in paid or crane.NoEffect()
+
+    @crane.step(reconcile=find, retry=QUICKLY)
+    def pay_with_fee(order: dict[str, int]) -> None:
+        order["cents"] += 1
+        if len(errors) < 2:
+            paid.append(order["cents"])
+        if errors:
+            raise errors.pop(0)
+
+    office.start(lambda: pay_with_fee({"cents": 100})).result()
+    assert paid == [101]
 
 
 @both

@@ -161,7 +161,7 @@ class Server:
     def outcome(self, run: RunRef, *, timeout: float = 10) -> OpenWait:
         """Waits until the run asks for the outcome of a call in doubt, and skips the pauses between its look-ups."""
         found: list[OpenWait] = []
-        # A second request for the same pause would interrupt its look, or start one after the question.
+        # A second request for the last pause could arrive after the question, and start a further look.
         skipped: set[object] = set()
 
         def attempt(client: sync.Client, run_id: str) -> bool:

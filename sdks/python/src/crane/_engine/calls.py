@@ -36,9 +36,8 @@ def prepare(
 ) -> Call:
     """A call of a function with bound arguments. `advice` is for one without JSON, and `check` gets the input."""
     # Who approves a call or looks it up has to see the defaults too, and the approver no framework's context.
-    is_shown = form.needs_approval or form.reconciles
-    arguments = parameters.with_defaults(given) if form.undo or is_shown else _NO_ARGUMENTS
-    input, hashed = parameters.encode(arguments if is_shown else given, advice)
+    arguments = parameters.with_defaults(given) if form.undo or form.shows_input else _NO_ARGUMENTS
+    input, hashed = parameters.encode(arguments if form.shows_input else given, advice)
     if form.needs_approval and any(map(context_member, arguments.values())):
         input, _ = parameters.encode({name: one for name, one in arguments.items() if not context_member(one)}, advice)
     if check:

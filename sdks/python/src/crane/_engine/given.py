@@ -1,8 +1,8 @@
 """Keeps the arguments of a step as they were recorded, until it starts.
 
 If other code has changed them by then, the step gets copies of what was recorded, and its changes of those are handed
-back at its end. Two kinds of change are left in place, unless the step needs an approval: those of its own failed
-attempts, and those of other steps, which share the objects as in plain code.
+back at its end. Two kinds of change are left in place, unless the step has an approval or `reconcile`: those of its
+own failed attempts, and those of other steps, which share the objects as in plain code.
 """
 
 import functools
@@ -33,7 +33,7 @@ class Given:
         self._held = Held(own, parameters.ignored_paths)
         self.copies: Copies | None = None
         """What the running attempt has got in their place."""
-        self._approved = self._written(own) if call.form.needs_approval else None
+        self._shown = self._written(own) if call.form.shows_input else None
         self._changes = call.scope.attempt.progress.changes
 
     def restore(self, call: Call, is_shared: bool, present: PlainSnapshot | None = None) -> None:
@@ -42,7 +42,7 @@ class Given:
         `is_shared` tells whether a running step has some of the objects. `present` has them as they are now.
         """
         body = call.body.function = self._body
-        may_stay = not self._approved and (is_shared or call.scope.attempt.progress.changes != self._changes)
+        may_stay = not self._shown and (is_shared or call.scope.attempt.progress.changes != self._changes)
         is_current = present is not None and present is self._held.snapshot
         try:
             if self._held.originals or (not may_stay and not is_current and self._has_changed()):
@@ -53,7 +53,7 @@ class Given:
                     functools.partial(body.func, *map(copies.of, body.args), **named),
                 )
             lost = self._held.lost() if self.copies else None
-            if self._approved and self._approved != self._written((self.copies or self._held).values):
+            if self._shown and self._shown != self._written((self.copies or self._held).values):
                 lost = lost or "an argument"
         except Exception:
             lost = "an argument"
@@ -69,7 +69,7 @@ class Given:
         """Ends an attempt that had copies. Returns the paths at which its changes replace those of other code."""
         copies, self.copies = self.copies, None
         assert copies
-        if not self._approved:
+        if not self._shown:
             self._body = cast("functools.partial[Any]", call.body.function)
             self._held = Held(copies.values, self._parameters.ignored_paths, dict(copies.originals))
         return copies.hand_back()
@@ -84,7 +84,7 @@ class Given:
 
     def note_failure(self) -> None:
         """The next attempt goes on from what this one has left."""
-        if not self._approved and not self._held.originals:
+        if not self._shown and not self._held.originals:
             with suppress(Exception):
                 self._held = Held(self._held.values, self._parameters.ignored_paths)
 

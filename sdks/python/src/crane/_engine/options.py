@@ -146,6 +146,8 @@ class Form:
             given["approvers"] = checked_approvers(given["approvers"], self.what, given.setdefault("approve", True))
         self.needs_approval = is_guarded or bool(given.get("approve"))
         """Whether its calls may have to wait for one."""
+        self.shows_input = self.needs_approval or self.reconciles
+        """Whether a person or a look-up judges a call by its recorded input."""
         self.question = Question(given.pop("approve"), self.what) if isinstance(given.get("approve"), Approve) else None
         if callable(given.get("approve")):
             raise TypeError(f"invalid approve of {self.what}; use True, or crane.Approve(when=FUNCTION)")
@@ -170,7 +172,7 @@ class Form:
         self.written = _written(given, self.what)
         self._head = present(name=self.name) if self.is_wait else present(name=self.name, **{kind: target})
         self._members = encode(self._head | present(options=self.written or None))[1:-1]
-        is_fixed = not (self.undo or self.needs_approval or self.reconciles or self.names_call_id)
+        is_fixed = not (self.undo or self.shows_input or self.names_call_id)
         self.input_head = self.members(b"input", b"", {}) if is_fixed else None
         """The members of a call up to its input, unless they or the input depend on more than the given arguments."""
 
