@@ -56,7 +56,7 @@ def shown_fields(body: str) -> Iterator[tuple[str, str]]:
     """Yields the name in JSON and the comments and attributes of each field that users see."""
     for head, name, _ in members(body):
         renamed = re.search(r'rename = "(\w+)"', head)
-        if not (name := renamed[1] if renamed else name).startswith("_"):
+        if not (name := renamed[1] if renamed else name).startswith("_") and "serde(skip)" not in head:
             yield name, head
 
 
@@ -70,7 +70,7 @@ def events() -> Rows:
     for head, variant, rest in [*members(declaration("Event", CORE / "event.rs")), *added]:
         if rest.startswith("("):
             structs = [*CORE.glob("event/*.rs"), CORE / "approvers.rs", CORE / "replay.rs"]
-            structs.append(CORE / "concurrency/thread.rs")
+            structs += [CORE / "concurrency/thread.rs", CORE / "tool/approval.rs"]
             body = declaration(find(r"(\w+)>?\)", rest), *structs)
         else:
             body = "".join(rest.splitlines(keepends=True)[1:-1])

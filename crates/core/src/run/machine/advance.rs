@@ -41,10 +41,13 @@ impl Run {
         if let Some(cause) = cause.filter(|_| self.phase != Phase::Cancelling) {
             return self.fail_with(step, state, cause, decision);
         }
-        if self.part_of(step).is_stopped {
+        let orphaned = self.was_orphaned_by_loss(step);
+        let is_doubted =
+            orphaned.is_some() && self.reconcile(step).is_some() && self.phase != Phase::Cancelling;
+        if self.part_of(step).is_stopped && !is_doubted {
             return self.give_up(&[step], decision);
         }
-        if let Some(was_lost) = self.was_orphaned_by_loss(step) {
+        if let Some(was_lost) = orphaned {
             let outcome = if was_lost {
                 Outcome::Lost
             } else {

@@ -245,6 +245,22 @@ fn a_failure_elsewhere_waits_and_undoes_only_what_was_paid() {
 }
 
 #[test]
+fn a_call_that_its_function_leaves_behind_is_settled_before_the_run_ends() {
+    let ends: [fn(&mut Flow); 2] = [
+        |flow| _ = flow.say(json!({"end": {}})),
+        |flow| _ = flow.raise(),
+    ];
+    for end in ends {
+        let mut flow = paying(pay("look_up"));
+        end(&mut flow);
+        assert!(flow.is_in_doubt(), "{}", flow.story());
+        assert_eq!(flow.bench.run.status(), RunStatus::Waiting);
+        flow.finds(json!({"found": 7}));
+        assert_eq!(flow.status(PAY), StepStatus::Completed);
+    }
+}
+
+#[test]
 fn a_cancel_or_a_timeout_keeps_the_undos_back() {
     let ends: [fn(&mut Flow); 2] = [
         |flow| _ = flow.turn([Input::Cancel]),
