@@ -62,6 +62,7 @@ def test_after_a_kill_during_the_commit_the_repeat_waits_for_the_database_and_th
 
 @on_postgres
 @pytest.mark.parametrize("commits", [True, False])
+@pytest.mark.short_with(commits=[True])
 def test_a_commit_without_an_answer_is_settled_within_the_attempt(office: Office, commits: bool) -> None:
     with office.committing() as runs:
         office.relay.refuse()
@@ -73,6 +74,7 @@ def test_a_commit_without_an_answer_is_settled_within_the_attempt(office: Office
 
 
 @on_postgres
+@pytest.mark.long
 def test_the_timeout_does_not_fail_a_commit_although_it_fails_that_of_a_step(office: Office) -> None:
     with office.committing(timeout=TIMEOUT) as runs:
         control = office.book(BOOK, way="control", timeout=TIMEOUT)
@@ -104,7 +106,7 @@ def test_a_silent_database_is_awaited_for_several_timeouts(office: Office) -> No
 
 @on_postgres
 @pytest.mark.parametrize("is_killed", [False, True])
-@pytest.mark.short_with(is_killed=[True])
+@pytest.mark.long
 def test_a_failure_elsewhere_undoes_nothing_before_the_commit_is_settled(office: Office, is_killed: bool) -> None:
     with office.committing(way="sibling") as runs:
         runs.open("sibling")
@@ -132,6 +134,7 @@ def test_a_lost_call_that_its_workflow_gives_up_is_settled_without_writing(offic
 
 
 @on_postgres
+@pytest.mark.long
 def test_a_frozen_worker_blocks_its_repeat_only_until_the_timeout_and_never_commits(office: Office) -> None:
     idle = office.book(BOOK, "wait", timeout=TIMEOUT)
     # PostgreSQL's limit also does not apply to a session that has got only a part of a statement.
@@ -150,6 +153,7 @@ def test_a_frozen_worker_blocks_its_repeat_only_until_the_timeout_and_never_comm
     frozen.wait()
 
 
+@pytest.mark.short_with(dialect=["postgresql"])
 def test_a_function_that_outlives_its_timeout_commits_nothing(office: Office) -> None:
     runs = office.book(BOOK, "wait", timeout="500ms")
     assert runs.failure() == ("timeout", 1)
@@ -167,6 +171,7 @@ def test_the_timeout_ends_a_wait_for_a_lock_also_in_the_database(office: Office)
 
 
 @on_postgres
+@pytest.mark.long
 def test_a_call_that_has_sent_no_commit_fails_without_its_database(office: Office) -> None:
     office.relay.refuse()
     runs = office.book(BOOK, retry=THRICE)
@@ -179,6 +184,7 @@ def test_a_call_that_has_sent_no_commit_fails_without_its_database(office: Offic
 
 
 @on_postgres
+@pytest.mark.long
 def test_a_commit_that_the_database_refuses_fails_the_attempt(office: Office) -> None:
     runs = office.book("INSERT INTO bookings (claim, parent) VALUES ('RUN', -1)")
     assert (runs.failure("foreign key"), runs.written()) == (("transient", 1), (0, 0))

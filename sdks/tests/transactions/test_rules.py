@@ -9,6 +9,7 @@ from transactions.office import BOOK, THRICE, Office, Runs
 on_postgres = pytest.mark.parametrize("dialect", ["postgresql"])
 
 
+@pytest.mark.short_with(dialect=["sqlite"])
 def test_equal_calls_write_once_each_without_a_warning(office: Office) -> None:
     runs = office.book("SAVEPOINT own", BOOK, "ROLLBACK TO own", BOOK, way="twice")
     assert (runs.author(), runs.written()) == (1, (2, 2))
@@ -16,6 +17,7 @@ def test_equal_calls_write_once_each_without_a_warning(office: Office) -> None:
 
 
 @pytest.mark.parametrize(("line", "text"), [("raise", "no such claim"), ("SELECT * FROM nowhere", "nowhere")])
+@pytest.mark.short_with(line=["raise"], dialect=["sqlite"])
 def test_an_error_rolls_back_and_is_retried(office: Office, line: str, text: str) -> None:
     runs = office.book(BOOK, line, retry=THRICE)
     assert (runs.failure(text), runs.count("called"), runs.written()) == (("transient", 3), 3, (0, 0))
@@ -43,6 +45,7 @@ def test_a_librarys_way_to_end_the_transaction_is_refused(office: Office, line: 
 
 @pytest.mark.parametrize("last", [BOOK, "raise"], ids=["returns", "raises"])
 @pytest.mark.parametrize("end", ["COMMIT", "ROLLBACK"])
+@pytest.mark.short_with(last=[BOOK])
 def test_an_end_that_cannot_be_refused_is_an_unknown_outcome(office: Office, end: str, last: str) -> None:
     office.libraries = [one for one in office.libraries if one != "sqlite3.db"]
     runs = office.book(BOOK, f"/**/ {end}", "BEGIN", last, retry=THRICE)

@@ -54,6 +54,7 @@ def test_a_role_that_may_not_create_tables_needs_only_the_migration(office: Offi
         office.everywhere("GRANT CREATE ON SCHEMA {} TO {}")
 
 
+@pytest.mark.short_with(dialect=["sqlite"])
 def test_the_statements_prune_old_rows_and_erase_a_tenant(office: Office) -> None:
     three = [office.book(BOOK, request={"labels": {"customer": name}}) for name in ("old", "acme", "other")]
     assert [runs.author() for runs in three] == [1, 1, 1]

@@ -225,7 +225,7 @@ export class Server {
     return this.#until(run, 'question about an outcome', async (client) => {
       const { run_id, execution_log: steps } = await client.get(run)
       for (const { id, in_doubt: doubt } of steps) {
-        // A second request would replace a look that is under way, or add one after the question.
+        // A second request could arrive after the question, and add a look.
         const pause = doubt?.looks && !doubt.asked_at && `${id} ${doubt.attempt} ${doubt.looks}`
         if (pause && !hurried.has(pause) && (await client.tryNow(run, id).catch(refused))) hurried.add(pause)
       }
