@@ -2,7 +2,7 @@
 
 import pytest
 from kit import eventually
-from payments import Bank
+from payments import Bank, seq
 
 
 def in_doubt(node, where):
@@ -13,18 +13,15 @@ def in_doubt(node, where):
     [task] = eventually(lambda: node.api("POST", "/work", poll)["tasks"])
     node.ask("POST", f"/work/{task['task']}/timeout")
     eventually(bank.waits)
-    node.api("POST", "/work", {**poll, "slots": 0, "wait": "0s", "holding": [task["task"]]})
+    node.api("POST", "/work", {**poll, "wait": "1ms", "holding": [task["task"]]})
     return bank, run, task, task["run_id"]
 
 
 def is_retried(node, run, caller):
+    before = seq(node, caller)
     node.ask("POST", f"/runs/{run}/retry", {})
-    eventually(lambda: any(node.api("GET", f"/runs/{one}")[name] == value for one, name, value in ends(run, caller)))
-    return node.api("GET", f"/runs/{caller}")["round"] == 2
-
-
-def ends(run, caller):
-    return [(run, "status", "failed"), (caller, "round", 2)]
+    eventually(lambda: seq(node, caller) > before or node.api("GET", f"/runs/{run}")["status"] == "failed")
+    return seq(node, caller) > before
 
 
 @pytest.mark.parametrize("where", ["run", "child"])
@@ -35,7 +32,7 @@ def test_a_retry_repeats_only_a_call_whose_body_has_ended_without_a_success(node
     node.until(run, "failed")
     if body != "runs":
         node.api("POST", f"/work/{task['task']}/late", {"output": 1} if body == "has paid" else {"error": "declined"})
-        node.api("POST", "/work", {"session": bank.name, "tools": [bank.name], "slots": 0, "holding": []})
+        node.api("POST", "/work", {"session": bank.name, "tools": [bank.name], "slots": 1, "wait": "1ms", "holding": []})
     assert is_retried(node, run, caller) == (body == "has failed")
     if body == "has paid":
         node.api("POST", f"/runs/{caller}/retry", {"assume": {"pay": 1}})
