@@ -7,7 +7,8 @@ import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { describe, it } from 'node:test'
 import { runInThisContext } from 'node:vm'
-import { type Approve, CallFailed, current, Expired, type Flow, Rejected, type RunRef, step } from 'crane-runtime'
+import { type Approve, CallFailed, current, Expired, type Flow, Rejected, type RunRef } from 'crane-runtime'
+import { agentStep, step } from 'crane-runtime'
 import { call } from 'crane-runtime/testing'
 import { z } from 'zod'
 import { caught, prepare, until } from './flows.js'
@@ -106,6 +107,12 @@ describe('an approval', () => {
       await node.approve(handle, bob)
     }
     assert.equal(await handle.result(), 'bob')
+  })
+
+  it("judges the call of an agent in a plan, and not the plan's input", async () => {
+    const payer = agentStep('payer', { model: 'm', prompt: 'Pay.', tools: [{ tool: plain, approve: rule }] })
+    const started = await client.submit({ steps: [payer], input: { cents: 1 } })
+    assert.equal((await node.question(started)).text, 'Pay 700?')
   })
 
   it('names the arguments of any function, and shows files', async () => {

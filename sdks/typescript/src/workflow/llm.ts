@@ -86,7 +86,7 @@ export function llmStep(id: string, input: Typed<LlmInput>, options?: StepOption
 /** Returns a step of a plan in which a model calls tools. Strings may have expressions. */
 export function agentStep(id: string, input: Typed<AgentInput>, options?: StepOptions): Step {
   checkOptions(input, AGENT_INPUT, 'agentStep')
-  return { id, tool: 'agent', input: inputOf(input), ...options } as Step
+  return { id, tool: 'agent', input: inputOf(input, escapedRule), ...options } as Step
 }
 
 /** The request for a model's answer: its text, or a value that fits `output`. */
@@ -105,7 +105,7 @@ export function ask(tool: 'llm' | 'agent', name: string, all: Typed<AgentOptions
   }
 }
 
-function inputOf(given: Typed<AgentOptions>): object {
+function inputOf(given: Typed<AgentOptions>, writeRule = ruleOf): object {
   const { prompt, messages, instructions, model, files, temperature, reasoning } = given
   return {
     prompt,
@@ -114,7 +114,7 @@ function inputOf(given: Typed<AgentOptions>): object {
     model,
     schema: given.output && jsonSchema(given.output),
     max_output: given.maxOutput,
-    tools: given.tools?.map(agentTool),
+    tools: given.tools?.map((entry) => agentTool(entry, writeRule)),
     max_turns: given.maxTurns,
     continue: given.continue ?? undefined,
     steer: given.steer || undefined,
@@ -124,14 +124,21 @@ function inputOf(given: Typed<AgentOptions>): object {
   }
 }
 
-function agentTool(entry: AnyTool | string | AgentTool): unknown {
+/** The expressions of a rule are about the input of a call, so a plan must not fill them in from its own. */
+function escapedRule(rule: ApproveRule, place: string): object {
+  return JSON.parse(JSON.stringify(ruleOf(rule, place)).replaceAll('${', () => '$${')) as object
+}
+
+function agentTool(entry: AnyTool | string | AgentTool, writeRule: typeof ruleOf): unknown {
   if (typeof entry !== 'object') return toolName(entry)
   const { tool, timeout, approveTimeout, input, ...rest } = entry
   // JSON would drop a missing value, and so leave it to the model. As null it fails the step.
   const fixed = input && Object.fromEntries(Object.entries(input).map(([name, value]) => [name, value ?? null]))
   const times = { timeout: duration(timeout), approve_timeout: duration(approveTimeout) }
   const name = tool && toolName(tool)
-  const rule = isApprove(rest.approve) && { approve: ruleOf(rest.approve, `the agent's tool "${name ?? rest.plan}"`) }
+  const rule = isApprove(rest.approve) && {
+    approve: writeRule(rest.approve, `the agent's tool "${name ?? rest.plan}"`),
+  }
   return { name, ...rest, ...rule, input: fixed, ...times }
 }
 
