@@ -238,6 +238,16 @@ describe('the look-up of a step', () => {
       )
   })
 
+  it('gets the same arguments as each attempt, although the step changes them', async () => {
+    const sent: number[] = []
+    const send = (order: { tries: number }): string => assert.fail(`500 for request ${sent.push(order.tries++)}`)
+    const counting = step('counting', send, {
+      retry,
+      reconcile: ({ tries }) => (sent.length > 1 ? `found ${tries}` : new NoEffect()),
+    })
+    assert.deepEqual([await run(() => counting({ tries: 0 })), sent], ['found 0', [0, 0]])
+  })
+
   it('says true for a step without a result, and needs no schema to find nothing', async () => {
     for (const [name, output] of Object.entries({ mail: undefined, post: z.void() })) {
       const findings: Finding<void>[] = [false, [], null, undefined, false, true]

@@ -1,8 +1,8 @@
 // Keeps the arguments of a step as they were recorded, until it starts.
 //
-// If other code has changed them by then, the step gets copies of what was recorded, and its changes of those are handed
-// back at its end. Two kinds of change are left in place, unless the step needs an approval: those of its own failed
-// attempts, and those of other steps, which share the objects as in plain code.
+// If other code has changed them by then, the step gets copies of what was recorded, and its changes of those are
+// handed back at its end. Two kinds of change are left in place, unless the step has an approval or `reconcile`: those
+// of its own failed attempts, and those of other steps, which share the objects as in plain code.
 
 import { Permanent } from '../errors.js'
 import { Copies, Held } from '../mutations/copies.js'
@@ -11,7 +11,7 @@ import type { Path } from '../serialization/packing.js'
 import { type Call, nameOf } from './call.js'
 import { warn } from './warnings.js'
 
-/** Writes arguments as an approval shows them. */
+/** Writes arguments as an approver or a look-up gets them. */
 export type Shown = (args: unknown[]) => string
 
 /** The recorded arguments of one call that can change. */
@@ -21,9 +21,9 @@ export class Given {
   #held: Held
   #args: unknown[]
   #refusal: string | undefined
-  readonly #approved: string | undefined
+  readonly #written: string | undefined
 
-  /** `changes` is the count of the attempt. `shown` is for a step that needs an approval. */
+  /** `changes` is the count of the attempt. `shown` is for a step with an approval or `reconcile`. */
   constructor(
     args: unknown[],
     roots: Map<string, unknown>,
@@ -33,7 +33,7 @@ export class Given {
   ) {
     this.#args = args
     this.#held = new Held(roots, isIgnored)
-    this.#approved = shown?.(args)
+    this.#written = shown?.(args)
   }
 
   /** The arguments of the running attempt. Throws if they cannot be the recorded ones. */
@@ -57,7 +57,7 @@ export class Given {
       this.copies = needsCopies ? new Copies(this.#held) : undefined
       lost = this.copies && this.#held.lost
       const { args } = this
-      if (this.shown?.(args) !== this.#approved) lost ??= 'an argument'
+      if (this.shown?.(args) !== this.#written) lost ??= 'an argument'
     } catch {
       lost = 'an argument'
     }

@@ -156,7 +156,7 @@ export function define(
       const own = sorted.own.map(({ index }) => ({ index, value: all[index] }))
       return canonical(inputOf({ ...sorted, own }, ignore, () => false))
     }
-    const watch = Watch.of(sorted, ignore)?.hold(args, attempt.changes, needsApproval ? shown : undefined)
+    const watch = Watch.of(sorted, ignore)?.hold(args, attempt.changes, needsApproval || reconcile ? shown : undefined)
     if (sorted.unfamiliar) watch?.addContext(sorted.unfamiliar, attempt.task.run_id)
     const body = () => stubbed('step', name, fn).apply(self, watch?.given.args ?? args)
     const undone = undoOf(undo, input, args, place)
