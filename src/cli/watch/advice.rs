@@ -63,13 +63,16 @@ pub(super) fn print(run: &Run, option: &str) {
 pub(in crate::cli) fn print_unknown_calls(run: &Run, can_retry: bool) {
     let named: Vec<Address> = run.unanswered().filter(|_| can_retry).collect();
     let warnings = run.unchecked_calls().filter_map(|step| {
-        let address = run.address(step).filter(|step| !named.contains(step))?;
+        let address = run.address(step)?;
         if !run.is_outcome_unknown(step) {
             return Some(format!(
                 "warning: step {address} was settled as having had no effect, but has reported a success since; \
                  check what has happened{}",
                 input_line(run, step).unwrap_or_default()
             ));
+        }
+        if named.contains(&address) {
+            return None;
         }
         let tool = output::one_line(run.tool(step)?.as_str(), usize::MAX);
         Some(format!(
@@ -254,7 +257,8 @@ fn same_budget(run: &Run) -> String {
 /// How to continue after calls whose outcome is unknown, if a retry would repeat any.
 pub(in crate::cli) fn unknown_outcomes(run: &Run, option: &str) -> Option<String> {
     // `Run::unknown_outcomes` needs the leases of workers, which the events of the API leave out.
-    let is_unknown = |step| run.is_outcome_unknown(step);
+    let unknown = Vec::from_iter(run.unknown_calls());
+    let is_unknown = |step: StepIndex| run.is_outcome_unknown(step) || unknown.contains(&step);
     let steps: Vec<String> = run
         .unanswered()
         .filter(|step| run.find(step.as_str()).is_some_and(is_unknown))

@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 from urllib.parse import urlsplit
 
 import pytest
-from kit import Process, Response, Server, eventually, program, python_worker
+from kit import PATIENCE, Process, Response, Server, eventually, program, python_worker
 from kit.web_client import bearer
 from payments import BOOKED, BROKEN, CLAIM, Bank, nodes_on, seq
 from people import token
@@ -80,7 +80,8 @@ def test_views_and_commands_show_the_doubt_and_its_end(node, bank):
     ) as watch:
         watch.printed("--assume JSON")
         node.crane("runs", "answer", run, "pay", "--assume", '{"id": 4}', "--comment", "line 12")
-        watch.printed("assumed to have had its effect by olga")
+        assert watch.process.wait(PATIENCE) == 0
+        assert "assumed to have had its effect by olga" in watch.log
     ended = node.until(run, "completed")
     assert (ended["result"], ended["execution_log"][0]["settled"]) == ({"id": 4}, "assumed")
     assert all(part in node.crane("runs", "show", run).stdout for part in ["by olga", "line 12"])
@@ -235,6 +236,7 @@ def test_each_late_result_that_contradicts_a_settlement_lists_the_run(node, bank
         assert bank.runs("unknown_outcomes=true") == []
         bank.end(task, output="paid")
         assert bank.runs("unknown_outcomes=true") == [run]
-        assert "has reported a success since" in node.crane("runs", "show", run).stderr
+        advice = node.crane("runs", "show", run).stderr
+        assert all(part in advice for part in ["has reported a success since", f"--assume {task['step']}="]), advice
         node.crane("runs", "mark-checked", run)
     assert bank.runs("unknown_outcomes=true") == []
