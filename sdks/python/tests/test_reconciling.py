@@ -356,6 +356,29 @@ def test_warns_of_an_abandoned_effect(office: Office, payer: str):
     assert office.warnings(run) == ["abandoned_effect"] * (payer != "keyed")
 
 
+@pytest.mark.parametrize("ticks", [0, 1, 3])
+def test_records_an_abandoned_effect_that_ends_with_the_last_step(office: Office, ticks: int):
+    async def program() -> None:
+        begun, gate = asyncio.Event(), asyncio.Event()
+
+        async def transfer() -> None:
+            begun.set()
+            await gate.wait()
+
+        async def last() -> None:
+            gate.set()
+            for _ in range(ticks):
+                await asyncio.sleep(0)
+
+        payment = asyncio.ensure_future(crane.step(transfer, idempotent=False)())
+        await begun.wait()
+        payment.cancel()
+        await crane.step(last)()
+
+    assert "abandoned_effect" in office.warnings(run := office.start(program))
+    assert [step.status for step in run.get().execution_log if "transfer" in step.id] == ["completed"]
+
+
 @pytest.mark.parametrize("outcome", ["assume", "fail"])
 def test_abandoned_call_stays_in_doubt(office: Office, outcome: Any):
     async def program() -> None:

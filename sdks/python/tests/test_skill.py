@@ -23,5 +23,5 @@ def test_examples_work_and_find_a_workflow_without_approval(tmp_path: Path):
     assert re.fullmatch(r"[0-9a-f-]{36}\n", run("main.py"))
     assert "2 passed" in run("-m", "pytest", "-W", "error::crane.ReplayWarning")
     source = tmp_path / "refunds.py"
-    source.write_text(source.read_text().replace("order.cents > 10_000", "False"))
+    source.write_text(source.read_text().replace("cents > 10_000", "False"))
     assert "1 failed" in run("-m", "pytest", "-x")
