@@ -70,7 +70,7 @@ def events() -> Rows:
     for head, variant, rest in [*members(declaration("Event", CORE / "event.rs")), *added]:
         if rest.startswith("("):
             structs = [*CORE.glob("event/*.rs"), CORE / "approvers.rs", CORE / "replay.rs"]
-            structs += [CORE / "concurrency/thread.rs", CORE / "tool/approval.rs"]
+            structs += [CORE / "concurrency/thread.rs", CORE / "tool/approval.rs", CORE / "approvers/people.rs"]
             body = declaration(find(r"(\w+)>?\)", rest), *structs)
         else:
             body = "".join(rest.splitlines(keepends=True)[1:-1])
