@@ -131,9 +131,17 @@ def test_no_response_has_more_than_its_own_approval(seen, token):
     # The control has approved all that it could reject.
     assert {probe.operation for probe, _ in leaks(seen, "reader")} == INBOX - {"GET /me", f"POST {STEP}/reject"}
     assert [wait["text"] for wait in ok(seen.door.get(token, "/waits"))] == ["Pay?"]
-    # The workflow has no worker, which the health reports without its name.
-    tools = seen.door.get(token, "/health").json()["checks"]["tools"]
-    assert (tools["status"], "chat" in str(tools)) == ("degraded", False)
+
+
+def test_the_health_does_not_tell_the_error_of_a_tool(start_site):
+    settings = 'tenants.label = "customer"\n' + static("root") + TOKENS
+    site = start_site(settings)
+    once = {"retry": {"max_attempts": 1}, "start_within": "0s", "on_error": "continue"}
+    steps = [{"id": f"f{number}", "tool": "fail", "input": {}, **once} for number in range(40)]
+    site.when("root", site.submit("root", plan={"steps": steps}), "completed")
+    told = [site.get(token, "/health").json()["checks"]["tools"]["detail"] for token in (*APPROVERS, "reader")]
+    public = "the breaker of fail is open"
+    assert told == [public, public, f"{public} (failed on request)"]
 
 
 def test_no_run_changes(seen):

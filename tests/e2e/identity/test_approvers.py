@@ -253,8 +253,8 @@ def test_an_approver_does_not_learn_why_an_approval_is_over(site):
 def test_the_commands_and_the_sdk_work_with_the_role_approve(site):
     first, second = (question(site, site.submit("app", plan=PAYOUT, on_behalf_of="dora"))["run_id"] for _ in range(2))
     variables = {"CRANE_SERVER": site.url, "CRANE_TOKEN": "accountant"}
-    assert "dora" in run_crane(site.folder, "waits", "--json", variables=variables).stdout
-    run_crane(site.folder, "runs", "approve", first, variables=variables)
+    assert "dora" in run_crane(site.folder, "waits", "-o", "json", variables=variables).stdout
+    run_crane(site.folder, "runs", "approve", first, "w", variables=variables)
     with crane.sync.Client(site.url, token="accountant") as client:
         [wait] = (wait for wait in client.waits() if wait.run_id == second)
         client.approve(wait, wait.step)
