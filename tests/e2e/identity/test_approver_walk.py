@@ -139,6 +139,8 @@ def test_the_health_does_not_tell_the_error_of_a_tool(start_site):
     once = {"retry": {"max_attempts": 1}, "start_within": "0s", "on_error": "continue"}
     steps = [{"id": f"f{number}", "tool": "fail", "input": {}, **once} for number in range(40)]
     site.when("root", site.submit("root", plan={"steps": steps}), "completed")
+    # By itself, the breaker stays open only for seconds.
+    ok(site.post("root", "/tools/fail/breaker", {"state": "open"}))
     told = [site.get(token, "/health").json()["checks"]["tools"]["detail"] for token in (*APPROVERS, "reader")]
     public = "the breaker of fail is open"
     assert told == [public, public, f"{public} (failed on request)"]
