@@ -170,7 +170,7 @@ def test_returns_default_or_raises_when_wait_times_out(site: Site):
     for address in ("signal.1", "ask.1"):
         case.expect(address, "waiting")
         case.post("skip-timer")
-    assert case.result() == ["no", {"caught": "CallFailed", "kind": "timeout", "then": []}]
+    assert case.result() == ["no", {"caught": "Expired", "kind": "timeout", "then": []}]
 
 
 @pytest.mark.server_rule
