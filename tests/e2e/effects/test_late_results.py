@@ -32,7 +32,9 @@ def test_a_retry_repeats_only_a_call_whose_body_has_ended_without_a_success(node
     node.until(run, "failed")
     if body != "runs":
         node.api("POST", f"/work/{task['task']}/late", {"output": 1} if body == "has paid" else {"error": "declined"})
-        node.api("POST", "/work", {"session": bank.name, "tools": [bank.name], "slots": 1, "wait": "1ms", "holding": []})
+        node.api(
+            "POST", "/work", {"session": bank.name, "tools": [bank.name], "slots": 1, "wait": "1ms", "holding": []}
+        )
     assert is_retried(node, run, caller) == (body == "has failed")
     if body == "has paid":
         node.api("POST", f"/runs/{caller}/retry", {"assume": {"pay": 1}})
