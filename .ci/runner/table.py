@@ -10,7 +10,18 @@ ROOT = Path(__file__).resolve().parents[2]
 TABLE = ROOT / ".ci/steps.toml"
 SHORT = "short"
 SETUP = "setup"
-PARTS = ("soaks", "simulation", "crashes", "upgrades", "clients", "hosts", "packages", "portability", "benchmarks")
+PARTS = (
+    "soaks",
+    "simulation",
+    "crashes",
+    "ledger",
+    "upgrades",
+    "clients",
+    "hosts",
+    "packages",
+    "portability",
+    "benchmarks",
+)
 
 
 @dataclass(frozen=True)

@@ -51,6 +51,8 @@ const transfer = tool('transfer', {
   ...once,
   approve: { ...finance, when: '${input.cents > 50000}', text: 'Pay ${input.cents} cents for claim ${input.claim}?' },
   lease: '5s',
+  // Most first requests fail, which would keep the breaker open for minutes.
+  breaker: { open_max: '5s' },
   input,
   run: sendPayout,
 })

@@ -52,6 +52,8 @@ def pay(claim: int, cents: int) -> str:
     **ONCE,
     approve=Finance(when="${input.cents > 50000}", text="Pay ${input.cents} cents for claim ${input.claim}?"),
     lease="5s",
+    # Most first requests fail, which would keep the breaker open for minutes.
+    breaker={"open_max": "5s"},
 )
 def transfer(claim: int, cents: int) -> str:
     return send_payout(claim, cents)
