@@ -101,26 +101,8 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
             print_lines(page.waits.iter().map(line))?;
         }
     }
-    let held = page
-        .waits
-        .iter()
-        .find(|wait| wait.kind == WaitKind::Diverged);
-    if let Some(wait) = held.filter(|_| arguments.output == Format::Table) {
-        let (id, option) = (wait.run_id, target.option());
-        output::note(&format!(
-            "hint: to compare the calls of a held workflow: crane runs show {id}{option}"
-        ));
-    }
-    let doubt = page
-        .waits
-        .iter()
-        .find(|wait| wait.kind == OpenWaits::OUTCOME);
-    if let Some(wait) = doubt.filter(|_| arguments.output == Format::Table) {
-        output::note(&watch::how_to_settle(
-            wait.run_id,
-            &wait.step,
-            &target.option(),
-        ));
+    if arguments.output == Format::Table {
+        print_hints(&page.waits, &target.option());
     }
     for note in &notes {
         output::note(note);
@@ -131,6 +113,20 @@ pub(super) async fn run(arguments: Arguments) -> Result<u8, Failure> {
         ));
     }
     Ok(0)
+}
+
+/// Says what to do about the first held workflow, and about the first call in doubt.
+fn print_hints(waits: &[OpenWait], option: &str) {
+    let first = |kind: WaitKind| waits.iter().find(|wait| wait.kind == kind);
+    if let Some(wait) = first(WaitKind::Diverged) {
+        let id = wait.run_id;
+        output::note(&format!(
+            "hint: to compare the calls of a held workflow: crane runs show {id}{option}"
+        ));
+    }
+    if let Some(wait) = first(OpenWaits::OUTCOME) {
+        output::note(&watch::how_to_settle(wait.run_id, &wait.step, option));
+    }
 }
 
 /// What a run waits for: the kind, with the question, key or tool if it has one.

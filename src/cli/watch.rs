@@ -204,6 +204,7 @@ pub(super) fn advise(run: &Run, target: &Target, fork: Option<(RunId, RunStatus)
     let can_retry =
         matches!(run.status(), RunStatus::Failed | RunStatus::Cancelled) && !is_hopeless;
     print_unknown_calls(run, can_retry);
+    advice::print_unsettled_children(run, &target.option());
     if let Some((id, status)) = fork {
         output::note(&format!(
             "fork {id} has already been made to repeat {}, and is {}: crane runs show {id}{option}",

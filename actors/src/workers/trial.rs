@@ -86,7 +86,22 @@ pub(crate) async fn try_out(
         trial: Some(sender),
         ..Task::new(id, term, name.clone(), now)
     }));
-    answer.await.unwrap_or_else(|_| moved())
+    let (result, duration) = answer.await.unwrap_or_else(|_| moved());
+    match tool.record.declaration.idempotent {
+        true => (result, duration),
+        false => (result.map_err(with_warning), duration),
+    }
+}
+
+/// The error of a call that must not be repeated. No run records that it is in doubt, so the message has to say it.
+fn with_warning(mut error: ToolError) -> ToolError {
+    use ErrorKind::{Limit, OutcomeUnknown, Timeout, Transient};
+    if matches!(error.kind, Transient | Timeout | OutcomeUnknown | Limit) && !error.had_no_effect()
+    {
+        let warning = "the call may have had its effect, so check that before you repeat it";
+        error.message = format!("{}; {warning}", error.message).into();
+    }
+    error
 }
 
 /// Takes the place of the run for an input about a dry run.
@@ -98,6 +113,10 @@ pub(super) fn decide(queues: &mut TaskQueues, id: TaskId, input: Input) {
     } = input
     else {
         return;
+    };
+    let outcome = match outcome {
+        Outcome::Traced(failure, _) => *failure,
+        other => other,
     };
     let (result, event) = match outcome {
         Outcome::Completed(output) => (

@@ -111,7 +111,7 @@ filters! {
     retrying: Option<bool> = FLAG, Everywhere;
     /// Only runs that are paused
     paused: Option<bool> = FLAG, Everywhere;
-    /// Only runs with a call whose outcome is unknown and not marked as checked
+    /// Only runs with a call whose outcome is unknown and not marked as checked. A list of them includes child runs
     unknown_outcomes: Option<bool> = FLAG, Everywhere;
     /// Only runs with warnings
     warnings: Option<bool> = FLAG, Everywhere;

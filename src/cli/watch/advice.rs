@@ -87,6 +87,17 @@ pub(in crate::cli) fn print_unknown_calls(run: &Run, can_retry: bool) {
     print_late_results(run);
 }
 
+/// Warns of each child run that has ended with a call in doubt. Its parent may have gone on.
+pub(super) fn print_unsettled_children(run: &Run, option: &str) {
+    let steps = run.steps_with_unsettled_child();
+    for (step, child) in steps.filter_map(|step| run.address(step).zip(run.child(step))) {
+        output::note(&format!(
+            "warning: the child run of step {step} ended with a call in doubt, which may have had its \
+             effect: crane runs show {child}{option}"
+        ));
+    }
+}
+
 /// Says what calls have reported after the end of their attempts.
 pub(in crate::cli) fn print_late_results(run: &Run) {
     for late in run.late_results() {

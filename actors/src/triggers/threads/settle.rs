@@ -75,7 +75,10 @@ fn work_of(run: &Run) -> Work {
         Some((step, run.address(step)?.to_string(), name, run.step(step)?))
     };
     let mut work = Work::default();
-    let unknown = run.unknown_calls().filter_map(call);
+    let children = run
+        .steps_with_unsettled_child()
+        .filter(|step| !run.is_outcome_unknown(*step));
+    let unknown = run.unknown_calls().chain(children).filter_map(call);
     for (_, step, name, state) in unknown.take(limits::INTERRUPTED_STEPS) {
         let input = fitting(&state.input);
         work.unknown.push(Unknown { step, name, input });

@@ -18,7 +18,12 @@ const BRIEF: &[&str] = &[
     "error",
     "reason",
     "waiting_for",
+    "calls_in_doubt",
 ];
+
+/// What a model is told of such calls. They are not among the waits, which it might try to answer.
+const IN_DOUBT: &str = "A call may have had its effect. The run continues when a look-up or a person has settled \
+    that. Do not submit it again, since that could repeat the effect.";
 
 pub(super) async fn call(api: &dyn CraneApi, tool: Builtin, arguments: Value) -> Reply {
     tool.check(&arguments)
@@ -95,6 +100,9 @@ async fn wait(api: &dyn CraneApi, mut run: Value, limit: Duration) -> Reply {
         pause = (pause * 2).min(longest).max(begun.elapsed() * 4);
     }
     let mut brief = pick(&run, BRIEF);
+    if run["calls_in_doubt"][0].is_string() {
+        brief["note"] = IN_DOUBT.into();
+    }
     match run["status"].as_str() {
         Some("failed" | "cancelled") => return Err(brief),
         Some("completed") => brief["result"] = run["result"].take(),

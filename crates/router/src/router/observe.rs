@@ -10,7 +10,7 @@ use std::pin::pin;
 use bytes::Bytes;
 use crane_core::event::WaitKind;
 use crane_core::run::RunKind;
-use crane_core::run::view::{Search, ValueBudget};
+use crane_core::run::view::{Lineage, Search, ValueBudget};
 use crane_core::{Run, RunId, RunStatus, limits, replay};
 use crane_store::{Filter, Page, pages};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
@@ -179,12 +179,24 @@ impl Router {
         filter: &Filter,
         mut runs: Vec<ListedRun>,
     ) -> Result<Vec<ListedRun>, RouteError> {
-        if filter.in_doubt {
-            let ids = runs.iter().map(|run| run.id).collect();
-            let unchecked = Box::pin(self.runtime.with_unchecked_calls(ids)).await?;
-            runs.retain(|run| unchecked.contains(&run.id));
+        if !filter.in_doubt {
+            return Ok(runs);
         }
-        Ok(runs)
+        let ids = runs.iter().map(|run| run.id).collect();
+        let unchecked = Box::pin(self.runtime.with_unchecked_calls(ids)).await?;
+        runs.retain(|run| unchecked.contains(&run.id));
+        let is_lookup = filter.id_prefix.is_some() || filter.forked_from.is_some();
+        if is_lookup || filter.lineage != Lineage::Any {
+            return Ok(runs);
+        }
+        // Stores list child runs only together with Crane's own, such as replays.
+        let mut ordinary = Vec::new();
+        for run in runs {
+            if Box::pin(self.is_ordinary_with(run.id, &[])).await? {
+                ordinary.push(run);
+            }
+        }
+        Ok(ordinary)
     }
 
     async fn scan(

@@ -66,6 +66,12 @@ impl Run {
         }
         for (id, output) in &options.assume {
             let (step, state) = self.named(id, &over)?;
+            if let Some(undone) = self.reconcile(step).and_then(|_| self.undone_with(step)) {
+                return refuse(format!(
+                    "step {id:?} cannot be assumed, since the undo of {} has taken its effect back; to make the call again, name it in \"repeat\" (--repeat {id})",
+                    self.name_of(undone)
+                ));
+            }
             if let Err(error) = self.check_value("output", output, limits) {
                 return refuse(format!("step {id:?}: {}", error.message));
             }
@@ -86,6 +92,13 @@ impl Run {
         let running = over.iter().chain(&named).find(is_running);
         self.check_named(options, effects)?;
         running.map_or(Ok(assumed), |step| refuse(self.still_running(*step)))
+    }
+
+    /// The step whose undo has taken a call back: the call itself, or one in which it was made.
+    fn undone_with(&self, call: StepIndex) -> Option<StepIndex> {
+        self.outward_steps(call)
+            .flat_map(|step| self.callers(step).chain([step]))
+            .find(|step| self.is_undone(*step))
     }
 
     /// Checks a retry against the late results, which only a reader's copy has.

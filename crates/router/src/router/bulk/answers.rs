@@ -123,6 +123,16 @@ impl Routing {
             );
             return Err(RouteError::new(ErrorKind::Conflict, message));
         }
+        // The same request, sent a second time, must not repeat a call that nobody has looked into.
+        if action == EffectAction::RepeatCalls
+            && let Some(again) = open.iter().find(|it| it.outcome.attempt > 1)
+        {
+            let (step, attempt) = (&again.step, again.outcome.attempt);
+            let message = format!(
+                "{step} was made again; if that had no effect either: crane runs answer {id} {step} --repeat --attempt {attempt}"
+            );
+            return Err(RouteError::new(ErrorKind::Conflict, message));
+        }
         for Question { step, outcome } in open {
             let answer = json!({ "outcome": action.as_str(), "attempt": outcome.attempt });
             let request = Request::Signal(Box::new(Signal {

@@ -7,7 +7,8 @@ use axum::extract::{RawQuery, State};
 use axum::http::HeaderValue;
 use axum::response::Response;
 use bytes::Bytes;
-use crane_core::run::view::{Search, ValueBudget};
+use crane_core::run::RunKind;
+use crane_core::run::view::{Lineage, Search, ValueBudget};
 use crane_core::{RunId, limits};
 use crane_router::render;
 use crane_router::{ErrorKind, ListedRun};
@@ -173,6 +174,13 @@ fn read(query: &str) -> Result<Asked, ApiError> {
     let names = ["limit", "offset", "before", "view", "total"];
     let [limit, offset, before, view, total] = query::values(Some(query), names)?;
     let (mut filter, search) = selection::read(query)?;
+    // A parent does not show the unknown outcomes of its children.
+    if search.unknown_outcomes == Some(true)
+        && filter.lineage == Lineage::TopLevel
+        && (filter.labels.iter()).all(|(key, _)| RunKind::index_of(key).is_none())
+    {
+        filter.lineage = Lineage::Any;
+    }
     filter.skips_total = query::flag("total", total)? == Some(false);
     let page = Page {
         before: None,
