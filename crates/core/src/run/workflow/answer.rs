@@ -140,6 +140,7 @@ impl Run {
         for step in started {
             answer.start.extend(self.local_start(*step));
             answer.record.extend(self.terms_of_start(*step));
+            answer.record.extend(self.input_of_start(*step));
         }
         answer
     }
@@ -219,6 +220,18 @@ impl Run {
         Some(Item {
             id: format!(":start.{}", self.recorded_call(step)?.id).into(),
             value: Some(Json::from_value(&terms)),
+            ..Item::default()
+        })
+    }
+
+    /// The input that a person has approved, or that an earlier attempt has had. A call's id does not cover defaults.
+    fn input_of_start(&self, step: StepIndex) -> Option<Item> {
+        let is_bound = self.is_call_approved(step)
+            || self.last_attempt(step).0 > 1 && self.reconcile(step).is_some();
+        let call = self.recorded_call(step).filter(|_| is_bound)?;
+        Some(Item {
+            id: format!(":input.{}", call.id).into(),
+            value: Some(call.input.clone()),
             ..Item::default()
         })
     }

@@ -129,7 +129,10 @@ impl Deciding<'_> {
         if let Some(error) = request.refusal.filter(|_| is_new) {
             self.apply(failed(step, Attempt(0), error))
         } else if request.needs_approval && is_new && !self.may_be_kept(step) {
-            let (input, own) = (&request.input, request.approve);
+            // A call that is made again keeps its recorded input, also if a default has been edited since.
+            let recorded = self.run.recorded_call(step).map(|call| call.input.clone());
+            let recorded = recorded.filter(|input| input.reference().is_none());
+            let (input, own) = (recorded.as_ref().unwrap_or(&request.input), request.approve);
             self.run
                 .hold_for_approval(step, input, own, self.now, self.limits, self.decision);
             self.commit()
@@ -156,8 +159,8 @@ impl Deciding<'_> {
             .and_then(|plan| plan.form_number(&request.form));
         let is_same = |call: &RecordedCall| {
             // The timeout and the default of a wait are in its input. A sleep keeps its length.
-            let has_other_terms = call.kind == CallKind::Wait
-                && call.target.as_str() != SLEEP
+            let is_in_input = call.kind == CallKind::Wait && call.target.as_str() != SLEEP;
+            let has_other_terms = (is_in_input || request.needs_approval)
                 && !round::is_same(&call.input, &request.input);
             call.kind == request.kind
                 && call.kind != CallKind::Invalid
