@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crane_core::event::Labels;
-use crane_core::run::{ChildSource, Forgotten, Inheritance, Preview, Submission};
+use crane_core::run::{ChildSource, Forgotten, Inheritance, Preview, Submission, Unsettled};
 use crane_core::tool::ToolCatalog;
-use crane_core::{Json, limits};
+use crane_core::{Json, Run, RunId, StepIndex, limits};
 use serde_json::{Map, Value};
 
 use super::Runtime;
@@ -16,6 +16,7 @@ use crate::support::background::blocking;
 use crate::support::error::finding;
 use crate::triggers::source::{Source, invalid_from};
 use crate::triggers::submit::{self, Checker};
+use crate::workers::look_ups::ReportedBodies;
 
 impl Runtime {
     /// Checks a request that may be [`Derived`].
@@ -70,23 +71,96 @@ impl Runtime {
                 Box::pin(self.derive_replayed_child(request, sources, options)).await
             }
             Some(Derived::Fork { source, plan, from }) => {
-                let permit = self.forks.acquire().await;
-                let mut source = Source::read(&self.services, *source).await?;
-                let fork = source.fork(request, plan.as_ref(), from, hash).await?;
-                let has_unknown_calls = source.run.unknown_calls().next().is_some()
-                    || source.run.calls_in_doubt().next().is_some();
-                drop((source, permit));
-                if let Some(guard) = &request.fork_guard {
-                    // A preview costs as much as the start of a fork, so most forks go without one.
-                    let unknown = match has_unknown_calls {
-                        true => self.preview_of(fork.clone()).await?.unknown_outcomes,
-                        false => Vec::new(),
-                    };
-                    require_named(guard, unknown)?;
-                }
-                Ok(fork)
+                Box::pin(self.derive_fork(request, *source, plan.as_ref(), from, hash)).await
             }
         }
+    }
+
+    async fn derive_fork(
+        &self,
+        request: &Request,
+        source: RunId,
+        plan: Option<&Value>,
+        from: &[String],
+        hash: Option<u128>,
+    ) -> Result<Submission, SubmitError> {
+        let permit = self.forks.acquire().await;
+        let mut source = Source::read(&self.services, source).await?;
+        source.run = Box::pin(self.with_check(source.run)).await;
+        self.watch_own_bodies(&mut source.run);
+        let fork = source.fork(request, plan, from, hash).await?;
+        let unsettled = unsettled_of(&fork);
+        let may_repeat = source.run.unknown_calls().next().is_some()
+            || !unsettled.calls.is_empty()
+            || !unsettled.children.is_empty();
+        drop((source, permit));
+        if let Some(guard) = &request.fork_guard {
+            // A preview costs as much as the start of a fork, so most forks go without one.
+            let (preview, running) = match may_repeat {
+                true => self.preview_with_unsettled(fork.clone()).await?,
+                false => (Preview::default(), None),
+            };
+            if let Some(step) = running {
+                let message = format!(
+                    "a worker may still be running a call at step {step}, which the fork would make again; wait for its end, or cancel the source and stop that worker"
+                );
+                return Err(SubmitError::Invalid(vec![finding("source", message)]));
+            }
+            require_named(guard, preview.unknown_outcomes)?;
+        }
+        Ok(fork)
+    }
+
+    /// Workers report the bodies that outlive their attempts only to the owner of the run.
+    fn watch_own_bodies(&self, run: &mut Run) {
+        if self.holds(run.id.shard()) {
+            run.watch_bodies(|| ReportedBodies::of(&self.services));
+        }
+    }
+
+    /// The preview of a fork with the [`Unsettled`] calls among its unknown outcomes, and the first that may still be
+    /// running. A call in a child run has the address of the source's step.
+    async fn preview_with_unsettled(
+        &self,
+        fork: Submission,
+    ) -> Result<(Preview, Option<String>), SubmitError> {
+        let Unsettled {
+            mut calls,
+            mut children,
+            ..
+        } = unsettled_of(&fork);
+        let mut preview = self.preview_of(fork).await?;
+        let (may_call, kept) = (
+            preview.may_call(),
+            BTreeSet::from_iter(preview.kept.clone()),
+        );
+        calls.retain(|(step, _)| may_call(step.as_str()) && !kept.contains(step));
+        children.retain(|(step, _)| may_call(step.as_str()) && !kept.contains(step));
+        while let Some((via, id)) = children.pop() {
+            if let Some(mut child) = Box::pin(self.load(id)).await.map_err(read_to_submit)? {
+                self.watch_own_bodies(&mut child);
+                let found = child.unsettled_in_fork();
+                calls.extend(
+                    found
+                        .calls
+                        .iter()
+                        .map(|(_, is_running)| (via.clone(), *is_running)),
+                );
+                children.extend(found.children.iter().map(|(_, id)| (via.clone(), *id)));
+            }
+            // Runs in memory are read without a pause.
+            tokio::task::yield_now().await;
+        }
+        let running = calls
+            .iter()
+            .find(|(_, is_running)| *is_running)
+            .map(|(step, _)| step.clone());
+        let mut listed = BTreeSet::from_iter(preview.unknown_outcomes.clone());
+        let steps = calls.into_iter().map(|(step, _)| step);
+        preview
+            .unknown_outcomes
+            .extend(steps.filter(|step| listed.insert(step.clone())));
+        Ok((preview, running))
     }
 
     /// Checks the guard of a fork as [`Runtime::submit`] would, on any node. No run is created.
@@ -141,7 +215,7 @@ impl Runtime {
             ..request.clone()
         };
         let submission = Box::pin(self.check_request(&unguarded, None)).await?;
-        self.preview_of(submission).await
+        Ok(Box::pin(self.preview_with_unsettled(submission)).await?.0)
     }
 
     async fn preview_of(&self, mut submission: Submission) -> Result<Preview, SubmitError> {
@@ -165,6 +239,11 @@ impl Runtime {
         });
         preview.await.ok_or(SubmitError::Stopping)
     }
+}
+
+fn unsettled_of(fork: &Submission) -> Unsettled {
+    let source = fork.inheritance.as_ref();
+    source.map_or_else(Unsettled::default, |source| source.unsettled().clone())
 }
 
 /// Refuses a fork unless its guard names exactly the calls with an `unknown` outcome that it may make again.
@@ -342,14 +421,31 @@ impl Source<'_> {
         Ok(steps)
     }
 
-    /// As [`crane_core::Run::inheritance`], with the payloads that it needs. `bytes` counts these over all sources of a run.
+    /// As [`Run::inheritance`], with the payloads that it needs. `bytes` counts these over all sources of a run.
     async fn inheritance(
         &mut self,
         from: &[Forgotten],
         items: Option<&BTreeSet<u32>>,
         bytes: &mut usize,
     ) -> Result<Inheritance, SubmitError> {
-        self.with_payloads(bytes, |run| run.inheritance(from, items))
-            .await
+        let mut inheritance = self
+            .with_payloads(bytes, |run| run.inheritance(from, items))
+            .await?;
+        let mut open = Vec::from_iter(inheritance.left_children().into_iter().map(|id| (id, id)));
+        let mut with_effects = BTreeSet::new();
+        while let Some((top, id)) = open.pop() {
+            let child = Box::pin(self.services.load(id)).await;
+            match child.map_err(|error| read_to_submit(error.into()))? {
+                Some(child) if child.has_lasting_effects() => _ = with_effects.insert(top),
+                Some(child) => {
+                    let steps = (0..child.steps.len()).map(StepIndex::from_position);
+                    open.extend(steps.filter_map(|step| Some((top, child.child(step)?))));
+                }
+                None => {}
+            }
+            tokio::task::yield_now().await;
+        }
+        inheritance.guard_children(&with_effects);
+        Ok(inheritance)
     }
 }

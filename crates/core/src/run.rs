@@ -53,7 +53,7 @@ use state::storage::Unfolded;
 
 pub use agent::state::ModelUse;
 pub use calls::recover::resume;
-pub use fork::{ChildRecord, Forgotten, Inheritance, Preview};
+pub use fork::{ChildRecord, Forgotten, Inheritance, Preview, Unsettled};
 pub use machine::check::FoldError;
 pub use machine::messages::child::{
     ChildOrder, ChildOutcome, ChildReport, ChildRetry, ChildSource, NewChild,

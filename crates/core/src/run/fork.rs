@@ -13,16 +13,18 @@ mod from;
 mod items;
 mod keep;
 mod key;
+mod left;
 mod preview;
 mod records;
 mod replay;
 mod source;
+mod unsettled;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::concurrency::thread::{Handover, Thread};
-use crate::event::{Event, Remembered, RememberedCall, ReplayTerms};
+use crate::event::{Event, RecordedCall, Remembered, RememberedCall, ReplayTerms};
 use crate::ids::{RunId, Seq, StepIndex};
 use crate::json::Json;
 use crate::plan::Step;
@@ -33,9 +35,11 @@ use crate::run::{Decision, Run};
 use crate::time::Timestamp;
 pub use from::Forgotten;
 use items::ItemPool;
+use left::{Left, note_left};
 pub use preview::Preview;
 use records::{Inherited, note_records};
 pub use replay::ChildRecord;
+pub use unsettled::Unsettled;
 
 /// What a new fork takes over. Its values are whole, and never references.
 #[derive(Clone, Debug)]
@@ -47,6 +51,9 @@ pub struct Inheritance {
     records: Vec<Inherited>,
     /// The addresses of the source's calls with an unknown outcome. Only a [`Preview`] uses them.
     unknown_outcomes: Vec<String>,
+    unsettled: Unsettled,
+    /// The inner workflows that are not kept as a whole.
+    left: Vec<Left>,
     /// For a replay: its terms, and what keeps the source from being replayed.
     replay: Option<(ReplayTerms, Option<Miss>)>,
     /// For a replay in a rehearsal: its `run_rehearsed`.
@@ -80,6 +87,7 @@ impl Inheritance {
     pub fn join(mut self, other: Self) -> Self {
         self.steps.extend(other.steps);
         self.records.extend(other.records);
+        self.left.extend(other.left);
         if let Some(((terms, obstacle), (more, other))) = self.replay.as_mut().zip(other.replay) {
             terms.cut_short.extend(more.cut_short);
             terms.end_orders.extend(more.end_orders);
@@ -106,6 +114,7 @@ impl Inheritance {
         }
         if has_plan {
             note_records(self.records, decision);
+            note_left(self.left, decision);
         }
         // An agent finds its later turns and its calls by address, and items of different sources can have the same
         // index. The later of these get the number of their source in front, which leaves their place as it is.
@@ -140,6 +149,8 @@ pub(super) struct Memory {
     calls: BTreeMap<Seq, RememberedCall>,
     /// The records that are not used yet: the key and the first event of each.
     records: BTreeSet<(u128, Seq)>,
+    /// The inner workflows that are not kept as a whole, by the key of their caller.
+    left: BTreeMap<u128, Vec<RecordedCall>>,
     kept: BTreeMap<StepIndex, Seq>,
     /// The steps that the fork has begun anew, and those around them.
     fresh: BTreeSet<StepIndex>,
@@ -236,6 +247,7 @@ impl Run {
             pools: BTreeMap::new(),
             calls: BTreeMap::new(),
             records: BTreeSet::new(),
+            left: BTreeMap::new(),
             kept: BTreeMap::new(),
             fresh: BTreeSet::new(),
             is_preview: false,

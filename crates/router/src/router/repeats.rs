@@ -52,16 +52,13 @@ impl Router {
     ) -> Result<Vec<PossibleEffect>, RouteError> {
         let mut calls = self.possible_effects(source, Repetition::Anew).await?;
         let may_call = preview.may_call();
-        let apart = BTreeSet::from_iter(
-            preview
-                .kept
-                .iter()
-                .chain(&preview.unknown_outcomes)
-                .map(String::as_str),
-        );
+        let [kept, unknown] = [&preview.kept, &preview.unknown_outcomes]
+            .map(|steps| BTreeSet::from_iter(steps.iter().map(String::as_str)));
         calls.retain(|call| {
             let via = call.via.as_str();
-            may_call(via) && !apart.contains(via)
+            may_call(via)
+                && !kept.contains(via)
+                && (call.run_id != source || !unknown.contains(via))
         });
         Ok(calls)
     }

@@ -270,7 +270,7 @@ impl Run {
 
     /// The hash by which a workflow recognizes the record of its source. Its input is left out: with another one, the
     /// calls that stay the same are still kept.
-    fn record_key(&self, workflow: StepIndex) -> Option<u128> {
+    pub(super) fn record_key(&self, workflow: StepIndex) -> Option<u128> {
         let work = json!([
             "record",
             self.tool(workflow)?,
@@ -333,6 +333,10 @@ impl Run {
         if let Some(memory) = &mut self.facts.memory {
             memory.records.extend(call.key.map(|key| (key, event)));
             memory.calls.insert(event, call.clone());
+            let is_left = call.is_value && call.call.kind != CallKind::Invalid;
+            if let Some(key) = call.key.filter(|_| is_left) {
+                memory.left.entry(key).or_default().push(call.call.clone());
+            }
             // It counts when it is added, so that a fork has as much room as its source had.
             self.facts.bytes -= call.call.input.as_str().len();
         }

@@ -67,7 +67,12 @@ impl Run {
             in_children,
             cuts,
         };
-        self.inherit(&selection, items)
+        let left = self.left_calls(&selection);
+        let inheritance = self.inherit(&selection, items)?;
+        Ok(Inheritance {
+            left,
+            ..inheritance
+        })
     }
 
     pub(super) fn inherit(
@@ -111,11 +116,8 @@ impl Run {
         }
         let mut records = Vec::new();
         for workflow in workflows {
-            records.extend(self.inherited_record(
-                workflow,
-                &recorded,
-                cuts.get(&workflow).copied(),
-            ));
+            let cut = cuts.get(&workflow).copied();
+            records.extend(self.inherited_record(workflow, &recorded, cut));
             missing.extend(self.take_missing());
         }
         let thread = self.thread_record();
@@ -137,6 +139,8 @@ impl Run {
                 rehearsed: None,
                 thread,
                 unknown_outcomes,
+                unsettled: self.unsettled_outside(|step| recorded.contains(&step)),
+                left: Vec::new(),
             })
             .ok_or(missing)
     }

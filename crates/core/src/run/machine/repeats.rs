@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::event::Fact;
+use crate::event::{Fact, RecordedCall};
 use crate::ids::{RunId, StepIndex};
 use crate::plan::{Delivery, Step};
 use crate::run::{RetryOptions, Run, StepStatus};
@@ -129,6 +129,19 @@ impl Run {
             is_reached.then_some((*step, child.run, how))
         });
         children.collect()
+    }
+
+    /// In a fork: the inner workflows that this function has called in the source, and has neither kept nor called again.
+    pub(in crate::run) fn calls_left_behind(
+        &self,
+        workflow: StepIndex,
+    ) -> Option<Vec<&RecordedCall>> {
+        let (calls, record) = (self.left_by_source(workflow)?, self.record(workflow)?);
+        Some(Vec::from_iter(
+            calls
+                .iter()
+                .filter(|call| !record.ids.contains_key(&call.id)),
+        ))
     }
 
     /// The warnings that follow the reopening of the run, about the calls that the user has not `named`.

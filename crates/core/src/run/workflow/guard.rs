@@ -4,6 +4,7 @@
 //! It also holds a new call while the function has not met something that the call may depend on: an approval or a
 //! question ([`questions`]), or what its SDK reports as missed.
 
+mod forks;
 mod questions;
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
@@ -168,6 +169,7 @@ impl Run {
             new.filter(|request| is_new(request)),
         )
         .or(for_question)
+        .or_else(|| self.guard_fork(workflow, requests))
     }
 
     /// Why the first of these new calls must be held for a recorded one, if one must. It notes in a call with

@@ -1,0 +1,154 @@
+//! The inner workflows that a fork does not keep as a whole. Their records are found by the ids of their calls, so one
+//! that is called with another input would start with nothing, and have its effects again. The guard holds such a call.
+//!
+//! Each is stored as a value with the kind of its call, under a key that no workflow takes a record from.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::Inheritance;
+use super::source::Selection;
+use crate::event::{CallKind, Event, Guard, RecordedCall, RememberedCall};
+use crate::ids::{RunId, Seq, StepIndex};
+use crate::json::Json;
+use crate::plan::Step;
+use crate::run::{Decision, Run, StepStatus};
+
+/// Such a call of the source.
+#[derive(Clone, Debug)]
+pub(super) struct Left {
+    key: u128,
+    /// Its guard says whether an at-most-once call has completed in it.
+    call: RecordedCall,
+    /// The child runs in it, unless that is known without them.
+    children: Vec<RunId>,
+}
+
+/// The events that bring these into a new fork, for each function that has one with an effect.
+pub(super) fn note_left(all: Vec<Left>, decision: &mut Decision) {
+    let guarded = all.iter().filter(|it| it.call.guard == Guard::AtMostOnce);
+    let keys = BTreeSet::from_iter(guarded.map(|left| left.key));
+    for left in all.into_iter().filter(|left| keys.contains(&left.key)) {
+        decision.note(Event::CallRemembered(Box::new(RememberedCall {
+            key: Some(left.key),
+            call: left.call,
+            is_value: true,
+            detail: None,
+            terms: None,
+            matches: Vec::new(),
+        })));
+    }
+}
+
+impl Inheritance {
+    /// The child runs whose steps the fork keeps only if a function calls them with the same input.
+    pub fn left_children(&self) -> Vec<RunId> {
+        Vec::from_iter(self.left.iter().flat_map(|left| &left.children).copied())
+    }
+
+    /// Notes those of them that have [lasting effects](Run::has_lasting_effects), at any depth.
+    pub fn guard_children(&mut self, children: &BTreeSet<RunId>) {
+        for left in &mut self.left {
+            if left.children.iter().any(|child| children.contains(child)) {
+                left.call.guard = Guard::AtMostOnce;
+            }
+        }
+    }
+}
+
+impl Run {
+    fn has_completed_once(&self, step: StepIndex) -> bool {
+        let is_once = || match self.is_kept(step) && self.recorded_call(step).is_some() {
+            true => self.guard_of(step) == Guard::AtMostOnce,
+            false => self.is_call_at_most_once(step),
+        };
+        self.status_of(step) == Some(StepStatus::Completed)
+            && is_once()
+            && !self.definition(step).is_some_and(Step::is_pure)
+            && (self.outward_steps(step)).all(|it| self.facts.graph.undone_by(it).is_none())
+    }
+
+    /// Whether an at-most-once call has completed, and is not undone. Its child runs do not count.
+    pub fn has_lasting_effects(&self) -> bool {
+        let undone = BTreeSet::from_iter(self.taken_back());
+        let mut steps = (0..self.steps.len()).map(StepIndex::from_position);
+        steps.any(|step| {
+            self.has_completed_once(step)
+                && !self.outward_steps(step).any(|it| undone.contains(&it))
+        })
+    }
+
+    /// In the source: the calls of inner workflows and child runs that the fork's functions make again.
+    pub(super) fn left_calls(&self, selection: &Selection) -> Vec<Left> {
+        let is_forgotten = |step: StepIndex| {
+            (self.outward_steps(step)).any(|it| selection.forgotten.contains(&it))
+        };
+        let is_whole = |step: StepIndex| {
+            self.is_inherited(step)
+                && !selection.changed.contains(&step)
+                && !selection.repeated.contains(&step)
+                && !is_forgotten(step)
+        };
+        let mut all = BTreeMap::new();
+        for (workflow, record) in &self.facts.workflows.all {
+            for (step, state) in &record.calls {
+                if let Some(call) = self.recorded_call(*step)
+                    && (call.kind == CallKind::Workflow || self.child(*step).is_some())
+                    && !state.is_lifted()
+                    && !self.outward_steps(*step).any(is_whole)
+                    && let Some(key) = self.left_key(*workflow)
+                {
+                    let call = RecordedCall {
+                        form: 0,
+                        guard: Guard::Ignored,
+                        input: Json::null(),
+                        undo: None,
+                        after: Seq(0),
+                        ..call.clone()
+                    };
+                    let children = Vec::new();
+                    all.insert(
+                        *step,
+                        Left {
+                            key,
+                            call,
+                            children,
+                        },
+                    );
+                }
+            }
+        }
+        let steps = (0..self.steps.len()).map(StepIndex::from_position);
+        for step in steps.filter(|step| !is_forgotten(*step)) {
+            for around in self.outward_steps(step) {
+                match all.get_mut(&around) {
+                    Some(left) if self.has_completed_once(step) => {
+                        left.call.guard = Guard::AtMostOnce;
+                        left.children.clear();
+                    }
+                    Some(left) if left.call.guard == Guard::Ignored => {
+                        left.children.extend(self.child(step));
+                    }
+                    Some(_) | None => {}
+                }
+            }
+        }
+        all.into_values().collect()
+    }
+
+    fn left_key(&self, workflow: StepIndex) -> Option<u128> {
+        self.record_key(workflow).map(|key| !key)
+    }
+
+    /// In the fork: those calls, for one function.
+    pub(in crate::run) fn left_by_source(&self, workflow: StepIndex) -> Option<&[RecordedCall]> {
+        let memory = self
+            .facts
+            .memory
+            .as_ref()
+            .filter(|it| !it.left.is_empty())?;
+        memory
+            .left
+            .get(&self.left_key(workflow)?)
+            .map(Vec::as_slice)
+    }
+}

@@ -1,0 +1,53 @@
+//! The calls with `reconcile` that a fork would make again, although nobody knows yet whether they have their effect.
+
+use super::Inheritance;
+use crate::ids::{RunId, StepIndex};
+use crate::run::{Repetition, Run, StepStatus};
+
+/// What a run has of such calls, outside of the calls that its fork keeps.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Unsettled {
+    /// The address of each, and whether a worker may still be running it.
+    pub calls: Vec<(String, bool)>,
+    /// The child runs that may have more, each behind the address of its step.
+    pub children: Vec<(String, RunId)>,
+}
+
+impl Inheritance {
+    /// Those of the source, at the moment at which it was read.
+    pub fn unsettled(&self) -> &Unsettled {
+        &self.unsettled
+    }
+}
+
+impl Run {
+    /// Its unsettled calls, for a fork that forgets no step.
+    pub fn unsettled_in_fork(&self) -> Unsettled {
+        self.unsettled_outside(|step| self.is_inherited(step))
+    }
+
+    pub(super) fn unsettled_outside(&self, is_kept: impl Fn(StepIndex) -> bool) -> Unsettled {
+        let is_repeated = |step: StepIndex| {
+            (self.outward_steps(step))
+                .all(|it| !is_kept(it) && self.facts.graph.undone_by(it).is_none())
+        };
+        let mut found = Unsettled::default();
+        for &step in self.facts.calls.doubts.calls.keys() {
+            let is_unknown = self.doubt(step).is_some()
+                || self.is_outcome_unknown(step)
+                || self.is_contradicted(step);
+            let is_running = self.status_of(step) == Some(StepStatus::Running)
+                || (is_unknown || self.is_denied(step)) && self.is_body_running(step);
+            if (is_unknown || is_running) && is_repeated(step) {
+                found.calls.push((self.name_of(step), is_running));
+            }
+        }
+        for (step, child, _) in self.repeated_children(Repetition::Anew) {
+            if is_repeated(step) {
+                found.children.push((self.name_of(step), child));
+            }
+        }
+        found
+    }
+}
