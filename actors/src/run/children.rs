@@ -32,7 +32,7 @@ impl RunState {
         self.queue.push_back(Queued::silent(report));
     }
 
-    /// The end of the run is durable, or its wait for its parent.
+    /// The end of the run is durable, or its wait for its parent, or its first call with `reconcile`.
     pub(super) fn notify_parent(&self) {
         if let Some(order) = self.run.parent().cloned()
             && let Some(runs) = self.services.runs()

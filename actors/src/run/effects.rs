@@ -195,6 +195,14 @@ impl RunState {
             }
             return;
         };
+        if self.run.begins_reconciling(step)
+            && matches!(
+                record.event,
+                Event::StepStarted { .. } | Event::ValueRecorded { .. }
+            )
+        {
+            self.notify_parent();
+        }
         match &record.event {
             Event::CodeSuspended { .. } if self.run.awaits_parent() => self.notify_parent(),
             Event::StepCompleted { .. } => self.count_end(step, |steps| &steps.completed),

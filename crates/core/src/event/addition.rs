@@ -67,6 +67,8 @@ pub enum Addition {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         comment: Option<Arc<str>>,
     },
+    /// The step's child run has begun a call with `reconcile`, so a timeout of the step leaves its outcome unknown.
+    ChildReconciles {},
     /// The step's child run ended with a call in doubt, so this run keeps its undos back too.
     ChildInDoubt {},
     /// These people have asked for the run beside its submitter, so `not_submitter` excludes them too.

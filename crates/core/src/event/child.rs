@@ -80,8 +80,15 @@ pub struct ChildEnd {
     pub not_undone: u32,
     /// Items of its slice that have failed.
     pub failed_items: u32,
-    /// The first of them.
+    /// The first of them. A workflow has no items, and has one entry if it has failed after an at-most-once call.
     pub failures: Vec<FailedItem>,
+}
+
+impl ChildEnd {
+    /// Whether another child in its place may repeat an at-most-once call.
+    pub(crate) fn has_acted(&self) -> bool {
+        self.is_done || self.failed_items == 0 && !self.failures.is_empty()
+    }
 }
 
 /// An item of a loop that has failed.
@@ -93,4 +100,15 @@ pub struct FailedItem {
     pub kind: ErrorKind,
     /// Its error in words.
     pub message: Arc<str>,
+}
+
+impl FailedItem {
+    /// The entry of a workflow in [`ChildEnd::failures`].
+    pub(crate) fn after_effect() -> Self {
+        Self {
+            index: 0,
+            kind: ErrorKind::Permanent,
+            message: "the workflow has ended after an at-most-once call".into(),
+        }
+    }
 }

@@ -148,6 +148,8 @@ pub(crate) struct Options {
     pub(crate) child_runs: Option<Value>,
     pub(crate) undo: Option<UndoOptions>,
     pub(crate) reconcile: Option<crate::event::Reconcile>,
+    /// Whether only its reference keeps a local call from having its effect twice, so that no edit may change that.
+    pub(crate) transaction: bool,
     pub(crate) replay: Option<ReplayMode>,
     /// The member of a local call's input that has the id of a model's call. A replay leaves it out of the comparison.
     pub(crate) call_id_in: Option<String>,

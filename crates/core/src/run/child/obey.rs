@@ -3,13 +3,17 @@
 use std::collections::BTreeSet;
 
 use crate::budget::Budget;
-use crate::event::{ChildEnd, Command, ErrorDetail, Event, FailureReason, ParentOrder, Restart};
+use crate::event::{
+    ChildEnd, Command, ErrorDetail, Event, FailedItem, FailureReason, Guard, ParentOrder, Restart,
+};
 use crate::ids::{Address, PartIndex, StepIndex};
 use crate::limits::{FAILED_ITEM_CHARS, LISTED_FAILED_ITEMS, Limits};
 use crate::plan::{Delivery, Step};
 use crate::run::machine::round::with_advice_for;
-use crate::run::state::notes::{HAS_ASKED, HAS_DOUBT};
-use crate::run::{ChildOutcome, ChildReport, ChildRetry, Decision, Phase, Run, StepStatus};
+use crate::run::state::notes::{HAS_ASKED, HAS_DOUBT, RECONCILES};
+use crate::run::{
+    ChildOutcome, ChildReport, ChildRetry, Decision, Phase, Run, StepState, StepStatus,
+};
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
 
@@ -145,7 +149,10 @@ impl Run {
     /// The response to an order that does not change the run, or has changed it.
     pub fn report(&self, order: &ParentOrder) -> ChildReport {
         if !self.status().is_ended() || self.is_changed_by(order) {
-            return ChildReport::Unfinished;
+            return match self.reconciling_steps().next() {
+                Some(_) => ChildReport::Refused(RECONCILES.into()),
+                None => ChildReport::Unfinished,
+            };
         }
         let mut failures = if self.plan.as_ref().is_some_and(|plan| plan.slice.is_some()) {
             self.failed_items(StepIndex(0))
@@ -159,6 +166,9 @@ impl Run {
         }
         let spent = Budget::of(|kind| self.spent(None)?.of(kind), None);
         let result = self.result.clone().filter(|_| !self.must_restart(order));
+        if result.is_none() && self.is_workflow(StepIndex(0)) && self.has_acted() {
+            failures.push(FailedItem::after_effect());
+        }
         let detail = match result {
             Some(_) => ErrorDetail::new(self.has_questions().then(|| HAS_ASKED.into()), None),
             None if self.keeps_undos_back() => ErrorDetail::new(Some(HAS_DOUBT.into()), None),
@@ -182,12 +192,34 @@ impl Run {
         }))
     }
 
+    /// Whether a call that must not be repeated may have had an effect, which no undo has taken back.
+    fn has_acted(&self) -> bool {
+        let is_once = |step| {
+            self.is_call_at_most_once(step)
+                || self.executor(step).is_inline() && self.guard_of(step) == Guard::AtMostOnce
+        };
+        let acted = |step: StepIndex| match self.facts.children.all.get(&step) {
+            Some(child) => child.end.has_acted(),
+            None => {
+                let is_done =
+                    |it: &StepState| it.is_unanswered || it.status == StepStatus::Completed;
+                is_once(step)
+                    && (self.step(step).is_some_and(is_done) || self.may_have_had_effect(step))
+            }
+        };
+        let stands = |step| self.facts.graph.undone_by(step).is_none() && !self.is_undone(step);
+        (0..self.steps.len())
+            .map(StepIndex::from_position)
+            .any(|step| acted(step) && stands(step))
+    }
+
     fn error_for_parent(&self, order: &ParentOrder) -> ToolError {
         let cause = self
             .first_failure()
             .and_then(|step| self.step(step)?.error.as_ref());
         let kind = match self.failure {
             Some(FailureReason::Budget) => ErrorKind::Budget,
+            _ if self.keeps_undos_back() => ErrorKind::OutcomeUnknown,
             _ => cause.map_or(ErrorKind::Permanent, |error| error.kind),
         };
         let (id, error) = (self.id, self.error.as_deref().unwrap_or("cancelled"));

@@ -11,7 +11,7 @@ use crate::replay::Miss;
 use crate::run::machine::report::cancelled;
 use crate::run::machine::spending::Shortfall;
 use crate::run::state::children::Child;
-use crate::run::state::notes::{HAS_ASKED, HAS_DOUBT};
+use crate::run::state::notes::{HAS_ASKED, HAS_DOUBT, RECONCILES};
 use crate::run::{ChildOutcome, ChildReport, Decision, Run};
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
@@ -108,6 +108,7 @@ impl Run {
         else {
             return;
         };
+        let report = self.take_reconciling(step, report, decision);
         if !child.exists
             && matches!(
                 report,
@@ -163,6 +164,23 @@ impl Run {
                 decision.note(self.failure(step, error));
             }
         }
+    }
+
+    /// Notes that an unfinished child has begun a call with `reconcile`, if its report says so.
+    fn take_reconciling(
+        &self,
+        step: StepIndex,
+        report: ChildReport,
+        decision: &mut Decision,
+    ) -> ChildReport {
+        if !matches!(&report, ChildReport::Refused(text) if &**text == RECONCILES) {
+            return report;
+        }
+        let is_news = !self.facts.calls.doubts.reconciling_children.contains(&step);
+        if is_news && self.awaits_child(step) {
+            decision.note(self.added(step, Addition::ChildReconciles {}));
+        }
+        ChildReport::Unfinished
     }
 
     /// The fact for what a child reports in place of an exception.

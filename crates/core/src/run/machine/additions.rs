@@ -9,7 +9,9 @@ impl Run {
     pub(super) fn may_add(&self, addition: &Addition, step: Option<StepIndex>) -> bool {
         let status = step.and_then(|step| self.status_of(step));
         let fits = match addition {
-            Addition::ReconcileSet { .. } | Addition::ChildInDoubt {} => status.is_some(),
+            Addition::ReconcileSet { .. }
+            | Addition::ChildReconciles {}
+            | Addition::ChildInDoubt {} => status.is_some(),
             Addition::ApprovalAsked(_) => status == Some(StepStatus::Waiting),
             Addition::CallInDoubt { .. } => status == Some(StepStatus::Running),
             Addition::LookUpRequested {}
@@ -46,6 +48,9 @@ impl Run {
                 Some(known) => known.add(&people),
                 none => *none = Some(Box::new(people)),
             },
+            Addition::ChildReconciles {} => {
+                self.facts.calls.doubts.reconciling_children.insert(step);
+            }
             Addition::ChildInDoubt {} => {
                 let attempt = self.last_attempt(step);
                 self.facts.calls.doubts.children.insert(step, attempt);

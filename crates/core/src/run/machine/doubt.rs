@@ -15,6 +15,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::messages::{Decision, Outcome};
+use super::overdue::NOT_DONE;
 use crate::event::{Addition, Event, Fact, Reconcile, Settled};
 use crate::ids::StepIndex;
 use crate::limits::Limits;
@@ -73,6 +74,36 @@ impl Run {
                     }
                 }
                 _ => decision.note(fact),
+            }
+        }
+    }
+
+    /// Turns the timeout of a function's call into an unknown outcome if it has begun a call with `reconcile`, since the
+    /// function would take it for a failure, and might try again.
+    pub(super) fn doubt_timeouts(&self, decision: &mut Decision) {
+        for fact in &mut decision.events {
+            let (Event::StepFailed { error, .. }, Some((step, _))) = (&mut fact.event, fact.step)
+            else {
+                continue;
+            };
+            let is_within = |inner: StepIndex| match inner == step {
+                true => self.reconciling(step).is_none(),
+                false => self
+                    .outward_steps(inner)
+                    .chain(self.awaited_by(inner))
+                    .any(|it| it == step),
+            };
+            let is_own = self.executor(step).is_inline() || error.message.starts_with(NOT_DONE);
+            if error.kind == ErrorKind::Timeout
+                && is_own
+                && self.recorded_call(step).is_some()
+                && self.reconciling_steps().any(is_within)
+            {
+                let message = format!(
+                    "{}, and a call inside of it may have had its effect",
+                    error.message
+                );
+                *error = ToolError::new(ErrorKind::OutcomeUnknown, message);
             }
         }
     }

@@ -11,6 +11,9 @@ use crate::run::{Phase, Run, StepState, StepStatus};
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
 
+/// How the error begins of a step with other steps whose time is over.
+pub(super) const NOT_DONE: &str = "not done within its timeout";
+
 impl Run {
     /// The time of a step is over for which no call runs here.
     pub(super) fn time_is_over(
@@ -51,7 +54,7 @@ impl Run {
                     return;
                 }
                 let limit = definition.timeout.unwrap_or_default();
-                let problem = format!("not done within its timeout of {limit:?}");
+                let problem = format!("{NOT_DONE} of {limit:?}");
                 let error = ToolError::new(ErrorKind::Timeout, problem);
                 decision.note(failed(step, state.attempt, error));
             }

@@ -324,6 +324,7 @@ impl Run {
         self.record_untaken(decision);
         if self.facts.calls.doubts.is_used() {
             self.raise_doubts(decision);
+            self.doubt_timeouts(decision);
         }
         if self.live.noticed.get().is_some() {
             self.record_noticed(decision);

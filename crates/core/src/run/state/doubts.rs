@@ -10,7 +10,7 @@ use super::wait::StepWait;
 use crate::event::{Reconcile, Settled, WaitKind};
 use crate::ids::{Attempt, StepIndex};
 use crate::retry::RetryPolicy;
-use crate::run::Run;
+use crate::run::{Run, StepStatus};
 use crate::time::Timestamp;
 use crate::tool::ToolError;
 
@@ -74,6 +74,8 @@ pub(in crate::run) struct Doubts {
     pub(in crate::run) open: BTreeMap<StepIndex, Doubt>,
     /// The attempts that were settled as having had no effect. A late result may contradict that.
     pub(in crate::run) denied: BTreeSet<(StepIndex, Attempt)>,
+    /// The steps whose child runs have begun a call with `reconcile`.
+    pub(in crate::run) reconciling_children: BTreeSet<StepIndex>,
     /// The steps whose child runs have ended with a call in doubt, until they start again.
     pub(in crate::run) children: BTreeMap<StepIndex, Attempt>,
     /// How often the reference of a step has changed, or that of the call with this id in this workflow.
@@ -86,6 +88,7 @@ impl Unused for Doubts {
             calls: BTreeMap::new(),
             open: BTreeMap::new(),
             denied: BTreeSet::new(),
+            reconciling_children: BTreeSet::new(),
             children: BTreeMap::new(),
             repeats: BTreeMap::new(),
         };
@@ -125,6 +128,25 @@ impl Run {
 
     pub(in crate::run) fn reconciling(&self, step: StepIndex) -> Option<&Reconciling> {
         self.facts.calls.doubts.calls.get(&step)
+    }
+
+    /// The calls with `reconcile` that may have had their effect, and the steps whose child runs have begun one.
+    pub(in crate::run) fn reconciling_steps(&self) -> impl Iterator<Item = StepIndex> {
+        let doubts = &self.facts.calls.doubts;
+        let has_begun = |state: &StepState| {
+            state.is_unanswered
+                || matches!(state.status, StepStatus::Running | StepStatus::Completed)
+        };
+        let calls = doubts.calls.keys();
+        let calls = calls.filter(move |step| self.step(**step).is_some_and(has_begun));
+        calls.chain(&doubts.reconciling_children).copied()
+    }
+
+    /// Whether an event of this step may be the first that the run's parent has to hear of for that.
+    pub fn begins_reconciling(&self, step: StepIndex) -> bool {
+        self.facts.calls.doubts.is_used()
+            && self.parent().is_some()
+            && self.reconciling_steps().next() == Some(step)
     }
 
     /// The doubt about a call, until it is settled.

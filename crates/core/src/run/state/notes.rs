@@ -20,6 +20,9 @@ pub(in crate::run) const HAS_ASKED: &str = ":asked";
 /// A child reports an exception of this class if it has ended with a call in doubt.
 pub(in crate::run) const HAS_DOUBT: &str = ":in_doubt";
 
+/// An unfinished child reports a refusal with this text once it has begun a call with `reconcile`.
+pub(in crate::run) const RECONCILES: &str = ":reconciles";
+
 /// A note, which names calls by their ids. It is stored as it stands here.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

@@ -112,7 +112,8 @@ impl Run {
             later.any(|(other, call)| call.added > state.changed && site(*other) == site(step))
         };
         // Before a retry, a person decides about a call that was cut off only if it is at most once.
-        let is_cut_off = guard == Guard::Repeatable
+        let is_transaction = self.is_local(step) && !self.is_call_at_most_once(step);
+        let is_cut_off = (guard == Guard::Repeatable || is_transaction)
             && self
                 .step(step)
                 .is_some_and(|state| state.key_round.is_some());
@@ -120,7 +121,9 @@ impl Run {
             let mut calls = record.calls.iter();
             calls.any(|(inner, call)| self.may_have_effect(*inner, call))
         };
-        (is_cut_off || self.record(step).is_some_and(has_effects))
+        let child = self.facts.children.all.get(&step);
+        let has_acted = child.is_some_and(|child| !child.end.is_done && child.end.has_acted());
+        (is_cut_off || has_acted || self.record(step).is_some_and(has_effects))
             && !self.record_around(step).is_some_and(is_passed)
     }
 

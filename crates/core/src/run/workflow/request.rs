@@ -200,9 +200,13 @@ impl Reader<'_> {
         if let Some(timeout) = options.timeout.take_if(|_| request.kind == CallKind::Wait) {
             request.input = with_timeout(&request.input, &timeout)?;
         }
+        let is_transaction = options.transaction && request.kind == CallKind::Step;
         if !step.is_empty() {
             self.undo(&options, request, &mut step)?;
             request.form = form(step, options, request, call.plans.as_ref());
+        }
+        if is_transaction {
+            request.guard = Guard::AtMostOnce;
         }
         match request.form.size() <= limits::FORM_BYTES {
             true => Ok(()),

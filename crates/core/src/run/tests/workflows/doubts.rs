@@ -246,10 +246,7 @@ fn a_failure_elsewhere_waits_and_undoes_only_what_was_paid() {
 
 #[test]
 fn a_call_that_its_function_leaves_behind_is_settled_before_the_run_ends() {
-    let ends: [fn(&mut Flow); 2] = [
-        |flow| _ = flow.say(json!({"end": {}})),
-        |flow| _ = flow.raise(),
-    ];
+    let ends: [fn(&mut Flow); 2] = [|flow| _ = flow.say(json!({"end": {}})), Flow::raise];
     for end in ends {
         let mut flow = paying(pay("look_up"));
         end(&mut flow);

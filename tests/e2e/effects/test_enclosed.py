@@ -1,0 +1,73 @@
+"""A payment inside of another call is not made again when that call times out, or gets other arguments."""
+
+import pytest
+from kit import eventually, python_worker
+from payments import Bank
+
+WORKFLOWS = """
+import pathlib
+import crane
+
+@crane.workflow
+async def settle(ctx: crane.Flow, tool: str, account: str = "travel") -> None:
+    await ctx.call(tool, {"cents": 70000})
+    if account == "typo":
+        raise crane.Permanent("there is no such account")
+
+@crane.workflow
+async def delegate(tool: str) -> None:
+    await settle.options(child=True)(tool)
+
+@crane.workflow
+async def insist(tool: str, how: str) -> None:
+    called = delegate if how == "grandchild" else settle
+    for _ in range(2):
+        try:
+            return await called.options(child=how != "inner", timeout="10s")(tool)
+        except crane.CallFailed:
+            pass
+
+@crane.workflow
+async def edited(tool: str, file: str, child: bool) -> None:
+    await settle.options(child=child)(tool, pathlib.Path(file).read_text())
+
+crane.serve()
+"""
+
+
+@pytest.fixture(scope="module", autouse=True)
+def worker(node, tmp_path_factory):
+    with python_worker(tmp_path_factory.mktemp("worker"), WORKFLOWS, node.url, node.variables):
+        eventually(lambda: all(node.ask("GET", f"/tools/{name}").status == 200 for name in ("insist", "edited")))
+        yield
+
+
+def start(bank, workflow, **given):
+    request = {"workflow": workflow, "input": {"tool": bank.name, **given}, "labels": {"bank": bank.name}}
+    return bank.node.api("POST", "/runs", request)["run_id"]
+
+
+def is_held(bank):
+    """Waits until the run is held, or pays again."""
+    poll = {"session": bank.name, "tools": [bank.name], "slots": 1, "wait": "50ms"}
+    eventually(lambda: bank.waits("kind=diverged") or bank.node.api("POST", "/work", poll)["tasks"])
+    return bool(bank.waits("kind=diverged"))
+
+
+def test_a_timeout_around_it_is_an_unknown_outcome(node):
+    banks = {how: Bank(node, reconcile="ask") for how in ("inner", "child", "grandchild")}
+    for how, bank in banks.items():
+        start(bank, "insist", how=how)
+        bank.end()
+    assert [how for how, bank in banks.items() if not is_held(bank)] == []
+
+
+@pytest.mark.parametrize("has_paid", [True, False])
+def test_a_retry_with_other_arguments_for_a_child_is_held_if_that_has_paid(node, tmp_path, has_paid):
+    bank, account = Bank(node), tmp_path / "account"
+    account.write_text("typo")
+    run = start(bank, "edited", file=str(account), child=True)
+    bank.failed(run, **({"output": 1} if has_paid else {"error": {"kind": "permanent", "message": "declined"}}))
+    account.write_text("travel")
+    node.api("POST", f"/runs/{run}/retry", {})
+    assert is_held(bank) == has_paid
