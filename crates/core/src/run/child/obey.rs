@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::budget::Budget;
 use crate::event::{
-    ChildEnd, Command, ErrorDetail, Event, FailedItem, FailureReason, Guard, ParentOrder, Restart,
+    ChildEnd, Command, ErrorDetail, Event, FailedItem, FailureReason, ParentOrder, Restart,
 };
 use crate::ids::{Address, PartIndex, StepIndex};
 use crate::limits::{FAILED_ITEM_CHARS, LISTED_FAILED_ITEMS, Limits};
@@ -12,7 +12,7 @@ use crate::plan::{Delivery, Step};
 use crate::run::machine::round::with_advice_for;
 use crate::run::state::notes::{HAS_ASKED, HAS_DOUBT, RECONCILES};
 use crate::run::{
-    ChildOutcome, ChildReport, ChildRetry, Decision, Phase, Run, StepState, StepStatus,
+    ChildOutcome, ChildReport, ChildRetry, Decision, Phase, Repetition, Run, StepStatus,
 };
 use crate::time::Timestamp;
 use crate::tool::{ErrorKind, ToolError};
@@ -194,23 +194,9 @@ impl Run {
 
     /// Whether a call that must not be repeated may have had an effect, which no undo has taken back.
     fn has_acted(&self) -> bool {
-        let is_once = |step| {
-            self.is_call_at_most_once(step)
-                || self.executor(step).is_inline() && self.guard_of(step) == Guard::AtMostOnce
-        };
-        let acted = |step: StepIndex| match self.facts.children.all.get(&step) {
-            Some(child) => child.end.has_acted(),
-            None => {
-                let is_done =
-                    |it: &StepState| it.is_unanswered || it.status == StepStatus::Completed;
-                is_once(step)
-                    && (self.step(step).is_some_and(is_done) || self.may_have_had_effect(step))
-            }
-        };
-        let stands = |step| self.facts.graph.undone_by(step).is_none() && !self.is_undone(step);
-        (0..self.steps.len())
-            .map(StepIndex::from_position)
-            .any(|step| acted(step) && stands(step))
+        self.has_lasting_effects()
+            || !self.repeated_effects(Repetition::Anew).is_empty()
+            || (self.facts.children.all.values()).any(|child| child.end.has_acted())
     }
 
     fn error_for_parent(&self, order: &ParentOrder) -> ToolError {

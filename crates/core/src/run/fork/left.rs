@@ -57,7 +57,9 @@ impl Inheritance {
 
 impl Run {
     fn has_completed_once(&self, step: StepIndex) -> bool {
-        let is_once = || match self.is_kept(step) && self.recorded_call(step).is_some() {
+        // Only its guard tells a transaction from other local calls.
+        let has_guard = self.is_kept(step) || self.executor(step).is_inline();
+        let is_once = || match has_guard && self.recorded_call(step).is_some() {
             true => self.guard_of(step) == Guard::AtMostOnce,
             false => self.is_call_at_most_once(step),
         };
