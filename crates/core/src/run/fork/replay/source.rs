@@ -26,6 +26,8 @@ impl Inheritance {
             end_orders: Vec::new(),
         };
         Self {
+            left: Vec::new(),
+            unsettled: Default::default(),
             source: parent,
             steps: Vec::new(),
             records: Vec::new(),
