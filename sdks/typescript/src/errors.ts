@@ -52,9 +52,7 @@ export class Rejected extends CallFailed {
 }
 
 /** Nobody has answered a wait or the approval of a call in time. Its kind is 'timeout', and the call was not made. */
-export class Expired extends CallFailed {
-  override name = 'Expired'
-}
+export class Expired extends CallFailed {}
 
 /** The run of a workflow has failed or was cancelled. `cause` is what its function threw, if it ran in this process. */
 export class RunFailed extends CraneError {

@@ -197,7 +197,7 @@ describe('an approval', () => {
     // @ts-expect-error -- the node cannot run a function
     assert.throws(() => worker.tool('odd', { input, run: approver, approve: ofCall }), /use an expression/)
     await assert.rejects(
-      run((ctx) => pay.options({ approve: { text: () => ctx.uuid() } })(1)),
+      run((ctx) => pay.options({ approve: { text: () => ctx.uuid() } })(700)),
       /uses ctx/,
     )
     await assert.rejects(wire({ cents: 700 }), /needs an approval/)

@@ -111,6 +111,7 @@ export class Bodies {
     const { timeoutMs, watch } = call.request.body!
     const message = `timed out after ${timeoutMs}ms`
     this.attempt.overdue.add(scope)
+    scope.thrown = true
     this.#finish(scope, { failure: { kind: 'timeout', message, ...trace(this.attempt.task, undefined, scope.logged) } })
     scope.abort('timeout')
     // The changes of an attempt that is running include those of this one.
@@ -248,7 +249,7 @@ export class Bodies {
     }
     if (!known && !isVerdict(error)) this.#log(scope, `failed: ${inspect(error)}`)
     const failure = known ?? { ...verdict(error, isIdempotent), ...more }
-    return isIdempotent ? failure : inDoubtUnlessRefused(failure, error)
+    return isIdempotent ? failure : inDoubtUnlessRefused(failure, error, scope.call?.request.body?.reconciles)
   }
 
   #failure(error: unknown): Failure {

@@ -50,7 +50,7 @@ export interface Request {
   /** The members of its JSON, but for `id` and `parent`. */
   members: string
   /** Returns `members` with what the functions of its `Approve` say. A call that has ended is not judged again. */
-  judge?: () => string
+  judge?: (isNew: boolean) => string
   /** Whether it takes the place of a recorded call with another input. */
   keeps: boolean
   isGuarded: boolean

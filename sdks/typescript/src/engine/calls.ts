@@ -70,10 +70,11 @@ export class Calls {
     if (scope.call?.request.body?.isTransaction) throw inTransaction(request, scope.call.request)
     request.signal?.throwIfAborted()
     const equals = scope.ids.equals(request.target, request.name, request.identity)
-    const { body, origin } = request
+    const { body, origin, judge } = request
     if (body) checkTwins(scope, equals, request)
     const id = origin && origin.namesakes.size > 1 ? freeId(scope, equals, origin) : scope.ids.next(equals)
-    if (request.judge && this.attempt.record.get(id)?.seq === undefined) request.members = scope.judge(request.judge)
+    const known = judge && this.attempt.record.get(id)
+    if (judge && known?.seq === undefined) request.members = scope.judge(() => judge(!known))
     const call = new Call(scope, request, equals, id)
     if (mayWait(request) && !scope.isOver) Times.of(scope).wait(request, id)
     const item = this.attempt.record.claim(id)
@@ -390,9 +391,9 @@ function withVerdict({ kind }: Request, error: RecordedError): RecordedError {
 
 /** A node of an earlier release refuses the newer options in the words of its parser. */
 function withAdvice({ judge }: Request, error: RecordedError): RecordedError {
-  const isUnknown = /^options: unknown field .reconcile/.test(error.message)
-  if (!isUnknown && !(judge && error.message.startsWith('options: invalid type: map, expected a boolean'))) return error
-  const option = isUnknown ? 'reconcile' : 'approve with fields'
+  const unknown = /^options: unknown field .(reconcile|transaction)/.exec(error.message)?.[1]
+  if (!unknown && !(judge && error.message.startsWith('options: invalid type: map, expected a boolean'))) return error
+  const option = unknown ?? 'approve with fields'
   return { ...error, message: `the call has the option ${option}, but the node is of an earlier release; upgrade it` }
 }
 

@@ -4,7 +4,7 @@ import { inspect } from 'node:util'
 import type { z } from 'zod'
 import { encode, type Rules } from '../serialization/encode.js'
 import { type Approvers, type Duration, duration } from '../serialization/values.js'
-import type { Approve } from './approvals.js'
+import { type Approve, isApprove } from './approvals.js'
 import type { Request } from './call.js'
 import { canonical } from './identity.js'
 import { misused } from './warnings.js'
@@ -81,6 +81,17 @@ export interface CallOptions<I = never> extends CommonOptions<[input: I]> {
 export const COMMON_OPTIONS = ['name', 'ifChanged', 'approve', 'approvers', 'timeout', 'retry', 'undo', 'signal']
 export const CALL_OPTIONS = [...COMMON_OPTIONS, 'startWithin', 'delivery', 'budget', 'child']
 
+/** Adds options to earlier ones. An approval keeps the terms that they do not name, and only `false` removes it. */
+export function withOptions<T extends Pick<CommonOptions<never>, 'approve' | 'approvers'>>(earlier: T, more: T): T {
+  const all = { ...earlier, ...more }
+  if (earlier.approve) all.approve ??= earlier.approve
+  if (earlier.approvers && more.approve !== false) all.approvers ??= earlier.approvers
+  const terms = more.approve === true ? { when: true } : more.approve
+  if (!isApprove(earlier.approve) || !isApprove(terms)) return all
+  const named = Object.entries(terms).filter(([, value]) => value !== undefined)
+  return { ...all, approve: { ...earlier.approve, ...Object.fromEntries(named) } }
+}
+
 /** A tool, a workflow or a plan, as far as this process knows it. */
 export interface Target {
   kind: 'tool' | 'workflow' | 'plan'
@@ -137,6 +148,7 @@ interface SentOptions extends Omit<CallOptions, 'undo' | 'approve'> {
   pure?: boolean
   idempotent?: boolean
   reconcile?: 'ask' | 'look_up'
+  isTransaction?: boolean
   replay?: 'enter'
   callIdIn?: string
 }
@@ -158,6 +170,7 @@ export function members(
     pure,
     idempotent,
     reconcile: options.reconcile,
+    transaction: options.isTransaction,
     approve: approve || (options.approvers && true),
     approvers: options.approvers,
     if_changed: ifChanged,

@@ -206,11 +206,9 @@ export function rebuildError(step: string, { kind, message, type, data }: Record
   return error
 }
 
-/** Makes the error of a call an `Expired`. */
+/** Makes the error of a call an `Expired`. Its name stays 'CallFailed', which programs compare. */
 export function markExpired(error: Error): void {
   Object.setPrototypeOf(error, Expired.prototype)
-  error.stack = error.stack?.replace(error.name, 'Expired')
-  error.name = 'Expired'
 }
 
 function rebuildMembers(error: Error, step: string, { members, omitted }: Data, known: ErrorClass[]): void {

@@ -28,7 +28,7 @@ export class Scope {
   readonly failed: [Call, Error][] = []
   /** The promises that have failed with the error of a call, and that nothing has handled. */
   unhandled: Map<object, Call> | undefined
-  /** What its code has ended with, if it has thrown. */
+  /** What its code has ended with, if it has thrown; `true` after a timeout. */
   thrown: unknown
   /** The JSON of the output that a transaction has in its database. */
   committed: string | undefined

@@ -1,6 +1,6 @@
 // What an error of a tool or a step means for its call.
 
-import { misuses, NoEffect, OutcomeUnknown, Permanent, Transient } from '../errors.js'
+import { misuses, NoEffect, OutcomeUnknown, Permanent, recorded, Transient } from '../errors.js'
 import { InvalidOutput } from '../serialization/outputs.js'
 import { duration } from '../serialization/values.js'
 import { describe, isUnanswered, members } from './causes.js'
@@ -25,8 +25,10 @@ export function verdict(error: unknown, isIdempotent: boolean): Failure {
 }
 
 /** The failure of code that runs at most once. The node reads a plain 'permanent' as "it has had no effect". */
-export function inDoubtUnlessRefused(failure: Failure, error: unknown): Failure {
-  const isRefusal = isPermanent(error) && !misuses.has(error as object)
+export function inDoubtUnlessRefused(failure: Failure, error: unknown, reconciles = false): Failure {
+  // The refusal of an inner call says nothing about what the code has done before.
+  const isInner = reconciles && members(error).some((one) => recorded.has(one as object))
+  const isRefusal = isPermanent(error) && !isInner && !misuses.has(error as object)
   return isRefusal || failure.message.startsWith(UNKNOWN) ? failure : { ...failure, kind: 'transient' }
 }
 

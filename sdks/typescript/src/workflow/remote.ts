@@ -7,6 +7,7 @@ import { lenientReader } from '../engine/lenient-outputs.js'
 import { CALL_OPTIONS, type CallOptions, checkOptions, encodeInput } from '../engine/options.js'
 import { members, type Target, undoOf } from '../engine/options.js'
 import { reader } from '../engine/recorded-outputs.js'
+import { checkFields } from '../engine/unseen-defaults.js'
 import { misused } from '../engine/warnings.js'
 import { Permanent } from '../errors.js'
 
@@ -20,15 +21,20 @@ export function remote(target: Target, input: unknown = {}, options: CallOptions
   const json = encodeInput(input, place)
   const { approve } = options
   const undo = undoOf(options.undo, input, [input], place)
-  const judge = isApprove(approve)
-    ? () => members(kind, name, json, { ...options, approve: judged(approve, [input], place) }, undo)
-    : undefined
+  const judge =
+    isApprove(approve) || target.needsApproval
+      ? (isNew: boolean) => {
+          if (isNew) checkFields(target.schema, input, place)
+          const terms = isApprove(approve) ? judged(approve, [input], place) : approve
+          return members(kind, name, json, { ...options, approve: terms }, undo)
+        }
+      : undefined
   return {
     kind,
     target: name,
     name: options.name,
     identity: identityOf(input, target.defaults ?? new Map()),
-    members: members(kind, name, json, judge ? { ...options, approve: true } : options, undo),
+    members: members(kind, name, json, isApprove(approve) ? { ...options, approve: true } : options, undo),
     judge,
     keeps: options.ifChanged === 'keep',
     isGuarded: !target.isPure,

@@ -18,11 +18,12 @@ import {
 import { Interrupts } from '../engine/interrupts.js'
 import { keepOutput, lenientReader } from '../engine/lenient-outputs.js'
 import { checkOptions, COMMON_OPTIONS, type CommonOptions, encodeInput } from '../engine/options.js'
-import { members, stepNames, undoOf } from '../engine/options.js'
+import { members, stepNames, undoOf, withOptions } from '../engine/options.js'
 import { Origin } from '../engine/origins.js'
 import { builtTwice, reader, type Recorded, writeOutput } from '../engine/recorded-outputs.js'
 import { currentScope, type Scope, serving } from '../engine/scope.js'
 import { Unrecorded } from '../engine/unrecorded-changes.js'
+import { checkParameters } from '../engine/unseen-defaults.js'
 import { CraneError } from '../errors.js'
 import { isReplayWorker, refuseUnrecorded } from '../protocol/replay-worker.js'
 import { decode } from '../serialization/decode.js'
@@ -161,7 +162,8 @@ export function define(
     const body = () => stubbed('step', name, fn).apply(self, watch?.given.args ?? args)
     const undone = undoOf(undo, input, args, place)
     const judge = isApprove(approve)
-      ? () => {
+      ? (isNew: boolean) => {
+          if (isNew) checkParameters(fn, args, sorted, place, ignore)
           const approval = judged(approve, args, place, named(positional(sorted, ignore), fn, approve))
           return members('step', name, json, { ...options, approve: approval }, undone)
         }
@@ -228,7 +230,7 @@ export function define(
     function: fn,
     options(more: CommonOptions<unknown[]>) {
       checkOptions(more, COMMON_OPTIONS, `a call of ${place}`)
-      return copyMarks(define(name, fn, { ...settings, ...more }, origin), call)
+      return copyMarks(define(name, fn, withOptions(settings, more), origin), call)
     },
   })
 }

@@ -5,7 +5,8 @@ import { z } from 'zod'
 import { type ApproveRule, isApprove, ruleOf } from '../engine/approvals.js'
 import { make } from '../engine/calls.js'
 import { type CallOptions, register, type Target } from '../engine/options.js'
-import { currentScope } from '../engine/scope.js'
+import { currentScope, currentTool, serving } from '../engine/scope.js'
+import { requireDefaults } from '../engine/unseen-defaults.js'
 import { CraneError } from '../errors.js'
 import { LOOK_UP } from '../protocol/messages.js'
 import { refuseUnrecorded } from '../protocol/replay-worker.js'
@@ -122,14 +123,17 @@ export function defineTool<S extends z.ZodType, O>(
     const result = await stubbed('tool', name, run)(await checkInput(input, value), context)
     return output ? checkOutput(output, result) : result
   }
+  const needsRecord = () => !!reconcile && !!(serving.count || currentScope() || currentTool())
   const recorded = (value: z.input<S>, options?: CallOptions<z.input<S>>): Promise<O> => {
     const scope = currentScope()
     if (scope) return make(scope, () => remote(target, value, options))
-    return approve || isApprove(options?.approve) ? Promise.reject(unapproved(place)) : plain(value)
+    const asks = approve || isApprove(options?.approve) || (currentTool() && (options?.approve || options?.approvers))
+    if (asks) return Promise.reject(unprotected(`${place} needs an approval`))
+    return needsRecord() ? Promise.reject(unprotected(`${place} has reconcile`)) : plain(value)
   }
   // A framework passes a context of its own, which must not take a call past its protection.
   const call = (value: z.input<S>, context?: Context) =>
-    typeof context === 'object' && !approve && !(reconcile && currentScope()) ? plain(value, context) : recorded(value)
+    typeof context === 'object' && !approve && !needsRecord() ? plain(value, context) : recorded(value)
   const schema = z.toJSONSchema(input, { io: 'input', unrepresentable: 'any' })
   const target = register(call, {
     kind: 'tool',
@@ -148,7 +152,7 @@ export function defineTool<S extends z.ZodType, O>(
       ...(reconcile && { reconcile, idempotent: false }),
       ...('approve' in rest && { approve }),
       description,
-      input_schema: schema,
+      input_schema: approve ? requireDefaults(schema) : schema,
       output_schema: output && z.toJSONSchema(output, { unrepresentable: 'any' }),
       timeout: duration(timeout),
       lease: duration(lease),
@@ -172,7 +176,8 @@ function lookUpOf<S extends z.ZodType, O>(
   }
 }
 
-function unapproved(place: string): Error {
-  const advice = "call it from a workflow, or in a test with `call` of 'crane-runtime/testing'"
-  return new CraneError(`${place} needs an approval, and is called outside of a workflow; ${advice}`)
+function unprotected(problem: string): Error {
+  const advice =
+    "call it from a workflow or a step, not from a tool, or in a test with `call` of 'crane-runtime/testing'"
+  return new CraneError(`${problem}, and is called outside of a workflow; ${advice}`)
 }

@@ -10,7 +10,7 @@ import type { Database } from '../engine/transaction-table.js'
 import { transact, Transaction } from '../engine/transactions.js'
 import { Permanent } from '../errors.js'
 import { fromPool, type PgClient, type PgPool } from '../integrations/pg-pool.js'
-import { knownNames, parameterNames } from '../support/parameters.js'
+import { knownParameters, parametersOf } from '../support/parameters.js'
 import { current } from './flow.js'
 import { define, SETTINGS, type StepFunction, type StepSettings } from './step.js'
 
@@ -67,7 +67,7 @@ export function transaction(
   }
 
   Object.defineProperty(body, 'length', { value: Math.max(fn.length - 1, 0) })
-  knownNames.set(body, parameterNames(fn).slice(1))
+  knownParameters.set(body, parametersOf(fn).slice(1))
   const all = { ...settings, timeout: settings.timeout ?? TIMEOUT, isTransaction: true }
   return define(name, body, all, currentScope() ? undefined : new Origin(name, fn))
 }

@@ -3,7 +3,7 @@
 import { randomBytes, randomUUID } from 'node:crypto'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type CallFailed, current, Permanent, step, Transient } from 'crane-runtime'
+import { type CallFailed, current, Expired, Permanent, step, Transient } from 'crane-runtime'
 import { z } from 'zod'
 import { isOpen, passage, settings, worker, write } from './world.js'
 
@@ -209,7 +209,8 @@ async function attempt(node: Program, scope: Scope): Promise<unknown> {
     return await run(node.body, at(scope, 'body'))
   } catch (error) {
     const { name, kind = null } = error as CallFailed
-    const caught = error instanceof Declined ? { caught: 'Declined' } : { caught: name, kind }
+    const type = error instanceof Expired ? 'Expired' : name
+    const caught = error instanceof Declined ? { caught: 'Declined' } : { caught: type, kind }
     const handled = await run(node.handler, at(scope, 'handler'))
     return { ...caught, then: handled }
   }
