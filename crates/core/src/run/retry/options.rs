@@ -98,7 +98,7 @@ impl Run {
     fn undone_with(&self, call: StepIndex) -> Option<StepIndex> {
         self.outward_steps(call)
             .flat_map(|step| self.callers(step).chain([step]))
-            .find(|step| self.is_undone(*step))
+            .find(|step| self.facts.undos.undone.contains(step))
     }
 
     /// Checks a retry against the late results, which only a reader's copy has.
