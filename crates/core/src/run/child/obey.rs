@@ -166,7 +166,7 @@ impl Run {
         }
         let spent = Budget::of(|kind| self.spent(None)?.of(kind), None);
         let result = self.result.clone().filter(|_| !self.must_restart(order));
-        if result.is_none() && self.is_workflow(StepIndex(0)) && self.has_acted() {
+        if result.is_none() && self.record(StepIndex(0)).is_some() && self.has_acted() {
             failures.push(FailedItem::after_effect());
         }
         let detail = match result {

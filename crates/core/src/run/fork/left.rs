@@ -10,8 +10,7 @@ use super::source::Selection;
 use crate::event::{CallKind, Event, Guard, RecordedCall, RememberedCall};
 use crate::ids::{RunId, Seq, StepIndex};
 use crate::json::Json;
-use crate::plan::Step;
-use crate::run::{Decision, Run, StepStatus};
+use crate::run::{Decision, Run};
 
 /// Such a call of the source.
 #[derive(Clone, Debug)]
@@ -56,29 +55,6 @@ impl Inheritance {
 }
 
 impl Run {
-    fn has_completed_once(&self, step: StepIndex) -> bool {
-        // Only its guard tells a transaction from other local calls.
-        let has_guard = self.is_kept(step) || self.executor(step).is_inline();
-        let is_once = || match has_guard && self.recorded_call(step).is_some() {
-            true => self.guard_of(step) == Guard::AtMostOnce,
-            false => self.is_call_at_most_once(step),
-        };
-        self.status_of(step) == Some(StepStatus::Completed)
-            && is_once()
-            && !self.definition(step).is_some_and(Step::is_pure)
-            && (self.outward_steps(step)).all(|it| self.facts.graph.undone_by(it).is_none())
-    }
-
-    /// Whether an at-most-once call has completed, and is not undone. Its child runs do not count.
-    pub fn has_lasting_effects(&self) -> bool {
-        let undone = BTreeSet::from_iter(self.taken_back());
-        let mut steps = (0..self.steps.len()).map(StepIndex::from_position);
-        steps.any(|step| {
-            self.has_completed_once(step)
-                && !self.outward_steps(step).any(|it| undone.contains(&it))
-        })
-    }
-
     /// In the source: the calls of inner workflows and child runs that the fork's functions make again.
     pub(super) fn left_calls(&self, selection: &Selection) -> Vec<Left> {
         let is_forgotten = |step: StepIndex| {

@@ -36,6 +36,30 @@ impl Run {
             && self.delivery(step) == Delivery::AtMostOnce
     }
 
+    /// Whether the step is a completed call that must not be repeated, and no undo.
+    pub(in crate::run) fn has_completed_once(&self, step: StepIndex) -> bool {
+        // Only its guard tells a transaction from other local calls.
+        let has_guard = self.is_kept(step) || self.executor(step).is_inline();
+        let is_once = || match has_guard && self.recorded_call(step).is_some() {
+            true => self.guard_of(step) == Guard::AtMostOnce,
+            false => self.is_call_at_most_once(step),
+        };
+        self.status_of(step) == Some(StepStatus::Completed)
+            && is_once()
+            && !self.definition(step).is_some_and(Step::is_pure)
+            && (self.outward_steps(step)).all(|it| self.facts.graph.undone_by(it).is_none())
+    }
+
+    /// Whether an at-most-once call has completed, and is not undone. Its child runs do not count.
+    pub fn has_lasting_effects(&self) -> bool {
+        let undone = BTreeSet::from_iter(self.taken_back());
+        let mut steps = (0..self.steps.len()).map(StepIndex::from_position);
+        steps.any(|step| {
+            self.has_completed_once(step)
+                && !self.outward_steps(step).any(|it| undone.contains(&it))
+        })
+    }
+
     /// Whether the step is an at-most-once call that has raised something other than `Permanent` or `NoEffect`.
     pub fn may_have_had_effect(&self, step: StepIndex) -> bool {
         let is_open =
