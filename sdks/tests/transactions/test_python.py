@@ -223,3 +223,22 @@ def test_a_wrong_definition_says_what_to_do(define: Callable[[], object], text: 
     with pytest.raises(TypeError, match=text) as raised:
         define()
     assert "secret" not in str(raised.value)
+
+
+def test_a_renamed_transaction_holds_its_run(file: Path) -> None:
+    def book(db: sqlite3.Connection) -> None:
+        db.execute(INSERT, [names[-1]])
+
+    worker, names = crane.Worker(), ["book"]
+
+    @worker.workflow
+    def flow() -> None:
+        crane.transaction(lambda: sqlite3.connect(file), name=names[-1])(book)()
+        raise crane.Permanent("to be retried")
+
+    with crane.testing.server(worker) as server, server.client() as client:
+        failed = client.wait(flow.start())
+        names.append("enter")
+        client.retry(failed)
+        eventually(lambda: client.waits() or claims(file)[1:])
+        assert claims(file) == ["book"]

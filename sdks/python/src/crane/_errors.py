@@ -13,7 +13,8 @@ _WITHOUT_THREADS = re.compile(
     r'unknown field (`thread`, expected one of `strict`|"(delay|at)" \(known are prompt)|there is no /api/v1/threads\b'
 )
 _WITHOUT_EFFECTS = re.compile(
-    r"unknown field (`(reconcile|approve)`, expected one of `(description|pure)`|.on_behalf_of. \(known are prompt)"
+    r"unknown field (`(reconcile|approve|transaction)`, expected one of `(description|pure)`"
+    r"|.on_behalf_of. \(known are prompt)"
     r"|^options: invalid type: map, expected a boolean"
 )
 
@@ -138,7 +139,9 @@ class StaleToken(ApiError):
 def upgrade_advice(refusal: str) -> str | None:
     """What to add if these are the words of a node that does not know an option yet."""
     is_unknown = _WITHOUT_EFFECTS.search(refusal)
-    return "this node is too old for reconcile, Approve and on_behalf_of; upgrade it" if is_unknown else None
+    return (
+        "this node is too old for reconcile, Approve, transactions and on_behalf_of; upgrade it" if is_unknown else None
+    )
 
 
 def is_retryable(error: Error) -> bool:

@@ -26,6 +26,7 @@ What makes a replay the first attempt again, or gives `warnings`:
 What keeps that going:
 
     host                 has an `execution` for each task of one session; its clock calls `upkeep` and `stays`
+    recorded_inputs      holds an approved or repeated step to its recorded arguments
     overdue              bodies that go on after their timeouts, and keep their places under caps
     idle                 tells when a function on a shared event loop is idle, and runs its tasks at once if it is
 

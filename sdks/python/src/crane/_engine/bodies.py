@@ -19,7 +19,7 @@ from .._serialization import frameworks, numbers
 from .._serialization.outputs import Unwritable
 from .._serialization.shapes import dotted
 from .._serialization.values import encode, encode_plain
-from . import around, recorded_errors
+from . import around, recorded_errors, recorded_inputs
 from .attempt import Attempt
 from .call import Call
 from .changes import check_variables
@@ -208,6 +208,8 @@ async def _await_body(call: Call, scope: Scope) -> None:
         call.body.unrecorded.begin(call)
     try:
         assert call.body.function
+        if scope.facts and not call.form.transaction:
+            recorded_inputs.check(scope)
         try:
             value = await around.call_async(attempt.host.hosting.around_step(), call.body.function)
         finally:
@@ -245,6 +247,8 @@ def run(call: Call, scope: Scope, is_with_caller: bool) -> None:
         call.body.unrecorded.begin(call)
     try:
         assert call.body.function
+        if scope.facts and not call.form.transaction:
+            recorded_inputs.check(scope)
         try:
             value = around.call(scope.attempt.host.hosting.around_step(), call.body.function)
         finally:
@@ -297,7 +301,7 @@ def _failure(call: Call, scope: Scope, error: BaseException) -> _Outcome:
     if isinstance(error, Abandoned) and scope.attempt.root.is_closed and not call.form.is_once:
         return {"kind": "permanent", "message": "the workflow has ended"}
     call.body.raised = error
-    kind, message, pause = verdicts.judge(error, call.form.is_once)
+    kind, message, pause = verdicts.judge(error, call.form.is_once, call.form.reconciles)
     if is_signal := frameworks.is_signal(error):
         kind = verdicts.final_kind(error, call.form.is_once)
     if isinstance(error, asyncio.CancelledError) and call.form.is_once and not isinstance(error, Abandoned):

@@ -2,7 +2,7 @@
 
 import asyncio
 import contextvars
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -10,6 +10,7 @@ from .scope import Scope
 
 if TYPE_CHECKING:
     from .changes import Watch
+    from .identity import Parameters
     from .lost_changes import Unrecorded
     from .options import Form
     from .origins import Origin
@@ -72,6 +73,8 @@ class Call:
 
     is_exempt = False
     """Whether `when` has spared it the approval of its form."""
+    bound: "tuple[Parameters, Mapping[str, Any]] | None" = None
+    """The parameters and the given arguments of a step, unless all are scalars without defaults."""
 
     def __init__(self, scope: Scope, form: "Form", digest: str, members: bytes, returns: "Returns") -> None:
         self.scope = scope

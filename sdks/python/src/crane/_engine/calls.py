@@ -46,6 +46,8 @@ def prepare(
     approve = form.question and form.question.option(scope, identity, {**parameters.defaults, **given})
     call_id_in = parameters.context_of(given) if form.names_call_id else None
     call = Call(scope, form, identity, form.members(b"input", input, arguments, call_id_in, approve), returns)
+    if form.is_local:
+        call.bound = parameters, given
     if form.question and approve is None:
         call.is_exempt = True
     return call if form.is_local else check_input(call, input)
@@ -203,7 +205,7 @@ def result(call: Call) -> Any:
         raise Abandoned
     if call.long_integer and call.error.get("kind") == "invalid_input":
         call.error = call.error | {"message": call.long_integer}
-    elif (call.form.reconciles or call.form.question) and (advice := upgrade_advice(call.error.get("message", ""))):
+    elif call.form.needs_new_node and (advice := upgrade_advice(call.error.get("message", ""))):
         call.error = call.error | {"message": f"{call.form.what} is refused, because {advice}"}
     error = recorded_errors.rebuilt(call.error, call.step, call.body.raised)
     if _has_expired(call.form, call.error):

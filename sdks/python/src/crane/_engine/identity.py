@@ -283,14 +283,14 @@ def _canonical(value: Any, data: Any) -> Any:
     if isinstance(data, list):
         _refuse_iterator(value)
         items = cast(list[Any], data)
-        forms = [_canonical(*pair) for pair in zip(_sources(value, len(items)), items, strict=True)]
+        forms = [_canonical(*pair) for pair in zip(sources_of(value, len(items)), items, strict=True)]
         return sorted(forms, key=to_json) if isinstance(value, set | frozenset) else forms
     members = cast(dict[str, Any], data)
     if isinstance(value, Mapping):
         values = list(cast(Mapping[Any, Any], value).values())
-        sources = dict(zip(members, _sources(values, len(members)), strict=True))
+        sources = dict(zip(members, sources_of(values, len(members)), strict=True))
     else:
-        sources = dict(_fields(value))
+        sources = dict(fields_of(value))
     return {
         name: _canonical(sources.get(name), members[name])
         for name in sorted(members)
@@ -298,12 +298,13 @@ def _canonical(value: Any, data: Any) -> Any:
     }
 
 
-def _sources(value: Any, count: int) -> Collection[Any]:
+def sources_of(value: Any, count: int) -> Collection[Any]:
+    """The items from which a list of this length was written, or `None` for each."""
     items = cast(Collection[Any], value) if isinstance(value, list | tuple | set | frozenset | deque) else ()
     return items if len(items) == count else [None] * count
 
 
-def _fields(value: Any) -> Iterator[tuple[str, Any]]:
+def fields_of(value: Any, has_defaults: bool = False) -> Iterator[tuple[str, Any]]:
     """The written names and the values of a record's fields, with `_MISSING` for those that do not count."""
     declared: list[tuple[str, str, Any, Any, Callable[..., Any] | None]] = []
     if isinstance(value, BaseModel):
@@ -322,4 +323,4 @@ def _fields(value: Any) -> Iterator[tuple[str, Any]]:
             default = factory()
         # A tag is all that tells some members of a union apart.
         is_tag = get_origin(hint) is Literal or (isinstance(hint, str) and "Literal[" in hint)
-        yield written, _MISSING if not is_tag and _is_default(item, default) else item
+        yield written, _MISSING if not (is_tag or has_defaults) and _is_default(item, default) else item

@@ -1,5 +1,6 @@
 """The options of calls, and the `Form` that all calls of one target with the same options share."""
 
+import dataclasses
 import math
 from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import TYPE_CHECKING, Any, Literal, Protocol, TypedDict, cast
@@ -17,6 +18,8 @@ IfChanged = Literal["hold", "repeat", "keep"]
 Reconcile = OfArguments[object] | Literal["ask"]
 Names = Iterable[str | Callable[..., Any]]
 """Steps, tools and workflows, or their names."""
+
+_SAFEGUARDS = ("approve", "approvers", "idempotent", "reconcile")
 
 
 class Undo(Protocol):
@@ -115,6 +118,18 @@ def check(options: Mapping[str, object], known: Any, what: str) -> None:
             raise TypeError(f'unknown option "{option}" of {what}; use {", ".join(sorted(known.__annotations__))}')
 
 
+def merged(options: Mapping[str, Any], changes: Mapping[str, Any]) -> dict[str, Any]:
+    """The options of a call. What `changes` leave unsaid, as with `None`, takes no safeguard away."""
+    both = {**options, **{name: one for name, one in changes.items() if one is not None or name not in _SAFEGUARDS}}
+    if isinstance(earlier := options.get("approve"), Approve):
+        if isinstance(later := both["approve"], Approve):
+            given = present(**vars(later)) | {"not_submitter": earlier.not_submitter or later.not_submitter}
+            both["approve"] = dataclasses.replace(earlier, **given)
+        elif later is True:
+            both["approve"] = dataclasses.replace(earlier, when=True)
+    return both
+
+
 class Form:
     """A target with options, encoded once. Raises `TypeError` or `ValueError` for an invalid option."""
 
@@ -153,6 +168,8 @@ class Form:
             raise TypeError(f"invalid approve of {self.what}; use True, or crane.Approve(when=FUNCTION)")
         self.is_protected = self.is_once or self.needs_approval or self.transaction is not None
         """Whether it must not run without a record."""
+        self.needs_new_node = bool(self.reconciles or self.question or self.transaction)
+        """Whether it has a safeguard that nodes of earlier releases refuse."""
         self.may_wait = self.is_wait or self.needs_approval or kind == "workflow"
         self.timeout = seconds(given["timeout"]) if self.is_local and "timeout" in given else None
         if self.name is not None and not isinstance(cast(object, self.name), str):
@@ -161,6 +178,8 @@ class Form:
             raise ValueError(f"{self.what} is pure but not idempotent; remove one of the two options")
         if self.is_local:
             given["idempotent"] = not self.is_once
+        if self.transaction:
+            given["transaction"] = True
         if given.get("replay", "enter") != "enter":
             raise ValueError(f'invalid replay {given["replay"]!r} of {self.what}; use "enter", or leave it out')
         # A node of an earlier release refuses the option.

@@ -14,6 +14,7 @@ RULES = 2
 MARK = ":reads."
 """With the id of a wait, it is the id of the value that `times` keeps for that wait."""
 _START = ":start."
+_INPUT = ":input."
 
 
 class Record:
@@ -23,7 +24,7 @@ class Record:
         self.unreached: dict[str, Item] = {}
         self.values: dict[str, Any] = {}
         self.starts: dict[str, Any] = {}
-        """By the id of a call: the value that has come for its next start."""
+        """By the id of a call: the value that has come for its next start, with any recorded `input`."""
         self.due: set[str] = set()
         """The steps that were ready when the attempt began, as lost ones are. A transaction leaves when it runs."""
         self.claims = 0
@@ -68,6 +69,8 @@ class Record:
                 self.marks.setdefault(item.get("parent") or "", []).append((*item["value"], id.removeprefix(MARK)))
             elif id.startswith(_START):
                 self.starts[id.removeprefix(_START)] = self.values.pop(id)
+            elif id.startswith(_INPUT):
+                self.starts.setdefault(id.removeprefix(_INPUT), {})["input"] = self.values.pop(id)
             return
         if parent := item.get("parent"):
             self.inside.setdefault(parent, {})[id] = item

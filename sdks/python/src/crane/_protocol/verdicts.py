@@ -35,14 +35,14 @@ _PART_CHARACTERS = 1_000
 _MOST_PARTS = 50
 
 
-def report(task: str, error: BaseException, is_once: bool, **details: object) -> bytes:
+def report(task: str, error: BaseException, is_once: bool, reconciles: bool = False, **details: object) -> bytes:
     """Encodes the result of a call that has raised the error. `is_once` is for a tool that is not idempotent."""
-    kind, message, pause = judge(error, is_once)
+    kind, message, pause = judge(error, is_once, reconciles)
     result = failure(task, kind, message, pause, **details)
     return Unsure(result) if is_once and kind == "transient" else result
 
 
-def judge(error: BaseException, is_once: bool) -> tuple[str, str, str | None]:
+def judge(error: BaseException, is_once: bool, reconciles: bool = False) -> tuple[str, str, str | None]:
     """The kind of the error, its message, and the least pause before another attempt."""
     message, inside = describe(error), _leaves(error)
     # In a group, or from an inner call, it says nothing of what the rest of the body has done.
@@ -53,7 +53,9 @@ def judge(error: BaseException, is_once: bool) -> tuple[str, str, str | None]:
     if any(isinstance(one, OutcomeUnknown) and not is_recorded(one) for one in inside):
         return "permanent", UNKNOWN + message, None
     if all(isinstance(one, Permanent) or is_recorded(one) for one in inside):
-        return final_kind(error, is_once), message, None
+        # The `Permanent` of an inner call does not deny an effect of this one.
+        is_in_doubt = reconciles and any(map(is_recorded, inside))
+        return "transient" if is_in_doubt else final_kind(error, is_once), message, None
     pause = next((one.retry_after for one in inside if isinstance(one, Transient) and one.retry_after), None)
     is_unknown = is_once and not isinstance(error, Transient) and _is_unanswered(error)
     return "transient", UNKNOWN + message if is_unknown else message, pause

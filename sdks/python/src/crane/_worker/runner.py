@@ -410,7 +410,8 @@ def _failure(job: _Job, error: BaseException, tool: Tool[..., Any] | None) -> by
     if job.has_succeeded:
         return invalid_output(job.id, verdicts.describe(error))
     recorded = recorded_errors.details(error) if "called_by" in job.task else {}
-    return verdicts.report(job.id, error, _is_once(tool), **recorded, **traced)
+    reconciles = bool(tool and tool.settings.get("reconcile"))
+    return verdicts.report(job.id, error, _is_once(tool), reconciles, **recorded, **traced)
 
 
 def _tool_traceback(error: BaseException) -> TracebackType | None:

@@ -9,7 +9,7 @@ from .._engine import calls
 from .._engine.call import Call
 from .._engine.identity import Unlisted, canonical, digest
 from .._engine.lenient_outputs import Lenient
-from .._engine.options import CallOptions, Form, Kind, check
+from .._engine.options import CallOptions, Form, Kind, check, merged
 from .._engine.recorded_errors import without_retry
 from .._engine.recorded_outputs import typed
 from .._engine.scope import Scope
@@ -38,7 +38,7 @@ class Remote:
 
     def with_options(self, options: Mapping[str, Any]) -> "Remote":
         """The same target with more options."""
-        return Remote(self._kind, self._tool, {**self.options, **options})
+        return Remote(self._kind, self._tool, merged(self.options, options))
 
     def prepare(self, scope: Scope, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Call:
         """A call with these arguments. The callee gets a context of its own, so one among them is dropped."""

@@ -14,13 +14,14 @@ from .._engine.call import Call, Hidden
 from .._engine.changes import Watch
 from .._engine.identity import Parameters, digest
 from .._engine.lost_changes import Unrecorded
-from .._engine.options import Form, StepOptions, StepSettings, check
+from .._engine.options import Form, StepOptions, StepSettings, check, merged
 from .._engine.origins import Origin
 from .._engine.recorded_outputs import Returns
 from .._engine.scope import Scope, current, hosts
 from .._engine.warnings import is_misuse, misused
 from .._mutations.snapshots import LEAVES
 from .._protocol import replay_worker
+from .._protocol.tool_context import is_in_tool
 from .._serialization.frameworks import Supplied
 from .._support.callables import Described, marks, signature
 from .._support.reloads import Definer
@@ -305,7 +306,9 @@ class LocalStep:
         return function
 
     def _with(self, options: Mapping[str, Any]) -> "LocalStep":
-        return LocalStep(self.source, {**self._options, **options}, self._bound, changed={**self._changed, **options})
+        return LocalStep(
+            self.source, merged(self._options, options), self._bound, changed=merged(self._changed, options)
+        )
 
     def _prepare_any(self, scope: Scope, given: dict[str, Any], function: Callable[[], Any]) -> Call:
         source = self.source
@@ -342,7 +345,8 @@ class LocalStep:
 
     def _check_unrecorded(self, scope: Scope | None = None) -> None:
         replay_worker.refuse_unrecorded(self.source.what)
-        if hosts and self.form.is_protected:
+        is_in_worker = hosts or (is_in_tool.get() and (self.form.reconciles or self.form.question))
+        if is_in_worker and self.form.is_protected:
             option = "approve=True" if self.form.needs_approval else "idempotent=False"
             option = "@crane.transaction" if self.form.transaction else "reconcile" if self.form.reconciles else option
             error = RuntimeError(

@@ -110,7 +110,9 @@ class Tool(Generic[P, R]):
         if (scope := current.get()) and not pool_jobs.keeps_tool_out(scope, self.remote.form):
             return self.remote.call(scope, args, kwargs)
         replay_worker.refuse_unrecorded(self.remote.form.what)
-        if (hosts or is_in_tool.get()) and (option := next(filter(self.settings.get, PROTECTIONS), None)):
+        asks = self.remote.form.question or (self.remote.form.needs_approval and is_in_tool.get())
+        option = "approve" if asks else next(filter(self.settings.get, PROTECTIONS), None)
+        if option and (hosts or is_in_tool.get()):
             problem = f'tool "{self.name}" has {option}, but is called as a plain function, which nothing would protect'
             advice = f"call it from a workflow or a plan, or unprotected as {self.name}.function(...)"
             raise misused(RuntimeError(f"{problem}; {advice}"))

@@ -5,6 +5,7 @@ import inspect
 from collections.abc import Callable, Collection
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
 
+from .._engine import recorded_inputs
 from .._engine.options import SharedOptions, check
 from .._engine.scope import current
 from .._engine.transactions import Transaction
@@ -84,7 +85,13 @@ async def _run(database: Database, function: Callable[[Any], Any]) -> Any:
     scope = current.get()
     if scope and scope.call and scope.call.form.transaction == database.check_caller and not scope.outlasts:
         attempt = Transaction(scope.call, scope, Flow(scope.attempt).reference, lambda: Connection(database))
-        scope.committed = await attempt.run(function)
+
+        def checked(db: Any) -> Any:
+            """An attempt that finds its row has its result, whatever the arguments are by now."""
+            recorded_inputs.check(scope)
+            return function(db)
+
+        scope.committed = await attempt.run(checked)
         return None
     database.check_caller()
     async with Connection(database) as connection:

@@ -1,0 +1,128 @@
+"""Neither an edited default, nor the options of a call, nor a call inside another one takes a safeguard away."""
+
+import contextvars
+from collections.abc import Callable
+from typing import Any
+
+import pytest
+from payouts import LOST, Declined, Office, Receipt, raising
+from pydantic import create_model
+
+import crane
+from crane import Approve
+from crane._protocol.tool_context import is_in_tool
+
+FINANCE = Approve(text="Pay?", groups=["finance"], not_submitter=True)
+
+
+def paying(office: Office, default: Any, *args: object, **options: Any) -> Callable[[], Any]:
+    def transfer(order: Any = default) -> int:
+        return office.bank.pay(7).id
+
+    step = crane.step(transfer, **options)
+    return lambda: step(*args)
+
+
+def order(**defaults: Any) -> object:
+    fields: dict[str, Any] = {name: (Any, value) for name, value in defaults.items()}
+    return create_model("Order", **fields)()
+
+
+def edited(office: Office, versions: list[Callable[[], Any]]) -> crane.sync.RunHandle[Any]:
+    """A run that waits for a person in the first version, and continues in the last."""
+    deployed = [0]
+
+    async def program() -> Any:
+        # It blocks the loop, so the function is suspended at once.
+        return versions[deployed[-1]]()
+
+    run = office.start(program)
+    next(event for event in office.client.events(run) if event.type == "code_suspended")
+    deployed.append(-1)
+    return run
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "approves"),
+    [
+        ([100], [900], (True, True)),
+        ([100], [900], (Approve(), False)),
+        ([("ada", "bob")], [("bob", "ada")], (True, True)),
+        ([{"ada": 1}], [{"bob": 1}], (True, True)),
+        ([None, [order(cents=100)]], [None, [order(cents=900)]], (Approve(), Approve())),
+        (["a" * 300_000], ["b"], (Approve(), Approve())),
+    ],
+)
+def test_approved_step_does_not_run_with_another_default(office: Office, before: Any, after: Any, approves: Any):
+    versions = [paying(office, *before, approve=approves[0]), paying(office, *after, approve=approves[1])]
+    office.server.approve(run := edited(office, versions))
+    with pytest.raises(crane.Permanent, match='"order" has changed'):
+        run.result()
+    assert office.bank.paid == []
+
+
+def test_added_field_and_order_of_a_set_are_no_change(office: Office):
+    # The two numbers collide, so the first to be added comes first.
+    orders = [order(tags=set[int]([0, 8]), big=2**70), order(tags=set[int]([8, 0]), big=2**70, note="")]
+    office.server.approve(run := edited(office, [paying(office, None, one, approve=True) for one in orders]))
+    assert run.result() == 7
+
+
+def test_repeat_runs_only_when_the_default_is_restored(office: Office):
+    office.bank.answers = [raising(crane.NoEffect())]
+    versions = [paying(office, cents, reconcile="ask", retry={"initial": "1h", "max": "1h"}) for cents in (100, 900)]
+    office.server.skip(run := edited(office, versions))
+    with pytest.raises(crane.Permanent, match='"order" has changed'):
+        run.result()
+    versions.pop()
+    office.client.retry(run)
+    assert (run.result(), len(office.bank.paid)) == (7, 2)
+
+
+@pytest.mark.parametrize(("has_begun", "shown"), [(False, 900), (True, 100)])
+def test_call_that_asks_again_shows_what_it_may_run_with(office: Office, has_begun: bool, shown: int):
+    office.bank.answers, defaults = [LOST] * has_begun, [100]
+    run = office.start(lambda: paying(office, defaults[-1], approve=Approve(), idempotent=False)())
+    (office.server.approve if has_begun else office.server.reject)(run)
+    failed = office.client.wait(run)
+    defaults.append(900)
+    office.client.retry(failed)
+    assert (call := office.server.question(run).call) and call.arguments == {"order": shown}
+    office.server.approve(run)
+    assert (office.client.wait(run).status, len(office.bank.paid)) == ("failed" if has_begun else "completed", 1)
+
+
+def test_permanent_of_an_inner_call_leaves_the_outer_one_in_doubt(office: Office):
+    office.bank.answers, office.bank.finds = [crane.step(raising(Declined()))], lambda: Receipt(8)
+    assert (office.pay("step").result(), len(office.bank.paid)) == (8, 1)
+
+
+@pytest.mark.parametrize("payer", ["keyed", "once_tool"])
+@pytest.mark.parametrize("approve", [Approve(timeout="1d"), None, True])
+def test_options_keep_the_terms_that_they_do_not_name(office: Office, payer: str, approve: Any):
+    pay = office.payers[payer].options(approve=FINANCE).options(approve=approve)
+    assert office.server.question(run := office.start(lambda: pay(7), on_behalf_of="ada")).text == "Pay?"
+    for name, group in [("max", "sales"), ("ada", "finance")]:
+        with pytest.raises(crane.ApiError, match="403"):
+            office.server.approve(run, by=name, groups=[group])
+
+
+def test_none_keeps_the_look_up_and_false_removes_the_approval(office: Office):
+    office.bank.answers, office.bank.finds = [LOST], lambda: Receipt(8)
+    pay = office.payers["step"].options(approve=FINANCE).options(approve=False, reconcile=None)
+    assert office.start(lambda: pay(7).id).result() == 8
+
+
+@pytest.mark.parametrize(("payer", "approve"), [("tool", None), ("once_tool", True), ("once_tool", FINANCE)])
+def test_protected_tool_is_refused_inside_a_tool(office: Office, payer: str, approve: Any):
+    office.bank.answers = [lambda: office.payers[payer].options(approve=approve)(7)]
+    with pytest.raises(RuntimeError, match="called as a plain function"):
+        office.pay("once_tool").result()
+    assert len(office.bank.paid) == 1
+
+
+def test_protected_step_is_refused_in_a_worker_with_only_tools(office: Office, monkeypatch: pytest.MonkeyPatch):
+    monkeypatch.setattr("crane._workflow.step.hosts", [])
+    (context := contextvars.Context()).run(is_in_tool.set, True)
+    with pytest.raises(RuntimeError, match="nothing would protect"):
+        context.run(office.payers["step"], 7)
