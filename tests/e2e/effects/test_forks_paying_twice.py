@@ -51,6 +51,10 @@ def test_another_input_for_a_workflow_that_has_paid_holds_the_fork(node, child):
     held = fork(node, run, "right")
     [first] = eventually(lambda: bank.poll(bank.name) or bank.waits(""))
     assert (first["run_id"], first["step"]) == (held, "trip:code")
+    node.crane("runs", "cancel", held)
+    held = fork(node, held, "right")
+    [second] = eventually(lambda: bank.poll(bank.name) or [one for one in bank.waits("") if one["run_id"] == held])
+    assert second["step"] == "trip:code"
     node.api("POST", f"/runs/{held}/steps/trip:code/answer", "repeat")
     bank.end(output="paid")
     node.until(held, "completed")

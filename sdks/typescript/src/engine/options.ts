@@ -81,11 +81,10 @@ export interface CallOptions<I = never> extends CommonOptions<[input: I]> {
 export const COMMON_OPTIONS = ['name', 'ifChanged', 'approve', 'approvers', 'timeout', 'retry', 'undo', 'signal']
 export const CALL_OPTIONS = [...COMMON_OPTIONS, 'startWithin', 'delivery', 'budget', 'child']
 
-/** Adds options to earlier ones. An approval keeps the terms that they do not name, and only `false` removes it. */
-export function withOptions<T extends Pick<CommonOptions<never>, 'approve' | 'approvers'>>(earlier: T, more: T): T {
+/** Adds options to earlier ones. An `Approve` keeps the terms that they do not name, and only `false` removes it. */
+export function withOptions<T extends Pick<CommonOptions<never>, 'approve'>>(earlier: T, more: T): T {
   const all = { ...earlier, ...more }
-  if (earlier.approve) all.approve ??= earlier.approve
-  if (earlier.approvers && more.approve !== false) all.approvers ??= earlier.approvers
+  if (isApprove(earlier.approve)) all.approve ??= earlier.approve
   const terms = more.approve === true ? { when: true } : more.approve
   if (!isApprove(earlier.approve) || !isApprove(terms)) return all
   const named = Object.entries(terms).filter(([, value]) => value !== undefined)

@@ -110,7 +110,34 @@ impl Run {
                 }
             }
         }
-        all.into_values().collect()
+        all.into_values().chain(self.still_left()).collect()
+    }
+
+    /// In a source that is a fork itself: those of its own source, unless it has called their target since.
+    fn still_left(&self) -> Vec<Left> {
+        let mut all = Vec::new();
+        for (workflow, record) in &self.facts.workflows.all {
+            let Some((calls, key)) = self
+                .left_by_source(*workflow)
+                .and_then(|calls| Some((calls, self.left_key(*workflow)?)))
+            else {
+                continue;
+            };
+            let own = record
+                .calls
+                .keys()
+                .filter_map(|step| self.recorded_call(*step));
+            let called = BTreeSet::from_iter(own.map(|call| &call.target));
+            for call in calls.iter().filter(|call| !called.contains(&call.target)) {
+                let (call, children) = (call.clone(), Vec::new());
+                all.push(Left {
+                    key,
+                    call,
+                    children,
+                });
+            }
+        }
+        all
     }
 
     fn left_key(&self, workflow: StepIndex) -> Option<u128> {

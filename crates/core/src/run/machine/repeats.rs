@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::event::{Fact, RecordedCall};
+use crate::event::{Fact, Guard, RecordedCall};
 use crate::ids::{RunId, StepIndex};
 use crate::plan::{Delivery, Step};
 use crate::run::{RetryOptions, Run, StepStatus};
