@@ -65,12 +65,14 @@ pub(super) async fn run() {
     operator.abort();
 }
 
-/// Approves all that is asked, and decides on all held runs.
+/// Approves all that is asked, and decides on all held runs. Only payouts have their own approvers.
 pub(super) async fn operate() {
     loop {
         sleep(below(2_500)).await;
         for wait in items(&Request::get("waits").send().await.json) {
-            Process::outside().spawn(decide(wait.clone()));
+            if wait["call"]["target"] != "wire" {
+                Process::outside().spawn(decide(wait.clone()));
+            }
         }
     }
 }
