@@ -207,11 +207,12 @@ async def _await_body(call: Call, scope: Scope) -> None:
     if call.body.unrecorded:
         call.body.unrecorded.begin(call)
     try:
-        assert call.body.function
+        body = call.body.function
+        assert body
         if scope.facts and not call.form.transaction:
-            recorded_inputs.check(scope)
+            body = recorded_inputs.restore(scope, body)
         try:
-            value = await around.call_async(attempt.host.hosting.around_step(), call.body.function)
+            value = await around.call_async(attempt.host.hosting.around_step(), body)
         finally:
             if scope.text and (sent := _unsent_text(scope)):
                 await asyncio.wrap_future(sent)
@@ -246,11 +247,12 @@ def run(call: Call, scope: Scope, is_with_caller: bool) -> None:
     if call.body.unrecorded:
         call.body.unrecorded.begin(call)
     try:
-        assert call.body.function
+        body = call.body.function
+        assert body
         if scope.facts and not call.form.transaction:
-            recorded_inputs.check(scope)
+            body = recorded_inputs.restore(scope, body)
         try:
-            value = around.call(scope.attempt.host.hosting.around_step(), call.body.function)
+            value = around.call(scope.attempt.host.hosting.around_step(), body)
         finally:
             if scope.text and (sent := _unsent_text(scope)):
                 sent.result()

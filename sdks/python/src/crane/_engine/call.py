@@ -75,6 +75,8 @@ class Call:
     """Whether `when` has spared it the approval of its form."""
     bound: "tuple[Parameters, Mapping[str, Any]] | None" = None
     """The parameters and the given arguments of a step, unless all are scalars without defaults."""
+    positional = 0
+    """How many of those are passed by position. They are the last in the `partial` that is its body."""
 
     def __init__(self, scope: Scope, form: "Form", digest: str, members: bytes, returns: "Returns") -> None:
         self.scope = scope

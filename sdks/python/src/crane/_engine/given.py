@@ -99,5 +99,5 @@ class Given:
         return self._parameters.encode(values, "pass plain data")[1]
 
 
-def _refuse(message: str) -> None:
+def _refuse(message: str, /, **_: object) -> None:
     raise Permanent(message)

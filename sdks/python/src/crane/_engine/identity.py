@@ -56,8 +56,8 @@ class Parameters:
         hint: Callable[[str], Any] = lambda _: Any,
     ) -> None:
         self._what = what
-        self._hint = hint
-        self._signature = inspect.Signature(kept, __validate_parameters__=False)
+        self.hint = hint
+        self.signature = inspect.Signature(kept, __validate_parameters__=False)
         self._positional = [one.name for one in kept if one.kind is one.POSITIONAL_OR_KEYWORD]
         self.rest = next((one.name for one in kept if one.kind is one.VAR_KEYWORD), None)
         self._is_simple = all(one.kind in (one.POSITIONAL_OR_KEYWORD, one.KEYWORD_ONLY) for one in kept)
@@ -81,7 +81,7 @@ class Parameters:
     @functools.cached_property
     def unhashed(self) -> Collection[str]:
         """Those that differ between attempts for no reason of the program's. Read when their classes exist."""
-        return [name for name in self.names if is_whole_state(self._hint(name))]
+        return [name for name in self.names if is_whole_state(self.hint(name))]
 
     def bind(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any]:
         """The arguments by name. Raises `TypeError` as the function itself would."""
@@ -92,7 +92,7 @@ class Parameters:
         if self._is_simple and len(given) == len(args) + len(kwargs) and self._required <= given.keys() <= self.names:
             return given
         try:
-            given = dict(self._signature.bind(*args, **kwargs).arguments)
+            given = dict(self.signature.bind(*args, **kwargs).arguments)
         except TypeError as error:
             if self.is_decorated:
                 return self._bind_loosely(args, kwargs)
@@ -154,7 +154,7 @@ class Parameters:
         """Assumes that the decorator supplies what is ignored or has only a name. Otherwise the positions count."""
         kept = [
             one
-            for one in self._signature.parameters.values()
+            for one in self.signature.parameters.values()
             if one.name in (self.owner, *kwargs) or not (one.name in self.ignored or one.kind is one.KEYWORD_ONLY)
         ]
         with suppress(TypeError):

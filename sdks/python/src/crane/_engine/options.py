@@ -119,8 +119,9 @@ def check(options: Mapping[str, object], known: Any, what: str) -> None:
 
 
 def merged(options: Mapping[str, Any], changes: Mapping[str, Any]) -> dict[str, Any]:
-    """The options of a call. What `changes` leave unsaid, as with `None`, takes no safeguard away."""
-    both = {**options, **{name: one for name, one in changes.items() if one is not None or name not in _SAFEGUARDS}}
+    """The options of a call. `None` resets one, but takes no safeguard from a call with `Approve` or `reconcile`."""
+    kept = _SAFEGUARDS if options.get("reconcile") or isinstance(options.get("approve"), Approve) else ()
+    both = {**options, **{name: one for name, one in changes.items() if one is not None or name not in kept}}
     if isinstance(earlier := options.get("approve"), Approve):
         if isinstance(later := both["approve"], Approve):
             given = present(**vars(later)) | {"not_submitter": earlier.not_submitter or later.not_submitter}

@@ -250,6 +250,7 @@ class LocalStep:
             given = parameters.bind(args, kwargs)
             function = functools.partial(call_stubbed, source) if form.is_protected else stubbed(source)
             call = self._prepare_any(scope, given, functools.partial(function, *args, **kwargs))
+            call.positional = len(args)
             owner = given.get(parameters.owner) if parameters.owner else source.owner
             ignored = parameters.ignored_among(given) if parameters.ignored else None
         if ignored or owner is not None or source.has_variables:

@@ -68,8 +68,11 @@ def _in_transaction(function: Callable[..., Any], described: Described, database
     if len(parameters) <= place or (taken := parameters.pop(place)).kind > inspect.Parameter.POSITIONAL_OR_KEYWORD:
         raise TypeError(f"{database.what} has no parameter for its session or connection; add `db` as the first one")
 
+    def bind(*args: Any, **kwargs: Any) -> Callable[[Any], Any]:
+        return lambda db: function(*args[:place], db, *args[place:], **kwargs)
+
     async def run_async(*args: Any, **kwargs: Any) -> Any:
-        return await _run(database, lambda db: function(*args[:place], db, *args[place:], **kwargs))
+        return await _run(database, functools.partial(bind, *args, **kwargs))
 
     def run(*args: Any, **kwargs: Any) -> Any:
         return finish(run_async(*args, **kwargs))
@@ -81,18 +84,13 @@ def _in_transaction(function: Callable[..., Any], described: Described, database
     return wrapper
 
 
-async def _run(database: Database, function: Callable[[Any], Any]) -> Any:
+async def _run(database: Database, bind: Callable[[], Callable[[Any], Any]]) -> Any:
     scope = current.get()
     if scope and scope.call and scope.call.form.transaction == database.check_caller and not scope.outlasts:
         attempt = Transaction(scope.call, scope, Flow(scope.attempt).reference, lambda: Connection(database))
-
-        def checked(db: Any) -> Any:
-            """An attempt that finds its row has its result, whatever the arguments are by now."""
-            recorded_inputs.check(scope)
-            return function(db)
-
-        scope.committed = await attempt.run(checked)
+        # An attempt that finds its row has its result, whatever the arguments are by now.
+        scope.committed = await attempt.run(lambda db: recorded_inputs.restore(scope, bind)()(db))
         return None
     database.check_caller()
     async with Connection(database) as connection:
-        return await connection.call(function)
+        return await connection.call(bind())
