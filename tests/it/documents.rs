@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use crane_core::event::Event;
+use crane_core::event::{Addition, Event};
 use crane_core::tool::ErrorKind;
 use serde_json::{Map, Value, json};
 
@@ -129,6 +129,10 @@ fn every_type_of_event_is_documented() {
     });
     let rows = lines.filter_map(|line| line.strip_prefix("| `"));
     let documented: BTreeSet<&str> = rows.filter_map(|row| row.split('`').next()).collect();
-    let known: BTreeSet<&str> = Event::NAMES.iter().copied().collect();
+    let known: BTreeSet<&str> = Event::NAMES
+        .iter()
+        .chain(Addition::NAMES)
+        .copied()
+        .collect();
     assert_eq!(documented, known);
 }

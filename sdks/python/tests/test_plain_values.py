@@ -67,14 +67,14 @@ def released_canonical(value: Any, data: Any) -> Any:
     if isinstance(data, float):
         return int(data) if data.is_integer() else data
     if isinstance(data, list):
-        forms = [released_canonical(*pair) for pair in zip(identity._sources(value, len(data)), data, strict=True)]
+        forms = [released_canonical(*pair) for pair in zip(identity.sources_of(value, len(data)), data, strict=True)]
         return sorted(forms, key=to_json) if isinstance(value, set | frozenset) else forms
     if not isinstance(data, dict):
         return data
     if isinstance(value, Mapping):
-        sources = dict(zip(data, identity._sources(list(value.values()), len(data)), strict=True))
+        sources = dict(zip(data, identity.sources_of(list(value.values()), len(data)), strict=True))
     else:
-        sources = dict(identity._fields(value))
+        sources = dict(identity.fields_of(value))
     kept = [name for name in sorted(data) if sources.get(name) is not inspect.Parameter.empty]
     return {name: released_canonical(sources.get(name), data[name]) for name in kept}
 

@@ -163,6 +163,7 @@ fn is_known(label: &str, value: &str) -> bool {
             "approval",
             "ask",
             "diverged",
+            "outcome",
             // budgets
             "usd",
             "tokens",

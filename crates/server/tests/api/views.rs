@@ -67,10 +67,11 @@ async fn shows_a_step_with_its_attempts_and_rules() {
         json!(["not yet", "not yet", null])
     );
     assert_eq!(step["options"]["retry"]["initial"], "1ms");
-    assert_eq!(
-        json!(serde_json::from_str::<StepDetail>(&step.to_string()).unwrap()),
-        step
-    );
+    let mut read = json!(serde_json::from_str::<StepDetail>(&step.to_string()).unwrap());
+    // The released type can gain no field.
+    assert_eq!(step["reference"].as_str().map(str::len), Some(32));
+    read["reference"] = step["reference"].clone();
+    assert_eq!(read, step);
     for (address, member) in [("page.0.fetch", "tool_input"), ("page", "options")] {
         let shown = bench.get(&format!("{run}/steps/{address}")).await.json()[member].to_string();
         assert!(
