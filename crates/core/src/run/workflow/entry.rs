@@ -254,6 +254,7 @@ impl Deciding<'_> {
         }
         let is_same = self.run.is_local(step)
             && self.run.status_of(step) == Some(StepStatus::Completed)
+            && self.run.settlement(step).is_none()
             && !result.is_changed;
         self.reply.same.extend(is_same.then_some(step));
         Ok(is_same)

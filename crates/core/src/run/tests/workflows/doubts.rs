@@ -110,6 +110,15 @@ fn an_attempt_that_may_have_paid_is_looked_up_and_fails_only_without_reconcile()
 }
 
 #[test]
+fn an_error_that_is_sent_again_after_the_look_up_is_answered_with_the_finding() {
+    let mut flow = in_doubt("look_up");
+    flow.finds(json!({"found": 7}));
+    let answer = flow.say(json!({"results": [raised("p", "timeout")]}));
+    let mut record = answer["record"].as_array().unwrap().iter();
+    assert_eq!(record.rfind(|it| it["id"] == "p").unwrap()["output"], 7);
+}
+
+#[test]
 fn a_call_that_is_never_in_doubt_takes_no_further_turn() {
     let mut flow = paying(pay("look_up"));
     assert!(names(&flow.last).ends_with(&["call_added", "reconcile_set", "step_started"]));
