@@ -123,7 +123,11 @@ impl Service {
         // A node that fails may forget that a worker has an idempotent task.
         let is_forgotten =
             earlier.is_in_worker() && Culprit::Cluster.is_excused(earlier.from, now());
-        let is_explained = earlier.round != call.round || is_forgotten || earlier.may_be_lost();
+        // A worker that was paused begins its attempt after the one that has replaced it.
+        let is_overtaken = call.is_in_worker()
+            && Culprit::Only(call.machine).is_excused(earlier.from, earlier.from);
+        let is_explained =
+            earlier.round != call.round || is_forgotten || is_overtaken || earlier.may_be_lost();
         ensure!(
             is_explained,
             call.run,
