@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use crane_core::event::Event;
+use crane_core::event::{Addition, Event};
 use crane_core::plan::Step;
 use crane_core::run::{Effect, Input, Outcome, PlannerCall, Rejected, StartStep};
 use crane_core::tool::{ErrorKind, ToolError};
@@ -196,10 +196,11 @@ impl RunState {
             return;
         };
         if self.run.begins_reconciling(step)
-            && matches!(
-                record.event,
-                Event::StepStarted { .. } | Event::ValueRecorded { .. }
-            )
+            && (matches!(record.event, Event::StepStarted { .. })
+                || matches!(
+                    record.event.addition(),
+                    Some(Addition::ReconcileSet { .. } | Addition::ChildReconciles {})
+                ))
         {
             self.notify_parent();
         }

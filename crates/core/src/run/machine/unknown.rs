@@ -59,12 +59,6 @@ impl Run {
             .chain(contradicted.filter(|step| !self.is_outcome_unknown(*step)))
     }
 
-    /// The steps whose child runs have ended with a call in doubt, and have not started again.
-    pub fn steps_with_unsettled_child(&self) -> impl Iterator<Item = StepIndex> {
-        let children = self.facts.calls.doubts.children.iter();
-        children.filter_map(|(step, at)| (self.last_attempt(*step) == *at).then_some(*step))
-    }
-
     /// False only if [`Self::unknown_calls`] has none. It looks at the steps only of a run that has ended.
     pub fn may_have_unknown_calls(&self) -> bool {
         !self.facts.calls.doubts.denied.is_empty()

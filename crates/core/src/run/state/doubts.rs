@@ -176,6 +176,12 @@ impl Run {
         (settled.attempt == self.last_attempt(step)).then_some(settled.how)
     }
 
+    /// The steps whose child runs have ended with a call in doubt, and have not started again.
+    pub fn steps_with_unsettled_child(&self) -> impl Iterator<Item = StepIndex> {
+        let children = self.facts.calls.doubts.children.iter();
+        children.filter_map(|(step, at)| (self.last_attempt(*step) == *at).then_some(*step))
+    }
+
     /// Whether the run undoes nothing until a person asks for it, since a call was cut off before it was settled.
     pub fn keeps_undos_back(&self) -> bool {
         let doubts = &self.facts.calls.doubts;
@@ -184,7 +190,7 @@ impl Run {
         doubts.is_used()
             && self.facts.undos.work_round.is_none()
             && (self.facts.calls.unanswered.iter().any(is_unsettled)
-                || (doubts.children.iter()).any(|(step, at)| self.last_attempt(*step) == *at))
+                || self.steps_with_unsettled_child().next().is_some())
     }
 
     /// The calls of which an attempt was settled as having had no effect, and has then reported a success.
