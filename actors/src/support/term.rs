@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicU8, AtomicU32, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 
 use crane_core::ids::SHARD_COUNT;
-use crane_core::{Epoch, RunId, ShardId};
+use crane_core::{Epoch, RunId, ShardId, Timestamp};
 use crane_store::{Error, Fence};
 use tokio::sync::Notify;
 
@@ -39,6 +39,7 @@ pub(crate) struct ShardTerm {
     lease: Option<Arc<Lease>>,
     /// Runs to take up first.
     hot: Vec<RunId>,
+    pub(crate) began: Timestamp,
     stage: AtomicU8,
     advanced: Notify,
     /// Runs that have an actor, are being loaded or wait for a restart.
@@ -46,11 +47,17 @@ pub(crate) struct ShardTerm {
 }
 
 impl ShardTerm {
-    pub(crate) fn new(fence: Fence, lease: Option<Arc<Lease>>, hot: Vec<RunId>) -> Self {
+    pub(crate) fn new(
+        fence: Fence,
+        lease: Option<Arc<Lease>>,
+        hot: Vec<RunId>,
+        began: Timestamp,
+    ) -> Self {
         Self {
             fence,
             lease,
             hot,
+            began,
             stage: AtomicU8::new(Stage::Open as u8),
             advanced: Notify::new(),
             load: AtomicU32::new(0),
@@ -292,7 +299,7 @@ mod tests {
             shard: ShardId(3),
             epoch: Epoch(epoch),
         };
-        ShardTerm::new(fence, None, Vec::new())
+        ShardTerm::new(fence, None, Vec::new(), Timestamp(0))
     }
 
     #[test]

@@ -34,9 +34,8 @@ pub(crate) struct Services {
 impl Services {
     /// Begins to own a shard. Returns whether that epoch is a new one.
     pub(crate) fn own(&self, fence: Fence, hot: Vec<RunId>) -> bool {
-        let is_new = self
-            .terms
-            .begin(ShardTerm::new(fence, self.lease.clone(), hot));
+        let term = ShardTerm::new(fence, self.lease.clone(), hot, self.clock.now());
+        let is_new = self.terms.begin(term);
         if let Some(term) = self.terms.get(fence.shard).filter(|_| is_new) {
             self.caps.own(term);
         }

@@ -151,7 +151,11 @@ impl RunningBodies for ReportedBodies {
         self.0.upgrade().is_none_or(|services| {
             services.tasks.begin_use();
             let now = services.clock.now();
-            services.tasks.lock().may_go_on(run, call, now)
+            let since = services
+                .terms
+                .get(run.id.shard())
+                .map_or(now, |it| it.began);
+            services.tasks.lock().may_go_on(run, call, since, now)
         })
     }
 }

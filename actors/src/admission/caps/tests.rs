@@ -30,7 +30,12 @@ impl Node {
             shard: cap::SHARD,
             epoch: Epoch(1),
         };
-        caps.own(Arc::new(ShardTerm::new(fence, None, Vec::new())));
+        caps.own(Arc::new(ShardTerm::new(
+            fence,
+            None,
+            Vec::new(),
+            Default::default(),
+        )));
         caps.refresh().await.unwrap();
         caps.start(|_| 1);
         let woken = Arc::new(Notify::new());

@@ -125,8 +125,15 @@ impl TaskQueues {
         }
     }
 
-    /// Whether a worker names an ended attempt of this call, or has had no chance to do so since an outage of this node.
-    pub(crate) fn may_go_on(&self, run: &Run, call: StepIndex, now: Timestamp) -> bool {
+    /// Whether a worker names an ended attempt of this call, or has had no chance to do so since an outage of this node,
+    /// or since it has owned the run.
+    pub(crate) fn may_go_on(
+        &self,
+        run: &Run,
+        call: StepIndex,
+        owned_since: Timestamp,
+        now: Timestamp,
+    ) -> bool {
         let local = run
             .recorded_call(call)
             .filter(|_| run.executor(call).is_inline());
@@ -147,7 +154,7 @@ impl TaskQueues {
         let awake_since = if has_stood_still {
             now
         } else {
-            self.awake_since
+            self.awake_since.max(owned_since)
         };
         let is_unheard = now.since(awake_since) < limits::SHORTEST_LEASE
             && run
