@@ -72,6 +72,7 @@ pub use state::doubts::{Doubt, RunningBodies};
 pub use state::kind::{RunKind, SlotRule, Traits, Unlisted};
 pub use state::late::LateResult;
 pub use state::ledger::Spent;
+pub use state::rewinds::{Extent, Rewind, Rewinds, Rewound};
 pub use state::status::{Phase, RunStatus};
 pub use state::step::{CallHistory, StepState, StepStatus};
 pub use state::undos::UndoCounts;

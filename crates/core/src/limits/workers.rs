@@ -156,3 +156,5 @@ pub const LATE_DECLARATION: Duration = Duration::from_secs(3);
 pub const LOOK_UP_PAUSES: [u64; 4] = [2, 8, 20, 30];
 /// How long a look-up waits for a busy worker, and how long it may take.
 pub const LOOK_UP_TIMEOUT: Duration = Duration::from_secs(30);
+/// Marks of rewinds that a store keeps.
+pub const KEPT_REWINDS: usize = 32;

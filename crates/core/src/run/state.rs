@@ -18,6 +18,7 @@ pub(super) mod readers;
 mod record;
 pub(super) mod rehearsal;
 pub(super) mod replay;
+pub(super) mod rewinds;
 pub(super) mod status;
 pub(super) mod step;
 pub(super) mod storage;
