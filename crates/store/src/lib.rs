@@ -44,6 +44,7 @@ pub mod metrics;
 mod named;
 pub mod postgres;
 pub mod replicated;
+pub mod rewinds;
 pub mod rows;
 pub mod scores;
 pub mod tables;

@@ -20,6 +20,8 @@ pub const LINES: &str = "crane.lines.";
 pub const LINKS: &str = "crane.links";
 /// Stored plans, and the schedules of plans and workflows.
 pub const PLANS: &str = "crane.plans";
+/// The marks of [rewinds](crate::rewinds).
+pub const REWINDS: &str = "crane.rewinds.1";
 /// The subscriptions.
 pub const SUBSCRIPTIONS: &str = "crane.subscriptions.1";
 /// What the models of each tenant have cost today.

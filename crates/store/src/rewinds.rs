@@ -1,0 +1,88 @@
+//! The marks of a store that has lost what it had acknowledged. They are one shared row, in every kind of store.
+
+use crane_core::run::{Extent, Rewinds};
+use crane_core::{Json, Timestamp};
+
+use crate::tables::REWINDS;
+use crate::{Error, Filter, Page, RowWrite, RunStore, Table, rows};
+
+/// The key of the row in [`REWINDS`].
+pub const KEY: &str = "marks";
+
+/// The marks of a store, of which most stores have none.
+///
+/// # Errors
+/// Those of reading a row.
+pub async fn read(store: &dyn RunStore) -> Result<Rewinds, Error> {
+    let row = store.row(&Table::shared(REWINDS), KEY).await?;
+    parse(row.as_ref())
+}
+
+/// Adds a mark, and returns all. It is later than the acceptance of every run, also if `now` is not.
+///
+/// # Errors
+/// Those of [`rows::update`].
+pub async fn mark(
+    store: &dyn RunStore,
+    now: Timestamp,
+    extent: Extent,
+    cause: &str,
+) -> Result<Rewinds, Error> {
+    let at = after_all_runs(store, now).await?;
+    change(store, |marks| marks.mark(at, extent, cause)).await
+}
+
+/// Clears all marks, and returns them. If none is shown, it writes nothing.
+///
+/// # Errors
+/// Those of [`rows::update`].
+pub async fn clear(store: &dyn RunStore, now: Timestamp) -> Result<Rewinds, Error> {
+    change(store, |marks| marks.clear(now)).await
+}
+
+/// The time for a new mark.
+pub(crate) async fn after_all_runs(
+    store: &dyn RunStore,
+    now: Timestamp,
+) -> Result<Timestamp, Error> {
+    let all = Filter {
+        skips_total: true,
+        ..Filter::default()
+    };
+    let newest = store.list(all, Page::new(0, 1)).await?.runs.pop();
+    Ok(newest.map_or(now, |(_, run)| now.max(Timestamp(run.created_at.0 + 1))))
+}
+
+/// The marks in the row.
+pub(crate) fn parse(row: Option<&Json>) -> Result<Rewinds, Error> {
+    let parsed = row.map(|row| serde_json::from_str(row.as_str()));
+    let unknown = |error| {
+        Error::Schema(format!(
+            "the marks of rewinds have an unknown form ({error})"
+        ))
+    };
+    Ok(parsed.transpose().map_err(unknown)?.unwrap_or_default())
+}
+
+/// The row with these marks.
+pub(crate) fn encode(marks: &Rewinds) -> Json {
+    Json::from_value(&serde_json::json!(marks))
+}
+
+async fn change(
+    store: &dyn RunStore,
+    edit: impl Fn(&mut Rewinds) + Copy,
+) -> Result<Rewinds, Error> {
+    let stage = move |mut write: RowWrite| async move {
+        let row = store.row(&write.table, KEY).await?;
+        let before = parse(row.as_ref())?;
+        let mut marks = before.clone();
+        edit(&mut marks);
+        if marks != before {
+            write.expected.insert(KEY.to_owned(), row);
+            write.rows.insert(KEY.to_owned(), Some(encode(&marks)));
+        }
+        Ok::<_, Error>((write, marks))
+    };
+    rows::update(store, REWINDS, stage).await
+}
